@@ -133,7 +133,11 @@ let cluster = group(
     .target(name: "Membership", dependencies: ["Primitives"], swiftSettings: pure + perChange),
     .target(name: "Consensus", dependencies: ["Primitives"], swiftSettings: pure + perChange),
     .target(
-      name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite"],
+      name: "ActorCluster", dependencies: ["Primitives", "Membership", "Networking", "Transport"],
+      swiftSettings: strict + perChange),
+    .target(
+      name: "Cluster",
+      dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "ActorCluster", "CSQLite"],
       swiftSettings: strict + perChange),
   ])
 
@@ -291,12 +295,15 @@ let processTests = group(
   "Tests/Processes",
   [
     .executableTarget(name: "counter", dependencies: ["Transport"], path: "CounterExample", swiftSettings: strict),
+    .executableTarget(
+      name: "rooms", dependencies: ["ActorCluster", "Transport"], path: "ClusterExample", swiftSettings: strict),
     .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Rolling", swiftSettings: strict),
     .testTarget(
       name: "NodesProcessTests",
       dependencies: [
         "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
         "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers", "mesh-node", "rolling",
+        "ActorCluster",
       ],
       swiftSettings: strict),
     .testTarget(
@@ -322,35 +329,42 @@ let unitTests = group(
     .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
     .testTarget(
       name: "TelemetryTests",
-      dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems", "TestSupport"],
+      dependencies: ["Telemetry", "Inspection", "Primitives", "Protobuf", "TestSupport", "WebAssembly"], swiftSettings: strict),
+    .testTarget(
+      name: "InspectionTests", dependencies: ["Inspection", "Primitives", "Problems", "Telemetry", "TestSupport"],
       swiftSettings: strict),
     .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives", "TestSupport"], swiftSettings: strict),
     .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
     .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(
-      name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel", "TestSupport"],
+      name: "NetworkingTests", dependencies: ["Networking", "CLinux", "COpenSSL", "Primitives", "TestSupport"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "HTTPServerTests", dependencies: ["HTTPServer", "HTTPCodec", "Networking", "Primitives", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
       name: "KubernetesAPITests",
       dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
       swiftSettings: strict),
     .testTarget(
-      name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation", "TestSupport"], exclude: ["Scenarios"],
+      name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation", "TestSupport"],
+      exclude: ["SWIM/Scenarios"],
       swiftSettings: strict),
     .testTarget(
-      name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation", "TestSupport"], exclude: ["Scenarios"],
+      name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation", "TestSupport"],
+      exclude: ["Raft/Scenarios"],
       swiftSettings: strict),
     .testTarget(
       name: "TrialsTests",
       dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
-      name: "SitesTests",
-      dependencies: [
-        "Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives", "TestSupport",
-      ],
+      name: "SitesTests", dependencies: ["Sites", "MeshCompiler", "MeshObjects", "Primitives", "SnapshotModel", "TestSupport"],
       swiftSettings: strict),
+    .testTarget(
+      name: "BorderTests", dependencies: ["Border", "Networking", "Primitives", "Sites", "SnapshotModel"], swiftSettings: strict
+    ),
     .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
     .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
     .testTarget(
@@ -374,8 +388,13 @@ let unitTests = group(
       name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Networking"],
       swiftSettings: strict),
     .testTarget(
+      name: "ActorClusterTests", dependencies: ["ActorCluster", "Networking", "Transport", "TestSupport", "rooms"],
+      swiftSettings: strict),
+    .testTarget(
       name: "ClusterTests",
-      dependencies: ["Cluster", "Consensus", "Membership", "Primitives", "Networking", "TestSupport", "Transport"],
+      dependencies: [
+        "ActorCluster", "Cluster", "Consensus", "Membership", "Primitives", "Networking", "TestSupport", "Transport",
+      ],
       swiftSettings: strict),
     .testTarget(
       name: "ProxyTests",
@@ -388,7 +407,7 @@ let unitTests = group(
       name: "MeshActorsTests",
       dependencies: [
         "MeshActors", "Consensus", "Membership", "SnapshotModel", "MeshObjects", "MeshCompiler", "JOSE", "Primitives", "Proxy",
-        "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
+        "Traffic", "Networking", "Transport", "HTTPClient", "Protobuf", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(
@@ -400,12 +419,17 @@ let unitTests = group(
       ],
       swiftSettings: strict),
     .testTarget(
+      name: "AdminTests",
+      dependencies: [
+        "Admin", "Cluster", "Consensus", "HTTPCodec", "Inspection", "MeshObjects", "Networking", "Nodes", "Primitives",
+        "Problems", "Telemetry", "TestSupport",
+      ], swiftSettings: strict),
+    .testTarget(
       name: "NodesTests",
       dependencies: [
-        "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers", "Proxy",
-      ],
-      swiftSettings: strict),
+        "Nodes", "Admin", "Cluster", "Consensus", "Membership", "MeshActors", "MeshObjects", "Networking", "Primitives",
+        "Problems", "Proxy", "SnapshotModel", "Telemetry", "TestSupport", "Transport",
+      ], swiftSettings: strict),
     .testTarget(
       name: "BookinfoDemoTests",
       dependencies: ["BookinfoDemo", "HTTPCodec", "Primitives", "CLinux", "COpenSSL", "TestSupport"],
@@ -425,6 +449,7 @@ let package = Package(
     .executable(name: "mesh-node", targets: ["mesh-node"]),
     .executable(name: "BookinfoDemo", targets: ["BookinfoDemo"]),
     .library(name: "Transport", targets: ["Transport"]),
+    .library(name: "ActorCluster", targets: ["ActorCluster", "Transport"]),
   ],
   targets: (sources + tests).flatMap { $0 },
   swiftLanguageModes: [.v6]
@@ -436,7 +461,7 @@ let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
   "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials", "ACME", "Sites",
-  "Controllers", "Problems",
+  "Controllers", "Problems", "ActorCluster",
 ]
 let hasFuzzer = Context.environment["MESH_FUZZING"] != nil
 let fuzzTargets: Target =

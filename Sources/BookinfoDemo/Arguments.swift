@@ -14,12 +14,12 @@ enum ServiceName: String, CaseIterable, Sendable {
   }
 }
 
-/// What the command line asks for.
+/// The parsed command line.
 enum Command: Hashable, Sendable {
   case help
   case serve(Arguments)
 
-  /// Reads the words after the program's name.
+  /// Parses the arguments that follow the program's name.
   init(parsing words: [String]) throws(UsageError) {
     if words.isEmpty || words.contains("--help") || words.contains("-h") || words.first == "help" {
       self = .help

@@ -38,13 +38,13 @@ struct BookinfoDemo {
   }
 }
 
-/// A line on standard error, whole in one write.
+/// Writes a line to standard error in a single write.
 func log(_ message: String) {
   let line = Array("BookinfoDemo: \(message)\n".utf8)
   _ = write(STDERR_FILENO, line, line.count)
 }
 
-/// SIGTERM and SIGINT, taken by the thread that waits for them; made before any other thread is.
+/// Lets one thread wait for SIGTERM and SIGINT. Create it before starting any other thread.
 struct StopSignals {
   private var signals = sigset_t()
 

@@ -6,7 +6,6 @@ struct Environment: Sendable {
 
   init(_ variables: [String: String] = [:]) { self.variables = variables }
 
-  /// What this process was started with.
   static func ofProcess() -> Environment { Environment(ProcessInfo.processInfo.environment) }
 
   subscript(name: String) -> String? { variables[name] }

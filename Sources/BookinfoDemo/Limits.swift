@@ -14,7 +14,7 @@ enum Limits {
   static let userNameBytes = 256
   /// Products whose ratings were posted and are kept in memory. Beyond: 503.
   static let postedRatings = 1_000
-  /// Digits of a product number that every implementation of the services still holds exactly (2^53).
+  /// The most digits in a product id, so that every Bookinfo implementation represents it exactly (below 2^53).
   static let productDigits = 15
   /// Extra calls to reviews for one page (`FLOOD_FACTOR`).
   static let floodFactor = 10_000

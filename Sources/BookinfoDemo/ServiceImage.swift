@@ -1,6 +1,6 @@
 import Primitives
 
-/// What a container image of Bookinfo is: a service with the environment its version sets.
+/// The equivalent of a Bookinfo container image: a service plus the environment variables of its version.
 struct ServiceImage: Sendable {
   let service: any Service
   /// How long an idle connection is kept: 2 seconds on productpage, as gunicorn does.
@@ -22,7 +22,7 @@ struct ServiceImage: Sendable {
     }
   }
 
-  /// The variables a version's image sets, with those of its deployment that choose the database.
+  /// Returns the environment variables that a version's container image sets, plus those that select the database.
   static func defaults(_ service: ServiceName, version: String) -> [String: String] {
     switch (service, version) {
     case (.reviews, "v1"): ["ENABLE_RATINGS": "false"]
@@ -50,7 +50,7 @@ struct ServiceImage: Sendable {
 }
 
 extension Environment {
-  /// These variables where the environment does not set them.
+  /// Returns the environment with these defaults for any unset variables.
   func withDefaults(_ defaults: [String: String]) -> Environment {
     Environment(variables.merging(defaults) { own, _ in own })
   }

@@ -5,7 +5,7 @@ import Consensus
 import Primitives
 import Transport
 
-/// The version of this program. It rises with each release and with each new data format; links have a number of their own.
+/// The program's version, raised with each release and each new data format. The link protocol is versioned separately.
 public enum MeshVersion {
   public static let version = "0.5.0"
   /// The formats of data directories, backups and tokens that this version reads.

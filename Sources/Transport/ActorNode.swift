@@ -1,4 +1,5 @@
 import Distributed
+internal import FoundationEssentials
 import Networking
 import Primitives
 import Synchronization
@@ -9,7 +10,7 @@ public final class ActorNode: Sendable {
   /// Where the node listens, with the port that the kernel chose if 0 was asked for.
   public let address: String
   package let network: LinkNetwork
-  private let mistakes: PeerMistakes
+  private let events: LinkObserver
   /// The node keeps itself alive until it is stopped, because its thread goes on using the links.
   private let running: Mutex<ActorNode?> = Mutex(nil)
 
@@ -17,17 +18,20 @@ public final class ActorNode: Sendable {
   ///
   /// - Parameters:
   ///   - address: an IP address and a port, such as `10.0.0.1:7001`.
-  ///   - peers: the addresses of the nodes to link to, by name. The node's own name may be among them.
+  ///   - peers: `HOST:PORT` of the nodes to link to, by name. The node's own name may be among them.
   ///   - secret: at least 16 random bytes. Whoever has them may call every listed function.
   public init(name: String, address: String, peers: [String: String] = [:], secret: String) throws {
+    // SWIM recognises a restart by a higher incarnation.
+    let incarnation = UInt64(Date().timeIntervalSince1970 * 1000)
     let local = try LocalNode(
-      name: NodeName(name), cluster: DNSLabel("actors"), incarnation: .random(in: 1...(.max)), trustDomain: "actors",
+      name: NodeName(name), cluster: DNSLabel("actors"), incarnation: incarnation, trustDomain: "actors",
       address: SocketAddress(parsing: address))
-    let addresses = try Dictionary(uniqueKeysWithValues: peers.map { try (NodeName($0), SocketAddress(parsing: $1)) })
-    mistakes = PeerMistakes(addresses)
+    let addresses = try Dictionary(
+      uniqueKeysWithValues: peers.map { try (NodeName($0), SocketAddress.lookUp($1, family: local.address.family)[0]) })
+    events = LinkObserver(addresses)
     network = try LinkNetwork(
       loop: EventLoop(name: "links"), local: local, credentials: Self.credentials(of: local, secret: secret),
-      events: mistakes.note)
+      events: events.note)
     system = SocketActorSystem(carrier: network)
     self.address = try network.listen().description
     network.setPeers(addresses)
@@ -36,7 +40,7 @@ public final class ActorNode: Sendable {
     running.withLock { $0 = self }
   }
 
-  /// Peers believe the secret alone, and the keys end with the process. So the certificates are valid whatever a clock shows.
+  /// Peers trust only the secret, and the keys die with the process, so the certificates are valid at any clock time.
   static func credentials(of node: LocalNode, secret: String) throws -> LinkCredentials {
     let lifetime = Int64(1_000 * 365 * 86_400)
     let signer = try CertificateSigner.selfSigned(trustDomain: node.trustDomain, node: node.name, now: 0, lifetime: lifetime)
@@ -50,20 +54,41 @@ public final class ActorNode: Sendable {
 
   /// The actor of a type on a node. Waits for another node and its actor to start, for as long as a call may take.
   public func find<Act: MeshActor>(_ type: Act.Type, on name: String) async throws -> Act {
-    let actor = try Act.on(NodeName(name), using: system)
-    guard actor.id.node != system.node else { return actor }
+    try await find(type, named: nil, on: name)
+  }
+
+  /// Finds an actor by the name that `makeActor` gave it.
+  public func find<Act: MeshActor>(_ type: Act.Type, named instance: String?, on node: String) async throws -> Act {
+    let id = try MeshActorID(node: NodeName(node), name: instance.map(Act.name(ofInstance:)) ?? Act.name)
     let deadline = RemoteCall.outboundDeadline(now: .now)
+    if id.node != system.node {
+      try await retry(until: deadline) {
+        do {
+          try await RemoteCall.with(timeout: deadline - .now) { try await system.reach(id) }
+        } catch {
+          throw events.mistake(about: id.node) ?? error
+        }
+      }
+    }
+    return try Act.resolve(id: id, using: system)
+  }
+
+  /// Repeats an attempt while the node runs and waiting may help. It stops early enough to throw the cause instead of a timeout.
+  package nonisolated(nonsending) func retry<Value>(
+    until deadline: ContinuousClock.Instant, pause: Duration = LinkLimits.redial.initial,
+    _ attempt: nonisolated(nonsending) () async throws -> Value
+  ) async throws -> Value {
     while true {
       do {
-        try await RemoteCall.with(timeout: deadline - .now) { try await system.reach(actor.id) }
-        return actor
+        return try await attempt()
       } catch let error as MeshError where error.retryable || error.code == .unknownActor {
-        if let mistake = mistakes[actor.id.node] { throw mistake }
-        guard running.withLock({ $0 != nil }), .now + LinkLimits.redial.initial * 5 < deadline else { throw error }
-        try await Task.sleep(for: LinkLimits.redial.initial)
+        guard running.withLock({ $0 != nil }), .now + pause + LinkLimits.redial.initial * 4 < deadline else { throw error }
+        try await Task.sleep(for: pause)
       }
     }
   }
+
+  package func onLinkEvent(_ handler: @escaping @Sendable (LinkEvent) -> Void) { events.handler.withLock { $0 = handler } }
 
   /// Fails the open calls, ends the links and frees the port.
   public func stop() async {
@@ -75,19 +100,20 @@ public final class ActorNode: Sendable {
   }
 }
 
-/// The refusals of the latest attempts to reach each peer, where waiting does not help.
-private final class PeerMistakes: Sendable {
+/// Forwards link events, and remembers each peer's latest refusal if a retry would not help.
+private final class LinkObserver: Sendable {
+  let handler = Mutex<(@Sendable (LinkEvent) -> Void)?>(nil)
   private let peers: [NodeName: SocketAddress]
   private let latest = Mutex<[NodeName: MeshError]>([:])
 
   init(_ peers: [NodeName: SocketAddress]) { self.peers = peers }
 
-  subscript(node: NodeName) -> MeshError? { latest.withLock { $0[node] } }
+  func mistake(about node: NodeName) -> MeshError? { latest.withLock { $0[node] } }
 
   func note(_ event: LinkEvent) {
+    handler.withLock { $0 }?(event)
     switch event {
-    case .refused(.joinSecretMismatch, _, _, let address, _):
-      note(MeshError(.unauthorized, "the node at \(address) has another secret; give all nodes the same one"), at: address)
+    case .refused(.joinSecretMismatch, _, _, let address, _): note(.wrongSecret(at: address), at: address)
     case .refused(.identityMismatch, _, let found?, let address, _):
       note(MeshError(.invalid, "the node at \(address) is named '\(found)'; correct this node's peers"), at: address)
     case .up(let node, _, _, _), .failed(let node?, _, _): latest.withLock { $0[node] = nil }
@@ -97,5 +123,11 @@ private final class PeerMistakes: Sendable {
 
   private func note(_ mistake: MeshError, at address: SocketAddress) {
     for peer in peers where peer.value == address { latest.withLock { $0[peer.key] = mistake } }
+  }
+}
+
+extension MeshError {
+  static func wrongSecret(at address: SocketAddress) -> MeshError {
+    MeshError(.unauthorized, "the node at \(address) has another secret; give all nodes the same one")
   }
 }

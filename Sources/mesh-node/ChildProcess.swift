@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Primitives
 
-/// A program this process started and has to end.
+/// A child process that this process started and must terminate.
 struct ChildProcess: Sendable {
   let pid: pid_t
 
@@ -13,26 +13,23 @@ struct ChildProcess: Sendable {
   ///   - user: whose rights it has; nil: those of this process.
   ///   - inForeground: it stays in this process's group instead, and so keeps the terminal; it also inherits open descriptors.
   init(
-    _ arguments: [String], environment: [String: String], directory: String? = nil, output: Int32 = -1,
+    _ arguments: [String], environment: [String: String], output: Int32 = -1,
     diesWithParent: Bool = false, user: HostUser? = nil, inForeground: Bool = false
   ) throws {
     guard let program = arguments.first else { throw CommandFailure("no command to start") }
     let variables = environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
     let pid = withCStrings(arguments) { argumentPointers in
       withCStrings(variables) { variablePointers in
-        program.withCString { programPointer in
-          func spawn(_ directoryPointer: UnsafePointer<CChar>?) -> pid_t {
-            var command = cl_command(
-              program: programPointer, arguments: argumentPointers, environment: variablePointers,
-              directory: directoryPointer, standard_output: output, standard_error: output, dies_with_parent: diesWithParent)
-            let start = inForeground ? cl_spawn_in_foreground : cl_spawn_as
-            guard let user else { return start(&command, nil) }
-            return user.groups.withUnsafeBufferPointer { groups in
-              var rights = cl_user(user: user.id, group: user.group, groups: groups.baseAddress, group_count: groups.count)
-              return start(&command, &rights)
-            }
+        program.withCString { programPointer -> pid_t in
+          var command = cl_command(
+            program: programPointer, arguments: argumentPointers, environment: variablePointers,
+            directory: nil, standard_output: output, standard_error: output, dies_with_parent: diesWithParent)
+          let start = inForeground ? cl_spawn_in_foreground : cl_spawn_as
+          guard let user else { return start(&command, nil) }
+          return user.groups.withUnsafeBufferPointer { groups in
+            var rights = cl_user(user: user.id, group: user.group, groups: groups.baseAddress, group_count: groups.count)
+            return start(&command, &rights)
           }
-          return directory?.withCString { spawn($0) } ?? spawn(nil)
         }
       }
     }
@@ -45,7 +42,7 @@ struct ChildProcess: Sendable {
     kill(-pid, number)
   }
 
-  /// How it ended, or nil while it runs. Reaps it: ask no more after a result.
+  /// The exit reason, or nil while the process runs. This reaps the process, so do not call it again after a result.
   func poll() -> ExitReason? {
     var status: Int32 = 0
     let result = waitpid(pid, &status, WNOHANG)

@@ -1,12 +1,11 @@
 import CLinux
 import Cluster
 import Glibc
-import Nodes
-import Primitives
+import MeshObjects
 
 /// A text file in the person's own editor: `$VISUAL`, else `$EDITOR`, else vi, as git and kubectl choose.
 struct Editor {
-  /// Only its owner reads it.
+  /// The path of the file, which only its owner can read.
   let path: String
   private let command: String
 
@@ -22,20 +21,16 @@ struct Editor {
 
   func remove() { unlink(path) }
 
-  /// Shows `text` and returns what it has become.
+  /// Opens `text` in the editor and returns the edited text.
   func edit(_ text: String) throws -> String {
     do { try replaceFile(path, with: Array(text.utf8), mode: 0o600) } catch { throw CommandFailure("\(path): \(error)") }
     let code = try run()
     guard code == 0 else { throw CommandFailure("the editor '\(command)' ended with \(code); nothing was changed") }
-    let bytes: [UInt8]
-    do { bytes = try readFile(path, bytesMax: FileLimits.configurationBytesMax) } catch {
-      throw CommandFailure("\(path): \(error)")
-    }
-    do { return String(decoding: try SavedText.utf8(bytes), as: UTF8.self) } catch { throw CommandFailure("\(path):\(error)") }
+    return String(decoding: try ConfigSources.source(path, reading: path).bytes, as: UTF8.self)
   }
 
-  /// In this process's group, so that the terminal is the editor's; the shell parts a command such as `code --wait`.
-  /// Ctrl-C is the editor's meanwhile, as in git.
+  /// Runs the editor in this process group, so that it owns the terminal and gets Ctrl-C, as in git. A shell splits commands such
+  /// as `code --wait`.
   private func run() throws -> Int32 {
     var attributes = posix_spawnattr_t()
     posix_spawnattr_init(&attributes)

@@ -37,20 +37,19 @@ final class ForegroundCommand {
     do {
       child = try ChildProcess(command, environment: environment, diesWithParent: true, user: user, inForeground: true)
     } catch {
-      let failure = error as? CommandFailure
-      Terminal.errorLine(Terminal.styled("error: ", .red) + (failure?.message ?? "\(error)"))
-      // As shells report it.
-      return .status(failure?.code == ENOENT ? 127 : 126)
+      Terminal.errorLine(Terminal.styled("error: ", .red) + "\(error)")
+      // Use the same exit codes as shells.
+      return .status((error as? CommandFailure)?.code == ENOENT ? 127 : 126)
     }
     var reported: String?
     while true {
       for (signal, isFromKernel) in Signals.pendingWithOrigin() where Self.forwardedSignals.contains(signal) {
-        // The terminal's keys signal the whole process group; a hangup may reach only the session's leader.
+        // Do not forward terminal key signals, which reach the whole process group. SIGHUP may reach only the session leader.
         if !isFromKernel || signal == SIGHUP { kill(child.pid, signal) }
       }
       if let reason = child.poll() { return reason }
       do { try keepRegistered() } catch {
-        let message = (error as? AdminFailure)?.message ?? "\(error)"
+        let message = "\(error)"
         if message != reported { Terminal.errorLine("mesh-node: \(command[0]) is outside the mesh: \(message)") }
         reported = message
       }
@@ -75,7 +74,7 @@ final class ForegroundCommand {
 }
 
 extension ChildProcess.ExitReason {
-  /// Ends this process in the same way.
+  /// Ends this process with the same exit status or signal.
   func imitate() -> Never {
     switch self {
     case .status(let code): cl_end_process(code)

@@ -1,7 +1,7 @@
 import Glibc
 import Primitives
 
-/// A user of this host, for a command that shall not have the rights of whoever starts it.
+/// A local user account, for running a command as someone other than the caller.
 struct HostUser: Sendable {
   private static let noGroup: gid_t = 65_534
 
@@ -9,7 +9,7 @@ struct HostUser: Sendable {
   let home: String
   let id: uid_t
   let group: gid_t
-  /// All of the user's, `group` included.
+  /// All of the user's groups, including `group`.
   let groups: [gid_t]
 
   /// - Parameter text: a name, or a number, which needs no entry in the user database.
@@ -17,7 +17,7 @@ struct HostUser: Sendable {
     let number = parseDecimal(text.utf8, max: UInt64(uid_t.max) - 1)
     guard let entry = getpwnam(text) ?? number.flatMap({ getpwuid(uid_t($0)) }), let name = entry.pointee.pw_name else {
       guard let number else { throw CommandFailure("this host has no user '\(text)'; create it: useradd --system \(text)") }
-      // A group that has the same number is somebody else's.
+      // Use the user id as the group id, unless a group with that id exists, which belongs to somebody else.
       let own = getgrgid(gid_t(number)) == nil ? gid_t(number) : Self.noGroup
       self.name = text
       home = "/"
@@ -38,7 +38,7 @@ struct HostUser: Sendable {
     self.groups = Array(groups.prefix(Int(count)))
   }
 
-  /// nil when that is the user of this process.
+  /// Returns nil if the named user is this process's user.
   static func other(named name: String, toStart program: String) throws -> HostUser? {
     let user = try HostUser(name)
     if user.id == geteuid() { return nil }

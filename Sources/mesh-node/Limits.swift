@@ -4,7 +4,7 @@ import Primitives
 enum CommandLineLimits {
   /// The rows of `explain --latest`, which should fit a screen.
   static let failuresShownMax: Int = 20
-  /// Of those, the rows with one caller, workload and outcome, so that a frequent failure leaves room for others.
+  /// The most rows with the same caller, workload and outcome, so that a frequent failure leaves room for others.
   static let alikeFailuresShownMax: Int = 3
   /// Bytes of a node's answer: enough for every object of a full configuration.
   static let answerBytesMax = 256 << 20
@@ -12,15 +12,15 @@ enum CommandLineLimits {
   static let pageBytesMax = 16 << 20
   /// Bytes of a file with a join token or a JWT, and the blanks around it.
   static let tokenFileBytesMax = 65_536
-  /// Bytes of one file of an authority: chains have a few KiB, with text around them perhaps ten times that.
+  /// The size limit of one CA file. Chains have a few KiB, or perhaps ten times that with surrounding text.
   static let authorityFileBytesMax = 256 << 10
-  /// `node.json`, which says whose a data directory is: two names.
+  /// The limits for `node.json`, whose two names identify the owner of a data directory.
   static let nodeFile = JSONValue.Limits(bytes: 4_096, depth: 4, values: 16)
-  /// Hours of a time in an option. As nanoseconds, they still fit into 64 bits.
+  /// The longest duration option in hours, which still fits into 64 bits as nanoseconds.
   static let hoursMax: Int = 1_000_000
   /// Bytes of the values of one Secret. Encoded and sealed, they still fit into the 1 MiB of a stored object.
   static let secretBytesMax: Int = 512 << 10
-  /// Bytes of `/proc/locks`, which has some 60 for each lock of the host.
+  /// The most bytes read from `/proc/locks`, which has about 60 per lock.
   static let lockTableBytesMax: Int = 64 << 20
   /// Groups of a user: as many as Linux lets a process be in (`NGROUPS_MAX`).
   static let groupsMax = 65_536

@@ -3,7 +3,6 @@ import CLinux
 import Glibc
 import Networking
 import Nodes
-import Primitives
 
 /// The command line: finds the command, parses its options, runs it, and turns errors into words and exit codes.
 @main
@@ -13,7 +12,7 @@ struct MeshNode {
     DispatchLog.silence()
     let words = Array(ProgramArguments.all.dropFirst())
     if words.first == Shell.requestWord {
-      for line in Shell.reply(to: Array(words.dropFirst()), commands: CommandTree.commands) { Terminal.line(line) }
+      for line in Shell.reply(to: Array(words.dropFirst())) { Terminal.line(line) }
       ExitStatus.done.endProcess()
     }
     let invocation = Invocation(words)
@@ -29,7 +28,7 @@ struct MeshNode {
   private static func launch(_ command: Command, _ rest: [String], wantsFullHelp: Bool) -> Never {
     let name = command.name
     do {
-      // Before any other thread exists, so that all of them leave these signals to the descriptor.
+      // Install before any other thread exists, so that all threads block these signals and leave them to the descriptor.
       if name == Command.start.name { try Signals.install(adding: [NodeProcess.restartSignal]) }
       if [Command.run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
       if name == Command.exec.name { try Signals.install(adding: ForegroundCommand.forwardedSignals) }
@@ -55,14 +54,10 @@ struct MeshNode {
       try await command.run(arguments).endProcess()
     } catch let error as UsageError {
       finish(usage: error.message, command: name)
-    } catch let error as AdminFailure {
-      Terminal.errorLine(Terminal.styled("error: ", .red) + error.message)
-      for line in findingLines(error.findings) { Terminal.errorLine(line) }
-    } catch let error as CommandFailure {
-      Terminal.errorLine(Terminal.styled("error: ", .red) + error.message)
-      if let advice = error.advice?() { Terminal.errorLine(advice) }
     } catch {
       Terminal.errorLine(Terminal.styled("error: ", .red) + "\(error)")
+      for line in findingLines((error as? AdminFailure)?.findings ?? []) { Terminal.errorLine(line) }
+      if let advice = (error as? CommandFailure)?.advice?() { Terminal.errorLine(advice) }
     }
     ExitStatus.failed.endProcess()
   }

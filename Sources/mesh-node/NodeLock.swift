@@ -4,7 +4,7 @@ import Networking
 import Nodes
 import Primitives
 
-/// The lock of a node's data directory, seen from outside and without taking it.
+/// Inspects the lock on a node's data directory without acquiring it.
 struct NodeLock {
   let path: String
 
@@ -18,7 +18,7 @@ struct NodeLock {
       pid_t(recorded) != known,
       let table = try? readFile("/proc/locks", bytesMax: CommandLineLimits.lockTableBytesMax)
     else { return nil }
-    // The recorded id may be stale, or of another PID namespace, and then belongs to a stranger. The kernel has to confirm it.
+    // The recorded PID may be stale or from another PID namespace, so confirm it in the kernel's lock table.
     let isHolder = String(decoding: table, as: UTF8.self).split(separator: "\n").contains { line in
       let fields = line.split(separator: " ")
       return fields.count > 5 && fields[1] == "FLOCK" && fields[4] == "\(recorded)" && fields[5].hasSuffix(":\(status.st_ino)")

@@ -21,7 +21,7 @@ extension ClusterFile {
     return nil
   }
 
-  /// Writes files of a stopped node. Root writes those of the package's node as its user, who could not read them otherwise.
+  /// Writes a stopped node's files. For the packaged node, root writes as the node's user, who could not read them otherwise.
   func asOwner<Value>(_ write: () throws -> Value) throws -> Value {
     guard geteuid() == 0, resolved(dataDirectory).hasPrefix("\(InstalledNode.stateDirectory)/"),
       let user = try? HostUser(InstalledNode.user)

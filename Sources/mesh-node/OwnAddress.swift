@@ -9,15 +9,15 @@ import SnapshotModel
 /// The `address` and `listen` of a node that joins.
 struct OwnAddress {
   let address: String
-  /// The host's own, where a router translates `address`.
+  /// The host's own address, if `address` is behind NAT.
   private(set) var listen: String?
 
-  /// For each step of asking a member: a lost SYN is sent again after a second.
+  /// The timeout for each step of querying a member. It allows a lost SYN to be resent after one second.
   private static let waitMilliseconds: Int32 = 1500
   private static let contactsAsked: Int = 3
 
-  /// A translated address is taken only where it leads back to this host, and the members that are asked agree on it. So
-  /// hosts behind a shared NAT keep their own.
+  /// Uses a NAT address only if it leads back to this host and the queried members agree on it. Hosts behind a shared NAT
+  /// therefore keep their own addresses.
   init(joining token: JoinTokenText, _ arguments: Arguments) throws {
     let port: UInt16 = MeshPorts(of: token).mesh
     listen = arguments.value("listen")

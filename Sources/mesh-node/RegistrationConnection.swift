@@ -4,7 +4,7 @@ import Glibc
 
 /// The connection by which a process holds a workload's registration. Its owner opens it again when the node has restarted.
 final class RegistrationConnection {
-  /// A node that has forgotten who had which outbound port waits four of these for returning workloads
+  /// A node with no record of its outbound ports waits four such intervals for workloads to re-register
   /// (`LocalWorkloads.Timing.homecoming`).
   private static let retryInterval: Duration = .milliseconds(250)
 
@@ -27,7 +27,7 @@ final class RegistrationConnection {
   /// nil while it is closed.
   var descriptor: Int32? { stream?.descriptor }
 
-  /// It is closed, and the next attempt may be made.
+  /// Whether the connection is closed and the next attempt is due.
   var isDue: Bool { stream == nil && ContinuousClock.now >= nextAttempt }
 
   func open() throws {
@@ -36,7 +36,7 @@ final class RegistrationConnection {
     stream = try client.open(AdminAPI.register, request)
   }
 
-  /// Ends the registration. The next one is due at once.
+  /// Ends the registration, and allows an immediate reconnect.
   func close() {
     stream = nil
     nextAttempt = .now
@@ -69,10 +69,10 @@ final class RegistrationConnection {
 }
 
 extension WorkloadEventLine {
-  /// For a command that runs as the registered workload.
+  /// The environment variables for a command that runs as the registered workload.
   func environment(workloadSocket: String, user: HostUser?) -> [String: String] {
     var environment = currentEnvironment()
-    // A proxy of the caller's would lead past the mesh.
+    // An inherited proxy setting would bypass the mesh.
     environment["http_proxy"] = nil
     if let path = resolvedPath(workloadSocket) { environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(path)" }
     environment["MESH_NODE"] = node

@@ -16,7 +16,7 @@ enum Signals {
   /// The signals that have arrived.
   static func pending() -> [Int32] { pendingWithOrigin().map(\.number) }
 
-  /// The kernel sends the signals of a terminal's keys.
+  /// Signals from terminal keys, such as Ctrl-C, count as sent by the kernel.
   static func pendingWithOrigin() -> [(number: Int32, isFromKernel: Bool)] {
     var signals: [(Int32, Bool)] = []
     var isFromKernel = false

@@ -52,7 +52,7 @@ struct SystemService {
       throw CommandFailure("the node could not start: \(obstacle.finding)")
     }
     try replaceFile(path, with: Array(text.utf8), mode: 0o644)
-    // Whatever root's umask is.
+    // Set the mode explicitly, regardless of root's umask.
     chmod(path, 0o644)
     var restored: NodeRecovery.Restored?
     do {
@@ -62,7 +62,7 @@ struct SystemService {
       restored = try source.map { source in
         try file.asOwner { try NodeRecovery.restore(source, file: file, node: file.nodes[0]) }
       }
-      // The ports of restored Gateways may be taken on this host; that is mended better with the node running.
+      // The ports of restored Gateways may be in use on this host, which is easier to fix with the node running.
       return (
         try await start(file) { isDone($0) || (source != nil && $0.consensus.leader != nil && $0.uptimeSeconds > 5) }, restored
       )
@@ -95,7 +95,7 @@ struct SystemService {
   /// Why other members cannot call the node that has just joined; nil when they can, or none says.
   func reachabilityProblem() async throws -> String? {
     let client = Self.client(of: try ClusterFile(readingFile: InstalledNode.clusterFile))
-    // They may not have heard its address yet.
+    // Retry, since the other members may not know the new node's address yet.
     for _ in 0..<5 {
       guard let found = try? client.call(AdminAPI.reachability) else { break }
       if found.problem != nil || !found.reachedFrom.isEmpty { return found.problem }

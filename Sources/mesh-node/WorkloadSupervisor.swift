@@ -9,24 +9,25 @@ final class WorkloadSupervisor {
   private let command: [String]
   private let user: HostUser?
   private let stopTimeout: Duration
-  /// Where the application asks for a certificate.
+  /// The path of the SPIFFE Workload API socket.
   private let workloadSocket: String
   private var child: ChildProcess?
   /// The proxy address that the application was given.
   private var outboundProxy: String?
   private var stopping = false
-  /// The command is told to end so that it can start with another outbound proxy.
+  private var hasCrashed: Bool = false
+  /// Whether the command is being stopped so that it can restart with a new outbound proxy address.
   private var isRestarting = false
   private var stopDeadline: ContinuousClock.Instant?
   private var saidNodeIsAway = false
-  /// While the first health checks fail.
+  /// Set while the first health checks fail.
   private var listenerSearch: ListenerSearch?
-  /// Where the workload has a data plane of its own.
+  /// Set if the workload has its own xDS data plane.
   var xds: XDSLauncher?
-  /// The cluster file has a grant for this user, who therefore waits for the node.
+  /// Whether the cluster file has a grant for this user. If so, an unreachable node is awaited rather than an error.
   var isGranted = false
 
-  /// The registration ends with it.
+  /// The captured container, if any. The registration ends when it does.
   private let container: CapturedContainer?
 
   /// - Parameter network: the application's own.
@@ -37,6 +38,7 @@ final class WorkloadSupervisor {
     self.container = container
     self.workloadSocket = workloadSocket
     connection = RegistrationConnection(client: client, request: request, network: network, user: user)
+    if !command.isEmpty, request.port != 0 { connection.request.announcesEnd = true }
     self.command = command
     self.user = user
     self.stopTimeout = stopTimeout
@@ -47,7 +49,12 @@ final class WorkloadSupervisor {
   private var registration: WorkloadEventLine? { connection.registration }
 
   func run() throws -> ExitStatus {
-    defer { xds?.stop() }
+    defer {
+      xds?.stop()
+      if request.announcesEnd == true, !stopping, !hasCrashed, let registration, connection.descriptor != nil {
+        _ = try? client.withdraw(registration.workload, in: request.namespace)
+      }
+    }
     while true {
       for signal in Signals.pending() where signal == SIGTERM || signal == SIGINT || signal == SIGHUP { beginStop() }
       if let reason = child?.poll() {
@@ -98,7 +105,7 @@ final class WorkloadSupervisor {
       try connection.open()
       saidNodeIsAway = false
     } catch let error as CommandFailure {
-      // The registration would be refused for ever. A running application is not ended for that.
+      // Fail if the user lacks permission, since retrying would never succeed, unless the application is already running.
       if child == nil, !isGranted { try client.requirePermission(for: "run") }
       if registration == nil && child == nil && !saidNodeIsAway {
         for case let line? in [error.message, error.advice?(), "waiting for node \(client.node) …"] { Terminal.errorLine(line) }
@@ -111,7 +118,7 @@ final class WorkloadSupervisor {
   }
 
   private func handle(_ event: WorkloadEventLine) throws {
-    // `beginStop` has said so.
+    // `beginStop` has already reported the withdrawal.
     if stopping, event.event == "withdrawn" { return }
     Terminal.errorLine("\(event.workload) on \(event.node): \(event.event)\(event.detail.isEmpty ? "" : ", \(event.detail)")")
     listenerSearch = event.isCheckFailing == true && request.port != 0 ? ListenerSearch() : nil
@@ -132,12 +139,12 @@ final class WorkloadSupervisor {
     }
   }
 
-  /// The application's proxy address leads nowhere now, or would give it the identity of another workload.
+  /// Warns that the application's old proxy address is now dead, or would give it another workload's identity.
   private func tellOfNewProxy(_ old: String, _ remedy: String) {
     Terminal.errorLine("the outbound proxy of \(request.service) is no longer \(old): \(remedy)")
   }
 
-  /// Nothing, where its calls are captured.
+  /// Nil if the workload's calls are captured.
   private static func outboundProxy(_ event: WorkloadEventLine) -> String? {
     guard event.isCaptured != true, let address = event.outboundAddress, let port = event.outboundPort else { return nil }
     return "http://\(AddressForm.hostPort(address, port))"
@@ -151,7 +158,7 @@ final class WorkloadSupervisor {
     child = try ChildProcess(command, environment: environment, diesWithParent: true, user: user)
   }
 
-  /// Leave before stop: the workload is withdrawn, running requests finish, then the command is told to end.
+  /// Stops gracefully: withdraws the workload, lets in-flight requests finish, then signals the command.
   private func beginStop() {
     guard !stopping else {
       child?.signal(SIGKILL)
@@ -170,7 +177,11 @@ final class WorkloadSupervisor {
 
   private func commandEnded(_ reason: ChildProcess.ExitReason) -> ExitStatus {
     if stopping { return .done }
-    Terminal.errorLine("\(command[0]) ended (\(reason)); its workload is withdrawn")
+    // A JVM answers SIGTERM with the exit code 143.
+    let isClean = [.status(0), .status(143), .signal(SIGTERM), .signal(SIGINT), .signal(SIGHUP), .signal(SIGPIPE)].contains(
+      reason)
+    hasCrashed = !isClean && request.announcesEnd == true
+    Terminal.errorLine("\(command[0]) ended (\(reason)); its workload is \(hasCrashed ? "listed as crashed" : "withdrawn")")
     if reason == .status(0), request.port != 0 {
       Terminal.errorLine("if it has gone into the background, keep it in the foreground, as nginx -g 'daemon off;' does")
     }
@@ -179,7 +190,7 @@ final class WorkloadSupervisor {
 }
 
 extension AdminClient {
-  /// Returns the node's message, once the workload has answered its requests.
+  /// Drains the workload, and returns the node's message once its in-flight requests have finished.
   func withdraw(_ workload: String, in namespace: String) throws -> String {
     let body = ["workload": workload, "namespace": namespace]
     return try call(AdminAPI.withdraw, body, timeout: .seconds(15))["message"] ?? "withdrawn"

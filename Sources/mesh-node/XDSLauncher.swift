@@ -7,7 +7,7 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// The part of `run --xds` beside the application: the bootstrap file, gRPC's certificate files, and the Envoy process.
+/// Manages what `run --xds` needs besides the application: the bootstrap file, gRPC's certificate files and Envoy.
 final class XDSLauncher {
   struct Options {
     var role: XDSRole
@@ -20,7 +20,7 @@ final class XDSLauncher {
   private let options: Options
   private let client: AdminClient
   private let user: HostUser?
-  /// Only this process writes there.
+  /// The directory for the generated files, which only this process writes to.
   private var directory: String?
   private var written: [String: [UInt8]] = [:]
   private var envoy: ChildProcess?
@@ -31,11 +31,11 @@ final class XDSLauncher {
   private static let renewalInterval: Duration = .seconds(1)
   private static let grpcFile = "grpc-bootstrap.json"
   private static let envoyFile = "envoy-bootstrap.pb"
-  /// Belongs to Envoy's user.
+  /// The subdirectory for Envoy's admin socket, owned by Envoy's user.
   private static let adminDirectory = "admin"
   private static let adminSocket = "\(adminDirectory)/envoy.sock"
   private static let activeRequests = "/stats?filter=http.(inbound|gateway).*downstream_rq_active"
-  /// Envoy takes each option once, so those that the user names are left out. The drain time is Istio's.
+  /// Envoy rejects repeated options, so a default is omitted if the user sets it. The drain time is Istio's.
   private static let envoyDefaults = [
     ["--disable-hot-restart"], ["--concurrency", "2"], ["--log-level", "warn"], ["--drain-time-s", "45"],
     ["--drain-strategy", "immediate"],
@@ -47,7 +47,7 @@ final class XDSLauncher {
     self.user = user
   }
 
-  /// Starts the data plane at the first call, and keeps it supplied at later ones.
+  /// Starts the data plane on the first call, and keeps its files up to date on later calls.
   func maintain(_ registration: WorkloadEventLine, namespace: String) throws {
     if directory == nil { try start(registration, namespace: namespace) }
     if let reason = envoy?.poll() { throw CommandFailure("\(options.envoy[0]) ended (\(reason)); its workload is withdrawn") }
@@ -67,19 +67,17 @@ final class XDSLauncher {
       )
     }
     guard let proxy = sidecarProxy(registration) else { return written.keys.contains { $0 != Self.grpcFile } }
-    let family = proxy.ip?.isV6 == true ? AF_INET6 : AF_INET
-    guard let connection = try? BlockingConnection(family: family, timeout: .seconds(1)) else { return false }
-    return withExtendedLifetime(connection) { proxy.withSockaddr { connect(connection.descriptor, $0, $1) } == 0 }
+    return (try? BlockingConnection(to: proxy, timeout: .seconds(1))) != nil
   }
 
-  /// Variables of the application.
+  /// The environment variables to set for the application.
   func environment(_ registration: WorkloadEventLine) -> [String: String] {
     if let proxy = sidecarProxy(registration) { return ["http_proxy": "http://\(proxy)"] }
     // An empty `grpc_proxy` keeps gRPC from using `http_proxy`.
     return ["GRPC_XDS_BOOTSTRAP": path(Self.grpcFile), "GRPC_EXPERIMENTAL_XDS_SNI": "true", "grpc_proxy": ""]
   }
 
-  /// Lets the requests finish that Envoy has taken, which its node does not see.
+  /// Lets Envoy's in-flight requests finish, which the node cannot see.
   func drain(within limit: Duration) {
     guard envoy != nil else { return }
     let admin = AdminClient(node: "envoy", socketPath: path(Self.adminSocket))
@@ -147,7 +145,7 @@ final class XDSLauncher {
     return path
   }
 
-  /// The file is the application's before it has its name.
+  /// The file is given to the application's user before it is renamed into place.
   private func write(_ name: String, _ bytes: [UInt8]) throws {
     guard written[name] != bytes else { return }
     let draft = path("\(name).new")

@@ -1,6 +1,6 @@
-/// The files of this folder, held by the program: the demo runs where there is no folder.
+/// This folder's files, embedded in the binary so that the demo runs without the folder.
 public enum BookinfoConfiguration {
-  /// Each with its path in the folder.
+  /// The contents of each file, with its path relative to the folder.
   public static let files: [(path: String, bytes: [UInt8])] = [
     ("services.yaml", PackageResources.services_yaml),
     ("destination-rules.yaml", PackageResources.destination_rules_yaml),

@@ -10,7 +10,7 @@ enum BSON: Hashable, Sendable {
   case bool(Bool)
   case int32(Int32)
   case int64(Int64)
-  /// A type that is not looked into.
+  /// A value of a type that is skipped instead of decoded.
   case other
 
   struct Member: Hashable, Sendable {
@@ -23,7 +23,7 @@ enum BSON: Hashable, Sendable {
     return members.first { $0.name == name }?.value
   }
 
-  /// The value as JSON writes it; nil for what is no number or text.
+  /// The value as JSON, or nil if it is neither a number nor a string.
   var json: JSON? {
     switch self {
     case .int32(let value): .integer(value)

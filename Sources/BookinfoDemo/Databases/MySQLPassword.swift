@@ -1,11 +1,11 @@
 import COpenSSL
 
-/// Proofs of a MySQL password for the server's 20-byte challenge.
+/// The MySQL authentication methods, which hash the password with the server's 20-byte challenge.
 enum MySQLPassword: String {
   case native = "mysql_native_password"
   case cachingSHA2 = "caching_sha2_password"
 
-  /// Nothing for an empty password, else a digest that shows the password was known.
+  /// Returns a digest that proves knowledge of the password, or no bytes for an empty password.
   func proof(_ password: String, challenge: [UInt8]) -> [UInt8] {
     guard !password.isEmpty else { return [] }
     let once = digest(Array(password.utf8))
@@ -18,8 +18,8 @@ enum MySQLPassword: String {
     return zip(once, mask).map { $0 ^ $1 }
   }
 
-  /// The password itself for the server that has this key (`caching_sha2_password`, full authentication): masked with the challenge
-  /// and sealed with RSA-OAEP. Nil when the key cannot be used.
+  /// Encrypts the password for `caching_sha2_password` full authentication: masks it with the challenge, then applies RSA-OAEP
+  /// with the server's public key. Returns nil if the key is unusable.
   static func sealed(_ password: String, challenge: [UInt8], publicKey pem: [UInt8]) -> [UInt8]? {
     guard !challenge.isEmpty, let source = BIO_new_mem_buf(pem, Int32(clamping: pem.count)) else { return nil }
     defer { BIO_free(source) }

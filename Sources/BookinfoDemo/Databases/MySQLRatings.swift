@@ -18,7 +18,7 @@ struct MySQLRatings: RatingsDatabase {
     self.timeout = timeout
   }
 
-  /// The original forgets the status when it cannot connect, so that answer is a 200.
+  /// Istio's Bookinfo forgets to set the status when it cannot connect, so that error response is a 200.
   func firstTwoRatings() throws(RatingsDatabaseError) -> (first: JSON, second: JSON) {
     var session: MySQLSession
     do {
@@ -38,7 +38,7 @@ struct MySQLRatings: RatingsDatabase {
   }
 }
 
-/// What a MySQL server refused, in its words.
+/// An error message from the MySQL server.
 struct MySQLError: Error, Hashable, CustomStringConvertible {
   let description: String
 }
@@ -94,7 +94,7 @@ struct MySQLSession {
     try finishLogIn(password: password, challenge: greeting.challenge)
   }
 
-  /// Follows the server through a change of method, and through what caching_sha2 says of the password, until it says OK.
+  /// Handles authentication method switches and caching_sha2 status packets until the server sends OK.
   private mutating func finishLogIn(password: String, challenge: [UInt8]) throws {
     var challenge = challenge
     for _ in 0..<4 {
@@ -103,7 +103,7 @@ struct MySQLSession {
       case 0x00: return
       case 0x01 where packet == [0x01, 0x03]: continue
       case 0x01 where packet == [0x01, 0x04]:
-        // Nobody has logged in since the server started: it wants the password itself, for the key that it gives.
+        // The first login after a server start needs the password itself, so request the public key to encrypt it.
         try write([0x02])
         let key = Array(try read().dropFirst())
         guard let sealed = MySQLPassword.sealed(password, challenge: challenge, publicKey: key) else {

@@ -43,7 +43,7 @@ enum CallError: Error, Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Where calls to other services go: the network, or a test's table.
+/// The transport for calls to other services: the network, or a stub in tests.
 protocol Backend: Sendable {
   func get(_ call: BackendCall) throws(CallError) -> HTTPResponse
 }

@@ -15,7 +15,7 @@ struct HTTPConnection {
     reader = RequestReader(bodyBytesMax: Limits.bodyBytes)
   }
 
-  /// Until the client leaves, idles too long, errs, or the server stops.
+  /// Serves requests until the client disconnects, idles too long or causes an error, or the server stops.
   mutating func serve() {
     do {
       while let request = try nextRequest() {
@@ -48,7 +48,7 @@ struct HTTPConnection {
     }
   }
 
-  /// False when the connection ends.
+  /// Responds to the request. Returns false if the connection must close.
   private func answer(_ request: HTTPRequest) -> Bool {
     let response = server.service.respond(to: request)
     guard holdBack(server.service.delay(of: request)) else { return false }
@@ -56,7 +56,7 @@ struct HTTPConnection {
     return write(response, withBody: request.method != "HEAD", keepAlive: keepAlive) && keepAlive
   }
 
-  /// Waits; false when the client leaves meanwhile, so that nobody's answer keeps a connection.
+  /// Delays the response. Returns false if the client disconnects meanwhile, so that its connection is freed.
   private func holdBack(_ delay: Duration) -> Bool {
     guard delay > .zero else { return true }
     return stream.poll(Int32(bitPattern: CL_EPOLLRDHUP), orReadable: -1, until: .now() + delay) == .timedOut
@@ -65,7 +65,7 @@ struct HTTPConnection {
   @discardableResult
   private func write(_ response: HTTPResponse, withBody: Bool = true, keepAlive: Bool) -> Bool {
     var response = response
-    response.headers.add("date", httpDate(time(nil)))
+    response.headers.add("date", UTCTime.httpDate(seconds: time(nil)))
     response.keepsAlive = keepAlive
     let unwritable = HTTPResponse(status: 500, text: "the answer has a field that cannot be sent\n")
     guard let bytes = response.serialized(withBody: withBody) ?? unwritable.serialized(withBody: withBody) else { return false }

@@ -12,7 +12,7 @@ final class HTTPServer: Sendable {
     var idleTimeout = Duration.seconds(30)
     /// From the first byte of a request to its last.
     var requestTimeout = Duration.seconds(10)
-    /// For writing an answer.
+    /// The timeout for writing a response.
     var writeTimeout = Duration.seconds(10)
     /// How long `stop` waits for running requests: longer than the slowest of them (10 s, ratings for black stars).
     var drainTimeout = Duration.seconds(12)

@@ -24,14 +24,14 @@ struct NetworkBackend: Backend {
   private func connect(_ call: BackendCall, until deadline: Instant) throws(CallError) -> any ByteStream {
     let proxy = proxies.proxy(host: call.host, isEncrypted: call.isEncrypted)
     if let proxy, !call.isEncrypted { return try TCPStream.connect(host: proxy.host, port: proxy.port, until: deadline) }
-    // Nothing can have come early: in TLS the client speaks first.
+    // No bytes can have been buffered before the handshake, because in TLS the client sends first.
     let stream = try TCPStream.connect(host: call.host, port: call.port, through: proxy, until: deadline).stream
     return call.isEncrypted ? try TLSStream(over: stream, host: call.host, until: deadline) : stream
   }
 
   // MARK: Asking
 
-  /// In origin form, or in absolute form to a proxy (RFC 9112 3.2.2). The port is left out where it is the scheme's own.
+  /// Serialises the request in origin form, or in absolute form for a proxy (RFC 9112 3.2.2). A default port is omitted.
   private func request(for call: BackendCall) throws(CallError) -> [UInt8] {
     let host = call.host.contains(":") ? "[\(call.host)]" : call.host
     let authority = call.port == (call.isEncrypted ? 443 : 80) ? host : "\(host):\(call.port)"

@@ -3,7 +3,7 @@ import Primitives
 /// Why a stream of bytes could not go on.
 enum StreamError: Error, Hashable, Sendable {
   case timedOut
-  /// The other side ended or reset the connection, or TLS failed; in words.
+  /// The peer closed or reset the connection, or TLS failed. The string describes the error.
   case broken(String)
 }
 

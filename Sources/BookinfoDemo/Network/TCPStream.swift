@@ -50,7 +50,7 @@ final class TCPStream: ByteStream {
 
   enum Event: Hashable {
     case ready, timedOut
-    /// The other descriptor became readable first.
+    /// The `orReadable` descriptor passed to `poll` became readable before the socket was ready.
     case interrupted
   }
 
@@ -71,7 +71,7 @@ final class TCPStream: ByteStream {
     }
   }
 
-  /// Ends our side, then takes what the peer still sends for a moment, so that a last answer is not lost to a reset.
+  /// Half-closes the socket and briefly drains it, so that a reset does not discard the last response.
   func endAfterAnswer() {
     shutdown(descriptor, Int32(SHUT_WR))
     let deadline = Instant.now() + .seconds(1)
@@ -80,7 +80,7 @@ final class TCPStream: ByteStream {
   }
 }
 
-/// The system's words for an error number.
+/// Returns the system's message for an `errno` value.
 func systemError(_ number: Int32) -> String {
   strerror(number).map { String(cString: $0) } ?? "error \(number)"
 }

@@ -63,7 +63,7 @@ final class TLSStream: ByteStream {
     _ = try retrying(until: deadline) { SSL_write(session, bytes, Int32(clamping: bytes.count)) }
   }
 
-  /// Repeats an operation until it stops asking for the socket; 0 when the peer closed the session.
+  /// Retries a TLS operation while it would block. Returns 0 if the peer closed the session.
   private func retrying(until deadline: Instant, _ operation: () -> Int32) throws(StreamError) -> Int32 {
     while true {
       ERR_clear_error()

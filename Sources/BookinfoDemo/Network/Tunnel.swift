@@ -14,7 +14,7 @@ extension TCPStream {
     return (stream, try stream.openTunnel(to: "\(name):\(port)", until: deadline))
   }
 
-  /// Asks the proxy at the other end for a tunnel; what came behind its answer.
+  /// Requests a CONNECT tunnel from the proxy, and returns any bytes that followed its response.
   private func openTunnel(to target: String, until deadline: Instant) throws(CallError) -> [UInt8] {
     var head = ResponseHead()
     var bytes: [UInt8] = []

@@ -1,4 +1,4 @@
-/// Text as HTML shows it: safe between tags and inside quoted attributes.
+/// Escapes text for use between HTML tags and inside quoted attributes.
 func escaped(_ text: String) -> String {
   var html = ""
   for scalar in text.unicodeScalars {

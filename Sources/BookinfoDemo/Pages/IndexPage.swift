@@ -1,4 +1,4 @@
-/// The page at `/`: what the application consists of, and the way in.
+/// The landing page at `/`, which lists the application's services.
 enum IndexPage {
   private static let services = [
     ("productpage", "draws the page", "details, reviews"),

@@ -117,7 +117,7 @@ struct ProductView {
       """
   }
 
-  /// Stars, or why there are none; nothing for zero stars or a version that does not rate.
+  /// Renders the stars or an error message. Renders nothing for zero stars or a version without ratings.
   private static func rating(_ rating: JSON?) -> String {
     if let stars = rating?["stars"]?.integer, stars > 0 {
       let filled = min(stars, starsMax)
@@ -134,7 +134,7 @@ struct ProductView {
 
   private static let starsMax = 5
 
-  /// Clients of Bookinfo look for this id text; as `data-id` it may stand more than once in valid HTML.
+  /// Bookinfo's clients search for this id. It is a `data-id`, which may repeat in valid HTML.
   private static let filledStar = star(dataID: "glyphicon glyphicon-star", fill: "currentColor")
   private static let outlineStar = star(dataID: "glyphicon glyphicon-star-empty", fill: "none")
 

@@ -33,7 +33,7 @@ struct StaticFile: Sendable {
   }
 }
 
-/// The mark of the shop: an open book.
+/// The shop's logo, an open book.
 enum Icon {
   static let text = """
     <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">

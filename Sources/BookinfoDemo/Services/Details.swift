@@ -3,7 +3,7 @@ import Primitives
 
 /// The facts about the book; version 2 asks a public book service for them.
 struct Details: Service {
-  /// Where version 2 asks, and how.
+  /// The settings for the external book API that version 2 calls.
   struct ExternalBookService: Hashable, Sendable {
     var isEncrypted: Bool
     static let host = "www.googleapis.com"

@@ -1,7 +1,7 @@
 import HTTPCodec
 import Primitives
 
-/// The fields of an incoming request that travel on with every call it causes (Istio: "distributed tracing", Bookinfo).
+/// The request headers that are propagated to every outgoing call (Istio: "distributed tracing", Bookinfo).
 enum ForwardedHeaders {
   static let common = [
     "x-request-id", "x-ot-span-context", "x-datadog-trace-id", "x-datadog-parent-id", "x-datadog-sampling-priority",
@@ -10,11 +10,11 @@ enum ForwardedHeaders {
   ]
   static let b3 = ["x-b3-traceid", "x-b3-spanid", "x-b3-parentspanid", "x-b3-sampled", "x-b3-flags"]
 
-  /// What details and reviews pass on: all of them and `end-user`, as received.
+  /// Returns the headers that details and reviews propagate unchanged: the common headers and `end-user`.
   static func fromService(_ incoming: [HTTPField]) -> [HTTPField] { select(common + b3 + ["end-user"], from: incoming) }
 
-  /// What productpage passes on: `end-user` is the user of the session and never what the client sent; of B3 the trace
-  /// id, span id and sampling decision, when the ids are well-formed.
+  /// Returns the headers that productpage propagates. `end-user` comes from the session, never from the client. The B3 trace id,
+  /// span id and sampling decision are included if the ids are well-formed.
   static func fromProductPage(_ incoming: [HTTPField], user: String?) -> [HTTPField] {
     var outgoing = select(common, from: incoming)
     if isB3ID(incoming["x-b3-traceid"], digits: [16, 32]), isB3ID(incoming["x-b3-spanid"], digits: [16]) {

@@ -12,7 +12,7 @@ struct ProductPage: Service {
   let backend: any Backend
   let results = RequestResults()
 
-  /// A deliberate bug of Bookinfo: shorter than what reviews allows ratings, and reviews is tried twice.
+  /// A deliberate Bookinfo bug: this timeout is shorter than that from reviews to ratings, and reviews is tried twice.
   static let timeouts = CallTimeouts.both(.seconds(3))
 
   init(
@@ -78,7 +78,7 @@ struct ProductPage: Service {
 
 // MARK: - Backends
 
-/// The status a backend call ended with, and its document: the answer's, or an apology.
+/// The final status of a backend call, with the response's JSON or an error message.
 struct BackendResult: Hashable, Sendable {
   var status: Int
   var document: JSON
@@ -98,7 +98,7 @@ extension ProductPage {
     get("ratings", from: ratings, target: "/ratings/\(product)", headers: headers, attempts: 1)
   }
 
-  /// Counted once, with the status of the last attempt; no answer at all is 500.
+  /// Calls a backend and counts the call once, with the last attempt's status, or 500 if there was no response.
   private func get(
     _ app: String, from address: ServiceAddress, target: String, headers: [HTTPField], attempts: Int
   ) -> BackendResult {
@@ -162,7 +162,7 @@ extension ProductPage {
   private static let expiredCookie =
     "\(SessionSigner.cookieName)=; Expires=Thu, 01 Jan 1970 00:00:00 GMT; Max-Age=0; HttpOnly; Path=/; SameSite=Lax"
 
-  /// To where the visitor came from, or to the page when the browser does not say.
+  /// Redirects to the `Referer`, or to the product page if the browser sent none.
   private func redirectBack(_ request: HTTPRequest, settingCookie cookie: String) -> HTTPResponse {
     let referer = request.headers["referer"].flatMap { Self.isWebAddress($0) ? $0 : nil }
     var response = HTTPResponse(status: 302, text: "")

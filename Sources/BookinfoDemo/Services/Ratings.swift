@@ -2,7 +2,7 @@ import HTTPCodec
 import Primitives
 import Synchronization
 
-/// The stars of the two reviewers: in memory, from a database (`v2`), or with one of the test versions' faults.
+/// The ratings service. It serves from memory or from a database (`v2`), and its test versions inject faults.
 final class Ratings: Service {
   /// What `SERVICE_VERSION` selects; any other version answers from memory.
   enum Behaviour: Hashable, Sendable {
@@ -12,9 +12,9 @@ final class Ratings: Service {
     case faulty
     /// Half of the requests are late.
     case delayed
-    /// Good and unavailable in turns; health stays good.
+    /// The service alternates between available and unavailable, but always passes its health check.
     case unavailable
-    /// Good and unavailable in turns, and health says so.
+    /// The service alternates between available and unavailable, and fails its health check while unavailable.
     case unhealthy
 
     init(version: String?) {

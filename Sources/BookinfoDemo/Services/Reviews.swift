@@ -5,7 +5,7 @@ import Primitives
 struct Reviews: Service {
   let ratings: ServiceAddress
   let isRated: Bool
-  /// For releases that are taken back: it passes its health check, and fails all other requests.
+  /// Demonstrates rollbacks: the service passes its health check but fails all other requests.
   let isFailing: Bool
   let starColor: String
   let podName: String
@@ -43,7 +43,7 @@ struct Reviews: Service {
     return .json(200, document(product: product, ratingParts: parts))
   }
 
-  /// A 32-bit number, as the original's path parameter.
+  /// Parses the product id as a 32-bit integer, as Istio's Bookinfo does.
   static func productNumber(_ text: Substring) -> Int32? {
     let isNegative = text.utf8.first == UInt8(ascii: "-")
     let max: UInt64 = isNegative ? 1 << 31 : (1 << 31) - 1
@@ -64,7 +64,7 @@ struct Reviews: Service {
     return #", "rating": {"stars": \#(stars), "color": "\#(starColor)"}"#
   }
 
-  /// The original joins strings; its blanks are part of the contract.
+  /// Istio's Bookinfo concatenates this JSON by hand, and its whitespace must be reproduced exactly.
   private func document(product: Int32, ratingParts: [String]) -> String {
     let head = #"{"id": "\#(product)","podname": "\#(podName)","clustername": "\#(clusterName)","reviews": ["#
     let reviews = zip(Self.texts, ratingParts).enumerated().map { index, review in

@@ -10,7 +10,7 @@ struct SessionSigner: Sendable {
   /// A key given by the operator lets several product pages share their sessions.
   init(secret: String) { key = Array(secret.utf8) }
 
-  /// A key of this process only.
+  /// Creates a signer with a random key, so its sessions are valid only in this process.
   static func random() -> SessionSigner? {
     var key = [UInt8](repeating: 0, count: 32)
     guard RAND_bytes(&key, Int32(key.count)) == 1 else { return nil }

@@ -6,7 +6,7 @@ import Networking
 import Primitives
 import Transport
 
-/// Issues certificates with this node's own authority key, while this node holds the certificate-authority role.
+/// Issues certificates with this node's own CA key, while this node holds the certificate-authority role.
 ///
 /// The identity is what the caller is authenticated as, or what its signed registry row shows that it hosts; the request's
 /// own wishes are not followed.
@@ -22,12 +22,12 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   ]
 
   private let cluster: ClusterRuntime
-  private let authority: NodeAuthority
+  private let authority: NodeCA
   private let lifetimes: IssuedLifetimes
   private let wallSeconds: @Sendable () -> Int64
 
   public init(
-    cluster: ClusterRuntime, authority: NodeAuthority, lifetimes: IssuedLifetimes, wallSeconds: @escaping @Sendable () -> Int64,
+    cluster: ClusterRuntime, authority: NodeCA, lifetimes: IssuedLifetimes, wallSeconds: @escaping @Sendable () -> Int64,
     actorSystem: SocketActorSystem
   ) {
     self.cluster = cluster
@@ -45,13 +45,13 @@ public distributed actor CertificateAuthorityActor: MeshActor {
     return try await issue(request, for: identity, of: node, lifetime: lifetime)
   }
 
-  /// Certifies a workload's key. `row` is the registry row, signed by the calling node, that shows the workload: it has to
-  /// be the present one, or newer than what has come here, so that an account ends with its last workload.
+  /// Certifies a workload's key. `row` is the workload's registry entry, signed by the calling node. It must be at least as new
+  /// as the entry known here, so that an account gets no certificates after its last workload is gone.
   public distributed func issueWorkloadCertificate(request: [UInt8], row: [UInt8]) async throws -> IssuedCertificate {
     let node = RemoteCall.caller ?? cluster.local.name
     let workload = try await cluster.grantedWorkload(row, of: node)
-    // A withdrawn workload, and those of a drained node, look as if they were leaving, and go on calling others.
-    guard workload.health != .leaving || [.active, .draining].contains(cluster.view.control.posture(of: node)) else {
+    // Withdrawn workloads and those on a drained node are marked as leaving, but still need certificates to make calls.
+    guard workload.health != .leaving || [.active, .draining].contains(cluster.view.control.desiredState(of: node)) else {
       throw MeshError(.unauthorized, "the workload \(workload.namespace)/\(workload.name) of \(node) is leaving")
     }
     let identity = try SPIFFEID.workload(
@@ -92,7 +92,7 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   }
 }
 
-/// How long certificates live by this node's cluster file, which counts where the log has no such setting.
+/// The certificate lifetimes in this node's cluster file, used if the Raft log has no such setting.
 public struct IssuedLifetimes: Sendable {
   public var node: Duration
   public var workload: Duration
@@ -102,7 +102,7 @@ public struct IssuedLifetimes: Sendable {
   }
 }
 
-/// A certificate as it was issued: leaf first, without the trusted authority; and the epoch of the issuer's role.
+/// An issued certificate chain, leaf first and without the trusted CA, with the epoch of the issuer's role.
 public struct IssuedCertificate: Codable, Sendable {
   public var chain: [[UInt8]]
   public var epoch: UInt64

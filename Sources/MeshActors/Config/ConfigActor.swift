@@ -2,14 +2,15 @@ import Cluster
 import Consensus
 import Distributed
 import Membership
+import MeshCompiler
 import MeshObjects
 import Primitives
 import Sites
 import SnapshotModel
 import Transport
 
-/// Orders configuration: validates changes where this node holds the configuration role, and takes proposals for the log
-/// where it leads Raft.
+/// Serialises configuration changes. It validates them while this node holds the configuration role, and accepts forwarded
+/// proposals while this node is the Raft leader.
 public distributed actor ConfigActor: MeshActor {
   public static let name = "config"
   public static let targets = [
@@ -30,7 +31,7 @@ public distributed actor ConfigActor: MeshActor {
   private let cluster: ClusterRuntime
   /// The suffix of service names.
   private let domain: String
-  /// Whether objects may direct what other namespaces send to hosts that are not their own namespace's.
+  /// Whether objects are barred from routing other namespaces' traffic to hosts outside their own namespace.
   private let isolatesTenants: Bool
   private let nodePorts: NodePorts
   private let wallSeconds: @Sendable () -> Int64
@@ -43,7 +44,7 @@ public distributed actor ConfigActor: MeshActor {
   private var decoded = DecodedObjects()
   /// The index of `decoded` that validation uses.
   private var configuration: ConfigurationIndex
-  private var registered: (mark: UInt64, settings: ReferenceRules.Settings)?
+  private var registered: (mark: UInt64, addresses: AddressTable, settings: ReferenceRules.Settings)?
   private var order = SubmissionQueue()
   private var pending = PendingConfiguration()
   private var hasCaughtUp = false
@@ -79,7 +80,7 @@ public distributed actor ConfigActor: MeshActor {
   }
 
   private func carryOut(_ change: ConfigChange) async throws -> ConfigReply {
-    // The state may come out other than it was foreseen; the entry then says so, and everything is decided again.
+    // If the state differs from the predicted one, the entry reports a conflict and the change is validated again.
     for attempt in 0..<ConfigurationLimits.submissionAttemptsMax {
       switch try await handOver(change, attempt) {
       case .answered(let reply): return reply
@@ -102,7 +103,7 @@ public distributed actor ConfigActor: MeshActor {
     let generation: UInt64
   }
 
-  /// Decides on a change, one after another, and puts it into the log behind those that are on their way.
+  /// Validates one change at a time, and appends it to the Raft log after the changes in flight.
   private func handOver(_ change: ConfigChange, _ attempt: Int) async throws -> HandedOver {
     if try !order.tryTake() { await withCheckedContinuation { order.wait($0) } }
     defer { order.leave() }
@@ -110,7 +111,7 @@ public distributed actor ConfigActor: MeshActor {
     let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots.decoded : nil
     let role = cluster.view.control.roles[.configuration]
     guard role.holder == cluster.local.name else { throw notHolder() }
-    // No other node could open this node's sealed Secrets, and this node could not validate theirs.
+    // Without the shared key, other nodes could not decrypt this node's Secrets, nor could it validate theirs.
     guard cluster.secrets.isShared else {
       throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
     }
@@ -123,8 +124,7 @@ public distributed actor ConfigActor: MeshActor {
     }
     let decision = admission.decision
     guard decision.reply.isAccepted else { return .answered(decision.reply) }
-    // A change without effect goes through the log as well: only that shows that no other holder has changed the objects
-    // meanwhile.
+    // Commit even a no-op change, since only the Raft log proves that no other role holder has changed the objects.
     let entry = ObjectTransaction(
       puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
       id: TransactionID(high: change.id.high, low: change.id.low &+ UInt64(attempt)), epoch: role.epoch,
@@ -142,7 +142,7 @@ public distributed actor ConfigActor: MeshActor {
     return .placed(Placed(proposal: proposal, decision: decision, generation: generation))
   }
 
-  /// Waits for the changes that this node may lack after a crash. A refusal skips the log, so nothing else would notice.
+  /// Catches up on changes missed in a crash. A refusal bypasses the Raft log, so nothing else would detect stale state.
   private func catchUp() async throws {
     guard cluster.view.control.roles[.configuration].holder == cluster.local.name else { throw notHolder() }
     guard let leader = cluster.view.raft.leader else {
@@ -152,7 +152,7 @@ public distributed actor ConfigActor: MeshActor {
     hasCaughtUp = true
   }
 
-  /// Waits until a change is committed. Returns nil if it has to be decided again.
+  /// Waits until a change is committed. Returns nil if it has to be validated again.
   private func settle(_ placed: Placed) async throws -> ConfigReply? {
     do {
       let outcome = try await placed.proposal.outcome()
@@ -173,13 +173,13 @@ public distributed actor ConfigActor: MeshActor {
     }
   }
 
-  /// Drops a forecast that proved wrong. The log refuses the changes based on it, and later ones use the applied state.
+  /// Discards a wrongly predicted state. Raft rejects the changes based on it, and later ones use the applied state.
   private func startAfresh() {
     pending.forget()
     decoded = DecodedObjects()
   }
 
-  /// Commits through another node that leads Raft: where an operator has moved the role away from the leader.
+  /// Commits through the remote Raft leader, for when an operator has moved the role to a follower.
   private func commit(_ entry: ObjectTransaction) async throws -> LogIndex? {
     let outcome = try await cluster.propose(.configuration(entry))
     let revision = try revision(of: outcome)
@@ -188,7 +188,7 @@ public distributed actor ConfigActor: MeshActor {
     return revision
   }
 
-  /// The revision that holds the change; nil when it was decided on another one.
+  /// The revision that contains the change; nil if the change was validated against a different revision.
   private func revision(of outcome: Outcome) throws -> LogIndex? {
     switch outcome {
     case .applied(let revision), .unchanged(let revision): return revision
@@ -213,6 +213,7 @@ public distributed actor ConfigActor: MeshActor {
     }
     var settings = references()
     settings.teams = state.rights.teamNames
+    settings.trustDomain = WorkloadDomains(in: state, nodeDomain: snapshots.layout.settings.trustDomain).current
     let host = HostAdmission(grants: hostGrants, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
     let decision = ConfigurationDecision.decide(
       change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
@@ -238,13 +239,13 @@ public distributed actor ConfigActor: MeshActor {
     try await proposals.answer(command, for: person)
   }
 
-  /// The revision that holds all that was decided before this call; this node has to lead Raft.
+  /// The revision that includes everything committed before this call. This node must be the Raft leader.
   public distributed func decidedRevision() async throws -> UInt64 { try await cluster.decidedRevision().number }
 
   /// As `decidedRevision`, with auxiliary records.
   public distributed func decidedStoreRevision() async throws -> UInt64 { try await cluster.decidedStoreRevision().number }
 
-  /// The key that opens the configuration's Secrets, for a member that joined with a token.
+  /// Returns the key that decrypts the configuration's Secrets, for a member that joined with a token.
   public distributed func secretsKey() async throws -> [UInt8] {
     guard let key = cluster.secrets.sharedKey else {
       throw MeshError(.unavailable, "\(cluster.local.name) has not been given the key of the Secrets itself")
@@ -261,28 +262,27 @@ public distributed actor ConfigActor: MeshActor {
     for await _ in cluster.changes(of: .objects) where cluster.view.control.revision >= revision { return }
   }
 
-  /// The settings from the registry, read again when it changes, not for each change of the configuration.
+  /// The validation settings derived from the registry, cached until the registry changes.
   private func references() -> ReferenceRules.Settings {
     let view = cluster.view
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
     let sites = otherSites()
     if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
-    // Only workload rows outdate the settings. Node rows are ignored, since each node writes its own after every revision.
-    if let known = registered,
+    // Only workload entries invalidate the settings. Node entries do not, since each node rewrites its own per revision.
+    if let known = registered, view.control.addresses.changes(since: known.addresses).freed.isEmpty,
       view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload }) == false
     {
-      registered?.mark = view.registry.changeMark
+      registered = (view.registry.changeMark, view.control.addresses, known.settings)
       return known.settings.importing(from: sites)
     }
     var settings = ReferenceRules.Settings(registeredIn: view, domain: domain)
     settings.isolatesTenants = isolatesTenants
     var workloads: [NodeName: Int] = [:]
-    for placed in view.registry.workloads(live: []) where !placed.row.isGateway { workloads[placed.owner, default: 0] += 1 }
-    settings.gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }
+    for placed in view.registry.workloads(live: []) where !placed.entry.isGateway { workloads[placed.owner, default: 0] += 1 }
     settings.nodePorts = nodePorts
     for member in view.members { for host in member.hosts.all { settings.nodeAddresses[host] = member.name.string } }
     settings.nodePorts?.outboundCount = workloads.values.max() ?? 0
-    registered = (view.registry.changeMark, settings)
+    registered = (view.registry.changeMark, view.control.addresses, settings)
     return settings.importing(from: sites)
   }
 
@@ -296,9 +296,9 @@ public distributed actor ConfigActor: MeshActor {
 public struct ProposalReply: Codable, Sendable {
   public enum Kind: UInt8, Codable, Sendable { case applied, unchanged, conflict, staleEpoch, limit, invalid }
   public var kind: Kind
-  /// The revision, the current epoch, or the number of the limit or reason.
+  /// Depending on the outcome: the revision, the current epoch, or a code for the limit or reason.
   public var number: UInt64
-  /// The last entry of the state that the leader had when it answered.
+  /// The leader's applied index when it responded.
   public var applied: UInt64?
 
   public init(_ outcome: Outcome, applied: LogIndex) {

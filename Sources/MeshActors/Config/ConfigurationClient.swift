@@ -4,7 +4,7 @@ import Membership
 import Primitives
 import Transport
 
-/// Takes changes from people at this node to whoever holds the configuration role, wherever that is by then.
+/// Forwards users' changes from this node to the current holder of the configuration role.
 public struct ConfigurationClient: Sendable {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -14,7 +14,7 @@ public struct ConfigurationClient: Sendable {
     self.system = system
   }
 
-  /// Submits until a holder answers or the deadline passes. The request's number makes a second copy harmless.
+  /// Retries until the role's holder responds or the deadline passes. The transaction id makes retries idempotent.
   ///
   /// The calls it takes have one trace, which every node that serves one of them writes into its log.
   public func submit(_ change: ConfigChange, deadline: ContinuousClock.Instant) async throws -> ConfigReply {
@@ -51,13 +51,13 @@ public struct ConfigurationClient: Sendable {
     throw MeshError(.timeout, "nobody could take the change in time\(why); see: mesh-node roles")
   }
 
-  /// Waits between two looks for a leader. After a power cut all nodes wait here, and must leave CPU time to the voters.
+  /// Pauses between checks for a leader. After a power cut all nodes wait here, and must leave CPU time to the voters.
   private func pause(until deadline: ContinuousClock.Instant) async throws {
     let time: Duration = await .milliseconds(25) + cluster.gracePeriod / 8
     try await Task.sleep(until: min(deadline, .now + time))
   }
 
-  /// Errors after which the role may be found elsewhere.
+  /// Whether the error may mean that the role has moved to another node.
   private static func mayMove(_ error: MeshError) -> Bool {
     switch error.code {
     case .notHolder, .nodeUnreachable, .staleEpoch, .unavailable, .overloaded, .unknownActor, .conflict: true
@@ -76,7 +76,7 @@ public struct ConfigurationClient: Sendable {
     return cluster.view.noQuorum
   }
 
-  /// Returns when this node has applied everything that was decided anywhere before this call.
+  /// Returns when this node has applied everything committed before this call.
   public func reachDecided(deadline: ContinuousClock.Instant, includingAuxiliary: Bool = false) async throws {
     let started = ContinuousClock.now
     while ContinuousClock.now < deadline {
@@ -108,7 +108,7 @@ public struct ConfigurationClient: Sendable {
     }
   }
 
-  /// Asks the leader, then everyone alive, for the key that opens the Secrets; nil when nobody has it or could be asked.
+  /// Fetches the Secrets' encryption key from the leader, or else any live node; nil if no reachable node has it.
   public func secretsKey() async -> [UInt8]? {
     let view = cluster.view
     for node in [view.raft.leader].compactMap(\.self) + view.aliveNodes where node != cluster.local.name {

@@ -1,18 +1,18 @@
 import Primitives
 import SnapshotModel
 
-/// Decides when a name without a service gives up its virtual address. A new holder of the discovery role counts anew.
+/// Decides when a service without workloads loses its virtual address. The timers restart when the discovery role moves.
 struct AbsentNames {
-  /// How long an absent name keeps its address: longer than repairs and holidays. Kept for ever, it would hide a name that the
-  /// site uses later.
+  /// How long a service without workloads keeps its address: longer than repairs and holidays. It must expire, or it would shadow
+  /// a DNS name that the site uses later.
   static let lifetime: Duration = .seconds(30 * 86_400)
 
   private var deadlines: [String: Instant] = [:]
   private var lastServices = ChunkedArray<Service>()
-  /// Hosts that teams' ServiceEntries have had, while they hold an address.
+  /// The hosts from teams' current or former ServiceEntries that still have a virtual address.
   private var hostsOfTeams: Set<String> = []
 
-  /// Returns the hosts that teams' ServiceEntries have dropped. If they kept their addresses, a team could use up all.
+  /// The hosts removed from teams' ServiceEntries. Their addresses must be freed, or a team could exhaust the range.
   mutating func abandoned(in snapshot: MeshSnapshot, by teams: Set<String>, hasAddress: (String) -> Bool) -> [String] {
     if teams.isEmpty { return [] }
     var left = hostsOfTeams.filter(hasAddress)
@@ -26,7 +26,7 @@ struct AbsentNames {
     return left.sorted()
   }
 
-  /// The hosts to forget. Only registrations leave a name behind: that of a deleted object goes at once.
+  /// The hosts to forget. Only names from registrations are retained for a while; a deleted object's name goes at once.
   mutating func expired(in snapshot: MeshSnapshot, at now: Instant) -> [String] {
     defer { lastServices = snapshot.services }
     let absent = Set(snapshot.names.unclaimed.keys).subtracting(snapshot.names.instanceHosts)
@@ -35,12 +35,14 @@ struct AbsentNames {
     for host in new { deadlines[host] = now + Self.lifetime }
     if !new.isEmpty {
       for service in lastServices where service.origin != .registration && new.contains(service.host) {
-        // The name of an export stays as long as that of its absent service.
-        let own: String = "\(service.name).\(service.namespace).svc.\(snapshot.settings.domain)"
-        if service.origin != .serviceImport || own == service.host || !absent.contains(own) { deadlines[service.host] = now }
+        deadlines[service.host] = now
       }
     }
-    // A gateway's mark has no deadline of its own. It ends with the gateway's name, or when something else takes the name.
+    for name in absent {
+      guard let host = PortRecord(name: name)?.host else { continue }
+      deadlines[name] = absent.contains(host) || snapshot.names.portRecords[host] == name ? now + Self.lifetime : now
+    }
+    // A gateway's marker entry has no timer. It expires with the gateway's name, or when something else takes the name.
     for mark in absent where mark.hasPrefix(MeshNames.gatewayMark) {
       let host = String(mark.dropFirst(MeshNames.gatewayMark.count))
       deadlines[mark] = absent.contains(host) || snapshot.names.gatewayHosts.contains(host) ? now + Self.lifetime : now

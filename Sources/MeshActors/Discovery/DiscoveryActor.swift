@@ -14,14 +14,17 @@ public distributed actor DiscoveryActor: MeshActor {
     MeshTarget("registryDigest()") { (actor: DiscoveryActor) in try await actor.registryDigest() }
   ]
 
-  /// How long an allocation may take to be applied here: longer than the leader of an overloaded cluster collects such entries.
+  /// How long an allocation may take to be applied here: longer than an overloaded leader spends batching such entries.
   private static let applyTimeout: Duration = .seconds(10)
   /// How long gossip may take to bring two registries into agreement.
   package static let gracePeriod: Duration = .seconds(15)
+  /// The most nodes asked for a digest. Each may cost a handshake, and address allocation waits meanwhile.
+  private static let confirmationsMax = 8
+  private static let confirmationTimeout: Duration = .milliseconds(250)
 
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
-  private var absentNames: AbsentNames = .init()
+  private var absentNames = AbsentNames()
 
   public init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
     self.cluster = cluster
@@ -34,10 +37,16 @@ public distributed actor DiscoveryActor: MeshActor {
 
   /// The nodes whose registry has differed from this one's for longer than `gracePeriod`.
   package nonisolated func nodesOutOfStep() async -> [NodeName] {
-    await whenLocal { await $0.cluster.nodesWithAnotherRegistry(forOver: Self.gracePeriod) } ?? []
+    let nodes = await whenLocal { await $0.cluster.nodesWithAnotherRegistry(forOver: Self.gracePeriod) } ?? []
+    guard nodes.count <= Self.confirmationsMax, let own = try? await registryDigest() else { return nodes }
+    // In a large cluster a node's last gossip may be old, so the node is asked whether it has caught up since.
+    let digests = await RemoteCall.with(timeout: Self.confirmationTimeout) {
+      await askAll(nodes) { [actorSystem] in try? await DiscoveryActor.on($0, using: actorSystem).registryDigest() }
+    }
+    return digests.filter { $0.value != own }.map(\.key)
   }
 
-  /// Gives every host without an address one, and takes those of forgotten names back.
+  /// Allocates an address to every host that lacks one, and frees the addresses of forgotten names.
   package nonisolated func settleAddresses() async throws { try await whenLocal { try await $0.settle() } }
 
   /// Forgets how long names have been absent, since the role's next holder counts from the start.
@@ -50,8 +59,9 @@ public distributed actor DiscoveryActor: MeshActor {
     if served.trial == nil {
       expired = expiredNames(in: served.snapshot)
     } else {
-      // A change on trial must neither give nor take the addresses that all nodes share.
-      hosts = hosts.filter(Set(served.snapshot.services.filter { $0.origin == .registration }.map(\.host)).contains)
+      // A change on trial must not allocate or free addresses, which all nodes share.
+      let registered = Set(served.snapshot.services.filter { $0.origin == .registration }.map(\.host))
+      hosts = hosts.filter { registered.contains(PortRecord(name: $0)?.host ?? $0) }
     }
     let allocations = cluster.view.control.freeAddresses(for: hosts)
     guard !allocations.isEmpty || !expired.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
@@ -66,7 +76,7 @@ public distributed actor DiscoveryActor: MeshActor {
     return Array(names.sorted().filter { control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax))
   }
 
-  /// Proposes the addresses and waits until this node has applied them, or each new row would propose them again.
+  /// Proposes the addresses and waits until they are applied here, or each new registry entry would propose them again.
   private func allocate(_ allocations: [AddressAllocation], _ epoch: RoleEpoch) async throws {
     guard case .applied = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) else { return }
     await awaitView(of: cluster, after: .addresses, by: .now + Self.applyTimeout) { view in

@@ -7,7 +7,7 @@ import Telemetry
 import Traffic
 import Transport
 
-/// Answers for this node's data plane.
+/// Serves remote queries about this node's data plane.
 public distributed actor ProxyActor: MeshActor {
   public static let name = "proxy"
   public static let targets = [
@@ -52,7 +52,7 @@ public distributed actor ProxyActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// Waits until this node's workers serve the revision or a later one, and returns the revision that they serve.
+  /// Waits until this node's proxy threads serve the revision or a later one, and returns the revision served.
   public distributed func awaitServing(revision: UInt64) async throws -> UInt64 {
     let served = try await publisher.awaitServing(revision: revision)
     await fetchMissing()
@@ -60,10 +60,10 @@ public distributed actor ProxyActor: MeshActor {
     return served
   }
 
-  /// Returns when this node's workers route by a signed row, or by a later one in its place.
+  /// Returns once this node's proxy routes by the signed registry entry, or by a later version of it.
   public distributed func awaitRouting(row: [UInt8]) async throws {
     guard case .rows(let rows, _)? = try? RegistryMessage(decoding: row), rows.count == 1,
-      let signed = rows.first, let named = try? Row(payload: signed.payload)
+      let signed = rows.first, let named = try? RegistryEntry(payload: signed.payload)
     else { throw MeshError(.invalid, "not a registry entry") }
     try await publisher.awaitRouting(named.key, named.version)
   }
@@ -78,7 +78,7 @@ public distributed actor ProxyActor: MeshActor {
   public distributed func servedRevision() async -> UInt64 { await publisher.servedRevision }
 
   /// Ports of the configuration that this node could not open.
-  public distributed func unopenedPorts() async -> [UnopenedPort] { await publisher.serving?.unopened ?? [] }
+  public distributed func unopenedPorts() async -> [UnopenedPort] { await publisher.unopenedPorts() }
 
   /// The calls to this node's workloads and gateways, by caller and operation.
   public distributed func recordedCalls() async -> CallReport { await publisher.runtime.recordedCalls() }
@@ -93,11 +93,11 @@ public distributed actor ProxyActor: MeshActor {
     return report
   }
 
-  /// Requests that have passed here, as far as they are kept.
+  /// The retained records of requests that passed through this node.
   public distributed func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
     await publisher.runtime.pastRequests(question)
   }
 
-  /// Requests that have passed here since the caller's last look.
+  /// The requests that have passed through this node since the caller's last poll.
   public distributed func tap(_ question: TapQuestion) async -> TapReport { await publisher.runtime.tap(question) }
 }

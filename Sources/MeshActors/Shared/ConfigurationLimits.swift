@@ -1,11 +1,11 @@
 /// Bounds of changes of the configuration on their way into the log.
 enum ConfigurationLimits {
-  /// Changed objects that validation decodes itself, in a few milliseconds, instead of waiting for those of the snapshot.
+  /// Up to this many changed objects, validation decodes them itself in a few milliseconds instead of awaiting the snapshot.
   static let decodedAloneMax = 32
-  /// Changes that wait for their turn; each can hold a whole document set in memory.
+  /// The most queued changes. Each can hold a whole set of documents in memory.
   static let submissionsWaitingMax = 256
-  /// How often a change is decided again because others came first.
+  /// How many times a change is validated again after losing a race with other changes.
   static let submissionAttemptsMax = 8
-  /// Bytes of Secrets that are sealed anew in one change: several fit into what one entry of the log may have.
+  /// The most bytes of Secrets re-encrypted in one change, a fraction of the size limit of a Raft entry.
   static let sealedAnewBytesMax = 1 << 20
 }

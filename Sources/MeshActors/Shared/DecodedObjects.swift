@@ -3,7 +3,7 @@ import Consensus
 import MeshObjects
 import Primitives
 
-/// Objects of the log decoded once, and again only when they were written anew.
+/// A cache of the Raft log's decoded objects. An object is decoded again only after it is rewritten.
 public struct DecodedObjects: Sendable {
   /// The difference from the state that was decoded before.
   public enum Change: Sendable {
@@ -15,9 +15,9 @@ public struct DecodedObjects: Sendable {
   /// Why objects of the state have no effect: this version cannot read them, or does not act on their kind.
   private var reasons: [RecordKey: String] = [:]
   private(set) var revision: LogIndex?
-  /// Whether Secrets could be opened when they were decoded.
+  /// Whether Secrets could be decrypted when they were decoded.
   private var hadKey = false
-  private var borrowed: [RecordKey: BorrowedSecret]?
+  private var borrowed: [RecordKey: FetchedSecret]?
 
   /// Objects of the state that are kept and not in force, each with the reason.
   public var notEnforced: [String] { reasons.keys.sorted().compactMap { key in reasons[key].map { "\(key): \($0)" } } }
@@ -106,8 +106,8 @@ public struct DecodedObjects: Sendable {
     return .everything(objects)
   }
 
-  /// Returns the Secrets whose borrowed values have come, changed or gone.
-  private mutating func take(_ new: [RecordKey: BorrowedSecret]?) -> Set<RecordKey> {
+  /// Returns the Secrets whose values, fetched from a control node, were added, changed or removed.
+  private mutating func take(_ new: [RecordKey: FetchedSecret]?) -> Set<RecordKey> {
     guard let old = exchange(&borrowed, with: new), let new, old != new else { return [] }
     return Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
   }
@@ -115,7 +115,7 @@ public struct DecodedObjects: Sendable {
   private mutating func decode(
     _ key: RecordKey, _ stored: ObjectRecord, _ secrets: SecretSeal, _ other: DecodedObjects?
   ) -> StoredObject? {
-    // Up to 0.3.0, such records denied all requests on nodes that knew no logins. They may still be stored.
+    // Skip legacy records, which up to 0.3.0 made nodes without login support deny all requests.
     if key.kind == "OlderNodeGuard" { return nil }
     if let other, other.hadKey == hadKey, let same = other.decoded[key], same.version == stored.version {
       decoded[key] = same
@@ -142,8 +142,8 @@ public struct DecodedObjects: Sendable {
 }
 
 extension MeshObject {
-  /// Decodes a record. On a worker node, a Secret stays sealed unless it is borrowed; a changed one has its former values until
-  /// the new ones have come, so that no handshake fails in between.
+  /// Decodes a record. On a worker node, a Secret stays encrypted until it is fetched from a control node. A changed Secret keeps
+  /// its old values until the new ones arrive, so that no handshake fails.
   public init(_ key: RecordKey, _ record: ObjectRecord, openedBy secrets: SecretSeal) throws(CanonicalError) {
     guard let borrowed = secrets.borrowed else {
       self = try .decode(canonical: record.bytes, opening: secrets.open)

@@ -14,7 +14,7 @@ public struct OpenGuard: Codable, Sendable, Hashable {
 
   public var text: String { "\(object): \(reason)" }
 
-  /// Returns the open guards among the custom resources of the Kubernetes API, which no snapshot has.
+  /// Returns the unenforced access controls among the Kubernetes API's custom resources, which no snapshot contains.
   public static func all(in auxiliary: AuxiliaryStore) -> [OpenGuard] {
     auxiliary.records.inKeyOrder { ForeignGuards.mayGuard(group: $0.group, kind: $0.kind) }.compactMap { key, record in
       ForeignGuards.unenforced(group: key.group, kind: key.kind, json: record.bytes).map { OpenGuard(key, $0.description) }

@@ -1,12 +1,11 @@
-import MeshObjects
 import SnapshotModel
 import Telemetry
 import Traffic
 import Transport
 
-// This file bounds the numbers in remote calls that their receivers compute with. All others are only compared or shown.
+// Range checks for numbers in remote calls that the receiver does arithmetic on. Others are only compared or shown.
 
-/// Ranges that no working node leaves, and within which sums and changes of unit cannot overflow.
+/// Ranges that a correct node never exceeds, and within which sums and unit conversions cannot overflow.
 enum RemoteValueLimits {
   /// The range of times since 1970, which reaches beyond the year 9999.
   static let milliseconds = 0...(1 << 48)
@@ -21,7 +20,7 @@ enum RemoteValueLimits {
   static let windowSeconds = 1...RateLimit.Unit.year.seconds
 }
 
-extension RateLimitAsk: CheckedValue {
+extension QuotaRequest: CheckedValue {
   package var isWithinLimits: Bool {
     RemoteValueLimits.requestLimit.contains(limit) && RemoteValueLimits.windowSeconds.contains(seconds)
       && RemoteValueLimits.milliseconds.contains(window)
@@ -66,7 +65,7 @@ extension TapReport: CheckedValue {
 
 extension CallReport: CheckedValue {
   package var isWithinLimits: Bool {
-    // Calls of all nodes are added up, and the refused ones subtracted.
+    // Prevent overflow: the counts of all nodes are summed, and refused calls are subtracted.
     calls.allSatisfy { $0.refused <= $0.count && $0.count <= 1 << 44 }
       && ([since] + calls.flatMap { [$0.first, $0.last, $0.sources?.values.max() ?? 0] }).allSatisfy {
         RemoteValueLimits.milliseconds.contains(Int(clamping: $0))

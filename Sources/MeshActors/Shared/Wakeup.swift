@@ -1,4 +1,4 @@
-/// Ends the wait of a task that has nothing to do until something happens. A signal that comes before the wait is kept for it.
+/// Wakes an idle task. A signal sent before the task starts waiting is not lost.
 public struct Wakeup: Sendable {
   private let stream: AsyncStream<Void>
   private let continuation: AsyncStream<Void>.Continuation

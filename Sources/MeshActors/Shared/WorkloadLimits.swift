@@ -1,15 +1,14 @@
 /// Bounds of the workloads of a node.
 public enum WorkloadLimits {
-  /// The most service checks of a workload. Each runs once a second and takes a label. Patroni has four kinds of member.
+  /// The most service checks per workload. Each runs every second and uses a label. Patroni needs four member roles.
   public static let serviceChecksMax: Int = 8
-  /// Workloads one node fronts: each has a listener for every worker.
+  /// The most workloads that one node proxies. Each needs a listener on every proxy thread.
   static let workloadsMax = 1_000
-  /// Workloads of one user who has only a grant: a tenth of the node's.
+  /// The most workloads for one non-admin user with a grant: a tenth of the node's limit.
   public static let workloadsPerGranteeMax = 100
-  /// How many outbound ports are given out before one changes hands, so that running workloads and those that have just gone
-  /// all keep theirs.
+  /// How many outbound ports are allocated before one is reused, so that running and recently stopped workloads keep theirs.
   public static let outboundPortSpan = 2 * workloadsMax
-  /// Owners of outbound ports that are remembered; ports that applications ask for may lie outside the span.
+  /// The most outbound port assignments remembered. Applications may request ports outside `outboundPortSpan`.
   static let outboundPortsMax = 2 * outboundPortSpan
   /// The most arguments of a health check's command, and the most bytes in all of them.
   public static let commandArgumentsMax = 64
@@ -19,6 +18,6 @@ public enum WorkloadLimits {
   static let commandOutputBytesMax = 1024
   /// The lifetime of a workload's token, as in SPIRE. It is short, so that a token found in a log is of little use.
   static let tokenSeconds: Int64 = 300
-  /// Processes between an application and the command that registered it: shells and runtimes make a few.
+  /// The most ancestors searched for the process that registered an application. Shells and runtimes add a few.
   public static let lineageMax = 64
 }

@@ -2,9 +2,9 @@ import Capture
 import Networking
 import Primitives
 
-/// The needs of this node's workloads at one moment.
+/// The identities and ports that this node's workloads currently require.
 public struct WorkloadNeeds: Sendable {
-  /// Grows with every change, so that an older answer never replaces a newer one.
+  /// Incremented on every change, so that an older value never replaces a newer one.
   public var version: UInt64 = 0
   public var outboundPorts: [WorkloadKey: UInt16] = [:]
   public var forwards: [WorkloadKey: [PortForward]] = [:]
@@ -12,11 +12,11 @@ public struct WorkloadNeeds: Sendable {
   public var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
   public var containerNetworks: [WorkloadKey: [AddressBlock]] = [:]
   public var users: [WorkloadKey: WorkloadUsers] = [:]
-  /// The identities, each with the workload that shows that this node hosts it.
+  /// The service accounts that need certificates, each with a workload that proves that this node hosts it.
   public var accounts: [AccountKey: WorkloadKey] = [:]
 }
 
-/// A port that a workload's node opens for it: connections go to a host and port by the mesh's rules, as opaque bytes.
+/// A local port that the node opens for a workload, forwarding opaque TCP through the mesh to a host and port.
 public struct PortForward: Sendable, Hashable {
   public var port: UInt16
   /// The target's host, in lower case. An IPv6 address has no brackets.
@@ -30,7 +30,7 @@ public struct PortForward: Sendable, Hashable {
   }
 }
 
-/// The ports of a private network at which this node takes what an application calls.
+/// The ports in a private network on which this node receives the application's captured calls.
 public struct NetworkCapture: Sendable, Hashable {
   public var address: IPAddress
   public var ports: Set<UInt16>

@@ -4,7 +4,7 @@ import Glibc
 public struct WorkloadUsers: Sendable, Hashable {
   /// The user of the process that has registered the workload.
   public var registrar = geteuid()
-  /// The registrar has only a grant, and does not administer the node.
+  /// Whether the registering user has only a grant, rather than admin rights on the node.
   public var isGranted = false
   /// The application's user, and the users named by `--allow-user`.
   public var own: Set<uid_t> = [geteuid()]
@@ -13,7 +13,7 @@ public struct WorkloadUsers: Sendable, Hashable {
 
   public init() {}
 
-  /// The users that may call through its ports in a hardened cluster; nil for all.
+  /// The users that may call through the workload's ports in a hardened cluster; nil means all.
   ///
   /// Root is one of them, unless the node runs as root: the node connects to the ports that others register.
   public var ofPorts: Set<uid_t>? { admitsAll ? nil : geteuid() == 0 ? own : own.union([0]) }

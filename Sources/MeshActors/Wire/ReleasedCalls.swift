@@ -1,4 +1,4 @@
-// The names by which released nodes know the remote calls: the identifiers that their compiler made.
+// The wire names of remote calls in released versions, which are the identifiers that the Swift compiler generated.
 //
 // The strings are frozen, whatever is renamed or moved. A new call needs no line here: it travels under its readable name.
 

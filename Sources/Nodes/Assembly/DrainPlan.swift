@@ -1,7 +1,6 @@
-/// How a node that stops divides its time.
+/// How a stopping node divides its drain time.
 struct DrainPlan {
-  /// For the workloads to be chosen by nobody any more and to finish. Clients that come through a gateway meanwhile need the
-  /// other half.
+  /// The time for workloads to be taken out of routing and finish. The other half is for clients that use a gateway meanwhile.
   let workloads: Duration
   private let clientsEnd: ContinuousClock.Instant
 
@@ -14,6 +13,6 @@ struct DrainPlan {
   /// The time that is left for requests and connections.
   func clients(at now: ContinuousClock.Instant) -> Duration { max(.zero, now.duration(to: clientsEnd)) }
 
-  /// Kept for telling the others, and for the disk.
+  /// The time reserved for notifying the other nodes and for writing to disk.
   private static let farewell: Duration = .milliseconds(500)
 }

@@ -13,7 +13,7 @@ struct LinkAdmission {
   var listed: Set<NodeName>
   /// The newest control state that this node has.
   var control: ControlState
-  /// Without a leader that state may be old.
+  /// Whether there is a Raft leader. Without one, `control` may be stale.
   var hasLeader = true
   /// This node, if it is the only voter. Nobody can then have a later log, unless its disk was rolled back.
   var soleVoter: NodeName?
@@ -35,20 +35,20 @@ struct LinkAdmission {
   private func isFormerVoter(_ node: NodeName, trust: LinkTrust, own: [[UInt8]]) -> Bool {
     if case .token = trust { return false }
     guard Self.isAnyKnown(own, QuorumRecovery.formerAuthorities(of: node, in: control)) else { return false }
-    return control.posture(of: node) == .gone || !Self.isAnyKnown(own, control.trust.anchors(of: node).map(\.certificate))
+    return control.desiredState(of: node) == .gone || !Self.isAnyKnown(own, control.trust.anchors(of: node).map(\.certificate))
   }
 
-  /// Why the node is not let in for that reason, as both sides will read it; nil when it is.
+  /// Why the node is refused with this kind of trust, in a message shown on both sides; nil if it is admitted.
   ///
   /// - Parameter ownsFirst: the node has proved that it has the key of the first authority.
   func refusal(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]], ownsFirst: Bool = false) -> String? {
     let known = control.trust.anchors(of: node)
-    if control.posture(of: node) == .gone {
+    if control.desiredState(of: node) == .gone {
       guard known.isEmpty else {
         return
           "\(node) is being forgotten by the cluster; when that is done, start it again with a new token: mesh-node token create"
       }
-      // The node was shut out while it ran, so the join secret that it knows no longer admits it.
+      // The node was evicted while it ran, so knowing the join secret no longer admits it.
       switch trust {
       case .token, .ownToken: return nil
       case .bundle, .joinSecret, .laterMember:
@@ -56,13 +56,13 @@ struct LinkAdmission {
       }
     }
     switch trust {
-    // This node may have been started with an earlier token, whose key a worker node finds in the log.
+    // This node's own join token may be an old one, whose key a worker node can read in the Raft log.
     case .ownToken: if !control.rights.demandsSignatures { return nil }
     // The CAs that this node knew may all have been replaced. With a leader, it learns the new ones from the log.
     case .laterMember:
       guard hasLeader else { return nil }
       guard let soleVoter else { return "\(node) is not known as a member yet" }
-      // The link lets this node take the cluster's state. Where forgotten nodes need a token, their word is not enough for that.
+      // The link would let this node adopt the peer's state, so a mere claim is not enough if rejoining requires a token.
       guard control.rights.demandsSignatures else { return nil }
       return "\(node) has a later state than \(soleVoter), which was rolled back or recovered; if the others have a leader, "
         + "stop \(soleVoter), forget it there, and join it with an empty data directory; else join \(node) with a new token"
@@ -72,11 +72,11 @@ struct LinkAdmission {
       guard !known.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }
     case .joinSecret:
       guard listed.contains(node) || !known.isEmpty || control.nodes[node] != nil else { return Self.unlisted(node) }
-    // Judged with its key.
+    // The token was already validated along with its key.
     case .token: break
     }
-    // A certificate of an earlier life is still good when the cluster has forgotten that node, and another has its name.
-    // Anybody can offer another node's authority: where not all are trusted alike, only its key counts.
+    // A forgotten node's certificate stays valid after another node takes its name. Anybody can offer another node's CA, so if
+    // nodes have different rights, a CA counts only with proof of its key.
     let own = control.rights.demandsSignatures ? Array(authorities.prefix(ownsFirst ? 1 : 0)) : authorities
     guard !known.isEmpty, !Self.isAnyKnown(own, known.map(\.certificate)) else { return nil }
     return """
@@ -99,7 +99,7 @@ struct LinkAdmission {
     """
   }
 
-  /// An authority that was renewed has its key and another certificate.
+  /// Compares by key, since a renewed CA keeps its key but has a new certificate.
   private static func isAnyKnown(_ offered: [[UInt8]], _ known: [[UInt8]]) -> Bool {
     if known.isEmpty || known.contains(where: offered.contains) { return !known.isEmpty }
     let keys = Set(known.compactMap(key))

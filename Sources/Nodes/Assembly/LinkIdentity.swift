@@ -12,9 +12,9 @@ extension LocalNode {
 }
 
 extension LinkCredentials {
-  /// A node that knows no authority yet verifies this node's certificate with what is offered here: this node's own
-  /// authority, and the one that issued the certificate when that was another node's.
-  init(_ identity: NodeIdentity, _ authority: NodeAuthority, _ trust: TrustBundle) throws {
+  /// Offers the CAs with which a peer that trusts none yet can verify this node: its own CA, and the issuing CA if that is
+  /// another node's.
+  init(_ identity: NodeIdentity, _ authority: NodeCA, _ trust: TrustBundle) throws {
     let own = authority.certificate
     let issuer = trust.authorities.first { $0 != own && identity.chain.last?.isIssued(by: $0) == true }
     self.init(

@@ -16,7 +16,7 @@ import SnapshotModel
 import Synchronization
 import Transport
 
-/// How the running parts of a node are made, in this order. Nothing is served yet.
+/// Builds the running parts of a node, in the order below. Nothing is served yet.
 extension NodeParts {
   func links(on loop: EventLoop, events: @escaping @Sendable (LinkEvent) -> Void) throws -> LinkNetwork {
     let local = try LocalNode(node, of: file, incarnation: incarnation)
@@ -27,9 +27,9 @@ extension NodeParts {
 
   func actorSystem(of cluster: ClusterRuntime) -> SocketActorSystem {
     let system = SocketActorSystem(carrier: cluster.links, gate: CallRights.gate(of: cluster))
-    // Served calls are logged by their effects (`ClusterEventLog`).
+    // Successful calls are not logged here, since `ClusterEventLog` logs their effects.
     system.onTracedCall { [log] call in
-      // A worker node could fill the log with them.
+      // Skip failed calls from worker nodes, which could otherwise flood the log.
       guard call.failed, cluster.view.isControlNode(call.caller) else { return }
       log.info(
         "call of \(call.actor) from \(call.caller) failed after \(Int(call.duration.inMilliseconds)) ms, trace \(call.trace.traceparent)"
@@ -39,7 +39,7 @@ extension NodeParts {
   }
 
   func cluster(over links: LinkNetwork, seed: UInt64) throws -> ClusterRuntime {
-    // A node that joins has no say in how the cluster began.
+    // A node that joined later must not derive the initial voters from its own cluster file.
     let voters = file.hasJoined ? [] : file.initialVoters
     var local = ClusterLocal(
       name: node.name, cluster: file.cluster, trustDomain: file.trustDomain,
@@ -56,8 +56,8 @@ extension NodeParts {
     local.isResuming = isResuming
     local.absentHost = file.nodes.first { $0.name == node.name && $0.address != node.address }?.address
     // A new token lets a former voter in again.
-    if options.token != nil { unlink("\(directory)/\(Withdrawal.formerVoterMark)") }
-    local.withdrawal = Withdrawal(markedIn: directory)
+    if options.token != nil { unlink("\(directory)/\(FencingReason.formerVoterMark)") }
+    local.withdrawal = FencingReason(markedIn: directory)
     local.beginsHardened = InitialHardening(file: file, storage: storage).isDue
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
@@ -101,7 +101,7 @@ extension NodeParts {
   /// Serves nothing until it gets a first snapshot.
   func proxy(_ layout: SnapshotPublisher.Layout, seed: UInt64) throws -> ProxyRuntime {
     let empty = MeshSnapshot.compile(revision: 0, registryVersion: 0, objects: [], workloads: [], settings: layout.settings)
-    // The kernel spreads connections over all inherited sockets, so each needs a worker.
+    // The kernel spreads connections over all inherited sockets, so each needs a proxy thread.
     let workers = max(options.workers, previousWorkers)
     return try ProxyRuntime(
       workers: workers, serving: ProxyState(snapshot: empty.snapshot, options: layout.options), seed: seed)
@@ -131,7 +131,7 @@ extension NodeParts {
     let ports = PortLog(log)
     let capture = CaptureFeed(node: node.name, rules: features.hostCapture, units: features.attachedUnits)
     let sites = SiteFeed(cluster.local, isBorder: node.border != nil, clock: clock, for: features.sites)
-    // Objects pass the inputs in this order: guards are judged as they are stored, and the objects of a trial are confined, too.
+    // Order matters: access controls are checked as stored, and a trial's objects must also pass through `Confinement`.
     let inputs: [any SnapshotInput] = [
       features.guardObjects, TrialFeed(cluster.local), features.confinement, sites, features.releases, features.keyServers,
       features.logins, features.movingAddresses, capture, ChallengeFeed(),
@@ -147,7 +147,7 @@ extension NodeParts {
   /// The actors that other nodes call. The system holds them weakly.
   func actors(
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ features: ServedFeatures,
-    _ traffic: TrafficRecorder, _ secrets: SecretBorrower, _ keySets: JWKSCache, borrowingFor proxy: ProxyRuntime
+    _ traffic: TrafficRecorder, _ secrets: SecretFetcher, _ keySets: JWKSCache, borrowingFor proxy: ProxyRuntime
   ) -> [any MeshActor] {
     let wallSeconds: @Sendable () -> Int64 = { [clock] in clock.seconds }
     let decided: RemoteDecision.Report = { [audit] in audit?.note($0) }
@@ -156,7 +156,7 @@ extension NodeParts {
         features.releases.report($0)
       } fetchMissing: {
         if await secrets.settle() { await snapshots.refresh() }
-        // Until its key set is there, a new rule refuses valid tokens.
+        // Fetch key sets now, since a new rule refuses valid tokens until its keys arrive.
         await keySets.follow(snapshots)
         if await keySets.settle() { await snapshots.refresh() }
       },
@@ -176,7 +176,7 @@ extension NodeParts {
 
   private static let forwardProxies = ForwardProxies { name in getenv(name).map { String(cString: $0) } }
 
-  /// For servers outside the mesh.
+  /// The HTTP client for servers outside the mesh.
   private static func client(resolvingBy proxy: ProxyRuntime, on loop: EventLoop) -> HTTPClient {
     HTTPClient(loop: loop, proxies: forwardProxies) { name, answer in proxy.lookUp(name, answer) }
   }
@@ -191,7 +191,7 @@ extension NodeParts {
   }
 
   func keySets(
-    for snapshots: SnapshotPublisher, _ servers: KeyServers, _ reach: ObjectReach, resolvingBy proxy: ProxyRuntime,
+    for snapshots: SnapshotPublisher, _ servers: KeyServers, _ reach: EgressAllowlist, resolvingBy proxy: ProxyRuntime,
     on loop: EventLoop, seed: UInt64
   ) -> JWKSCache {
     JWKSCache(
@@ -204,7 +204,7 @@ extension NodeParts {
   }
 
   func logins(
-    _ access: ConnectedCluster, _ served: ServedLogins, _ reach: ObjectReach, for proxy: ProxyRuntime, on loop: EventLoop
+    _ access: ConnectedCluster, _ served: ServedLogins, _ reach: EgressAllowlist, for proxy: ProxyRuntime, on loop: EventLoop
   ) -> LoginController {
     LoginController(
       cluster: access, served: served, desk: proxy.logins,
@@ -223,7 +223,8 @@ extension NodeParts {
   }
 
   func modules(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ reach: ObjectReach, for proxy: ProxyRuntime, on loop: EventLoop
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ reach: EgressAllowlist, for proxy: ProxyRuntime,
+    on loop: EventLoop
   ) -> WasmModuleLoader {
     for problem in Self.forwardProxies.problems { log.warning(problem) }
     let fetcher = ModuleFetcher(
@@ -270,7 +271,7 @@ extension NodeParts {
         }
       }, wallMilliseconds: clock.milliseconds, propagation: EndpointPropagation(cluster: cluster, system: system),
       underWay: { [name = node.name] key in proxy.requestsUnderWay(to: "\(key.namespace)/\(key.name)@\(name)") },
-      lasting: { [name = node.name] key in await proxy.lastingCalls(to: "\(key)@\(name)") },
+      lasting: { [name = node.name] key in await proxy.longLivedStreams(to: "\(key)@\(name)") },
       prepare: prepare)
   }
 
@@ -298,7 +299,7 @@ extension NodeParts {
 
 extension ClusterFile {
   /// Ports that no Gateway may open.
-  fileprivate var nodePorts: NodePorts {
+  var nodePorts: NodePorts {
     NodePorts(
       mesh: ports.mesh, link: ports.link, metrics: ports.metrics, health: ports.health, outboundFirst: ports.outboundFirst)
   }

@@ -18,20 +18,20 @@ struct NodeParts {
   let storage: NodeStorage
   let secrets: ClusterSecrets
   let secretFiles: JoinSecretFiles
-  let authority: NodeAuthority
+  let authority: NodeCA
   let identity: NodeIdentity
   let trust: TrustBundle
   /// The roots of an operator's CA that this node trusted before its restart.
   let operatorRoots: [Certificate]
   let incarnation: UInt64
   let remembered: ControlState?
-  let rememberedRows: SavedRows?
+  let rememberedRows: SavedRegistry?
   let clock: WallClock
-  /// nil where there is none.
+  /// Nil if the node has no audit log.
   let audit: AuditLog?
   let denials: DenialLog
   let users: LocalUsers
-  /// Workers of the process whose listeners this one has inherited: each had a socket at the mesh port.
+  /// The number of proxy threads in the previous process. Each had a mesh port socket, which this process inherits.
   let previousWorkers: Int
   var isResuming: Bool { previousWorkers > 0 }
 
@@ -48,7 +48,7 @@ struct NodeParts {
     previousWorkers = meshAddress.map(StoredSocket.stream.inheritedCount) ?? 0
     let pki = "\(directory)/pki"
     do {
-      // Nothing is begun without it, unless the node joined with a token.
+      // The join secret is required to start, unless the node joined with a token.
       let hasSecret = !file.hasJoined || fileExists(file.joinSecretPath)
       secretFiles = JoinSecretFiles(
         shared: file.joinSecretPath, pki: pki,
@@ -59,13 +59,13 @@ struct NodeParts {
       storage = try NodeStorage(directory: directory, cluster: file.cluster.string, node: node.name)
       try Departed.check(storage, node.name, options)
       let owner = file.ownerMark(of: node)
-      // A node that has run before starts on a full disk, too.
+      // Write only if the content differs, so that a node that has run before can start on a full disk.
       if (try? readFile("\(directory)/node.json", bytesMax: owner.count)) != owner {
         try UnusedMark(in: directory).set()
         try replaceFile("\(directory)/node.json", with: owner, mode: 0o600)
       }
       remembered = try storage.controlState()
-      authority = try NodeAuthority(
+      authority = try NodeCA(
         directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds,
         lifetime: remembered?.settings.lifetime(.authoritySeconds) ?? file.certificates.authority,
         logged: remembered?.trust.anchors(of: node.name).compactMap(\.parsed) ?? [])
@@ -77,7 +77,7 @@ struct NodeParts {
         trust: trust)
       for case let repair? in [authority.repair, identity.repair] { log.warning(repair) }
       let before = StoredFact.number(try storage.value(StoredFact.incarnation)) ?? 0
-      // Where the stored number is ahead of the clock, a node and its copy must not both take the next one.
+      // Add a random step, so that a node and its clone get different incarnations when the stored one is ahead of the clock.
       incarnation = max(clock.milliseconds(), before + UInt64.random(in: 1...1_000))
       storage.set(StoredFact.incarnation, StoredFact.bytes(incarnation))
       let found = hasSecret ? try secretFiles.load(cluster: file.cluster, remembered: remembered) : nil
@@ -85,7 +85,7 @@ struct NodeParts {
       secrets = ClusterSecrets(
         cluster: file.cluster, joinSecret: found?.secret, key: SecretsKeyFile(in: pki).key, prepared: secretFiles.prepared,
         mark: remembered?.identity?.secret)
-      rememberedRows = try storage.savedRows()
+      rememberedRows = try storage.savedEntries()
       audit = try Self.auditLog(file, node, clock)
       denials = DenialLog(audit)
     } catch let error as Departed {
@@ -130,16 +130,16 @@ struct NodeParts {
 }
 
 extension WallClock {
-  /// The host's.
+  /// The host's wall clock.
   static let system = WallClock { UInt64(max(0, Date().timeIntervalSince1970) * 1000) }
 }
 
-/// The key of the cluster's Secrets on a node that joined with a token, beside its private keys and as protected as they are.
+/// Stores the Secrets' encryption key on a node that joined with a token, protected like the node's private keys.
 struct SecretsKeyFile {
   private let path: String
   init(in pki: String) { path = "\(pki)/secrets-key" }
 
-  /// nil when no member has given it yet.
+  /// Nil until another member has supplied the key.
   var key: [UInt8]? {
     guard let bytes = try? readFile(path, bytesMax: SecretSeal.keyBytes), bytes.count == SecretSeal.keyBytes else { return nil }
     return bytes

@@ -16,15 +16,15 @@ public struct StartOptions: Sendable {
   public var drain: Duration?
   /// nil: standard error.
   public var logFile: String?
-  /// The join token of a node that no cluster file of the others names.
+  /// The join token, for a node that is not listed in the other nodes' cluster files.
   public var token: JoinTokenText?
   /// The token of the site whose guest this node becomes.
   public var siteToken: String?
-  /// The node left for good, and is wanted back.
+  /// Whether a node that left the cluster permanently should rejoin it.
   public var rejoins: Bool
   /// The program and arguments that a reload starts.
   public var reloadCommand: [String] = []
-  /// The previous process serves until this one accepts.
+  /// Whether this start is a reload, in which the previous process serves until this one accepts connections.
   var isReload = false
   public init(workers: Int, drain: Duration?, logFile: String?, token: JoinTokenText? = nil, rejoins: Bool = false) {
     self.token = token
@@ -35,7 +35,7 @@ public struct StartOptions: Sendable {
   }
 }
 
-/// The node has left the cluster for good, and nobody has said that it shall come back.
+/// Thrown at start-up if the node left the cluster permanently and was not told to rejoin.
 public struct Departed: Error, CustomStringConvertible {
   public let node: NodeName
 
@@ -43,7 +43,7 @@ public struct Departed: Error, CustomStringConvertible {
     "node \(node) has left the cluster and stays out; to bring it back: mesh-node start --rejoin --node \(node)"
   }
 
-  /// Ends a start that a supervisor repeats, unless the node is told to come back.
+  /// Aborts the start of a departed node, which a supervisor may restart, unless it was told to rejoin.
   static func check(_ storage: NodeStorage, _ node: NodeName, _ options: StartOptions) throws {
     guard try storage.value(StoredFact.departure) != nil else { return }
     guard options.rejoins || options.token != nil else { throw Departed(node: node) }
@@ -53,9 +53,9 @@ public struct Departed: Error, CustomStringConvertible {
 
 /// The life of a node process: start, serve until told to stop, leave in order.
 public enum NodeProcess {
-  /// Stops a node that is started again at once: `RestartKillSignal` of its unit.
+  /// The signal that stops a node for an immediate restart: the `RestartKillSignal` of its systemd unit.
   public static let restartSignal = SIGUSR1
-  /// The control loop tells of signals at once. This is for a loop that hangs.
+  /// The control loop reports signals at once. This polling interval is the fallback if that loop hangs.
   private static let signalInterval: Duration = .seconds(3)
 
   /// Returns the signals that have arrived since it was last called.
@@ -113,7 +113,7 @@ public enum NodeProcess {
     moving.cancel()
     log.info("stopped")
     if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
-    // After a reload the successor moves.
+    // After a reload, moving to the new address is left to the successor process.
     return await moving.value && !DescriptorStore.shared.isFrozen
   }
 
@@ -136,10 +136,13 @@ public enum NodeProcess {
           _ = await runtime.proxy.drain(within: ReloadLimits.restartDrain)
           return await runtime.stopProxy()
         }
-        await ReplacedProcess(runtime, drain: drain, ask: askSuccessor).serve { pending().contains(where: isEnd) }
+        await ReplacedProcess(
+          parts: runtime.parts, proxy: runtime.proxy, snapshots: runtime.snapshots, identities: runtime.identities,
+          sites: runtime.sites, ownTraffic: runtime.ownTraffic, drain: drain, ask: askSuccessor
+        ).serve { pending().contains(where: isEnd) }
         return await runtime.stopProxy()
       }
-      // Revisions may repeat or go back in the new state, and every cache of the node relies on their order.
+      // Restart to adopt the leader's state, since its revisions may repeat or go back and all caches rely on their order.
       if let state = await runtime.replacement {
         let descriptors = await runtime.stopForRestart()
         try OfflineRecovery.replaceHistory(

@@ -5,15 +5,13 @@ import Membership
 import Networking
 
 extension NodeRuntime: NodeControl {
-  /// Made on demand: a stored value would hold the node itself.
+  /// Computed on demand, since a stored value would create a retain cycle with the node.
   nonisolated var services: NodeServices {
-    let ports = file.ports
     let settings = NodeSettings(
       name: node.name, cluster: file.cluster, hosts: node.hosts, address: node.address, secondAddress: node.secondAddress,
-      ports: NodeSettings.Ports(link: ports.link, mesh: ports.mesh, metrics: ports.metrics, health: ports.health),
-      domain: file.domain, trustDomain: cluster.workloadDomains.current, isolatesTenants: file.configuration.isolatesTenants,
-      clusterFilePath: file.path, joinSecretPath: file.joinSecretPath, users: parts.users, version: .current,
-      startedAt: startedAt)
+      ports: file.nodePorts, domain: file.domain, trustDomain: cluster.workloadDomains.current,
+      isolatesTenants: file.configuration.isolatesTenants, clusterFilePath: file.path, joinSecretPath: file.joinSecretPath,
+      users: parts.users, version: .current, startedAt: startedAt)
     return NodeServices(
       settings: settings, cluster: cluster, system: system, links: links, proxy: proxy, snapshots: snapshots,
       workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, features: features, xds: xds,
@@ -24,7 +22,7 @@ extension NodeRuntime: NodeControl {
 
   nonisolated var recentLog: String { log.latest }
 
-  nonisolated func metricsText() async -> [UInt8] { await MetricsPage(node: self).beginning() }
+  nonisolated func metricsText() async -> [UInt8] { await metricsPage.beginning() }
 
   nonisolated func surveyReachability() async -> ReachabilityInfo { await reachability.survey() }
 
@@ -41,8 +39,8 @@ extension NodeRuntime: NodeControl {
   var unrecordedKubernetesUsers: [String] { get async { await kubernetes.unrecordedNames } }
 
   nonisolated func kubernetesAddress(opening: Bool) async throws -> SocketAddress? {
-    try await opening ? kubernetes.open(on: self) : kubernetes.address
+    try await opening ? kubernetes.open() : kubernetes.address
   }
 
-  nonisolated func closeKubernetesAPI() async throws { try await kubernetes.switchOff(on: self) }
+  nonisolated func closeKubernetesAPI() async throws { try await kubernetes.switchOff() }
 }

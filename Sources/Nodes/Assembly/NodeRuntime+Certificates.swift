@@ -38,18 +38,13 @@ extension NodeRuntime {
     return own + (await snapshots.serving?.snapshot.gatewayCertificates ?? []) + above + authorities
   }
 
-  /// Without authorities that the configuration adds: a user who may write that must not be able to issue users.
-  nonisolated var nodeAuthorities: [Certificate] {
-    let own = parts.authority.certificate
-    let control = cluster.view.control
-    return (control.rights.isWorker(node.name) ? [] : [own]) + control.signingAuthorities.filter { $0 != own }
-  }
+  nonisolated var nodeAuthorities: [Certificate] { parts.nodeAuthorities(in: cluster.view.control) }
 
   var certificateSpans: [CertificateSpan] {
     get async { await certificates(withOtherNodes: false).map(\.span) }
   }
 
-  /// Why the served certificates, or the clock by which they are judged, keep calls between nodes from working.
+  /// The certificate and clock problems that break calls between nodes.
   func certificateFaults(in serving: ServedSnapshot) async -> [Problem] {
     let own = serving.certificates?.node ?? parts.identity
     let workloads = serving.certificates?.workloads ?? [:]
@@ -60,7 +55,7 @@ extension NodeRuntime {
       let text = "the certificate of this node is no longer valid, and the certificate authority has not renewed it yet"
       faults.append(Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
     }
-    // A new workload that waits for its first certificate is `starting`, and keeps no other from working.
+    // A new workload awaiting its first certificate is merely `starting`, and does not affect the others.
     let ofGateways = await gateways.needs.accounts.keys
     for account in Set(workloads.filter { $0.value.leaf != nil }.keys).union(ofGateways).sorted() {
       let leaf = workloads[account]?.leaf
@@ -110,7 +105,7 @@ extension MeshSnapshot {
 
   private static let newSecret = "clients refuse it then; apply a new Secret"
 
-  /// A chain ends with the first of its certificates.
+  /// A chain expires when its earliest certificate does.
   private func held(_ chain: [Certificate], by listener: GatewayListener, _ remedy: String) -> [HeldCertificate] {
     guard let leaf = chain.first else { return [] }
     return ([leaf] + chain.dropFirst().filter { $0.notAfter < leaf.notAfter }).map {

@@ -9,7 +9,7 @@ import Telemetry
 import Trials
 
 extension CertificateManager: NodeComponent {}
-extension SecretBorrower: NodeComponent {}
+extension SecretFetcher: NodeComponent {}
 extension TrafficRecorder: NodeComponent {}
 
 extension NodeRuntime {
@@ -19,31 +19,36 @@ extension NodeRuntime {
     Reachability(cluster: cluster, system: system, log: log, peers: proxy.peers) { await self.isStopping }
   }
 
-  /// All that the node does in the background. Within a phase, components start in this order.
+  /// Creates all of the node's background components. Within a phase, they start in this order.
   func makeComponents() -> [any NodeComponent] {
     [
-      ClusterProblems(node: self),
-      WithdrawalController(node: self),
+      ClusterProblems(
+        parts: parts, cluster: cluster, identities: identities, gateways: gateways, borrowedSecrets: borrowedSecrets),
+      FencingController(parts: parts, cluster: cluster, access: access, restart: { await self.restart(with: $0) }),
       identities,
       borrowedSecrets,
       logins,
       BackgroundJob { await self.followCluster() },
       firstConfiguration,
-      DiscoveryRole(node: self),
-      FetchedDocuments(node: self),
-      ProxyProblems(node: self),
-      SilentGateways(node: self),
+      DiscoveryRole(parts: parts, access: access, discovery: discovery, discoveryWakeup: discoveryWakeup),
+      FetchedDocuments(
+        bundles: bundles, keySets: keySets, modules: modules, features: features, proxy: proxy, snapshots: snapshots,
+        clock: parts.clock),
+      ProxyProblems(cluster: cluster, proxy: proxy, snapshots: snapshots),
+      SilentGateways(cluster: cluster, system: system, snapshots: snapshots, ownTraffic: ownTraffic),
       ownTraffic,
       trialParticipant,
-      TrialController(cluster: access, errors: { [adminState] in await adminState.standingErrors() }, report: reportTrial),
+      TrialController(cluster: access, errors: { [adminState] in await adminState.activeErrors() }, report: reportTrial),
       releaseController,
       catchingUp,
-      MemoryReturn(),
+      HeapTrimmer(),
       joinSecretSynchronizer,
-      CertificateWatch(node: self),
+      CertificateWatch(
+        parts: parts, cluster: cluster, proxy: proxy, snapshots: snapshots, identities: identities,
+        certificates: { await self.certificates }),
       parts.certificateController(of: self),
-      MetricsPush(node: self),
-      HostSetupProblems(node: self),
+      MetricsPush(parts: parts, proxy: proxy, snapshots: snapshots, families: { await self.metricFamilies() }),
+      HostSetupProblems(parts: parts, cluster: cluster),
       LogProblems(audit: parts.audit),
       sites,
       addressController,
@@ -62,7 +67,8 @@ extension NodeRuntime {
       BackgroundJob(.accepting) { if let token = self.options.siteToken { await self.joinSite(by: token) } },
       lastKnown,
       BackgroundJob(.accepting) { await self.dropLeftovers() },
-      StartupLog(node: self),
+      StartupLog(
+        cluster: cluster, log: log, reasonsNotReady: { await self.reasonsNotReady }, isStopping: { await self.isStopping }),
       SettingsProposer(cluster: cluster, file: file, storage: parts.storage, log: log),
       AuthorityLimit(cluster: cluster, access: access),
       DeadNodeRemoval(node: services, fileSettings: file.settings) { [log] in log.warning($0) },
@@ -71,6 +77,20 @@ extension NodeRuntime {
       reachability,
       BackgroundJob(.established) { await KnownMembers(of: self.node, in: self.file)?.follow(self.cluster, self.log) },
     ]
+  }
+
+  nonisolated var metricsPage: MetricsPage {
+    MetricsPage(
+      parts: parts, cluster: cluster, proxy: proxy, families: { await self.metricFamilies() },
+      applications: { [self] in await applicationMetrics.read(workloads, snapshots, on: loop) })
+  }
+
+  private nonisolated func metricFamilies() async -> [MetricFamily] {
+    await NodeMetrics(
+      parts: parts, cluster: cluster, proxy: proxy, snapshots: snapshots, features: features, ownTraffic: ownTraffic,
+      adminState: adminState, components: components, reportedProblems: reportedProblems, isReporter: isReporter,
+      isReady: reasonsNotReady.isEmpty
+    ).families()
   }
 
   func startComponents(_ phase: StartPhase) async {
@@ -115,15 +135,15 @@ extension NodeRuntime {
         await proxy.countUnansweredForReleases()
         await ownTraffic.catchUp()
       },
-      errors: { [adminState] in await adminState.standingErrors() },
+      errors: { [adminState] in await adminState.activeErrors() },
       report: { [log, audit = parts.audit] record, revision in
         log.info(record.sentence)
         audit?.note(record, revision: revision) { _ in }
       })
   }
 
-  private var addressController: AddressController {
-    let surroundings = AddressController.Surroundings(
+  private var addressController: VIPController {
+    let surroundings = VIPController.Surroundings(
       hook: file.addressHook.map { file.resolved($0) }, reasonNotReady: { [weak self] in await self?.reasonsNotReady.first },
       publish: { [cluster] stances in cluster.assumeIsolated { (try? $0.publish(addresses: stances)) != nil } },
       askWorkers: { [proxy] in proxy.afterEachWorkersTurn($0) }, tell: { [log] in log.note($0) },
@@ -131,6 +151,6 @@ extension NodeRuntime {
         let event = ClusterEvent.role(address, to: name.string, epoch: claim, because: reason, at: clock.milliseconds())
         Task { await ownTraffic.note([event]) }
       })
-    return AddressController(cluster: access, addresses: features.movingAddresses, loop: loop, in: surroundings)
+    return VIPController(cluster: access, addresses: features.movingAddresses, loop: loop, in: surroundings)
   }
 }

@@ -8,12 +8,12 @@ import Proxy
 import SnapshotModel
 
 extension NodeRuntime {
-  /// All that is wrong with this node, the reasons why it is not ready first.
+  /// All problems of this node, starting with the reasons why it is not ready.
   nonisolated var problems: [Problem] {
     get async {
       var all = await readinessProblems
       for component in components { all += await component.problems() }
-      // The finding about the object names the real file.
+      // Drop problems about the placeholder for a forbidden file. The object's own finding names the real file.
       return all.filter { !$0.text.contains(HostUse.closedFile) }
     }
   }
@@ -34,7 +34,7 @@ extension NodeRuntime {
 
   var reasonsNotReady: [String] { get async { await readinessProblems.map(\.text) } }
 
-  /// Apart from the components, since a health check must not wait for them, nor for any actor that uses the disk.
+  /// Independent of the components, since a health check must not wait for them or for any actor that uses the disk.
   private var readinessProblems: [Problem] {
     get async {
       func starting(_ text: String) -> Problem { Problem(.starting, text, scope: .local) }
@@ -42,14 +42,15 @@ extension NodeRuntime {
       if isResuming { return [starting("the node waits for its workloads to register again")] }
       var problems = (snapshots.crashWatch?.reasonsNotReady ?? []).map { Problem(.compilerFailure, $0) }
       if await proxy.isStalled() { problems.append(Problem(.proxyStalled, "a thread of the proxy stands still")) }
-      if proxy.fileSupply == .exhausted { problems.append(Problem(.outOfFiles, OpenFiles.shortage, severity: .notReady)) }
+      if proxy.descriptorPressure == .exhausted {
+        problems.append(Problem(.outOfFiles, OpenFiles.shortage, severity: .notReady))
+      }
       guard let serving = await snapshots.serving else { return problems + [starting("the proxy has no snapshot yet")] }
       let view = cluster.view
       if !serving.hasClusterState {
         problems.append(starting("no configuration is known yet, so this node carries no calls"))
       }
-      // Earlier versions left UDP listeners closed, so another program may have such a port, and an upgrade must not stop at that.
-      problems += serving.listeners.filter { !$0.listener.isUDP }.compactMap(\.error).map {
+      problems += serving.listeners.filter(\.listener.decidesReadiness).compactMap(\.error).map {
         Problem(.portInUse, "a listener could not be opened: \($0)")
       }
       if let reason = view.apart { problems.append(Problem(.notAMember, reason)) }

@@ -62,7 +62,7 @@ extension NodeRuntime {
     return true
   }
 
-  /// Starts the running program until it takes over. The proxy serves its last snapshot meanwhile.
+  /// After a failed reload, retries the current binary until it takes over. The proxy serves its last snapshot meanwhile.
   private func fallBack(with descriptors: [String: Int32], _ isToldToEnd: @Sendable () -> Bool) async -> Bool {
     var backoff = ReloadLimits.fallbackBackoff
     while true {
@@ -86,7 +86,7 @@ extension NodeRuntime {
     }
   }
 
-  /// Commands, health checks and scrapes would wait in the queues of sockets that nobody serves.
+  /// Refuses commands, health checks and scrapes, which would otherwise hang in the backlogs of unserved sockets.
   private func refuseRequests(because reason: String) {
     let response = AdminFailure(code: .unavailable, message: reason).response
     for server in servers {
@@ -101,7 +101,7 @@ extension NodeRuntime {
   /// - Returns: copies of those listeners.
   func stopForRestart() async -> [String: Int32] {
     let descriptors = await freeze()
-    // Applications need their outbound ports to answer the requests that they have.
+    // Close only the ingress ports, since applications need their outbound ports to finish in-flight requests.
     await proxy.closeIngress()
     await wait(atMost: ReloadLimits.restartDrain) { await workloads.areIdle }
     _ = await proxy.drain(within: ReloadLimits.keepAliveNotice)
@@ -110,7 +110,7 @@ extension NodeRuntime {
     return descriptors
   }
 
-  /// Stops all but the proxy, and withdraws nothing. Returns copies of the stored descriptors.
+  /// Stops everything but the proxy, without deregistering anything. Returns duplicates of the stored file descriptors.
   private func freeze() async -> [String: Int32] {
     await stopComponents(.replacing)
     isStopping = true
@@ -125,7 +125,7 @@ extension NodeRuntime {
 
   // MARK: The process that continues
 
-  /// Inherited listeners have callers already, who would get errors from a proxy that does not know its workloads yet.
+  /// Delays accepting: clients already wait on inherited listeners, and would get errors until the workloads are known.
   func holdListeners() async {
     isResuming = true
     await snapshots.holdListeners()
@@ -144,7 +144,7 @@ extension NodeRuntime {
     tasks.append(Task { await self.sites.takeOverCalls() })
   }
 
-  /// A thousand workloads take longer than a few, so the wait goes on while they keep coming.
+  /// Waits for workloads to re-register for as long as more keep arriving, since there may be a thousand.
   private func awaitWorkloads() async {
     var missing = await workloads.missing.count
     var end = ContinuousClock.now + ReloadLimits.workloadReturn
@@ -163,12 +163,12 @@ extension NodeRuntime {
     }
   }
 
-  /// Drops the sockets and registry rows of the previous process that nothing has claimed.
+  /// Drops the previous process's sockets and registry entries that nothing has claimed.
   func dropLeftovers() async {
     try? await Task.sleep(for: ReloadLimits.cleanupDelay)
     guard !isStopping else { return }
     StoredSocket.closeUnclaimed()
-    if parts.isResuming { await cluster.dropPreviousRows() }
+    if parts.isResuming { await cluster.dropPreviousEntries() }
   }
 
   func wait(atMost limit: Duration, until condition: () async -> Bool) async {

@@ -16,7 +16,7 @@ extension NodeRuntime {
     }
     try serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, audience: file.adminGroup == nil ? .owner : .group) {
       [server = AdminServer(node: services)] request, exchange in
-      // The mode of the socket decides who may connect, and each of these users may do everything.
+      // The socket's file mode decides who may connect, and anybody who can connect has all permissions.
       await server.answer(request, exchange, permissions: [.read, .register, .administer])
     }
     serveLocalUsers()
@@ -25,13 +25,13 @@ extension NodeRuntime {
     try serveMetrics()
     for address in node.socketAddresses(port: file.ports.health) {
       try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
-        exchange.respond(await HealthPage(node: self).answer(request))
+        exchange.respond(await HealthPage(reasonsNotReady: { await self.reasonsNotReady }).answer(request))
       }
     }
     serveDashboard()
   }
 
-  /// Administrators do without it.
+  /// A failure is not fatal, since administrators do not need the registration socket.
   private func serveLocalUsers() {
     if let group = file.viewerGroup, getgrnam(group) == nil {
       log.warning("viewerGroup: this host has no group '\(group)'; create it, and reload: groupadd --system \(group)")
@@ -50,15 +50,15 @@ extension NodeRuntime {
     } catch { log.warning("workloadUsers and viewerGroup are not served: \(error)") }
   }
 
-  /// A host's node takes 127.0.0.1, too, so that one Prometheus configuration fits every host. The demo's first node has that
-  /// address, and either may start first: the later one does without.
+  /// Also listens on 127.0.0.1, so that one Prometheus configuration fits every host. The demo's first node uses that address
+  /// too, so whichever starts later goes without.
   private func serveMetrics() throws {
     let loopback = SocketAddress.ip(.loopback, port: file.ports.metrics)
     let extra = node.ipAddresses.contains(where: \.isLoopback) ? [] : [loopback]
     for address in node.socketAddresses(port: file.ports.metrics) + extra {
       do {
         try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
-          await MetricsPage(node: self).answer(request, exchange)
+          await self.metricsPage.answer(request, exchange)
         }
       } catch  where address == loopback { log.warning("metrics are not served at \(address): \(error)") }
     }
@@ -68,7 +68,7 @@ extension NodeRuntime {
     await DashboardServer(node: services).answerBehindLogin(request)
   }
 
-  /// Nothing that the mesh does needs it.
+  /// A failure is not fatal, since the mesh does not depend on the dashboard.
   private func serveDashboard() {
     do {
       try serve(adminState.dashboard.listen(nodeAddress: node.address), bodyBytesMax: DashboardLimits.bodyBytesMax) {
@@ -92,11 +92,11 @@ extension NodeRuntime {
     }
   }
 
-  /// Applications that do not ask for certificates do without it.
+  /// A failure is not fatal, since only applications that request certificates need the Workload API.
   private func serveWorkloadAPI() {
     let api = WorkloadAPI(
       workloads: workloads, identities: identities, snapshots: snapshots, authority: parts.authority,
-      borrower: TokenBorrower(cluster: cluster, system: system), clock: parts.clock)
+      borrower: JWTSVIDFetcher(cluster: cluster, system: system), clock: parts.clock)
     serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") {
       await api.answer($0)
     }

@@ -23,9 +23,9 @@ actor NodeRuntime {
   nonisolated let proxy: ProxyRuntime
   nonisolated let snapshots: SnapshotPublisher
   nonisolated let features: ServedFeatures
-  nonisolated let reach: ObjectReach
-  nonisolated let discoveryWakeup: Wakeup = .init()
-  private nonisolated let xdsWakeup: Wakeup = .init()
+  nonisolated let reach: EgressAllowlist
+  nonisolated let discoveryWakeup = Wakeup()
+  private nonisolated let xdsWakeup = Wakeup()
   private nonisolated let actors: [any MeshActor]
   nonisolated let ownTraffic: TrafficRecorder
   nonisolated let meshTraffic: TrafficCollection
@@ -35,7 +35,7 @@ actor NodeRuntime {
   nonisolated let gateways: LocalGateways
   nonisolated let sites: SiteController
   nonisolated let identities: CertificateManager
-  nonisolated let borrowedSecrets: SecretBorrower
+  nonisolated let borrowedSecrets: SecretFetcher
   nonisolated let configuration: ConfigurationClient
   nonisolated let firstConfiguration: FirstConfiguration
   nonisolated let serving: RevisionPropagation
@@ -47,7 +47,7 @@ actor NodeRuntime {
   nonisolated let startedAt = ContinuousClock.now
   nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp: StartupCatchUp
-  nonisolated let kubernetes = KubernetesEndpoint()
+  nonisolated let kubernetes: KubernetesEndpoint
   nonisolated let applicationMetrics: ApplicationMetricsReader
 
   nonisolated var file: ClusterFile { parts.file }
@@ -57,20 +57,20 @@ actor NodeRuntime {
 
   var servers: [LoopBound<SmallHTTPServer>] = []
   var grpcServers: [LoopBound<LocalGRPCServer>] = []
-  /// Empty before the start and after the stop, since components hold the node.
+  /// Empty before start and after stop, since components retain the node.
   nonisolated let componentList: Mutex<[any NodeComponent]> = Mutex([])
   var tasks: [Task<Void, Never>] = []
-  /// Ends the wait of `NodeProcess` for a signal, or for one of the values that end the process.
-  nonisolated let attention: Wakeup = .init()
+  /// Wakes `NodeProcess` when a signal arrives or a reason to exit is set.
+  nonisolated let attention = Wakeup()
   private(set) var isAskedToLeave = false { didSet { attention.signal() } }
   var isStopping = false
   var isResuming = false
   var reload = ReloadState.idle { didSet { attention.signal() } }
-  /// Why this node may not go on.
+  /// The reason why this node must exit, if any.
   private(set) var reasonToEnd: String? { didSet { attention.signal() } }
-  /// The leader's state, with which this node starts again because its own history is another one.
+  /// The leader's state, from which this node restarts because its own Raft history has diverged.
   private(set) var replacement: ControlState? { didSet { attention.signal() } }
-  /// The system holds it weakly.
+  /// Retained here, since the actor system holds actors weakly.
   private var diagnosis: DiagnosisActor?
 
   /// Reads the disk, binds the cluster's ports and builds everything; nothing is served yet.
@@ -95,7 +95,7 @@ actor NodeRuntime {
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
-    reach = ObjectReach(cluster: cluster, snapshots: snapshots, served: features.confinement) {
+    reach = EgressAllowlist(cluster: cluster, snapshots: snapshots, served: features.confinement) {
       ClusterFile.addressesOfThisHost()
     }
     ownTraffic = TrafficRecorder(proxy: proxy, capture: features.hostCapture, clock: clock) { [releases = features.releases] in
@@ -106,7 +106,7 @@ actor NodeRuntime {
       meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, features: features,
       directory: parts.directory, demoDirectory: file.isRunByDemo ? file.demoDirectory : nil)
     modules = parts.modules(system, cluster, reach, for: proxy, on: loop)
-    borrowedSecrets = SecretBorrower(
+    borrowedSecrets = SecretFetcher(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
     keySets = parts.keySets(for: snapshots, features.keyServers, reach, resolvingBy: proxy, on: loop, seed: seeds.next())
     let access = ConnectedCluster(cluster, system: system, clock: clock)
@@ -121,6 +121,9 @@ actor NodeRuntime {
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
     catchingUp = StartupCatchUp(configuration)
+    kubernetes = KubernetesEndpoint(
+      parts: parts, cluster: cluster, configuration: configuration, snapshots: snapshots,
+      movingAddresses: features.movingAddresses, catchingUp: catchingUp)
     firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
     serving = RevisionPropagation(cluster: cluster, system: system)
     discovery = DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system)
@@ -151,7 +154,7 @@ actor NodeRuntime {
 
   // MARK: Start
 
-  /// Serves from what the disk remembers first, then joins the others.
+  /// Starts serving from the state saved on disk, and then joins the cluster.
   func start() async throws {
     diagnosis = DiagnosisActor(actorSystem: system) { [weak self] part in
       guard let self else { throw MeshError(.unavailable, "the node ends") }
@@ -185,7 +188,7 @@ actor NodeRuntime {
     } catch let error as SystemError {
       throw StartFailure(error, of: node)
     }
-    await kubernetes.openIfWanted(on: self)
+    await kubernetes.openIfWanted()
     await startComponents(.joined)
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
     await startComponents(.accepting)
@@ -205,7 +208,7 @@ actor NodeRuntime {
         .denial(of: node, trust: trust, authorities: authorities, ownsFirst: ownsFirst)
     }
     links.onToken { [cluster] token, node, authorities in
-      cluster.tokenJudge.answer(to: JoinTokenID(token), of: node, offering: authorities, at: clock.milliseconds())
+      cluster.tokenValidator.answer(to: JoinTokenID(token), of: node, offering: authorities, at: clock.milliseconds())
     }
   }
 
@@ -236,7 +239,7 @@ actor NodeRuntime {
     let accounts = needs.accounts.merging(ofGateways.accounts) { $1 }
     await identities.want(accounts, version: needs.version &+ ofGateways.version, within: isStopping ? .zero : .seconds(10))
     if !isStopping { await borrowedSecrets.settle() }
-    // After the certificates: a port that opens without one could call nobody.
+    // Open ports after getting the certificates, since a port without one could make no calls.
     await snapshots.use(needs)
   }
 
@@ -246,7 +249,7 @@ actor NodeRuntime {
     var before = cluster.view
     var news = ClusterEventLog(log, node: node.name, told: parts.remembered?.revision ?? .zero)
     var newMembers = NewMembers(after: parts.remembered)
-    // A node that stops follows, too: until the last client is gone it serves each new revision.
+    // Keep following changes during shutdown: the node serves each new revision until its last client is gone.
     for await change in cluster.changes() {
       let view = cluster.view
       news.tell(before, view)
@@ -279,7 +282,7 @@ actor NodeRuntime {
 
   // MARK: Stop
 
-  /// Whether the node was stopped because its host has another address.
+  /// Stops the node if its host's address changes, and returns whether it did.
   func stopWhenMoved(_ placement: NodePlacement) async -> Bool {
     guard let addresses = await placement.nextAddresses(), !isStopping else { return false }
     log.warning("the addresses of this host have changed; the node starts again at \(addresses.joined(separator: " and "))")
@@ -309,7 +312,7 @@ actor NodeRuntime {
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
     await stopComponents(.draining(until: .now + plan.clients(at: .now)))
     await stopComponents(.drained)
-    // Only now, so that whoever waits for a revision waits for this node as long as it has clients.
+    // Close this late, so that waiting for a revision includes this node for as long as it has clients.
     await snapshots.close()
     await workloads.close()
     await gateways.close()
@@ -345,7 +348,7 @@ actor NodeRuntime {
   }
 }
 
-/// Breaks the circle between a node and the workloads it prepares for.
+/// Breaks the circular dependency between the node and its workloads.
 private final class Preparation: Sendable {
   private let action = Mutex<(@Sendable () async throws -> Void)?>(nil)
   func set(_ body: @escaping @Sendable () async throws -> Void) { action.withLock { $0 = body } }

@@ -21,7 +21,7 @@ extension ClusterFile.Node {
     }
   }
 
-  /// The one of a peer's addresses that this node connects to.
+  /// Chooses which of a peer's two addresses this node connects to.
   public func peerAddress(_ first: String, second: String?) -> String {
     NodeHosts(first, second: second).reached(from: hosts) ?? first
   }
@@ -31,14 +31,14 @@ extension ClusterFile.Node {
     hosts.all.compactMap { SocketAddress(endpoint: $0, port: port) }
   }
 
-  /// A port of the node, at the address that `peer` reaches it at.
+  /// The socket address at which `peer` reaches the given port of this node.
   public func socketAddress(port: UInt16, from peer: Self) throws(NameError) -> SocketAddress {
     try SocketAddress(parsing: AddressForm.hostPort(hosts.reached(from: peer.hosts) ?? address, port))
   }
 }
 
 extension ClusterFile {
-  /// No two nodes have one address, and every two have a family in common.
+  /// Checks that no two nodes share an address, and that every pair has an address family in common.
   func checkAddresses() throws(ClusterFileError) {
     var owners: [String: Node] = [:]
     for node in nodes {

@@ -1,7 +1,7 @@
 import MeshObjects
 
 extension ClusterFile.Node {
-  /// Those of `gateways`, and the default gateway where `gateway` asks for it and they do not have one of its name.
+  /// The entries of `gateways`, plus the default gateway if `gateway` is set and no entry has its name.
   var allGateways: [GatewayDefinition] {
     let isNamed = gateways.contains { $0.key == GatewayDefinition.nodeDefault.key }
     return gateways + (gateway && !isNamed ? [.nodeDefault] : [])

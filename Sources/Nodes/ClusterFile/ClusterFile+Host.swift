@@ -6,13 +6,13 @@ import Networking
 import Primitives
 
 extension ClusterFile {
-  /// The node that runs on a host. The disk says which, and the addresses decide only among several or at the first start.
+  /// Finds this host's node by its data directory. Addresses decide only among several candidates, or at the first start.
   ///
   /// Loopback addresses are every host's. Where nothing tells, it is the first of the file.
   public func node(onHostWith addresses: Set<String>, hasData: (Node) -> Bool, isUnused: (Node) -> Bool = { _ in false })
     -> Node
   {
-    // The others in such a file are of the day of the join, and this host may have one of their addresses by now.
+    // A joined node's file lists peers as of the join, and this host may have taken one of their addresses since.
     if hasJoined, hasData(nodes[0]) { return nodes[0] }
     let stored = nodes.filter { hasData($0) && !isUnused($0) }
     let possible = stored.isEmpty ? nodes : stored
@@ -21,7 +21,7 @@ extension ClusterFile {
     return candidates.first(where: hasData) ?? candidates[0]
   }
 
-  /// In the network namespace of the calling thread.
+  /// The interface addresses in the calling thread's network namespace.
   public static var interfaceAddresses: [String] { addressesOfThisHost().sorted() }
 
   /// The node that runs on this host.
@@ -29,7 +29,7 @@ extension ClusterFile {
     node(onHostWith: Self.addressesOfThisHost(), hasData: hasData, isUnused: { UnusedMark(in: dataDirectory(of: $0)).exists })
   }
 
-  /// The node for a first start in a folder that several hosts share, where another host runs the node that the disk names.
+  /// In a folder shared by several hosts, the node to start here for the first time if the stored one runs elsewhere.
   public var nodeBesideOtherHost: Node? {
     let stored = nodeOfThisHost
     let addressed = node(onHostWith: Self.addressesOfThisHost()) { _ in false }
@@ -39,10 +39,10 @@ extension ClusterFile {
     return (try? DirectoryLock(directory: dataDirectory(of: stored))) == nil ? addressed : nil
   }
 
-  /// The content of `node.json`, which says whose a data directory is.
+  /// The content of `node.json`, which identifies the node that owns a data directory.
   func ownerMark(of node: Node) -> [UInt8] { Array("{\"cluster\": \"\(cluster)\", \"node\": \"\(node.name)\"}\n".utf8) }
 
-  /// All nodes may have the same path, and a user may be unable to look into it.
+  /// Whether the node has data here. All nodes may share one path, and the user may be unable to read it.
   private func hasData(_ node: Node) -> Bool {
     let directory = dataDirectory(of: node)
     return (try? readFile("\(directory)/node.json", bytesMax: 1_024)).map { $0 == ownerMark(of: node) } ?? fileExists(directory)
@@ -53,18 +53,18 @@ extension ClusterFile {
     path == InstalledNode.clusterFile ? "sudo systemctl start mesh-node" : "mesh-node start --node \(node)"
   }
 
-  /// Locked while `mesh-node demo` runs this file's nodes. They then share their ports with it, and their dashboard's sessions.
+  /// The directory locked while `mesh-node demo` runs these nodes, which then share ports and dashboard sessions with it.
   public var demoDirectory: String { resolved(".mesh/demo") }
 
   var isRunByDemo: Bool {
     nodes[0].address.hasPrefix("127.") && fileExists(demoDirectory) && (try? DirectoryLock(directory: demoDirectory)) == nil
   }
 
-  /// Says so if nothing ties `nodeOfThisHost` to this host.
+  /// A message if nothing ties `nodeOfThisHost` to this host; otherwise nil.
   public var hostMismatch: String? {
     let node = nodeOfThisHost
     let own = Self.addressesOfThisHost()
-    // A container may see only the socket, and a user may be unable to look.
+    // Try several paths: a container may see only the socket, and a user may lack access to the data directory.
     let paths: [String] = [dataDirectory(of: node), registrationSocketPath(of: node)]
     let hasFiles = paths.contains(where: { (path: String) in access(path, F_OK) == 0 || errno == EACCES })
     guard !hasJoined, !hasFiles, own.isDisjoint(with: node.hosts.all),

@@ -17,7 +17,7 @@ extension ClusterFile {
       firstOutboundPort: ports.outboundFirst)
   }
 
-  /// The text of a cluster file with one more grant. All else stays as its author has written it.
+  /// Returns the cluster file's text with the grant added, preserving everything else as written.
   public static func adding(_ grant: WorkloadGrant, to bytes: [UInt8], path: String) throws(ClusterFileError) -> [UInt8] {
     let before = try ClusterFile(parsing: bytes, path: path).workloadUsers
     var text = String(decoding: bytes, as: UTF8.self)

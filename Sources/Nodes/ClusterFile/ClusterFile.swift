@@ -9,7 +9,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// A problem of a cluster file, with its place and the remedy.
+/// An error in a cluster file, with its position and the remedy.
 public struct ClusterFileError: Error, CustomStringConvertible {
   public let description: String
   public init(_ description: String) { self.description = description }
@@ -19,9 +19,9 @@ public struct ClusterFileError: Error, CustomStringConvertible {
 public struct ClusterFile: Sendable {
   public struct Node: Sendable, Hashable {
     public var name: NodeName
-    /// The host's own: `listen`, or else `address`.
+    /// The host's own address: the file's `listen`, or else its `address`.
     public var address: String
-    /// `address`, where `listen` is another one.
+    /// The file's `address`, if it differs from `listen`.
     public var publicAddress: String?
     var border: BorderSettings?
     /// An address of the other family, on a dual-stack host.
@@ -44,7 +44,7 @@ public struct ClusterFile: Sendable {
   public var voters = 3
   /// How long a node may be dead before the cluster forgets it; 0: for ever.
   public var forgetDeadNodesSeconds: UInt64 = 0
-  /// Pattern with `{node}`.
+  /// The path of each node's data directory, in which `{node}` stands for its name.
   public var dataDirectory = ".mesh/{node}"
   public var joinSecretFile = ".mesh/join-secret"
   public var nodes: [Node]
@@ -56,32 +56,32 @@ public struct ClusterFile: Sendable {
   public var kubernetesAPI = KubernetesSettings()
   /// The limits of each node's resources and timeouts; absent fields keep the defaults.
   public var limits = NodeLimits()
-  /// Hosts whose key sets for tokens may be fetched from any address.
+  /// The JWKS hosts that are exempt from address restrictions.
   public var keySetHosts: [String] = []
-  /// The same for the servers and registries of WebAssembly modules.
+  /// The WebAssembly module servers and registries that may be reached at any address.
   public var moduleHosts: [String] = []
   public var hostGrants = HostGrants()
   var dnsHooks = DNSHooks()
   /// The cluster is hardened from its first start on.
   public var beginsHardened = false
-  /// Registries that are asked without TLS.
+  /// The OCI registries that are accessed without TLS.
   public var insecureRegistries: [String] = []
-  /// nil: the usual places.
+  /// The path of the Wasmtime library; nil searches the default locations.
   public var wasmtimeLibrary: String?
-  /// The program that moves an address in a cloud; nil: ARP and neighbour discovery do.
+  /// The program that moves a gateway VIP in a cloud; nil uses ARP and neighbour discovery.
   public var addressHook: String?
-  /// True in the file of a node that joined with a token: the other nodes in it are only whom it asks first.
+  /// True if the node joined with a token. The other nodes in its file are then only seeds.
   public var hasJoined = false
-  /// Whether nodes write down who calls their workloads, and for what.
+  /// Whether nodes record the callers of their workloads and the operations called.
   public var callRecord = true
   /// "stdout", "off", or a file name.
   public var accessLog: String = "off"
   /// "stdout", "off", or a file name with `{node}`; nil: a file in the node's data directory.
   public var auditLog: String?
   static let auditLogName = "mesh-audit.log"
-  /// A group of each host that may use the admin socket; nil: only root and the node's own user.
+  /// The Unix group that may use the admin socket. If nil, only root and the node's own user may.
   public var adminGroup: String?
-  /// A group of each host that may read the state of the mesh.
+  /// The Unix group that may read the state of the mesh.
   public var viewerGroup: String?
   public var workloadUsers: [WorkloadGrant] = []
 
@@ -167,18 +167,18 @@ public struct ClusterFile: Sendable {
     try checkBorders()
   }
 
-  /// A path of the file, relative paths starting at the file's directory.
+  /// Resolves a path from the cluster file, relative to that file's directory.
   public func resolved(_ path: String) -> String { path.hasPrefix("/") ? path : "\(directory)/\(path)" }
   public func dataDirectory(of node: Node) -> String {
     resolved(dataDirectory.replacing("{node}", with: node.name.string))
   }
   public func adminSocketPath(of node: Node) -> String { dataDirectory(of: node) + "/admin.sock" }
-  /// Beside the data directory, which is closed to other users.
+  /// The socket lies next to the data directory, because other users cannot enter that directory.
   public func workloadSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".sock" }
   public func xdsSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".xds.sock" }
   public func registrationSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".run.sock" }
   public var joinSecretPath: String { resolved(joinSecretFile) }
-  /// The first `voters` nodes of the file hold the Raft log; fewer nodes make fewer voters, kept odd.
+  /// The first `voters` nodes in the file. With fewer nodes there are fewer voters, always an odd number.
   public var initialVoters: [NodeName] {
     let count = min(voters, nodes.count)
     return nodes.prefix(count % 2 == 1 ? count : max(1, count - 1)).map(\.name)
@@ -214,7 +214,7 @@ extension ClusterFile.Node {
 /// The rules that the configuration role applies beyond validation. They must be equal in the files of all nodes, as any node
 /// may hold the role.
 public struct ConfigurationPolicy: Sendable, Hashable {
-  /// Objects may not direct what other namespaces send to hosts that are not their own namespace's (ISTIO-SECURITY-2026-002).
+  /// Objects may not route other namespaces' traffic to hosts outside their own namespace (ISTIO-SECURITY-2026-002).
   public var isolatesTenants = false
 
   public init() {}
@@ -232,7 +232,7 @@ public struct MeshPorts: Sendable, Hashable {
   public var link: UInt16 = 15010
   public var metrics: UInt16 = 15020
   public var health: UInt16 = 15021
-  /// Explicit outbound listeners of workloads are taken from here upwards.
+  /// The lowest port allocated to workloads' explicit outbound listeners.
   public var outboundFirst: UInt16 = 15100
 
   public init() {}

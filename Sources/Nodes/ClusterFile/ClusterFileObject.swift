@@ -25,7 +25,7 @@ struct ClusterFileObject {
     return ClusterFileError("\(path):\(at.line):\(at.column): \(key): \(message)")
   }
 
-  /// A misspelt key says more than that the right one is not there.
+  /// Reports a misspelt key if there is one, which helps more than reporting the missing key.
   private func missing(_ key: String) -> ClusterFileError {
     guard let slip = entries.first(where: { Spelling.isSlip($0.key, of: key) }) else {
       return problem(key, "is missing in \(what)")
@@ -34,7 +34,7 @@ struct ClusterFileObject {
       "\(path):\(slip.position.line):\(slip.position.column): unknown key '\(slip.key)' in \(what); did you mean '\(key)'?")
   }
 
-  /// The value of a key; null and an empty text say as little as no key.
+  /// The value of a key. Null and an empty string count as absent.
   private mutating func node(_ key: String) -> YAMLNode? {
     if !known.contains(key) { known.append(key) }
     guard let value = entries.first(where: { $0.key == key })?.value else { return nil }
@@ -108,7 +108,7 @@ struct ClusterFileObject {
     return Dictionary(items.map { ($0.key, $0.value.stringValue ?? "") }) { $1 }
   }
 
-  /// Refuses keys that nobody asked for.
+  /// Rejects unknown keys, which are those that were never read.
   func finish() throws(ClusterFileError) {
     guard let stranger = entries.first(where: { !known.contains($0.key) }) else { return }
     let near = Spelling.nearest(to: stranger.key, among: known).map { "did you mean '\($0)'? " } ?? ""
@@ -119,7 +119,7 @@ struct ClusterFileObject {
 }
 
 extension YAMLNode {
-  /// For a number or a flag that is written as text.
+  /// A hint for the error message when a number or Boolean was written as a string.
   fileprivate var quotesHint: String { stringValue == nil ? "" : ", without quotes" }
   fileprivate var stringValue: String? { if case .string(let text) = value { text } else { nil } }
   fileprivate var boolValue: Bool? { if case .bool(let flag) = value { flag } else { nil } }

@@ -1,4 +1,4 @@
-/// The programs that solvers of type `webhook` may run, by `solverName`. No object ever holds a command.
+/// The programs that ACME `webhook` solvers may run, by `solverName`. Configuration objects never contain commands.
 struct DNSHooks: Sendable, Hashable {
   private(set) var programs: [String: String] = [:]
 

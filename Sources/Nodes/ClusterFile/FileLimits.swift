@@ -1,4 +1,4 @@
-/// Bounds of the files that people write.
+/// Limits on user-written files.
 public enum FileLimits {
   /// Bytes of a cluster file; a thousand nodes take about 100 kB.
   static let clusterFileBytesMax = 1 << 20
@@ -7,8 +7,8 @@ public enum FileLimits {
   public static let configurationBytesMax = 8 << 20
   /// Files of one change.
   public static let configurationFilesMax = 2000
-  /// Folders within folders, so that a link to a folder above ends.
+  /// The maximum folder depth, which stops symbolic link loops.
   static let foldersDepthMax = 16
-  /// Between two looks at the certificate files that objects name; a look is one `stat` for each.
+  /// The polling interval for the certificate files that objects name. Each poll is one `stat` per file.
   static let tlsFileInterval: Duration = .seconds(1)
 }

@@ -2,7 +2,7 @@ import Primitives
 import Sites
 
 extension ClusterFile {
-  /// The cluster file of a guest: a site of one node on loopback, which no change of the host's address concerns.
+  /// The cluster file of a guest: a single-node site on loopback, unaffected by changes of the host's address.
   public static func text(guestOf token: SiteToken, as name: NodeName, address: String, isInstalled: Bool) -> String {
     """
     {

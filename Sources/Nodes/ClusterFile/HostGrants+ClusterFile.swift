@@ -27,6 +27,6 @@ extension HostGrants {
 }
 
 extension FileLimits {
-  /// Of `fileRoots`, and of `socketRoots`: each path of an object is compared with all of them.
+  /// The most entries in `fileRoots` or `socketRoots`, since each path in an object is compared with all of them.
   static let rootsMax = 1024
 }

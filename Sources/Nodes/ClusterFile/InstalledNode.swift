@@ -11,7 +11,7 @@ public enum InstalledNode {
   /// Carries the token from `mesh-node join` to the service.
   public static let tokenFile = "/run/mesh-join-token"
 
-  /// Lines of its cluster file. After a downgrade, an earlier version would log each request by default.
+  /// The installed cluster file's settings. `accessLog` is explicit, since after a downgrade the default would log each request.
   static let settings = """
       "dataDirectory": "\(stateDirectory)/{node}",
       "joinSecretFile": "\(stateDirectory)/join-secret",

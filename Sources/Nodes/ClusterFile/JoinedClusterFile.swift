@@ -36,7 +36,7 @@ extension ClusterFile {
       """
   }
 
-  /// The cluster file of an installed node that begins a cluster alone.
+  /// The cluster file of a package-installed node that bootstraps a single-node cluster.
   public static func text(
     bootstrapping cluster: DNSLabel, as name: NodeName, address: String, secondAddress: String?, locality: String,
     listen: String? = nil, isGateway: Bool, domains: RestoredDomains? = nil, isHardened: Bool = false
@@ -68,7 +68,7 @@ extension ClusterFile {
     return #"    { "name": "\#(name)", "address": \#(JSONText.quoted(address))\#(own)\#(second)\#(place)\#(gateway) }"#
   }
 
-  /// A new token for this cluster; `contacts` are the nodes to ask.
+  /// Creates a join token for this cluster. `contacts` are the seed nodes.
   ///
   /// - Parameter decided: the settings of the log.
   public func newToken(contacts: [Seed], decided: ClusterSettings = ClusterSettings()) -> JoinTokenText {
@@ -97,7 +97,7 @@ extension MeshPorts {
 }
 
 extension JoinTokenText {
-  /// The members that it names.
+  /// The members that the token names.
   public var contactHosts: [(name: String, addresses: [String])] { contacts.map { ($0.name.string, $0.hosts.all) } }
 
   /// Where a member of that name is, if the token names it.

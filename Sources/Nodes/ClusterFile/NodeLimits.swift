@@ -10,15 +10,15 @@ public struct NodeLimits: Sendable, Hashable {
   public var connections: Int?
   /// Client connections from one address that is not this host (default: half of all).
   public var connectionsPerSource: Int?
-  /// For the head of a request (default: 15).
+  /// The timeout for receiving a request's headers (default: 15).
   public var headerSeconds: Int?
   /// For a TLS handshake, or the first bytes of a connection (default: 10).
   public var handshakeSeconds: Int?
-  /// Between two requests of a client (default: 3600).
+  /// The idle timeout between two requests of a client (default: 3600).
   public var idleSeconds: Int?
-  /// Without a byte in either direction while a request is under way (default: none, as in Istio's mesh).
+  /// The timeout for an in-flight request with no bytes in either direction (default: none, as in Istio's mesh).
   public var streamIdleSeconds: Int?
-  /// For which a port that another program had stays free before a listener takes it (default: 45).
+  /// How long a port that another program held must stay free before a listener takes it (default: 45).
   public var foreignPortSeconds: Int?
 
   public init() {}
@@ -41,7 +41,7 @@ public struct NodeLimits: Sendable, Hashable {
     }
   }
 
-  /// The default outlasts the restart of a server, and its start at boot, and still lets a Gateway succeed it without a command.
+  /// The default outlasts another server's restart or start at boot, yet lets a Gateway take over its port automatically.
   var foreignPortWait: Duration { .seconds(foreignPortSeconds ?? 45) }
 
   func apply(to options: inout ProxyOptions) {

@@ -3,7 +3,7 @@ import Controllers
 import Networking
 import Problems
 
-/// Puts the reports of the followers of containers on the node's list.
+/// Adds the problems reported by the processes that watch attached containers to the node's problems.
 struct AttachmentProblems: NodeComponent {
   let reports: AttachmentReports
 

@@ -11,13 +11,17 @@ import Transport
 
 /// What is wrong between this node and the others.
 struct ClusterProblems: NodeComponent {
-  let node: NodeRuntime
+  let parts: NodeParts
+  let cluster: ClusterRuntime
+  let identities: CertificateManager
+  let gateways: LocalGateways
+  let borrowedSecrets: SecretFetcher
 
   private static let noticeableGraceSeconds: Int64 = 3
 
   func problems() async -> [Problem] {
-    let view = node.cluster.view
-    let ofConsensus = ConsensusProblems(view, of: node.cluster.local).all.map(\.problem)
+    let view = cluster.view
+    let ofConsensus = ConsensusProblems(view, of: cluster.local).all.map(\.problem)
     return await [view.failure.map(Self.problem)].compactMap(\.self) + ofConsensus + ofQuorum(view) + ofMembers(view)
       + ofGossip(view) + ofCredentials(view)
   }
@@ -40,7 +44,7 @@ struct ClusterProblems: NodeComponent {
     if view.lacksVoters, view.exclusion == nil {
       problems.append(Problem(.noQuorum, view.noQuorum.message, scope: .local).withoutRemedy)
     }
-    if let trouble = await node.identities.trouble {
+    if let trouble = await identities.trouble {
       problems.append(
         Problem(.certificateInvalid, trouble, severity: .warning, scope: view.quorum.isReachable ? .node : .local))
     }
@@ -54,12 +58,12 @@ struct ClusterProblems: NodeComponent {
         "the clock of \(name) is \(abs(seconds)) s \(seconds > 0 ? "ahead of" : "behind") this node's; "
           + "certificates may be refused: let both follow one time server", scope: .local)
     }
-    for member in view.members where view.control.posture(of: member.name) == .draining {
+    for member in view.members where view.control.desiredState(of: member.name) == .draining {
       let text =
         "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node node undrain \(member.name)"
       problems.append(Problem(.draining, text))
     }
-    for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
+    for member in view.members where member.state.isLive && member.hosts.reached(from: parts.node.hosts) == nil {
       let text = "\(member.name) and this node have no address family in common: give one of them a secondAddress"
       problems.append(Problem(.nodeUnreachable, text, severity: .warning))
     }
@@ -68,20 +72,20 @@ struct ClusterProblems: NodeComponent {
 
   private func ofGossip(_ view: ClusterView) async -> [Problem] {
     var problems: [Problem] = []
-    if case let unreached = await node.cluster.unreachedByUDP.map(\.string).sorted(), !unreached.isEmpty {
+    if case let unreached = await cluster.unreachedByUDP.map(\.string).sorted(), !unreached.isEmpty {
       let text =
         "gossip by UDP gets no answer from \(unreached.joined(separator: ", ")), so updates spread slowly: "
-        + "open UDP \(node.file.ports.link) between the hosts, in both directions"
+        + "open UDP \(parts.file.ports.link) between the hosts, in both directions"
       problems.append(Problem(.gossipFailure, text))
     }
-    // Probes of nodes that are down raise the score, too.
+    // Report only if all members are alive, since probing dead nodes also raises the Lifeguard health score.
     if view.localHealthScore > 0, view.members.count > 1, view.members.allSatisfy({ $0.state == .alive }) {
       let text =
         "gossip probes of this node went unanswered lately (health score \(view.localHealthScore)), "
         + "so it waits longer before it suspects others"
       problems.append(Problem(.busy, text))
     }
-    if case let seconds = await node.cluster.gracePeriod.components.seconds, seconds >= Self.noticeableGraceSeconds {
+    if case let seconds = await cluster.gracePeriod.components.seconds, seconds >= Self.noticeableGraceSeconds {
       let text =
         "this node or its peers are short of CPU: failures are noticed, and new workloads known, about \(seconds) s later"
       problems.append(Problem(.busy, text))
@@ -90,10 +94,9 @@ struct ClusterProblems: NodeComponent {
   }
 
   private func ofCredentials(_ view: ClusterView) async -> [Problem] {
-    // A node that is shut out may have learnt that the secret was replaced, and is meant to lack the new one.
+    // An evicted node may know that the join secret was rotated, but is not supposed to have the new one.
     guard view.exclusion == nil else { return [] }
-    let cluster = node.cluster
-    var problems = await (node.gateways.notes + node.borrowedSecrets.notes).map { Problem(.credentialsMissing, $0) }
+    var problems = await (gateways.notes + borrowedSecrets.notes).map { Problem(.credentialsMissing, $0) }
     if !cluster.secrets.isShared, !cluster.isWorker {
       let text = "no member has given this node the key of the Secrets yet: what needs a Secret is not served"
       problems.append(Problem(.credentialsMissing, text, remedy: "start a control node that has it"))

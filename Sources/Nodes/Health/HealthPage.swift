@@ -2,12 +2,12 @@ import HTTPCodec
 
 /// `/healthz/ready` and `/healthz/live` on the health port.
 struct HealthPage {
-  let node: NodeRuntime
+  let reasonsNotReady: @Sendable () async -> [String]
 
   func answer(_ request: HTTPRequest) async -> HTTPResponse {
     switch request.path {
     case "/healthz/ready":
-      let reasons = await node.reasonsNotReady
+      let reasons = await reasonsNotReady()
       if reasons.isEmpty { return HTTPResponse(status: 200, text: "ready\n") }
       return HTTPResponse(status: 503, text: reasons.joined(separator: "\n") + "\n")
     case "/healthz/live": return HTTPResponse(status: 200, text: "alive\n")

@@ -3,29 +3,31 @@ import Controllers
 import Problems
 import Telemetry
 
-/// What this node lacks on its host.
+/// Reports the prerequisites that this node's host is missing.
 struct HostSetupProblems: NodeComponent {
   private struct Disk: Sendable {
     let availableBytes: UInt64?
     let socketObstacle: String?
   }
 
-  private let node: NodeRuntime
+  private let parts: NodeParts
+  private let cluster: ClusterRuntime
   private let disk: DiskProbe<Disk>
 
-  init(node: NodeRuntime) {
-    self.node = node
+  init(parts: NodeParts, cluster: ClusterRuntime) {
+    self.parts = parts
+    self.cluster = cluster
     disk = DiskProbe {
       Disk(
-        availableBytes: try? DiskSpace(at: node.parts.directory).availableBytes,
-        socketObstacle: SocketDirectory(of: node.node, in: node.file).obstacle)
+        availableBytes: try? DiskSpace(at: parts.directory).availableBytes,
+        socketObstacle: SocketDirectory(of: parts.node, in: parts.file).obstacle)
     }
   }
 
   func problems() async -> [Problem] {
     let disk = await disk.value
     let obstacles = [disk?.socketObstacle, OpenFiles.warning].compactMap(\.self)
-    let placement = NodePlacement.note(of: node.node, in: node.file).map { Problem(.settings, $0) }
+    let placement = NodePlacement.note(of: parts.node, in: parts.file).map { Problem(.settings, $0) }
     return obstacles.map { Problem(.hostSetup, $0) } + [lackOfSpace(disk?.availableBytes), placement].compactMap(\.self)
   }
 
@@ -37,8 +39,8 @@ struct HostSetupProblems: NodeComponent {
 
   /// Once a write has failed, the storage reports its own fault.
   private func lackOfSpace(_ free: UInt64?) -> Problem? {
-    guard node.cluster.view.failure == nil, let free, free < DiskSpace.bytesMin else { return nil }
+    guard cluster.view.failure == nil, let free, free < DiskSpace.bytesMin else { return nil }
     let state = free >> 20 == 0 ? "full" : "nearly full"
-    return Problem(.diskFull, "the disk of this node is \(state) (\(free >> 20) MiB are free for \(node.parts.directory))")
+    return Problem(.diskFull, "the disk of this node is \(state) (\(free >> 20) MiB are free for \(parts.directory))")
   }
 }

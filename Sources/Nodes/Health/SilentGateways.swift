@@ -7,21 +7,30 @@ import Primitives
 import Problems
 import Proxy
 import SnapshotModel
+import Transport
 
-/// Has the ports of this node's gateways tried when their requests cease. No count shows the clients that a firewall turns away.
+/// Triggers a probe of this node's gateway ports when requests stop, since no metric shows clients blocked by a firewall.
 actor SilentGateways: NodeComponent {
-  /// The recorder has new counts so often.
+  /// The interval at which the traffic recorder has new counts.
   private static let interval: Duration = .seconds(10)
-  /// A gateway with fewer requests between two pauses is often silent by chance.
+  /// A gateway with fewer requests than this between idle periods is often idle by chance.
   private static let requestsMin: UInt64 = 20
   private static let portsMax: Int = 16
 
-  private let node: NodeRuntime
+  private let cluster: ClusterRuntime
+  private let system: SocketActorSystem
+  private let snapshots: SnapshotPublisher
+  private let ownTraffic: TrafficRecorder
   private var requests: UInt64 = 0
   private var requestsAtLastProbe: UInt64 = 0
   private var closed: [UInt16] = []
 
-  init(node: NodeRuntime) { self.node = node }
+  init(cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, ownTraffic: TrafficRecorder) {
+    self.cluster = cluster
+    self.system = system
+    self.snapshots = snapshots
+    self.ownTraffic = ownTraffic
+  }
 
   func run() async {
     await Reconciler().run(after: Self.interval) {
@@ -35,19 +44,19 @@ actor SilentGateways: NodeComponent {
   }
 
   private func look() async {
-    let latest = await node.ownTraffic.gatewayRequests
+    let latest = await ownTraffic.gatewayRequests
     guard exchange(&requests, with: latest) == latest else { return closed = [] }
     guard latest - requestsAtLastProbe >= Self.requestsMin || !closed.isEmpty else { return }
     requestsAtLastProbe = latest
-    let answers = await askAll(ports) { [node] in await ReachabilityActor.isOpen($0, node.cluster, using: node.system) }
+    let answers = await askAll(ports) { [cluster, system] in await ReachabilityActor.isOpen($0, cluster, using: system) }
     closed = answers.filter { $0.value == false }.map(\.key).sorted()
   }
 
-  /// Those of HTTP at the node's own address. A probe of an opaque port would reach an application.
+  /// The HTTP ports on the node's own address. A probe of an opaque port would reach an application.
   private var ports: [UInt16] {
     get async {
-      guard let serving = await node.snapshots.serving else { return [] }
-      let own = IPAddress(node.cluster.local.address.host)
+      guard let serving = await snapshots.serving else { return [] }
+      let own = IPAddress(cluster.local.address.host)
       let ofHTTP = Set(serving.snapshot.gateways.filter { !$0.table.ports.isEmpty }.map(\.port))
       let open = serving.listeners.compactMap { status -> UInt16? in
         guard case .gateway(let port, _) = status.listener.kind, ofHTTP.contains(port), let ip = status.address?.ip else {

@@ -4,7 +4,7 @@ import MeshActors
 import Networking
 import Problems
 
-/// Looks after the ports of attached units that do not run.
+/// Monitors the ports of systemd units that are attached to the mesh but stopped.
 actor StoppedUnitWatch: NodeComponent {
   private static let interval: Duration = .seconds(2)
 
@@ -25,7 +25,7 @@ actor StoppedUnitWatch: NodeComponent {
       let stopped = await snapshots.serving?.stoppedUnits ?? []
       if !stopped.isEmpty, units.forgetDetached() { await snapshots.refresh() }
       let found = Self.strangers(at: units.withoutProcesses(besides: stopped))
-      // A unit that runs is without its registration for a second when the process that holds it starts anew.
+      // Require two sightings: a running unit is unregistered for a second while its registering process restarts.
       strangers = found.filter(before.contains)
       before = found
       return .poll(Self.interval)

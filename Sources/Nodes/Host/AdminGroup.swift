@@ -16,7 +16,7 @@ struct AdminGroup {
     id = entry.pointee.gr_gid
   }
 
-  /// Lets the group reach a socket and the directory that holds it, of which it sees nothing else.
+  /// Grants the group access to a socket and lets it traverse the socket's directory, without exposing other files.
   func open(socket: String, in directory: String) throws(StartFailure) {
     for (path, mode) in [(directory, mode_t(0o710)), (socket, 0o660)] {
       guard chown(path, uid_t.max, id) == 0, chmod(path, mode) == 0 else {

@@ -2,8 +2,8 @@ import Cluster
 import Consensus
 import Glibc
 
-/// A worker node's copy of the public key by which control nodes prove themselves. Such a node has no join secret, so it could
-/// believe nobody after the loss of `local.db`.
+/// A worker node's copy of the public key that authenticates control nodes. A worker node has no join secret, so without this it
+/// could trust nobody after losing `local.db`.
 struct ControlKeyFile {
   /// A P-256 key has 91 bytes.
   private static let bytesMax: Int = 1_024
@@ -12,7 +12,7 @@ struct ControlKeyFile {
 
   init(in directory: String) { path = "\(directory)/pki/control-key" }
 
-  /// Empty without one.
+  /// Empty if there is no key file.
   var key: [UInt8] { (try? readFile(path, bytesMax: Self.bytesMax)) ?? [] }
 
   func follow(_ cluster: ClusterRuntime) async {
@@ -21,7 +21,7 @@ struct ControlKeyFile {
       let wanted = cluster.isWorker ? cluster.view.control.rights.admissions.controlKey : []
       guard wanted != kept else { continue }
       kept = wanted
-      // After a failure, the next start writes it.
+      // Ignore failures, since the next start writes the file again.
       if wanted.isEmpty { unlink(path) } else { try? replaceFile(path, with: wanted, mode: 0o600) }
     }
   }

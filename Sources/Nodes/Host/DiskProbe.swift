@@ -1,23 +1,23 @@
 import Dispatch
 import Synchronization
 
-/// A question to a disk that may hang. It takes at most one thread, and none of those that the actors share.
+/// Runs a disk query that may hang. It uses at most one thread, and none from the actors' shared pool.
 final class DiskProbe<Value: Sendable>: Sendable {
   private struct State {
     var latest: Value?
     var askedAt: ContinuousClock.Instant?
   }
 
-  /// `top` waits for a node's problems, and must not take the node for silent.
+  /// Short, since `top` waits for a node's problems and must not consider the node unresponsive.
   private static var timeout: Duration { .milliseconds(250) }
 
   private let ask: @Sendable () -> Value?
-  private let queue: DispatchQueue = .init(label: "disk probe")
+  private let queue = DispatchQueue(label: "disk probe")
   private let state: Mutex<State> = Mutex(State())
 
   init(_ ask: @escaping @Sendable () -> Value?) { self.ask = ask }
 
-  /// The present answer, or the last one if the disk is slow.
+  /// The current result, or the previous one if the disk is slow.
   var value: Value? {
     get async {
       let askedAt = state.withLock { state in

@@ -3,11 +3,11 @@ import Networking
 import Primitives
 import Proxy
 
-/// Keeps on the disk which wanted ports are other programs', so that the node does not win them by starting first.
+/// Saves which wanted ports belong to other programs, so that the node does not take them by starting first.
 enum ForeignPortRecord {
   private static let fact = "foreign-ports"
 
-  /// A reload forgets them: that is how an operator hands a port over at once.
+  /// A reload clears the saved ports, which lets an operator hand a port over at once.
   static func attach(to ports: ForeignPorts, _ parts: NodeParts) {
     if parts.file.isRunByDemo { ports.allowSharing() }
     if parts.options.isReload { parts.storage.set(fact, nil) }

@@ -3,7 +3,7 @@ import Membership
 import Networking
 import Primitives
 
-/// Keeps the host that began a cluster from beginning a second one when it has lost its data directory.
+/// Prevents the host that bootstrapped a cluster from bootstrapping another after losing its data directory.
 ///
 /// That host's cluster file lists no other node, so the addresses of some members are kept beside the join secret.
 struct KnownMembers {
@@ -11,19 +11,19 @@ struct KnownMembers {
   private let node: ClusterFile.Node
   private var path: String { "\(file.joinSecretPath).members" }
 
-  /// More than a cluster has voters, and few enough to ask one after the other.
+  /// More addresses than a cluster has voters, but few enough to probe sequentially.
   private static let addressesMax = 8
   private static let bytesMax = 4_096
   private static let connectTimeout: Duration = .seconds(1)
 
-  /// Nil for a node whose file names others, or that has joined: such a node begins no cluster by itself.
+  /// Returns nil if the cluster file lists other nodes or this one joined by token, since it then never bootstraps alone.
   init?(of node: ClusterFile.Node, in file: ClusterFile) {
     guard !file.hasJoined, file.nodes.count == 1 else { return nil }
     self.file = file
     self.node = node
   }
 
-  /// Refuses an empty data directory with a token, or while a member runs. Where none answers, all hosts may have been wiped on purpose.
+  /// Rejects an empty data directory if there is a token or a running member. Otherwise the wipe may be deliberate.
   func checkBeforeStart(hasToken: Bool) throws(StartFailure) {
     let directory = file.dataDirectory(of: node)
     guard NodeRecovery.isEmpty(directory) else { return }
@@ -56,7 +56,7 @@ struct KnownMembers {
     }
   }
 
-  /// Another name or another secret is another cluster.
+  /// Identifies the cluster by name and join secret: if either differs, it is a different cluster.
   private func heading(_ secret: JoinSecret) -> String {
     "\(file.cluster) \(hexString(HMACSHA256.authenticate(Array("known members".utf8), key: secret.bytes).prefix(8)))"
   }

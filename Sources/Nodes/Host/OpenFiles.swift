@@ -1,6 +1,6 @@
 import Proxy
 
-/// Judges whether the limit of open files leaves room for enough clients.
+/// Checks whether the open files limit allows enough clients.
 public enum OpenFiles {
   /// Enough for a thousand clients and their upstream connections.
   private static let enough = 4_096

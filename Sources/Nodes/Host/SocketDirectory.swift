@@ -3,7 +3,7 @@ import Glibc
 
 /// The directory beside the data directory, through which users with a grant and viewers reach the registration socket.
 struct SocketDirectory {
-  /// nil when the cluster file names no such users.
+  /// Nil if the cluster file names no viewers and no users with a grant.
   private let path: String?
 
   init(of node: ClusterFile.Node, in file: ClusterFile) {
@@ -16,14 +16,14 @@ struct SocketDirectory {
     path = resolved
   }
 
-  /// Lets all users pass through `.mesh`, which `init` makes, and list nothing. Other directories are the administrator's to open.
+  /// Lets all users traverse, but not list, the `.mesh` directory that `init` creates. Others are left to the administrator.
   func open() {
     var status = stat()
     guard let path, path.hasSuffix("/.mesh"), stat(path, &status) == 0, status.st_mode & 0o077 == 0 else { return }
     chmod(path, status.st_mode & 0o7777 | 0o011)
   }
 
-  /// Names a directory on the way that only its owner can pass, with the remedy.
+  /// Names a parent directory that only its owner can traverse, with the remedy.
   var obstacle: String? {
     var rest = path ?? ""
     while let slash = rest.lastIndex(of: "/") {

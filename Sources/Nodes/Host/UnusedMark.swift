@@ -3,8 +3,8 @@ import Consensus
 import Glibc
 import Primitives
 
-/// Marks a data directory until its node has had the cluster's state. Before that it does not say who a host is, since it may come from
-/// a mistyped `--node`, or from a folder that was copied before the cluster formed.
+/// Marks a data directory until its node has received the cluster's state. Until then the directory does not identify the host,
+/// since it may come from a mistyped `--node` or a folder copied before the cluster formed.
 struct UnusedMark {
   private let path: String
 
@@ -15,7 +15,7 @@ struct UnusedMark {
   func set() throws { try replaceFile(path, with: [], mode: 0o600) }
 
   func removeOnceUsed(by cluster: ClusterRuntime) async {
-    for await _ in cluster.changes() where cluster.view.control.applied.index > .zero {
+    for await _ in cluster.changes() where cluster.view.control.hasHistory {
       unlink(path)
       return
     }

@@ -4,54 +4,76 @@ import Glibc
 import HTTPCodec
 import HTTPServer
 import KubernetesAPI
+import MeshActors
 import Networking
 import Primitives
 import Telemetry
 
 /// The port of a node's Kubernetes API. Until it is opened there is no socket, thread or task.
 actor KubernetesEndpoint {
+  private let parts: NodeParts
+  private let cluster: ClusterRuntime
+  private let catchingUp: StartupCatchUp
+  private let node: KubernetesServer.Node
   private let unrecordedUsers = UnrecordedUsers()
   private var running: (servers: LoopBound<[SmallHTTPServer]>, address: SocketAddress)?
 
-  /// While this file exists, the port is opened again after a restart.
-  private static func marker(of node: NodeRuntime) -> String { "\(node.parts.directory)/kubernetes-api" }
+  init(
+    parts: NodeParts, cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher,
+    movingAddresses: GatewayVIPs, catchingUp: StartupCatchUp
+  ) {
+    self.parts = parts
+    self.cluster = cluster
+    self.catchingUp = catchingUp
+    node = KubernetesServer.Node(
+      cluster: cluster, configuration: configuration, snapshots: snapshots, movingAddresses: movingAddresses,
+      domain: parts.file.domain, clock: parts.clock
+    ) { [audit = parts.audit] change, reply, user in
+      audit?.note(change, reply) { line in
+        line.add("user", user.name)
+        line.add("role", user.role.rawValue)
+      }
+    }
+  }
 
-  func openIfWanted(on node: NodeRuntime) {
-    let listening = node.file.kubernetesAPI.listening
-    guard listening == .node || listening == .onRequest && fileExists(Self.marker(of: node)) else { return }
-    do { _ = try open(on: node) } catch {
-      node.log.warning("no Kubernetes API: \((error as? AdminFailure)?.message ?? "\(error)")")
+  /// While this file exists, the port is opened again after a restart.
+  private var marker: String { "\(parts.directory)/kubernetes-api" }
+
+  func openIfWanted() {
+    let listening = parts.file.kubernetesAPI.listening
+    guard listening == .node || listening == .onRequest && fileExists(marker) else { return }
+    do { _ = try open() } catch {
+      parts.log.warning("no Kubernetes API: \((error as? AdminFailure)?.message ?? "\(error)")")
     }
   }
 
   var unrecordedNames: [String] { get async { await unrecordedUsers.names.sorted() } }
   var address: SocketAddress? { running?.address }
 
-  func open(on node: NodeRuntime) throws -> SocketAddress {
+  func open() throws -> SocketAddress {
     if let running { return running.address }
-    let settings = node.file.kubernetesAPI
+    let settings = parts.file.kubernetesAPI
     guard settings.listening != .off else {
       throw AdminFailure(
-        code: .unavailable, message: "\(node.file.path) forbids the Kubernetes API: kubernetesAPI.listen is off")
+        code: .unavailable, message: "\(parts.file.path) forbids the Kubernetes API: kubernetesAPI.listen is off")
     }
-    let own = node.node.ipAddresses.filter { $0.isLoopback || settings.listening == .node }
+    let own = parts.node.ipAddresses.filter { $0.isLoopback || settings.listening == .node }
     let hosts = own.isEmpty ? [.loopback] : own
     let address = SocketAddress.ip(hosts[0], port: settings.port)
-    do throws(SystemError) { running = (try Self.serve(node, at: hosts, port: settings.port, unrecordedUsers), address) } catch
-    {
-      throw AdminFailure(code: .unavailable, message: "\(error); set another kubernetesAPI.port in \(node.file.path)")
+    do throws(SystemError) { running = (try serve(at: hosts, port: settings.port), address) } catch {
+      throw AdminFailure(code: .unavailable, message: "\(error); set another kubernetesAPI.port in \(parts.file.path)")
     }
-    node.log.info("the Kubernetes API is at https://\(address)")
-    if settings.listening == .onRequest { try replaceFile(Self.marker(of: node), with: [], mode: 0o600) }
+    parts.log.info("the Kubernetes API is at https://\(address)")
+    if settings.listening == .onRequest { try replaceFile(marker, with: [], mode: 0o600) }
     return address
   }
 
-  func switchOff(on node: NodeRuntime) throws {
-    guard node.file.kubernetesAPI.listening != .node else {
+  func switchOff() throws {
+    guard parts.file.kubernetesAPI.listening != .node else {
       throw AdminFailure(
-        code: .conflict, message: "\(node.file.path) keeps the API open: change kubernetesAPI.listen, and restart")
+        code: .conflict, message: "\(parts.file.path) keeps the API open: change kubernetesAPI.listen, and restart")
     }
-    unlink(Self.marker(of: node))
+    unlink(marker)
     close()
   }
 
@@ -64,44 +86,32 @@ actor KubernetesEndpoint {
     }
   }
 
-  /// On a loop of its own: handshakes and long lists must not delay gossip and consensus.
-  private static func serve(
-    _ node: NodeRuntime, at hosts: [IPAddress], port: UInt16, _ unrecordedUsers: UnrecordedUsers
-  ) throws(SystemError) -> LoopBound<[SmallHTTPServer]> {
-    let api = KubernetesServer(
-      node: .init(
-        cluster: node.cluster, configuration: node.configuration, snapshots: node.snapshots,
-        movingAddresses: node.features.movingAddresses, domain: node.file.domain,
-        clock: node.parts.clock
-      ) { [audit = node.parts.audit] change, reply, user in
-        audit?.note(change, reply) { line in
-          line.add("user", user.name)
-          line.add("role", user.role.rawValue)
-        }
-      }, unrecordedUsers: unrecordedUsers)
+  /// Uses a separate event loop, so that handshakes and long lists do not delay gossip and Raft.
+  private func serve(at hosts: [IPAddress], port: UInt16) throws(SystemError) -> LoopBound<[SmallHTTPServer]> {
+    let api = KubernetesServer(node: node, unrecordedUsers: unrecordedUsers)
     let loop = try EventLoop(name: "kubernetes")
     var servers: [SmallHTTPServer] = []
     for host in hosts {
       let listener = try Listener(on: .ip(host, port: port))
       let server = SmallHTTPServer(loop: loop, listener: listener, bodyBytesMax: KubernetesLimits.bodyBytesMax) {
-        request, exchange in
+        [catchingUp] request, exchange in
         // Connections that have waited through a reload arrive before the node has heard from the voters.
-        _ = await node.catchingUp.isDone()
+        _ = await catchingUp.isDone()
         await api.answer(request, client: exchange.client, on: ChunkedChannel(exchange: exchange))
       }
-      server.security = KubernetesTLS(node: node, host: host)
+      server.security = KubernetesTLS(parts: parts, cluster: cluster, host: host)
       servers.append(server)
     }
     let bound = LoopBound(servers, on: loop)
     try loop.start()
-    loop.post { [log = node.log] in
+    loop.post { [log = parts.log] in
       do throws(SystemError) { for server in bound.value { try server.start() } } catch { log.error("\(error)") }
     }
     return bound
   }
 }
 
-/// Streams in chunks: Python's client hands over nothing else before the connection ends.
+/// Uses chunked encoding, since Python's client otherwise delivers nothing until the connection ends.
 private struct ChunkedChannel: ResponseChannel {
   let exchange: HTTPExchange
 

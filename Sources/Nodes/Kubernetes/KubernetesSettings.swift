@@ -3,9 +3,9 @@ import MeshObjects
 /// `kubernetesAPI` of the cluster file.
 public struct KubernetesSettings: Sendable, Hashable {
   enum Listening: String, CaseIterable {
-    /// On loopback, from the first `mesh-node kubeconfig` on.
+    /// The API listens on loopback, once `mesh-node kubeconfig` has first been run.
     case onRequest = "on-request"
-    /// On the node's addresses, always.
+    /// The API always listens on the node's addresses.
     case node
     case off
   }

@@ -16,7 +16,7 @@ struct AccessLogLinks: Sendable {
   /// Paths that the operator has chosen for other files, which may lie in the data directory.
   let reserved: [String]
 
-  /// A log that an earlier version has left there is kept as `NAME.old`, as if it was rotated. Returns the problem, if any.
+  /// Creates the link, keeping any log left by an earlier version as `NAME.old`. Returns the error, if any.
   func link(_ name: String) -> String? {
     guard isHarmless(name) else { return nil }
     let path = "\(dataDirectory)/\(name)"

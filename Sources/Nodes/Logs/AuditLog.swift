@@ -3,7 +3,7 @@ import Cluster
 import Synchronization
 import Telemetry
 
-/// The audit log of a node: one JSON line for each decision that asks for it, and for each change that somebody makes through this node.
+/// A node's audit log: one JSON line for each access decision marked for auditing, and for each change made through this node.
 final class AuditLog: AuditSink {
   typealias Fill = @Sendable (inout AuditLine) -> Void
 
@@ -11,7 +11,7 @@ final class AuditLog: AuditSink {
   private let node: String
   private let now: @Sendable () -> UInt64
   /// Looks up the names of users, which can take time.
-  private let naming: StorageExecutor = .init()
+  private let naming = StorageExecutor()
   private let unnamed: Atomic<Int> = Atomic(0)
   private let isFull: DiskProbe<Bool>
 
@@ -28,7 +28,7 @@ final class AuditLog: AuditSink {
 
   deinit { naming.stop() }
 
-  /// Something that somebody has changed. Changes are few, and are written even into a full file.
+  /// Logs a change made by a user. Changes are rare, and are written even if the file is over its size limit.
   func note(_ event: String, _ fill: @escaping Fill) { compose(event, fill) { $0.add(events: $1) } }
 
   func note(refusal event: String, _ fill: @escaping Fill) { compose(event, fill) { $0.add(calls: $1) } }
@@ -45,7 +45,7 @@ final class AuditLog: AuditSink {
     }
   }
 
-  /// Whether `output` has all lines that were noted.
+  /// Whether all recorded lines have reached `output`, with none still waiting for a user name lookup.
   var isSettled: Bool { unnamed.load(ordering: .acquiring) == 0 }
 
   /// The reason why lines are not written.

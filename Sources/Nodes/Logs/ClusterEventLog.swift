@@ -7,7 +7,7 @@ import Primitives
 struct ClusterEventLog {
   let log: NodeLog
   let node: NodeName
-  /// The newest revision of which the log of this or an earlier life has told.
+  /// The newest revision already logged by this or an earlier process.
   private var told: LogIndex
 
   init(_ log: NodeLog, node: NodeName, told: LogIndex) {

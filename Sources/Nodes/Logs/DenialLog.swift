@@ -4,21 +4,21 @@ import Primitives
 import Synchronization
 import Telemetry
 
-/// Counts the acts that this node refuses for lack of a right, and writes them into the audit log.
+/// Counts the actions that this node denies for lack of permission, and writes them to the audit log.
 final class DenialLog: Sendable {
   private let audit: AuditLog?
   private let state = Mutex(DenialBudgets())
 
   init(_ audit: AuditLog?) { self.audit = audit }
 
-  var report: DeniedAct.Report { { [self] in note($0) } }
+  var report: DeniedAction.Report { { [self] in note($0) } }
 
-  /// Since the start, by the kind of the asker.
+  /// The denials since the start, by kind of requester.
   var counts: [(asker: String, count: UInt64)] {
     state.withLock { state in DenialBudgets.kinds.indices.map { (DenialBudgets.kinds[$0], state.counts[$0]) } }
   }
 
-  private func note(_ denied: DeniedAct) {
+  private func note(_ denied: DeniedAction) {
     switch state.withLock({ $0.take(denied.asker, at: EventLoop.monotonicNow()) }) {
     case .write:
       audit?.note(refusal: "denied") { line in
@@ -46,17 +46,17 @@ final class DenialLog: Sendable {
   }
 }
 
-/// Each asker has a budget of its own, so that the flood of one does not hide the attempt of another.
+/// Each requester has its own logging budget, so that one's flood cannot hide another's attempt.
 struct DenialBudgets {
   enum Verdict { case write, firstLeftOut, leftOut }
   static let kinds = ["user", "kubernetes_user", "node"]
 
   private(set) var counts: [UInt64] = [0, 0, 0]
-  /// Askers beyond the limit share the budget under nil.
-  private var budgets: [DeniedAct.Asker?: AuditBudget] = [:]
+  /// Requesters beyond the limit share the budget stored under the nil key.
+  private var budgets: [DeniedAction.Asker?: AuditBudget] = [:]
   private var hasLeftOut = false
 
-  mutating func take(_ asker: DeniedAct.Asker, at now: Instant) -> Verdict {
+  mutating func take(_ asker: DeniedAction.Asker, at now: Instant) -> Verdict {
     switch asker {
     case .user: counts[0] += 1
     case .kubernetesUser: counts[1] += 1
@@ -71,7 +71,7 @@ struct DenialBudgets {
     return hasLeftOut ? .leftOut : .firstLeftOut
   }
 
-  mutating func takeLeftOut() -> [(DeniedAct.Asker?, UInt64)] {
+  mutating func takeLeftOut() -> [(DeniedAction.Asker?, UInt64)] {
     hasLeftOut = false
     return Array(budgets.keys).compactMap { key in
       let count = budgets[key]?.takeLeftOut() ?? 0

@@ -3,7 +3,7 @@ import Networking
 import Primitives
 import Transport
 
-/// Writes down what happens on links: news at once, failures only when they last, and each cause once.
+/// Logs link events: state changes at once, failures only if they persist, and each cause only once.
 actor LinkLog {
   private struct Trouble {
     let since: ContinuousClock.Instant
@@ -15,10 +15,10 @@ actor LinkLog {
   private let log: NodeLog
   /// By node, or by address where no node is known.
   private var troubles: [String: Trouble] = [:]
-  /// The last logged lead of each node's clock, which every attempt to link measures anew.
+  /// The last logged clock skew of each node, which is measured again on every link attempt.
   private var clockLeads: [NodeName: Int64] = [:]
 
-  /// Nodes that start together fail to reach each other for a moment; that is no news.
+  /// Nodes that start together briefly fail to reach each other, which is not worth logging.
   private static let gracePeriod: Duration = .seconds(3)
 
   init(_ log: NodeLog) { self.log = log }
@@ -49,7 +49,7 @@ actor LinkLog {
     }
   }
 
-  /// Ports of callers change with each attempt.
+  /// The key omits the port, since a caller's source port changes with each attempt.
   private static func key(_ node: NodeName?, _ address: SocketAddress) -> String {
     node?.string ?? address.ip.map { "\($0)" } ?? "\(address)"
   }

@@ -5,15 +5,15 @@ import Synchronization
 
 /// The file, pipe or terminal of a log. Opening and writing may block for ever, so a running node leaves both to `LogOutput`.
 final class LogDestination: Sendable {
-  static let standardOutput: LogDestination = .init(name: "standard output", descriptor: STDOUT_FILENO)
-  static let standardError: LogDestination = .init(name: "standard error", descriptor: STDERR_FILENO)
-  /// A proxy thread may be the last to let go of a log, and closing waits for a network file system.
-  private static let closing: DispatchQueue = .init(label: "closing logs")
+  static let standardOutput = LogDestination(name: "standard output", descriptor: STDOUT_FILENO)
+  static let standardError = LogDestination(name: "standard error", descriptor: STDERR_FILENO)
+  /// Files are closed on this queue, since a proxy thread may release a log last, and closing can block on a network file system.
+  private static let closing = DispatchQueue(label: "closing logs")
 
   let name: String
   private let opening: @Sendable () -> Int32?
   private let opened: Mutex<Int32?>
-  /// The last line that was written lacks its end.
+  /// Whether the last line was only partly written.
   private let isCut: Atomic<Bool> = Atomic(false)
 
   /// - Parameter opening: is tried before each write until there is a descriptor.
@@ -77,7 +77,7 @@ final class LogDestination: Sendable {
     return end
   }
 
-  /// The first lines, as many as a pipe keeps apart from those of other writers (pipe(7)).
+  /// The leading lines that fit into one atomic write to a pipe (pipe(7)).
   private static func piece(of lines: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     (lines.prefix(Int(PIPE_BUF)).lastIndex(of: ASCII.newline) ?? lines.firstIndex(of: ASCII.newline)).map { lines[...$0] }
       ?? lines

@@ -5,10 +5,10 @@ import Networking
 import Primitives
 import Synchronization
 
-/// The way of every log to its file, pipe or terminal. Nobody waits for it: lines go into a bounded queue, which a thread of its own
-/// writes. Lines that find no room, or cannot be written, are dropped and counted.
+/// Writes a log to its file, pipe or terminal without blocking callers: a dedicated thread drains a bounded queue. Lines that do
+/// not fit or cannot be written are dropped and counted.
 final class LogOutput: Sendable {
-  /// Makes the line that stands for so many dropped ones.
+  /// Builds the line that reports how many lines were dropped.
   typealias GapLine = @Sendable (_ dropped: UInt64) -> [UInt8]
 
   private enum Writer { case absent, waiting, working }
@@ -31,13 +31,13 @@ final class LogOutput: Sendable {
   private static let known: Mutex<[Known]> = Mutex([])
   private static let callBytesOfAll: Atomic<Int> = Atomic(0)
   private static let droppedOfAll: Atomic<UInt64> = Atomic(0)
-  static let standardOutput: LogOutput = .init(.standardOutput)
+  static let standardOutput = LogOutput(.standardOutput)
 
   let destination: LogDestination
   private let fileBytesMax: Int?
   private let gapLine: GapLine?
   private let state: Mutex<State> = Mutex(State())
-  private let news: DispatchSemaphore = .init(value: 0)
+  private let news = DispatchSemaphore(value: 0)
 
   /// - Parameter fileBytesMax: a file of this size takes no more lines about calls.
   init(_ destination: LogDestination, fileBytesMax: Int? = nil, gapLine: GapLine? = nil) {
@@ -53,7 +53,7 @@ final class LogOutput: Sendable {
 
   // MARK: Lines
 
-  /// Whole lines about the node. They have a queue of their own, so that no flood of calls displaces them.
+  /// Queues whole lines about node events. They have their own queue, so that request lines cannot displace them.
   func add(events lines: [UInt8]) {
     enqueue(lines) { state in
       guard state.events.count < LogLimits.waitingBytesMax else { return false }
@@ -62,7 +62,7 @@ final class LogOutput: Sendable {
     }
   }
 
-  /// Whole lines whose number clients decide.
+  /// Queues whole lines about calls, whose volume clients control.
   func add(calls lines: [UInt8]) {
     enqueue(lines) { state in
       let isTight = Self.callBytesOfAll.load(ordering: .relaxed) >= LogLimits.waitingBytesOfAllMax
@@ -105,17 +105,17 @@ final class LogOutput: Sendable {
         count += 1
         next = UnsafeRawPointer(found) + 1
       }
-      // The format of an access log may have no line end.
+      // An access log format may lack a trailing newline.
       return next < end ? count + 1 : count
     }
   }
 
   // MARK: Condition
 
-  /// Lines since the start.
+  /// The numbers of lines written and dropped since the start.
   var counts: (written: UInt64, dropped: UInt64) { state.withLock { ($0.written, $0.dropped) } }
 
-  /// Asks the disk.
+  /// Whether the file has reached its size limit. This accesses the disk.
   var isFull: Bool { fileBytesMax.map { destination.size >= $0 } ?? false }
 
   var trouble: String? {
@@ -144,7 +144,7 @@ final class LogOutput: Sendable {
     var thread = pthread_t()
     let output = Unmanaged.passRetained(self)
     guard pthread_create(&thread, nil, { LogOutput.main($0) }, output.toOpaque()) == 0 else {
-      // The next line tries again.
+      // The next line tries to start the writer thread again.
       state.withLock { $0.writer = .absent }
       return output.release()
     }
@@ -158,7 +158,7 @@ final class LogOutput: Sendable {
   }
 
   private func writeUntilIdle() {
-    // Two buffers take turns, so that the proxy allocates nothing.
+    // Double buffering keeps the proxy from allocating.
     var calls: [UInt8] = []
     repeat {
       destination.open()

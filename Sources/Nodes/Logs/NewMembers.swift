@@ -4,7 +4,7 @@ import Membership
 import Primitives
 import Telemetry
 
-/// Notices nodes that have joined the mesh. Every node sees them; the leader of the voters writes them down, so that they are told once.
+/// Detects nodes that have joined. Every node sees them, but only the Raft leader logs them, so each is logged once.
 struct NewMembers {
   private var known: Set<NodeName>
 

@@ -13,7 +13,7 @@ public final class NodeLog: Sendable {
 
   let output: LogOutput
   private let node: String
-  /// The latest lines of the node's own, for a report.
+  /// The latest lines of the node's log, kept for `diagnose`.
   private let recent = Mutex<[UInt8]>([])
 
   /// Appends to `path`, or writes to standard error.
@@ -24,7 +24,7 @@ public final class NodeLog: Sendable {
     output = LogOutput(destination) { NodeLog.line(.warning, node, "\($0) lines of this log could not be written") }
   }
 
-  /// From now on a crash of the process leaves its cause here.
+  /// Directs the process's crash reports to this log.
   func takeCrashes() { cl_crash_report(output.destination.descriptor ?? STDERR_FILENO, node) }
 
   func info(_ text: String) { write(.info, text) }
@@ -46,19 +46,15 @@ public final class NodeLog: Sendable {
     }
   }
 
-  /// The latest lines that tell of the node, whatever they were written to.
+  /// The latest lines of the node's own log, wherever they were written.
   var latest: String { recent.withLock { String(decoding: $0, as: UTF8.self) } }
 
-  /// Names and messages of other hosts never break a line or reach a terminal as escapes.
+  /// Sanitises text from other hosts, so that it cannot break a line or send escape sequences to a terminal.
   private static func oneLine(_ text: String) -> String {
     text.unicodeScalars.map { $0 == "\n" ? " " : $0.steersTerminals ? $0.escaped(asASCII: true) : String($0) }.joined()
   }
 
-  static func clock(_ unixSeconds: Double) -> String {
-    var bytes: [UInt8] = []
-    UTCTime.append(milliseconds: UInt64(max(0, unixSeconds * 1000)), to: &bytes)
-    return String(decoding: bytes, as: UTF8.self)
-  }
+  static func clock(_ unixSeconds: Double) -> String { UTCTime.preciseText(milliseconds: UInt64(max(0, unixSeconds * 1000))) }
 }
 
 /// The reason why a node could not start, with the remedy.

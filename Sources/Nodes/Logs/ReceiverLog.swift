@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Writes down which receivers of spans and log records take nothing, once for all workers, and when they do again.
+/// Logs when receivers of spans and log records stop and resume accepting data, once for all proxy threads.
 final class ReceiverLog: Sendable {
   private let log: NodeLog
   private let failing = Mutex<Set<String>>([])

@@ -3,9 +3,9 @@ import Proxy
 import SnapshotModel
 import Synchronization
 
-/// The files that objects have requests logged to, each opened once.
+/// The access log files that the configuration names, each opened once.
 final class RequestLogs: Sendable {
-  /// A file is closed after its last sink, so that an author who keeps changing its name uses up no descriptors.
+  /// A file is closed when its last sink is released, so that repeatedly renaming a log leaks no descriptors.
   private struct File: Sendable {
     weak var log: LogOutput?
   }
@@ -18,8 +18,7 @@ final class RequestLogs: Sendable {
   private let links: AccessLogLinks
   private let log: NodeLog
 
-  /// Configuration says the names of the files, not where on the host they are. They get a folder of their own, in which no name means
-  /// anything to the node.
+  /// The configuration chooses only file names, not paths. The files get their own folder, so they cannot clash with the node's.
   ///
   /// - Parameter reserved: as in `AccessLogLinks`.
   init(in dataDirectory: String, _ log: NodeLog, reserved: [String] = [], filesMax: Int = LogLimits.requestLogsMax) {
@@ -29,7 +28,7 @@ final class RequestLogs: Sendable {
     self.log = log
   }
 
-  /// A file that cannot be written is said in the node's own log.
+  /// An unwritable file is reported in the node's own log.
   func options(for wanted: AccessLog, over options: ProxyOptions) -> ProxyOptions {
     var options = options
     options.accessLog = sink(wanted.file ?? "")
@@ -67,7 +66,7 @@ final class RequestLogs: Sendable {
     }
   }
 
-  /// On the log's own thread, so that no revision waits for the disk.
+  /// Runs on the log's own thread, so that publishing a revision never waits for the disk.
   private func openFile(_ name: String) -> Int32? {
     do {
       try createDirectories(directory)

@@ -5,33 +5,36 @@ import Primitives
 
 /// Writes into the log what a node that starts waits for, and when it is ready.
 struct StartupLog: NodeComponent {
-  let node: NodeRuntime
+  let cluster: ClusterRuntime
+  let log: NodeLog
+  let reasonsNotReady: @Sendable () async -> [String]
+  let isStopping: @Sendable () async -> Bool
   var startPhase: StartPhase { .established }
 
-  /// A node that joins a running cluster has found the others by then.
+  /// Long enough for a node that joins a running cluster to find the others.
   private static let gracePeriod: Duration = .seconds(1)
-  /// Once the voters run, the election and the first certificates take less.
+  /// Once the voters are running, the election and the first certificates take less than this.
   private static let formingTime: Duration = .seconds(5)
   private static let interval: Duration = .milliseconds(200)
 
-  /// Until the node is ready and has seen a quorum. A node with a stored configuration is ready without one.
+  /// Runs until the node is ready and has seen a quorum. With a stored configuration, it can be ready without one.
   func run() async {
     let start = ContinuousClock.now
     var formedAt = start
     var isReady = false
     var said: String?
     await Reconciler().run {
-      let reasons = await node.reasonsNotReady
-      guard await !node.isStopping else { return .done }
-      let view = node.cluster.view
-      if reasons.isEmpty, !isReady { node.log.info("node \(node.node.name) is ready") }
+      let reasons = await reasonsNotReady()
+      guard await !isStopping() else { return .done }
+      let view = cluster.view
+      if reasons.isEmpty, !isReady { log.info("node \(cluster.local.name) is ready") }
       isReady = isReady || reasons.isEmpty
       if isReady, view.quorum.isReachable { return .done }
       let ofVoters = Self.waitForFounders(in: view) ?? Self.waitForQuorum(in: view)
       if ofVoters != nil { formedAt = .now }
       let other = formedAt.duration(to: .now) < Self.formingTime ? nil : reasons.first.map { "waiting: \($0)" }
       if let wait = ofVoters ?? other, wait != said, start.duration(to: .now) >= Self.gracePeriod {
-        node.log.info(wait)
+        log.info(wait)
         said = wait
       }
       return .poll(Self.interval)

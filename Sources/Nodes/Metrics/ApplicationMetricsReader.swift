@@ -8,11 +8,11 @@ import SnapshotModel
 import Synchronization
 import Telemetry
 
-/// Asks the applications of this node for their metrics, which its own page includes (Istio, `enablePrometheusMerge`).
+/// Scrapes this node's applications, to merge their metrics into its own (Istio, `enablePrometheusMerge`).
 final class ApplicationMetricsReader: Sendable {
   static let userAgent = "mesh-node-metrics"
 
-  /// Why an application's metrics are missing; those that are told already.
+  /// The scrape failure already logged for each application.
   private let failures = Mutex<[WorkloadKey: String]>([:])
   private let log: NodeLog
 
@@ -24,13 +24,12 @@ final class ApplicationMetricsReader: Sendable {
     var states: [MetricFamily] = []
   }
 
-  func read(of node: NodeRuntime) async -> Answer {
-    guard await node.snapshots.serving?.snapshot.settings.mergesApplicationMetrics ?? true else { return Answer() }
-    let pages = await node.workloads.metricsPages
+  func read(_ workloads: LocalWorkloads, _ snapshots: SnapshotPublisher, on loop: EventLoop) async -> Answer {
+    guard await snapshots.serving?.snapshot.settings.mergesApplicationMetrics ?? true else { return Answer() }
+    let pages = await workloads.metricsPages
     guard !pages.isEmpty else { return Answer() }
     let deadline = EventLoop.monotonicNow() + MetricsLimits.applicationsTime
-    let loop = node.loop
-    var results: [(page: MetricsPlace, result: Result<[ApplicationFamily], ReadingFailure>)] = []
+    var results: [(page: ScrapeTarget, result: Result<[ApplicationFamily], ReadingFailure>)] = []
     await withTaskGroup(of: TaskResult<Int, Result<[UInt8], ReadingFailure>>.self) { group in
       var next = 0
       var room = MetricsLimits.applicationsBytesMax
@@ -66,7 +65,7 @@ final class ApplicationMetricsReader: Sendable {
   }
 
   private static func fetch(
-    _ page: MetricsPlace, bytesMax: Int, until deadline: Instant, on loop: EventLoop
+    _ page: ScrapeTarget, bytesMax: Int, until deadline: Instant, on loop: EventLoop
   ) async -> Result<[UInt8], ReadingFailure> {
     let left = deadline - EventLoop.monotonicNow()
     guard bytesMax > 0, left > .zero else { return .failure(ReadingFailure("there was no time or room left for it")) }
@@ -84,21 +83,21 @@ final class ApplicationMetricsReader: Sendable {
     } catch { return .failure(ReadingFailure("\(error)")) }
   }
 
-  private static func parse(_ text: [UInt8], of page: MetricsPlace) -> Result<[ApplicationFamily], ReadingFailure> {
+  private static func parse(_ text: [UInt8], of page: ScrapeTarget) -> Result<[ApplicationFamily], ReadingFailure> {
     do throws(ApplicationMetricsError) {
       return .success(try ApplicationMetrics.families(in: text, identity: identity(of: page)))
     } catch { return .failure(ReadingFailure("port \(page.port), \(page.path): \(error)")) }
   }
 
-  /// As Prometheus labels the pods that it finds in Kubernetes.
-  private static func identity(of page: MetricsPlace) -> [ApplicationFamily.Label] {
+  /// The labels that identify an application, as Prometheus would label a pod in Kubernetes.
+  private static func identity(of page: ScrapeTarget) -> [ApplicationFamily.Label] {
     [
       ApplicationFamily.Label("app", page.app), ApplicationFamily.Label("namespace", page.workload.namespace.string),
       ApplicationFamily.Label("pod", page.workload.name.string), ApplicationFamily.Label("version", page.version),
     ]
   }
 
-  /// Writes down what has changed since the last time.
+  /// Logs the scrape failures that have changed since the last call.
   private func tell(_ found: [(workload: WorkloadKey, failure: String?)]) {
     let news = failures.withLock { failures in
       let news = found.filter { failures[$0.workload] != $0.failure }

@@ -10,7 +10,11 @@ import Telemetry
 
 /// The pages of the metrics port: `/metrics`, its other name `/stats/prometheus`, and `/targets`.
 struct MetricsPage {
-  let node: NodeRuntime
+  let parts: NodeParts
+  let cluster: ClusterRuntime
+  let proxy: ProxyRuntime
+  let families: @Sendable () async -> [MetricFamily]
+  let applications: @Sendable () async -> ApplicationMetricsReader.Answer
 
   func answer(_ request: HTTPRequest, _ exchange: HTTPExchange) async {
     guard ["/metrics", "/stats/prometheus", "/targets"].contains(request.path) else {
@@ -22,9 +26,9 @@ struct MetricsPage {
     }
     if request.path == "/targets" { return exchange.respond(targets(askedAt: request.header("host") ?? "")) }
     let format = ExpositionFormat(accept: (request.header("accept") ?? "").utf8)
-    // Only this format has room for them.
-    if format == .protobuf { await node.proxy.countNativeBuckets() }
-    // Nodes that take each other for an application would ask for ever.
+    // Only the protobuf format can carry native histogram buckets.
+    if format == .protobuf { await proxy.countNativeBuckets() }
+    // Skip applications when a node is scraping, or nodes that take each other for applications would loop for ever.
     let (families, applications) = await read(
       withApplications: request.header("user-agent") != ApplicationMetricsReader.userAgent)
     let isCompressed = format.isCompressed(for: (request.header("accept-encoding") ?? "").utf8)
@@ -37,7 +41,7 @@ struct MetricsPage {
     await exchange.respond(inChunksWith: fields) { parts.next(bytesMin: MetricsLimits.pagePartBytes) }
   }
 
-  /// The first part of the page, for a report.
+  /// The beginning of the metrics output, for `diagnose`.
   func beginning() async -> [UInt8] {
     let (families, applications) = await read(withApplications: true)
     var parts = ExpositionParts(families, applications: applications, format: .prometheus)
@@ -45,23 +49,23 @@ struct MetricsPage {
   }
 
   private func read(withApplications: Bool) async -> (own: [MetricFamily], applications: [ApplicationFamily]) {
-    async let applications = withApplications ? node.applicationMetrics.read(of: node) : ApplicationMetricsReader.Answer()
-    let families = await NodeMetrics(node: node).families()
+    async let applications = withApplications ? self.applications() : ApplicationMetricsReader.Answer()
+    let families = await self.families()
     let shown = await applications
     return (families + shown.states, shown.families)
   }
 
-  /// Prometheus' HTTP service discovery: all nodes of the mesh, also dead and stopped ones, so that an alert can say it.
+  /// Serves Prometheus HTTP service discovery. It lists dead and stopped nodes too, so that alerts can fire for them.
   ///
   /// Dual-stack nodes are named in the family of the address that Prometheus asked at.
   private func targets(askedAt authority: String) -> HTTPResponse {
-    let scraper = NodeHosts((try? SocketAddress(parsing: authority))?.ip?.description ?? node.node.address)
-    let listed = Dictionary(node.file.nodes.map { ($0.name, $0.hosts) }) { first, _ in first }
-    let groups = ExpectedNode.all(in: node.cluster.view, listed: listed).compactMap { expected in
+    let scraper = NodeHosts((try? SocketAddress(parsing: authority))?.ip?.description ?? parts.node.address)
+    let listed = Dictionary(parts.file.nodes.map { ($0.name, $0.hosts) }) { first, _ in first }
+    let groups = ExpectedNode.all(in: cluster.view, listed: listed).compactMap { expected in
       expected.hosts.map { hosts in
         ScrapeTargets(
-          targets: [AddressForm.hostPort(hosts.reached(from: scraper) ?? hosts.first, node.file.ports.metrics)],
-          labels: ["app": "mesh-node", "cluster": node.file.cluster.string, "node": expected.name.string])
+          targets: [AddressForm.hostPort(hosts.reached(from: scraper) ?? hosts.first, parts.file.ports.metrics)],
+          labels: ["app": "mesh-node", "cluster": parts.file.cluster.string, "node": expected.name.string])
       }
     }
     do { return try HTTPResponse(json: groups) } catch { return HTTPResponse(status: 500, text: "\(error)\n") }

@@ -9,33 +9,43 @@ import Problems
 import Proxy
 import Telemetry
 
-/// All that a node measures: its own numbers, and Istio's of the traffic.
+/// All metrics of a node: its own, and Istio's standard traffic metrics.
 struct NodeMetrics {
-  let node: NodeRuntime
+  let parts: NodeParts
+  let cluster: ClusterRuntime
+  let proxy: ProxyRuntime
+  let snapshots: SnapshotPublisher
+  let features: ServedFeatures
+  let ownTraffic: TrafficRecorder
+  let adminState: AdminState
+  let components: [any NodeComponent]
+  let reportedProblems: [Problem]
+  let isReporter: Bool
+  let isReady: Bool
 
   func families() async -> [MetricFamily] {
-    let statistics = await node.proxy.statistics()
-    var families = own() + proxy(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports)
-    families += await [problems(), node.ownTraffic.refusalMetric(), udpPorts()] + gossip(node.cluster.gossipRefusals)
-    for component in node.components { families += await component.metrics() }
+    let statistics = await proxy.statistics()
+    var families = own() + traffic(statistics) + host(isReady: isReady) + exports(statistics.exports)
+    families += await [problems(), ownTraffic.refusalMetric(), udpPorts()] + gossip(cluster.gossipRefusals)
+    for component in components { families += await component.metrics() }
     guard statistics.isKnown else { return families }
-    let replaced = node.features.replaced.counters
+    let replaced = features.replaced.counters
     return families + (replaced.isEmpty ? statistics.metrics : MetricFamily.merged([statistics.metrics, replaced]))
   }
 
-  /// Finding those of the whole mesh takes a question to every node, so only one node has them.
+  /// Only one node exports the mesh-wide problems, since finding them means querying every node.
   private func problems() async -> MetricFamily {
     var gauge = ProblemsGauge()
-    for problem in await node.reportedProblems { gauge.add(problem, of: node.cluster.local.name.string) }
-    if node.isReporter {
-      for problem in await node.adminState.problemsOfNoNode() { gauge.add(problem) }
+    for problem in reportedProblems { gauge.add(problem, of: cluster.local.name.string) }
+    if isReporter {
+      for problem in await adminState.problemsOfNoNode() { gauge.add(problem) }
     }
     return gauge.family
   }
 
-  /// Numbers of the node itself, beside Istio's of its traffic.
+  /// The metrics of the node itself, as opposed to Istio's traffic metrics.
   private func own() -> [MetricFamily] {
-    let view = node.cluster.view
+    let view = cluster.view
     let alive = view.members.filter { $0.state == .alive }.count
     return [
       .gauge("istio_build", "Version of the component.", ["component", "tag"], [(["mesh-node", MeshVersion.version], 1)]),
@@ -45,7 +55,7 @@ struct NodeMetrics {
       .gauge("mesh_members_alive", "Members that are alive.", [], [([], Double(alive))]),
       .gauge("mesh_raft_term", "Term of the Raft server.", [], [([], Double(view.raft.term.number))]),
       .gauge("mesh_raft_commit_index", "Highest committed log index.", [], [([], Double(view.raft.commitIndex.number))]),
-      .gauge("mesh_raft_is_leader", "1 on the Raft leader.", [], [([], view.raft.leader == node.node.name ? 1 : 0)]),
+      .gauge("mesh_raft_is_leader", "1 on the Raft leader.", [], [([], view.raft.leader == parts.node.name ? 1 : 0)]),
       .gauge(
         "mesh_role_epoch", "Epoch of each control role.", ["role"],
         Role.allCases.map { (["\($0)"], Double(view.control.roles[$0].epoch.number)) }),
@@ -56,18 +66,18 @@ struct NodeMetrics {
         "mesh_configuration_revision", "Configuration revision known to this node.", [],
         [([], Double(view.control.revision.number))]),
       counter("mesh_log_lines_dropped_total", "Lines that any log of the node could not take.", LogOutput.droppedLines),
-      counter("mesh_audit_lines_total", "Lines written into the audit log.", node.parts.audit?.output.counts.written ?? 0),
+      counter("mesh_audit_lines_total", "Lines written into the audit log.", parts.audit?.output.counts.written ?? 0),
       counter(
         "mesh_audit_lines_dropped_total", "Lines that the audit log could not take.",
-        node.parts.audit?.output.counts.dropped ?? 0),
+        parts.audit?.output.counts.dropped ?? 0),
       MetricFamily(
         name: "mesh_acts_denied_total", help: "Acts refused for lack of a right.", kind: .counter, labelNames: ["asker"],
-        series: node.parts.denials.counts.map { MetricSeries(labelValues: [$0.asker], value: .number(Double($0.count))) }),
+        series: parts.denials.counts.map { MetricSeries(labelValues: [$0.asker], value: .number(Double($0.count))) }),
     ]
   }
 
-  private func proxy(_ statistics: ProxyStatistics) -> [MetricFamily] {
-    // Zeros would look like a restart.
+  private func traffic(_ statistics: ProxyStatistics) -> [MetricFamily] {
+    // Omit unknown statistics, since zeros would look like a restart.
     guard statistics.isKnown else { return [] }
     return [
       .gauge(
@@ -108,8 +118,8 @@ struct NodeMetrics {
       .gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
       .gauge(
         "mesh_storage_failed", "1 while the node cannot write its Raft log.", [],
-        [([], node.cluster.view.failure?.stopsVoting == true ? 1 : 0)]),
-      .gauge("mesh_time_seconds", "The node's wall clock, in Unix time.", [], [([], Double(node.parts.clock.seconds))]),
+        [([], cluster.view.failure?.stopsVoting == true ? 1 : 0)]),
+      .gauge("mesh_time_seconds", "The node's wall clock, in Unix time.", [], [([], Double(parts.clock.seconds))]),
     ]
   }
 
@@ -133,9 +143,9 @@ struct NodeMetrics {
     ]
   }
 
-  /// Unlike other ports, these do not decide about `mesh_node_ready`.
+  /// The state of the UDP ports. Unlike other ports, they do not affect `mesh_node_ready`.
   private func udpPorts() async -> MetricFamily {
-    let ports = await node.snapshots.serving?.listeners.filter(\.listener.isUDP) ?? []
+    let ports = await snapshots.serving?.listeners.filter(\.listener.isUDP) ?? []
     return .gauge(
       "mesh_udp_port_open", "1 while a gateway's UDP port is open.", ["address"],
       ports.map { (["\($0.listener.address)"], $0.error == nil ? 1 : 0) })

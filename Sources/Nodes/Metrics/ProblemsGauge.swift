@@ -8,7 +8,7 @@ import Telemetry
 struct ProblemsGauge {
   /// Each series becomes an alert, and an outage may hit thousands of services. Further problems are counted as `other`.
   static let namedMax: Int = 100
-  /// The nodes in one label, which has to fit an alert's summary.
+  /// The most node names in one label value, which has to fit into an alert's summary.
   private static let nodesMax: Int = 4
 
   private var counts: [[String]: Double] = [:]

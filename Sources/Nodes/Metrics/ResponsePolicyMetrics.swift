@@ -3,11 +3,11 @@ import Controllers
 import MeshActors
 import Telemetry
 
-/// The state of error pages and compression; none without a BackendTrafficPolicy. The workers count the responses.
+/// Error page and compression metrics; empty without a BackendTrafficPolicy. Proxy threads count the responses.
 enum ResponsePolicyMetrics {
-  static func families(of node: NodeRuntime) async -> [MetricFamily] {
-    let report = ResponsePolicyReport(await node.snapshots.serving)
-    let policies: [([String], Double)] = ResponsePolicyReport.names(in: node.cluster.view.control).map {
+  static func families(of serving: ServedSnapshot?, in view: ClusterView) -> [MetricFamily] {
+    let report = ResponsePolicyReport(serving)
+    let policies: [([String], Double)] = ResponsePolicyReport.names(in: view.control).map {
       ([$0], report.problems(of: $0).isEmpty ? 1 : 0)
     }
     let codings: [([String], Double)] = ResponsePolicyReport.codings(of: report.policies).map {

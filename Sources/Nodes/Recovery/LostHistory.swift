@@ -3,9 +3,9 @@ import Consensus
 import Primitives
 import Problems
 
-/// The histories that a node has given up for the leader's. Each is a folder, which is a problem until somebody removes it.
+/// The diverged Raft histories that a node abandoned for the leader's. Each is a folder, reported until it is removed.
 struct LostHistory: Sendable {
-  /// Revisions and objects that a sentence names.
+  /// The most revisions and objects that a message names.
   private static let namesMax: Int = 8
   private static let summaryBytesMax: Int = 16_384
 
@@ -27,7 +27,7 @@ struct LostHistory: Sendable {
       let names = keys.map { own.state.objects[$0] == nil ? "the deletion of \($0)" : "\($0)" }
       let numbers = Self.list(lost.map(\.number.description))
       summary += "the cluster has lost \(lost.count == 1 ? "revision" : "the revisions") \(numbers): \(Self.list(names))"
-      // The values of Secrets are sealed, and would be taken for the values themselves.
+      // Skip Secrets, since `apply` would take their encrypted values for plaintext.
       let objects = keys.filter { $0.kind != "Secret" }.compactMap { own.state.objects[$0]?.bytes }
       try replaceFile("\(folder)/objects.yaml", with: objects.flatMap { Array("---\n".utf8) + $0 + [10] }, mode: 0o600)
     }
@@ -50,7 +50,5 @@ struct LostHistory: Sendable {
     }
   }
 
-  private static func list(_ names: [String]) -> String {
-    names.prefix(namesMax).joined(separator: ", ") + (names.count > namesMax ? " and \(names.count - namesMax) more" : "")
-  }
+  private static func list(_ names: [String]) -> String { names.listed(atMost: namesMax) }
 }

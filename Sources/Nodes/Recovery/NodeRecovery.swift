@@ -4,11 +4,12 @@ import Consensus
 import Glibc
 import Networking
 import Primitives
+import SnapshotModel
 import Transport
 
-/// Restores clusters from backups, and takes up clusters that have lost their quorum: on a node that does not run.
+/// Restores a cluster from a backup, or recovers one that has lost its quorum. The node must be stopped.
 public enum NodeRecovery {
-  /// A survivor names a leader for up to this long after that one's death.
+  /// How long a surviving node may still report a leader after that leader has died.
   private static let leaderMemorySeconds: UInt32 = 5
 
   /// A summary of a backup, or of the state restored from it.
@@ -22,7 +23,7 @@ public enum NodeRecovery {
     public var objects: Int
     public var revisions: Int
     public var serviceAddresses: Int
-    /// Secrets whose values could not be opened with the join secret, and stay sealed for nobody.
+    /// The Secrets that the join secret could not decrypt, and that stay unreadable.
     public var unopenedSecrets: [String]
   }
 
@@ -49,8 +50,9 @@ public enum NodeRecovery {
       try OfflineRecovery.begin(state, directory: directory, cluster: file.cluster.string, node: node.name)
       return Restored(
         cluster: file.cluster.string, fromCluster: backup.cluster, node: node.name.string,
-        takenAt: AdminTime.text(milliseconds: backup.milliseconds), takenBy: backup.node, revision: state.revision.number,
-        objects: state.objects.count, revisions: state.revisions.all.count, serviceAddresses: state.addresses.count,
+        takenAt: UTCTime.text(milliseconds: backup.milliseconds), takenBy: backup.node, revision: state.revision.number,
+        objects: state.objects.count, revisions: state.revisions.all.count,
+        serviceAddresses: state.addresses.count { PortRecord(name: $0.key) == nil },
         unopenedSecrets: unopened)
     } catch let error as StartFailure {
       throw error
@@ -59,27 +61,27 @@ public enum NodeRecovery {
     }
   }
 
-  /// Nothing is there, or nothing but what people put there.
+  /// Whether the directory is empty apart from files that users put there.
   static func isEmpty(_ directory: String) -> Bool {
     !["raft.db", "raft.initialised", "local.db", "pki", "node.json"].contains { fileExists("\(directory)/\($0)") }
   }
 
-  /// How far a node's log goes, and what was done.
+  /// The result of a quorum recovery or its dry run, including the position of the node's Raft log.
   public struct Recovered: Codable, Sendable {
     public var node: String
     public var lastIndex: UInt64
     public var lastTerm: UInt64
     public var formerVoters: [String]
     public var lacksEntries: Bool
-    /// False when nothing was written yet.
+    /// Whether the node was made the only voter; false if nothing was written yet.
     public var isOnlyVoter: Bool
     /// The revision that the recovery keeps.
     public var revision: UInt64
     /// The revisions of the other control nodes that have answered.
     public var survivors: [String: UInt64]
-    /// Those that have not.
+    /// The other control nodes that have not responded.
     public var unanswered: [String]
-    /// A leader that a survivor hears.
+    /// A leader that some surviving node is still in contact with.
     public var leader: String?
     public var shutOut: [String]
   }
@@ -90,7 +92,7 @@ public enum NodeRecovery {
     let node = NodePlacement(of: node, in: file).node
     let pki = "\(file.dataDirectory(of: node))/pki"
     let clock = WallClock.system
-    let authority = try NodeAuthority(
+    let authority = try NodeCA(
       directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds, lifetime: file.certificates.authority)
     let identity = try NodeIdentity(
       directory: pki, authority: authority, node: node.name, now: clock.seconds, lifetime: file.certificates.node)
@@ -115,7 +117,7 @@ public enum NodeRecovery {
       throw StartFailure(
         "\(directory) is not the data directory of a node; run this on the host of a control node that survived")
     }
-    if let mark = Withdrawal(markedIn: directory)?.mark {
+    if let mark = FencingReason(markedIn: directory)?.mark {
       throw StartFailure(
         "the cluster has shut \(node.name) out, as \(directory)/\(mark) says; to recover from it all the same, delete that file"
       )
@@ -124,11 +126,11 @@ public enum NodeRecovery {
       let cluster = file.cluster.string
       let (log, applied) = try OfflineRecovery.read(directory: directory, cluster: cluster, node: node.name)
       let own = try QuorumRecovery(log: log, states: applied.map { [$0] } ?? []).newest
-      guard own.applied.index > .zero, !own.rights.isWorker(node.name) else {
+      guard own.hasHistory, !own.rights.isWorker(node.name) else {
         throw StartFailure(
           "\(node.name) is a worker node, or has never had the cluster's state; run this on a control node that has")
       }
-      let others = own.trust.nodes.filter { $0 != node.name && !own.rights.isWorker($0) && own.posture(of: $0) != .gone }
+      let others = own.trust.nodes.filter { $0 != node.name && !own.rights.isWorker($0) && own.desiredState(of: $0) != .gone }
       var survey = try ask(others, by: node, of: file, knowing: own)
       if survey.leader != nil {
         sleep(leaderMemorySeconds)

@@ -5,13 +5,13 @@ import MeshObjects
 import Networking
 import Primitives
 
-/// Names of a cluster that its policies and hosts are written with; nil where a backup shows the default, or nothing.
+/// The domains that a cluster's policies and host names use; nil if the backup shows the default or nothing.
 public struct RestoredDomains: Sendable {
   var trustDomain: String?
   var domain: String?
 }
 
-/// A backup, and the secret that opens it. Read before anything is written, and perhaps by another user than the one who writes.
+/// A backup and the secret that decrypts it. Both are read before anything is written, possibly as a different user.
 public struct RestoreSource: Sendable {
   public let backup: Backup
   private let cluster: DNSLabel
@@ -44,7 +44,7 @@ public struct RestoreSource: Sendable {
       trustDomain: trustDomain == standard ? nil : trustDomain, domain: endings.contains(standard) ? nil : endings.min())
   }
 
-  /// A node's own authority has it as its organisation.
+  /// The trust domain, read from the organisation field of a node's CA.
   private var trustDomain: String? {
     for authority in backup.state.signingAuthorities {
       guard authority.subject == authority.issuer,
@@ -56,7 +56,7 @@ public struct RestoreSource: Sendable {
     return nil
   }
 
-  /// The endings of the hosts to which the Services have their addresses.
+  /// The domain suffixes of the Service host names that have allocated addresses.
   private var serviceDomains: [String] {
     let keys = backup.state.sortedObjects.map(\.key).filter { $0.kind == ObjectKind.service.rawValue }
     let services = Set(keys.map { "\($0.name).\($0.namespace).svc" })
@@ -73,7 +73,7 @@ public struct RestoreSource: Sendable {
     state(for: file, on: file.nodes[0].name, secret: (try? JoinSecret(path: file.joinSecretPath)) ?? .random()).unopened
   }
 
-  /// The first state of the new cluster, with the Secrets sealed for it.
+  /// The initial state of the new cluster, with the Secrets re-encrypted for it.
   func state(for file: ClusterFile, on node: NodeName, secret: JoinSecret) -> (state: ControlState, unopened: [String]) {
     let opening = SecretSeal(joinSecret: (formerSecret ?? secret).bytes, cluster: cluster, mark: backup.state.identity?.secret)
     let sealing = SecretSeal(joinSecret: secret.bytes, cluster: file.cluster)

@@ -11,7 +11,7 @@ extension ClusterFile {
       + "ports \([ports.mesh, ports.link, ports.metrics, ports.health]), data directory \(dataDirectory(of: node))"
   }
 
-  /// Finds the mistakes with which no program would start, while the running process can still go on.
+  /// Finds mistakes that would keep any new process from starting, while the running process can still carry on.
   func checkBeforeReload(of node: Node, replacing predecessor: Predecessor) throws {
     guard placement(of: node) == predecessor.placement else {
       throw StartFailure("\(path) has a change that needs a restart; the node runs with \(predecessor.placement)")
@@ -25,7 +25,7 @@ extension ClusterFile {
     if !predecessor.isFallingBack { try checkRoom(in: dataDirectory(of: node)) }
   }
 
-  /// The running process has state that it could not save. Only a write tells of quotas, inodes and a read-only file system.
+  /// Checks that the running process can save its state. Only a real write detects quotas, inodes and a read-only file system.
   private func checkRoom(in directory: String) throws(StartFailure) {
     let probe = "\(directory)/reload-probe"
     defer { unlink(probe) }

@@ -17,9 +17,9 @@ final class HandoverChannel: Sendable {
     case failed = 5
   }
 
-  /// Tells a process that its standard input is such a channel. The value is `Predecessor.placement`.
+  /// Marks a process's standard input as a handover channel. The value is `Predecessor.placement`.
   static let environmentVariable = "MESH_HANDOVER"
-  /// Is set when the predecessor has stopped its control plane already, so that a refusal would spare nothing.
+  /// Set if the predecessor has already stopped its control plane, so that refusing to start would gain nothing.
   static let fallbackVariable = "MESH_HANDOVER_FALLBACK"
   private static let pollInterval: Duration = .milliseconds(5)
 

@@ -3,7 +3,7 @@ import FoundationEssentials
 import Proxy
 import Telemetry
 
-/// Carries the record of calls to the process that takes over. A node that was stopped begins a new one.
+/// Passes the recorded calls to the successor process at a reload. After a full stop, recording starts afresh.
 struct KeptCalls {
   let proxy: ProxyRuntime
   let storage: NodeStorage

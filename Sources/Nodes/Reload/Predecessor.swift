@@ -24,18 +24,18 @@ public struct Predecessor: Sendable {
 
   var process: pid_t? { channel.creator }
 
-  /// Has it free the data directory, and returns its descriptors.
+  /// Asks the predecessor to release the data directory, and returns its descriptors.
   func takeOver() async throws -> [String: Int32] {
     try await channel.send(.prepared)
     return try await channel.expect(.start, within: ReloadLimits.start)
   }
 
-  /// Tells it to stop accepting connections.
+  /// Tells the predecessor to stop accepting connections.
   func dismiss() async {
     ServiceManager.notify("MAINPID=\(getpid())")
     try? await channel.send(.serving)
   }
 
-  /// Tells it why this process cannot start.
+  /// Tells the predecessor why this process cannot start.
   public func report(failure: String) async { try? await channel.send(.failed, failure) }
 }

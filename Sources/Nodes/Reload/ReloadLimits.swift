@@ -1,44 +1,44 @@
 import Primitives
 
-/// Times and sizes of replacing a node's process.
+/// Timeouts and size limits for replacing a node's process.
 public enum ReloadLimits {
-  /// For the new program to load and read the cluster file. The node works as usual meanwhile.
+  /// The time for the new binary to load and read the cluster file. The node works as usual meanwhile.
   static let preparation: Duration = .seconds(20)
-  /// For it to open the data directory and compile a snapshot: seconds with the largest configuration.
+  /// The time for the new process to open the data directory and compile a snapshot: seconds for the largest configuration.
   static let start: Duration = .seconds(60)
-  /// The longest reload: a start that fails, then one of the previous program.
+  /// The longest possible reload: a failed start, followed by a start of the previous binary.
   public static let total = (preparation + start) * 2
-  /// Between two starts of the running program after a reload that failed: a cause that passes costs little, one that stays fills no log.
+  /// The backoff for restarting the old binary after a failed reload: quick for transient faults, without flooding the log.
   static let fallbackBackoff = Backoff(from: .seconds(1), upTo: .seconds(15))
-  /// Between two looks for a signal in such a pause.
+  /// The interval between checks for a signal during that backoff.
   static let signalInterval: Duration = .milliseconds(100)
   /// Bytes that the data directory must have free before a reload begins: as many as a voter needs to vote again after a full
   /// disk.
   static let roomBytesMin = 1 << 20
   /// How long a replaced process serves without learning of changed policies: Envoy's parent shutdown time.
   static let withoutFollowing: Duration = .seconds(15 * 60)
-  /// Between its looks for its last connection's end.
+  /// How often a replaced process checks whether its last connection has ended.
   static let connectionPoll: Duration = .milliseconds(200)
-  /// For its last counts to be taken.
+  /// The timeout for a replaced process to deliver its final counts.
   static let lastReport: Duration = .seconds(2)
-  /// It reports every second, so this long a silence is a problem.
+  /// A replaced process reports every second, so a gap this long is a problem.
   static let silence: Duration = .seconds(8)
-  /// Whoever wants longer needs no drain time.
+  /// The longest drain time. For anything longer, set no drain time at all.
   static let drainMax: Duration = .seconds(24 * 3600)
-  /// For incoming requests to finish at a restart, and again for all others. Other nodes wait ten seconds for a connection.
+  /// The drain time at a restart, first for inbound requests and again for the rest. Peers wait 10 s to connect.
   static let restartDrain: Duration = .seconds(1)
-  /// Busy clients are told in this time to open another connection.
+  /// The time in which busy keep-alive clients are told to reconnect.
   static let keepAliveNotice: Duration = .milliseconds(250)
-  /// Listeners wait so long for the workloads of the previous process. `mesh-node run` tries four times a second.
+  /// How long listeners wait for workloads to re-register. `mesh-node run` retries four times a second.
   static let workloadReturn: Duration = .seconds(5)
-  /// Beyond that they wait while no pause between two returns is longer than this, and for at most the second time in all.
+  /// After that, listeners keep waiting while workloads return at least this often, up to `workloadReturnMax` in total.
   static let workloadReturnPause: Duration = .seconds(2)
   static let workloadReturnMax: Duration = .seconds(20)
-  /// Listeners wait so long for the modules of plug-ins, which may have to be compiled again. The old process serves meanwhile.
+  /// How long listeners wait for plug-in modules, which may need recompiling. The old process serves meanwhile.
   static let modulesAtReload: Duration = .seconds(30)
-  /// The same while callers wait.
+  /// The wait for modules at a restart, which is shorter because callers are waiting.
   static let modulesAtRestart: Duration = .seconds(5)
-  /// Until the sockets and rows of workloads that have not returned are dropped. By then the links to other nodes are up.
+  /// The delay before dropping the sockets and registry entries of workloads that did not return. Links are up by then.
   static let cleanupDelay: Duration = .seconds(5)
   /// Bytes of one message between the two processes: a descriptor's name or an error.
   static let messageBytesMax = 4_096

@@ -10,12 +10,17 @@ import Primitives
 import Proxy
 import Telemetry
 
-/// This process after a reload: it serves its open connections until they end, and judges them by what its successors know.
+/// This process after a reload. It serves its open connections until they end, rechecking them against its successors' state.
 actor ReplacedProcess {
-  private let node: NodeRuntime
+  private let parts: NodeParts
+  private let proxy: ProxyRuntime
+  private let snapshots: SnapshotPublisher
+  private let identities: CertificateManager
+  private let sites: SiteController
+  private let ownTraffic: TrafficRecorder
   private let ask: NodeProcess.AskSuccessor
   private let replacedAt: Instant = EventLoop.monotonicNow()
-  /// Of an explicit drain time.
+  /// The deadline set by an explicit drain time.
   private var drainEnd: Instant?
   private var followedAt: Instant = EventLoop.monotonicNow()
   private var trouble: String?
@@ -25,26 +30,34 @@ actor ReplacedProcess {
   private var counted: [MetricFamily] = []
   private var connections: Int = 0
 
-  init(_ node: NodeRuntime, drain: Duration?, ask: @escaping NodeProcess.AskSuccessor) {
-    self.node = node
+  init(
+    parts: NodeParts, proxy: ProxyRuntime, snapshots: SnapshotPublisher, identities: CertificateManager, sites: SiteController,
+    ownTraffic: TrafficRecorder, drain: Duration?, ask: @escaping NodeProcess.AskSuccessor
+  ) {
+    self.parts = parts
+    self.proxy = proxy
+    self.snapshots = snapshots
+    self.identities = identities
+    self.sites = sites
+    self.ownTraffic = ownTraffic
     self.ask = ask
     drainEnd = drain.map { EventLoop.monotonicNow() + $0 }
   }
 
   /// Returns when the process has to end. A signal cuts it short: systemd starts no process while an old one runs.
   func serve(isToldToEnd: @Sendable () -> Bool) async {
-    counted = await node.proxy.statistics().metrics
-    connections = await node.proxy.openConnections()
+    counted = await proxy.statistics().metrics
+    connections = await proxy.openConnections()
     let following = Task { await follow() }
     repeat {
       try? await Task.sleep(for: ReloadLimits.connectionPoll)
-      connections = await node.proxy.openConnections()
-      // The clients of this process may still need its links.
-      if connections == 0 { connections = await node.sites.closeIfIdle() }
+      connections = await proxy.openConnections()
+      // Close the links to other sites last, since this process's clients may still need them.
+      if connections == 0 { connections = await sites.closeIfIdle() }
     } while connections > 0 && EventLoop.monotonicNow() < end && !isToldToEnd()
     following.cancel()
     let text = "the replaced process \(getpid()) ends with \(connections) open connections"
-    if connections == 0 { node.log.info(text) } else { node.log.warning(text) }
+    if connections == 0 { parts.log.info(text) } else { parts.log.warning(text) }
     _ = try? await ask(report(isLast: true), ReloadLimits.lastReport)
   }
 
@@ -56,18 +69,18 @@ actor ReplacedProcess {
         let update = try await ask(report(isLast: false), ReloadLimits.start)
         if !Task.isCancelled { await take(update) }
       } catch {
-        // The next reload closes the admin socket's connections, and a version without this route never answers it.
+        // Retry later: a further reload closes admin connections, and a version without this route never responds.
         try? await Task.sleep(for: ReloadLimits.connectionPoll)
       }
     }
   }
 
   private func report(isLast: Bool) async -> ReplacedReport {
-    let calls = await node.ownTraffic.takeCalls()
-    let statistics = await node.proxy.statistics()
+    let calls = await ownTraffic.takeCalls()
+    let statistics = await proxy.statistics()
     let metrics = statistics.isKnown ? statistics.metrics : counted
     let counters = CounterGrowth.all(from: exchange(&counted, with: metrics), to: metrics)
-    let served = await node.snapshots.servedRevision
+    let served = await snapshots.servedRevision
     let now = EventLoop.monotonicNow()
     var status = ReplacedStatus(
       version: MeshVersion.version, replacedAt: replacedAt, connections: connections,
@@ -87,9 +100,9 @@ actor ReplacedProcess {
     if exchange(&mark, with: new) != new, var state {
       state.endings = new.endings
       state.workloads = new.workloads
-      await node.snapshots.follow(state, trusting: node.identities.trustBundle(in: state.control))
-      await node.sites.endRemovedSites(openingKeysWith: state.secrets)
-      let isStricter = await node.snapshots.serving?.openGuardCount ?? 0 > openGuards
+      await snapshots.follow(state, trusting: identities.trustBundle(in: state.control))
+      await sites.endRemovedSites(openingKeysWith: state.secrets)
+      let isStricter = await snapshots.serving?.openGuardCount ?? 0 > openGuards
       trouble = isStricter ? "it cannot enforce a policy of revision \(state.control.revision.number)" : nil
       Allocator.returnFreePages(keeping: 0)
     }
@@ -100,7 +113,7 @@ actor ReplacedProcess {
     do {
       let control = try ControlState(restoring: Array(configuration.state))
       var secrets = SecretSeal(
-        key: configuration.secretKey.map { Array($0) }, cluster: node.file.cluster, mark: control.identity?.secret)
+        key: configuration.secretKey.map { Array($0) }, cluster: parts.file.cluster, mark: control.identity?.secret)
       secrets.borrowed = configuration.borrowedSecrets.map { all in Dictionary(all.map { ($0.key, $0) }) { $1 } }
       state = FollowedState(control, secrets: secrets, endings: ConnectionEndings(), workloads: nil)
       openGuards = configuration.openGuards

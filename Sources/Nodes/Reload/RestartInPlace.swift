@@ -1,7 +1,7 @@
 import Glibc
 import Networking
 
-/// Starts this program again in a process that has stopped its node. A supervisor or terminal sees the same process go on.
+/// Re-executes this program after the node has stopped, so that a supervisor or terminal sees the same process.
 enum RestartInPlace {
   /// The kept descriptors, as `NUMBER=NAME` with colons between them.
   private static let variable: String = "MESH_KEPT_DESCRIPTORS"
@@ -16,7 +16,7 @@ enum RestartInPlace {
     throw StartFailure("the node could not start itself again: \(SystemError.text(errno))")
   }
 
-  /// Those that `run` has kept, or else those of the service manager.
+  /// The descriptors that `run` kept, or else those passed by the service manager.
   static func inheritedDescriptors() -> [String: Int32] {
     guard let list = getenv(variable).map({ String(cString: $0) }) else { return ServiceManager.passedDescriptors() }
     unsetenv(variable)

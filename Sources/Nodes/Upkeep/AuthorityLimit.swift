@@ -3,7 +3,7 @@ import Consensus
 import Controllers
 import Primitives
 
-/// Has the log raise its limit of CAs when they come near it.
+/// Proposes raising the Raft log's limit on CAs when their number approaches it.
 struct AuthorityLimit: NodeComponent {
   let cluster: ClusterRuntime
   let access: any ClusterAccess

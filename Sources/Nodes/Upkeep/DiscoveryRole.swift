@@ -8,29 +8,37 @@ import Problems
 actor DiscoveryRole: NodeComponent {
   private static let comparisonInterval: Duration = .seconds(5)
 
-  private let node: NodeRuntime
+  private let parts: NodeParts
+  private let access: ConnectedCluster
+  private let discovery: DiscoveryActor
+  private let discoveryWakeup: Wakeup
   private var nextComparison: ContinuousClock.Instant = .now
   private var outOfStep: [NodeName] = []
 
-  init(node: NodeRuntime) { self.node = node }
+  init(parts: NodeParts, access: ConnectedCluster, discovery: DiscoveryActor, discoveryWakeup: Wakeup) {
+    self.parts = parts
+    self.access = access
+    self.discovery = discovery
+    self.discoveryWakeup = discoveryWakeup
+  }
 
   /// Rounds follow snapshots and not changes, because only the compiler knows the new services of a change.
   func run() async {
-    await Reconciler(node.access, holding: .discovery, wakeup: node.discoveryWakeup).run {
-      do { try await node.discovery.settleAddresses() } catch { node.log.warning("allocating service addresses: \(error)") }
+    await Reconciler(access, holding: .discovery, wakeup: discoveryWakeup).run {
+      do { try await discovery.settleAddresses() } catch { parts.log.warning("allocating service addresses: \(error)") }
       if nextComparison <= .now { await compareRegistries() }
       return .after(nextComparison - .now)
     } resign: {
       outOfStep = []
-      await node.discovery.resign()
+      await discovery.resign()
     }
   }
 
   private func compareRegistries() async {
-    let lagging: [NodeName] = await node.discovery.nodesOutOfStep()
+    let lagging: [NodeName] = await discovery.nodesOutOfStep()
     if lagging != outOfStep, !lagging.isEmpty {
       let seconds = DiscoveryActor.gracePeriod.components.seconds
-      node.log.warning(
+      parts.log.warning(
         "the registry of \(lagging.map(\.string).joined(separator: ", ")) differs from this node's for \(seconds) s")
     }
     outOfStep = lagging
@@ -40,6 +48,6 @@ actor DiscoveryRole: NodeComponent {
   func problems() async -> [Problem] {
     if outOfStep.isEmpty { return [] }
     let text = "registries out of step: \(outOfStep.map(\.string).joined(separator: ", "))"
-    return [Problem(.gossipFailure, text, remedy: "check that TCP and UDP \(node.file.ports.link) are open between the hosts")]
+    return [Problem(.gossipFailure, text, remedy: "check that TCP and UDP \(parts.file.ports.link) are open between the hosts")]
   }
 }

@@ -8,33 +8,39 @@ import Telemetry
 
 /// The key sets, SPIFFE bundles and modules that the node fetches for its configuration.
 struct FetchedDocuments: NodeComponent {
-  let node: NodeRuntime
+  let bundles: SPIFFEBundleCache
+  let keySets: JWKSCache
+  let modules: WasmModuleLoader
+  let features: ServedFeatures
+  let proxy: ProxyRuntime
+  let snapshots: SnapshotPublisher
+  let clock: WallClock
 
   func run() async {
     async let missed: Void = refreshMissedKeySets()
-    for await _ in node.features.keyServers.changes.stream { await node.keySets.follow(node.snapshots) }
+    for await _ in features.keyServers.changes.stream { await keySets.follow(snapshots) }
     await missed
   }
 
   private func refreshMissedKeySets() async {
-    for await source in node.proxy.missedKeySets { await node.keySets.refreshNow(source) }
+    for await source in proxy.missedKeySets { await keySets.refreshNow(source) }
   }
 
   func stop(_ phase: StopPhase) async {
     guard case .closing = phase else { return }
-    await node.bundles.close()
-    await node.keySets.close()
-    await node.modules.close()
+    await bundles.close()
+    await keySets.close()
+    await modules.close()
   }
 
   func problems() async -> [Problem] {
-    await Self.problems(.spiffeBundleFetch, "SPIFFE bundle", node.bundles.statuses)
-      + Self.problems(.keySetFetch, "key set", node.keySets.statuses) + node.modules.problems
+    await Self.problems(.spiffeBundleFetch, "SPIFFE bundle", bundles.statuses)
+      + Self.problems(.keySetFetch, "key set", keySets.statuses) + modules.problems
   }
 
-  func metrics() async -> [MetricFamily] { bundles(await node.bundles.statuses) }
+  func metrics() async -> [MetricFamily] { families(await bundles.statuses) }
 
-  /// Calls go on with the last good copy.
+  /// Reports failed fetches. Traffic continues with the last good copy.
   private static func problems<Content>(_ code: Problem.Code, _ name: String, _ statuses: [DocumentStatus<Content>])
     -> [Problem]
   {
@@ -46,9 +52,9 @@ struct FetchedDocuments: NodeComponent {
   }
 
   /// The state of the SPIFFE bundles that the configuration names, by URL.
-  private func bundles(_ statuses: [DocumentStatus<SPIFFEBundle>]) -> [MetricFamily] {
+  private func families(_ statuses: [DocumentStatus<SPIFFEBundle>]) -> [MetricFamily] {
     guard !statuses.isEmpty else { return [] }
-    let now = node.parts.clock.seconds
+    let now = clock.seconds
     func series(_ value: (DocumentStatus<SPIFFEBundle>) -> Double?) -> [([String], Double)] {
       statuses.compactMap { status in value(status).map { (["\(status.source)"], $0) } }
     }

@@ -8,12 +8,12 @@ import Primitives
 import Problems
 import Telemetry
 
-/// Applies the `config` of the cluster file to a cluster that has no configuration yet, and knows why that does not come about.
+/// Applies the cluster file's `config` to a cluster that has no configuration yet, and reports why if that fails.
 ///
 /// Only the holder of the configuration role applies it, from the files of its own host.
 actor FirstConfiguration: NodeComponent {
   /// Signalled while this node holds the role.
-  nonisolated let wakeup: Wakeup = .init()
+  nonisolated let wakeup = Wakeup()
   private let file: ClusterFile
   private let cluster: ClusterRuntime
   private let client: ConfigurationClient
@@ -21,7 +21,7 @@ actor FirstConfiguration: NodeComponent {
   private let audit: AuditLog?
   private var lastProblem: String?
 
-  /// The holder has applied its files by then, if it can.
+  /// The time within which the configuration role's holder applies its own files, if it can.
   private static let holderTime: Duration = .seconds(5)
   private static let timeout: Duration = .seconds(20)
   private static let remedy: String = "a new cluster stays empty until you run: mesh-node apply -f PATH"
@@ -42,7 +42,7 @@ actor FirstConfiguration: NodeComponent {
     return [Problem(.firstConfiguration, lastProblem, scope: isApplying ? .node : .local)]
   }
 
-  /// Until the cluster has a configuration, or has answered this node's.
+  /// Runs until the cluster has a configuration, or has accepted or refused this node's.
   func run() async {
     var isReadable = false
     var isValidated = false
@@ -66,7 +66,7 @@ actor FirstConfiguration: NodeComponent {
     }
   }
 
-  /// Whether the cluster has answered.
+  /// Returns whether the cluster accepted or refused the configuration.
   private func apply() async -> Bool {
     do {
       let change = try change(isDryRun: false)
@@ -82,7 +82,7 @@ actor FirstConfiguration: NodeComponent {
     }
   }
 
-  /// Finds out on another node than the holder why the cluster stays empty. Returns whether the cluster has answered.
+  /// On a node without the role, finds out why the cluster has no configuration. Returns whether the cluster responded.
   private func validate(appliedBy holder: NodeName) async -> Bool {
     guard let reply = try? await client.submit(change(isDryRun: true), deadline: .now + Self.timeout) else { return false }
     guard reply.revision == 0 else { return true }

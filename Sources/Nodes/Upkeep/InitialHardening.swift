@@ -2,7 +2,7 @@ import Cluster
 import Consensus
 import Controllers
 
-/// Puts `"hardened": true` of the cluster file into the log once, so that `harden --undo` lasts.
+/// Commits the cluster file's `"hardened": true` to Raft only once, so that it does not override `harden --undo`.
 struct InitialHardening {
   let file: ClusterFile
   let storage: NodeStorage

@@ -15,17 +15,17 @@ struct JoinSecretSynchronizer: NodeComponent {
   let files: JoinSecretFiles
   let keyFile: SecretsKeyFile
   let log: NodeLog
-  /// The links have to prove another secret.
+  /// Called when the join secret changes, so that links authenticate with the new one.
   let changed: @Sendable () async -> Void
-  /// The operator has given this node a secret that is none of the cluster's.
+  /// Called when the operator has given this node a secret that does not belong to the cluster.
   let refused: @Sendable (String) async -> Void
 
-  /// Where the secret is lost nobody answers, until an operator makes a new one.
+  /// If the secret is lost, no node can supply it until an operator creates a new one.
   private static let backoff = Backoff(from: .milliseconds(250), upTo: .seconds(10))
   private static let askedAtOnce = 4
 
   func run() async {
-    // A node that joins learns its class from the log.
+    // A joining node learns from the Raft log whether it is a control node or a worker.
     for await _ in cluster.changes(of: .trust) where !cluster.local.hasJoined || cluster.view.isTrusted(cluster.local.name) {
       break
     }
@@ -43,7 +43,7 @@ struct JoinSecretSynchronizer: NodeComponent {
   private func acquire() async {
     await Reconciler(backoff: Self.backoff).run {
       guard cluster.joinSecrets.joinSecret == nil else { return .done }
-      // Without a leader it may be a forgotten node that asks one which does not know that yet.
+      // Wait for a leader, or a forgotten node could get the secret from a peer that does not yet know of its removal.
       guard cluster.view.control.identity != nil, cluster.view.raft.leader != nil else { return .poll(Self.backoff.initial) }
       guard await fetchSecret() else { return .retry() }
       await cluster.secretChanged()
@@ -64,7 +64,7 @@ struct JoinSecretSynchronizer: NodeComponent {
     for await _ in cluster.changes(of: .trust) {
       await Reconciler().run { await learn() }
       if cluster.local.hasJoined { keepKey() }
-      // A secret that the log does not know may still turn out to be wrong.
+      // A join secret that the Raft log has not confirmed may still turn out to be wrong.
       guard let secret = cluster.joinSecrets.joinSecret, cluster.view.control.identity != nil else { continue }
       let isNew = known?.bytes != secret.bytes
       let problem = files.keep(secret, isNew: isNew)
@@ -76,7 +76,7 @@ struct JoinSecretSynchronizer: NodeComponent {
     }
   }
 
-  /// Asks the others, until this node has the key that they share.
+  /// Queries the other nodes until this node has the cluster's shared key.
   private func learn() async -> Reconciler.Next {
     guard !cluster.secrets.isShared else { return .done }
     let isKnown = if let secret = cluster.joinSecrets.joinSecret { await learnSecret(after: secret) } else { await learnKey() }
@@ -94,10 +94,10 @@ struct JoinSecretSynchronizer: NodeComponent {
         if let secret = SecretSeal.unpack(sealed, with: former, cluster: cluster.local.cluster) {
           return cluster.joinSecrets.take(secret)
         }
-        // The others took this node's secret for lost when they changed it.
+        // The other nodes considered this node's secret lost when they rotated it.
         return await fetchSecret()
       } catch let error as MeshError where error.code == .notFound {
-        // The token has shown which cluster is meant; the file is left from another one.
+        // The join token identified the cluster, so the secret file is a leftover from another cluster.
         if cluster.local.hasJoined { return await fetchSecret() }
         await refused(
           """

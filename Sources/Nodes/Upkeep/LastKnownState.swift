@@ -4,7 +4,7 @@ import Controllers
 import MeshActors
 import Primitives
 
-/// Keeps on the disk what this node needs to serve alone after a restart: the control state and the others' registry rows.
+/// Saves what this node needs to serve alone after a restart: the control state and the other nodes' registry entries.
 ///
 /// Of the control state what was applied since is written, and the whole only when that has grown as large: a change costs the disk what
 /// it changes. A storm of changes costs one write for each pause.
@@ -13,7 +13,7 @@ actor LastKnownState: NodeComponent {
   private let cluster: ClusterRuntime
   private let storage: NodeStorage
   private let clock: WallClock
-  /// The place in the log's history that is on the disk: a state that lags behind it, as after a restart, does not replace it.
+  /// The Raft log position of the saved state. An older state, as seen after a restart, does not overwrite it.
   private var kept: CatchUpMessage.Head
   /// Bytes of entries that may be written before the whole state is written again.
   private var entryBytesLeft = 0
@@ -30,20 +30,20 @@ actor LastKnownState: NodeComponent {
     }
   }
 
-  /// Follows the cluster until cancelled. An operator's changes are saved at once; rows come in bursts and may lag a second.
+  /// Follows the cluster until cancelled. Operators' changes are saved at once; bursty registry changes may lag a second.
   func run() async {
     async let records: Void = followRecords()
     async let rows: Void = followRegistry()
     for await _ in cluster.changes(of: [.objects, .trust, .roles, .addresses]) where !Task.isCancelled {
       let before = kept
       await saveControl()
-      // A start has nothing to write. A pause after it would hold back all that the node then catches up with.
+      // Pause only after a write. Nothing is written at the start, and a pause then would delay saving the catch-up.
       if kept != before { try? await Task.sleep(for: .milliseconds(250)) }
     }
     _ = await (records, rows)
   }
 
-  /// `recover-quorum` needs the records. They are saved seldom, since Leases are renewed all the time.
+  /// Saves the auxiliary records for `recover-quorum`. It does so rarely, since Leases are renewed constantly.
   private func followRecords() async {
     for await _ in cluster.changes(of: .auxiliary) where !Task.isCancelled {
       await saveControl()
@@ -54,7 +54,7 @@ actor LastKnownState: NodeComponent {
   private func followRegistry() async {
     for await _ in cluster.changes(of: .registry) where !Task.isCancelled {
       saveWorkloads()
-      // The row of a new workload is replaced after its first health check: one write for both.
+      // Wait, since a new workload's entry changes after its first health check, and one write can cover both.
       try? await Task.sleep(for: .milliseconds(500))
       await saveRows()
       try? await Task.sleep(for: .milliseconds(500))
@@ -71,7 +71,7 @@ actor LastKnownState: NodeComponent {
   private func saveControl() async {
     let before = kept
     let news = await cluster.applied(after: before)
-    // Another call was here meanwhile.
+    // Stop if a concurrent call has saved the state meanwhile.
     guard kept == before else { return }
     if let news {
       guard news.head != kept else { return }
@@ -79,7 +79,7 @@ actor LastKnownState: NodeComponent {
       if bytes <= entryBytesLeft {
         entryBytesLeft -= bytes
         kept = news.head
-        // Nothing can follow on what is not there: then the whole is next.
+        // After a failed write, later entries would leave a gap, so the next save writes the whole state.
         if !(await storage.keep(news.entries)) { entryBytesLeft = 0 }
         return
       }

@@ -4,12 +4,12 @@ import Membership
 import Networking
 import Primitives
 
-/// The address that takes the place of one which a host no longer has.
+/// Chooses a replacement for an address that the host has lost.
 enum AddressChoice {
   private static let privateBlocks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"]
   private static let unusableBlocks = ["169.254.0.0/16", "fe80::/10"]
 
-  /// The nearest one in the same /24 or /64, else the one that leads to the cluster.
+  /// Picks the closest address in the same /24 or /64, or else the source address of the route to the cluster.
   ///
   /// Never a public one for a private one: while a VPN is down, the default route is no way to the cluster.
   ///
@@ -34,15 +34,15 @@ enum AddressChoice {
   }
 }
 
-/// Where a node listens: at the addresses of the cluster file while its host has them, else at those that the host has in their place.
+/// Chooses a node's listening addresses: those in the cluster file while the host has them, or else their replacements.
 struct NodePlacement: Sendable {
   private let file: ClusterFile
   private let written: ClusterFile.Node
-  /// With the addresses to listen at.
+  /// The node's entry, with the addresses that it actually listens on.
   private(set) var node: ClusterFile.Node
 
   private static let interval: Duration = .seconds(2)
-  /// Looks that have to agree before the node moves: a lease that is renewed, or a cable that is replugged, takes an address away briefly.
+  /// How many checks must agree before the node moves. A DHCP renewal or a replugged cable removes an address briefly.
   private static let looks = 3
 
   init(of written: ClusterFile.Node, in file: ClusterFile) {
@@ -59,7 +59,7 @@ struct NodePlacement: Sendable {
       + "so the node runs at \(node.hosts.all.joined(separator: " and ")); correct \(file.path) when there is time"
   }
 
-  /// Returns the other addresses when the node has to move to them; nil when cancelled, or when it never will.
+  /// Waits until the node must move, and returns its new addresses; nil if cancelled or if it will never move.
   func nextAddresses() async -> [String]? {
     guard written.ipAddresses.contains(where: { !$0.isLoopback }) else { return nil }
     var differing = 0
@@ -90,7 +90,7 @@ struct NodePlacement: Sendable {
       ?? current
   }
 
-  /// Also an address of a local route, or any with `ip_nonlocal_bind`.
+  /// Also true for an address of a local route, or for any address if `ip_nonlocal_bind` is set.
   private static func canBind(_ address: IPAddress) -> Bool {
     do throws(SystemError) { try Listener.checkAvailable(.ip(address, port: 0)) } catch { return error.code != EADDRNOTAVAIL }
     return true
@@ -106,9 +106,9 @@ extension ClusterFile {
 }
 
 extension IPAddress {
-  /// Addresses for documentation, to which no host has a route of its own.
+  /// Addresses reserved for documentation, which only a default route matches.
   public static let beyondDefaultRoute = ["198.51.100.1", "2001:db8:ffff::1"].compactMap { IPAddress($0) }
 
-  /// The address from which this host would reach this one. Asking the kernel for it sends nothing.
+  /// The source address that this host would use to reach this address. The lookup sends no packet.
   public var sourceOfRoute: IPAddress? { try? Socket.datagrams(to: .ip(self, port: MeshPorts().link)).localAddress?.ip }
 }

@@ -4,7 +4,7 @@ import Glibc
 /// The pages of the program's file that are mapped into this process. The start runs much code once, and the kernel maps 64 KiB
 /// around each page that is touched.
 enum ProgramPages {
-  /// Unmaps them. They stay in the page cache, and those that are still in use come back without a read from disk.
+  /// Unmaps the pages. They stay in the page cache, so those still in use fault back in without a disk read.
   static func unmap() {
     guard let program = resolvedPath("/proc/self/exe") else { return }
     guard let file = fopen("/proc/self/smaps", "re") else { return }
@@ -19,7 +19,7 @@ enum ProgramPages {
     }
   }
 
-  /// The read-only mappings of a file that have no page of their own: relocations and a debugger's breakpoints would be lost.
+  /// The file's read-only mappings without modified pages. Unmapping the others would lose relocations and breakpoints.
   static func unchanged(of path: String, smaps lines: some Sequence<String>) -> [Range<UInt>] {
     var ranges: [Range<UInt>] = []
     var candidate: Range<UInt>?

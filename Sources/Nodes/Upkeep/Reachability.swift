@@ -10,7 +10,7 @@ import Proxy
 import Synchronization
 import Transport
 
-/// Has other members try this node's mesh port.
+/// Asks other members to probe this node's mesh port.
 struct Reachability: NodeComponent {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
@@ -20,22 +20,22 @@ struct Reachability: NodeComponent {
   let isStopping: @Sendable () async -> Bool
   var startPhase: StartPhase { .established }
 
-  /// While nobody has answered, or somebody could not connect.
+  /// The probe interval while no member has responded, or some member could not connect.
   private static let retryInterval: Duration = .seconds(3)
-  /// A firewall seldom changes under a running node. `check` asks at once, and so does a node whose calls do not get through.
+  /// Long, since firewalls rarely change. `check`, or a peer whose calls fail, triggers a probe at once.
   private static let interval: Duration = .seconds(300)
 
   func run() async {
     let isDoubted = Atomic(false)
     let actor = ReachabilityActor(cluster: cluster, doubted: { isDoubted.store(true, ordering: .relaxed) }, actorSystem: system)
-    // The system holds it weakly.
+    // Keep the actor alive, since the actor system holds it weakly.
     defer { withExtendedLifetime(actor) {} }
     var due = ContinuousClock.now
     var wasUnreachable = false
     await Reconciler().run(after: Self.retryInterval) {
       await tellUnreachedNodes()
       let isUnreached: Bool =
-        if case .node(let own)? = cluster.view.registry.row(.node(cluster.local.name))?.content {
+        if case .node(let own)? = cluster.view.registry.entry(.node(cluster.local.name))?.content {
           !own.unreachableFrom.isEmpty
         } else { false }
       let isDue = isDoubted.exchange(false, ordering: .relaxed) || ContinuousClock.now >= due || isUnreached

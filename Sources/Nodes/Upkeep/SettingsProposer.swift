@@ -23,7 +23,7 @@ struct SettingsProposer: NodeComponent {
     }
   }
 
-  /// Whether the log has all that it needs of the file.
+  /// Returns whether the Raft log has all the settings that it needs from the cluster file.
   private func decide(since last: ClusterSettings?) async -> Bool {
     let view = cluster.view
     guard view.raft.leader != nil, view.isTrusted(cluster.local.name) else { return false }
@@ -38,7 +38,7 @@ struct SettingsProposer: NodeComponent {
     return true
   }
 
-  /// Nodes that share one file need no log for it, and so stay free to go back to an earlier version.
+  /// Nodes that share one cluster file need no Raft entry for its settings, and so can still be downgraded.
   private func isNeeded(_ view: ClusterView) -> Bool {
     let listed = Set(file.nodes.map(\.name))
     return file.hasJoined || !view.control.settings.isEmpty || view.control.trust.anchors.contains { !listed.contains($0.node) }
@@ -52,11 +52,11 @@ struct SettingsProposer: NodeComponent {
 
   func problems() async -> [Problem] { note.map { [Problem(.settings, $0)] } ?? [] }
 
-  /// Where the file says one thing and other nodes may go by another.
+  /// A note about settings in which this node's file may differ from what other nodes use.
   private var note: String? {
     let view = cluster.view
     let decided = view.control.settings
-    // The file of a node that joined is the program's, and shows the day of its join.
+    // A joined node's cluster file is generated, and reflects the settings at the time of the join.
     let overruled = ClusterSettings.Key.allCases.compactMap { key in
       decided[key].flatMap { $0 == file.settings[key] ?? $0 ? nil : (key, $0) }
     }

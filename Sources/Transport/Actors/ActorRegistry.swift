@@ -1,4 +1,5 @@
 import Distributed
+import Primitives
 import Synchronization
 
 /// The actors that live on this node, by name.
@@ -7,17 +8,24 @@ final class ActorRegistry: Sendable {
 
   private struct State {
     var recipients: [String: Recipient] = [:]
-    var unnamed: UInt64 = 0
-    /// Begins at random, so that the lives of another process are others.
+    /// The names of actors whose initialisers are still running.
+    var reserved: Set<String> = []
+    /// The next actor incarnation. It starts at random, so that it differs from those of other processes.
     var nextLife = UInt64.random(in: .min ... .max)
   }
 
-  /// A name for an actor whose type has none of its own.
-  func unusedName(of type: Any.Type) -> String {
-    state.withLock { state in
-      state.unnamed &+= 1
-      return "\(type)#\(state.unnamed)"
+  /// Reserves a name until `insert` or `removeEnded`, and returns false if it is taken.
+  func reserve(_ name: String) -> Bool {
+    withHolder(of: name) { state, isAlive in !isAlive && state.reserved.insert(name).inserted }
+  }
+
+  /// Retains the named actor until the lock is released, because deinitialising an actor takes the lock again.
+  private func withHolder<Value: Sendable>(of name: String, _ body: (inout State, _ isAlive: Bool) -> Value) -> Value {
+    let (value, holder) = state.withLock { state in
+      let holder = state.recipients[name]?.actor
+      return (body(&state, holder != nil), holder)
     }
+    return withExtendedLifetime(holder) { value }
   }
 
   func unusedLife() -> UInt64 {
@@ -29,26 +37,42 @@ final class ActorRegistry: Sendable {
 
   func recipient(_ name: String) -> Recipient? { state.withLock { $0.recipients[name] } }
 
-  /// The life of the actor of that name, if it lives.
+  /// The incarnation of the actor with this name, if it is alive.
   func life(of name: String) -> UInt64? {
     guard let recipient = recipient(name), recipient.actor != nil else { return nil }
     return recipient.life
   }
 
-  /// Gives the name to an actor, and returns the one that had it and has ended.
+  /// Registers an actor under the name, and returns the terminated actor that held the name before, if any.
   func insert(_ recipient: Recipient, as name: String) -> Recipient? {
     state.withLock { state in
-      precondition(state.recipients[name]?.actor == nil, "two actors named '\(name)' cannot live on one node")
+      state.reserved.remove(name)
       return state.recipients.updateValue(recipient, forKey: name)
     }
   }
 
-  /// Frees the name of an actor that has ended and returns what stood for it; nil when another has the name already.
+  /// Frees a terminated actor's name and returns its recipient; nil if another actor has already taken the name.
   func removeEnded(_ name: String) -> Recipient? {
-    state.withLock { state in
-      guard let recipient = state.recipients[name], recipient.actor == nil else { return nil }
-      state.recipients[name] = nil
-      return recipient
+    withHolder(of: name) { state, isAlive in
+      if state.recipients[name] == nil { state.reserved.remove(name) }
+      return isAlive ? nil : state.recipients.removeValue(forKey: name)
     }
+  }
+}
+
+/// Carries a reserved name from `makeActor` to `assignID`, which Swift calls without the initialiser's arguments.
+final class ReservedName: Sendable {
+  @TaskLocal static var current: ReservedName?
+  private let type: any Any.Type
+  private let id: Mutex<MeshActorID?>
+
+  init(_ id: MeshActorID, for type: any Any.Type) {
+    self.type = type
+    self.id = Mutex(id)
+  }
+
+  /// Hands the name out once, since the initialiser may create further actors.
+  func take(for type: any Any.Type, on node: NodeName) -> MeshActorID? {
+    id.withLock { type == self.type && $0?.node == node ? $0.take() : nil }
   }
 }

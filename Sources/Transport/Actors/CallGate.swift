@@ -1,11 +1,11 @@
-/// Decides about each call of a peer before its arguments are decoded. Runs on the thread that carries the links.
+/// Authorizes each call from a peer before its arguments are decoded. Runs on the links' thread.
 public typealias CallGate = @Sendable (MeshTarget, LinkPeer) -> CallAdmission
 
 public enum CallAdmission: Sendable {
   case refused(MeshError)
   case inSharedMailbox
-  /// The call waits in a small mailbox of its caller's, so it holds up the calls of no other node.
+  /// The call is queued in a small per-caller mailbox, so that it cannot delay calls from other nodes.
   case inOwnMailbox
-  /// The same with one mailbox for all such callers, whose names are not limited in number.
+  /// The call is queued in one small mailbox shared by all unknown callers, since their number is unbounded.
   case inStrangersMailbox
 }

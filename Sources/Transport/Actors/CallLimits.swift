@@ -4,11 +4,13 @@ public enum CallLimits {
   public static let bodyBytesMax = 4 << 20
   /// Arguments of one distributed function.
   public static let argumentsMax = 32
-  /// Containers within containers in one value.
+  /// The maximum nesting depth of one value.
   public static let depthMax = 32
   /// Values in one message; each takes 24 bytes while it is decoded.
   public static let valuesMax = 524_288
-  /// Different keys in one message.
+  /// The most `Data` bytes per message sent in 0.4.0's legacy encoding, in which each byte counts against `valuesMax`.
+  static let dataAsValuesMax = 500_000
+  /// The most distinct map keys in one message.
   public static let keysMax = 65_536
   /// Bytes of one key.
   public static let keyBytesMax = 1_024
@@ -19,12 +21,12 @@ public enum CallLimits {
   /// Bytes of an error's message.
   public static let errorBytesMax = 4_096
 
-  /// The time a call has when the caller names none.
+  /// The timeout of a call if the caller sets none.
   public static let timeoutDefault: Duration = .seconds(10)
-  /// The longest time a call may have; longer is cut to this.
+  /// Longer timeouts are clamped to this.
   public static let timeoutMax: Duration = .seconds(300)
 
-  /// Recipient and target pairs one peer may name on one link.
+  /// The most distinct pairs of actor and function that a peer may declare on one link.
   public static let routesMax = 1_024
   /// Calls waiting for replies on one link.
   public static let pendingMax = 16_384
@@ -32,22 +34,22 @@ public enum CallLimits {
   public static let mailboxMax = 65_536
   /// Calls of one caller waiting in one actor's mailbox, so a flood leaves room for others.
   public static let mailboxPerCallerMax = 12_288
-  /// Bytes of requests waiting in one actor's mailbox, and of one caller's there. One request is taken whatever its size.
+  /// The byte limits of an actor's mailbox, in total and per caller. A single request is accepted whatever its size.
   public static let mailboxBytesMax = 64 << 20
   public static let mailboxBytesPerCallerMax = 16 << 20
-  /// The same of a mailbox for a caller with few rights, and the bytes of one of its calls: some registry rows.
+  /// The limits of a low-privilege caller's mailbox, and the size limit of one of its calls: a few registry entries.
   public static let smallMailboxMax = 2_048
   public static let smallMailboxBytesMax = 4 << 20
   public static let smallCallBytesMax = 64 << 10
-  /// Places of a mailbox that are kept while nothing waits.
+  /// The number of slots that an empty mailbox keeps allocated.
   public static let mailboxCallsKept = 256
-  /// Calls of concurrent targets running in one actor.
+  /// The most calls to `concurrent` functions that may run in one actor at once.
   public static let concurrentMax = 256
 
-  /// Watches kept on this node: watchers times what each watches.
+  /// The most watches on this node, counting each pair of watcher and watched actor.
   public static let watchesMax = 16_384
-  /// Actors of one peer watched from here, and actors here watched on one link.
+  /// The most actors that this node may watch on one peer, and that a peer may watch here over one link.
   public static let watchesPerPeerMax = 1_024
-  /// Actors here watched by all peers together; each takes about 200 bytes.
+  /// The most watches that all peers together may have on local actors. Each takes about 200 bytes.
   public static let watchesServedMax = 65_536
 }

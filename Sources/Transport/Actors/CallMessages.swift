@@ -33,7 +33,7 @@ struct CallHead: Hashable, Sendable {
     end = body.count - reader.remaining
   }
 
-  /// The head with zeros where `fill` writes what is known only when the call is sent.
+  /// The request header, with zeros in the fields that `fill` sets when the call is sent.
   static func placeholder(trace: CallTrace?) -> [UInt8] {
     var writer = ByteWriter(reserving: 256)
     writer.uint32(0)
@@ -59,7 +59,7 @@ struct CallHead: Hashable, Sendable {
   }
 }
 
-/// The call that a route number names.
+/// The actor and function that a route number abbreviates on a link.
 struct CallRoute: Hashable, Sendable {
   var actor: String
   var target: String
@@ -91,6 +91,34 @@ enum ReplyStatus: UInt8 {
   case void = 1
   /// Code, retryable and message follow.
   case error = 2
+  /// The name of an error's type and the error follow, as two values.
+  case typedError = 3
+}
+
+/// A reply that carries one of an actor's `errorTypes`. A peer cannot make this node decode any other type.
+enum TypedErrorReply {
+  /// Returns nil if the error is not listed or cannot be encoded.
+  static func body(of error: any Error, among types: [any (Error & Codable).Type]) -> [UInt8]? {
+    guard types.contains(where: { $0 == type(of: error) }), let value = error as? any Encodable else { return nil }
+    let writer = ValueWriter(prefix: [ReplyStatus.typedError.rawValue])
+    guard (try? writer.append(name(of: type(of: error)))) != nil, (try? writer.append(value)) != nil else { return nil }
+    return writer.bytes
+  }
+
+  /// Throws the error in a reply, if there is one.
+  static func rethrow(_ body: [UInt8], of actor: any Any.Type, in system: SocketActorSystem) throws {
+    guard body.first == ReplyStatus.typedError.rawValue, let types = (actor as? any MeshActor.Type)?.errorTypes, !types.isEmpty,
+      let tape = try? ValueTape(body, from: 1, count: 2), let sent = try? tape.string(0)
+    else { return }
+    tape.system = system
+    guard let type = types.first(where: { name(of: $0) == sent }), let error = try? tape.decode(type, at: 1) else { return }
+    throw error
+  }
+
+  /// Leaves out the module and private contexts, so that two programs may each declare the type.
+  private static func name(of type: any Any.Type) -> String {
+    String(reflecting: type).split(separator: ".").dropFirst().filter { !$0.hasPrefix("(") }.joined(separator: ".")
+  }
 }
 
 extension MeshError {

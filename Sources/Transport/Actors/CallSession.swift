@@ -1,9 +1,13 @@
 import Primitives
 import Synchronization
 
-/// The calls of both directions on one link, with the numbers that mean something only there.
+/// The calls in both directions on one link, with the call and route numbers that are local to that link.
 final class CallSession: Sendable {
+  /// Once all route numbers are taken, this one is redefined before each request, so a link can reach any number of actors.
+  static let spareRoute = UInt32(CallLimits.routesMax)
+
   let peer: LinkPeer
+  private let spareRouteLock = Mutex(())
   private let carrier: any FrameCarrier
   private let counters: CallCounters
   private let state = Mutex(State())
@@ -46,7 +50,7 @@ final class CallSession: Sendable {
       guard let number = Self.number(of: route, &state, send: { carrier.send($0, on: peer.link) }) else {
         return .failure(.error(.overloaded, "the queue to \(peer.node) is full"))
       }
-      // Before the frame leaves: the reply may be there before this function returns.
+      // Register before sending, since the reply may arrive before this function returns.
       state.pending[call] = continuation
       return .success(number)
     }
@@ -59,16 +63,24 @@ final class CallSession: Sendable {
       CallHead.fill(
         &$0, remainingMilliseconds: Self.milliseconds(until: deadline), route: number, arguments: invocation.arguments)
     }
-    let result = carrier.send(Frame(kind: .request, lane: .calls, id: call, body: invocation.writer.bytes), on: peer.link)
+    let request = Frame(kind: .request, lane: .calls, id: call, body: invocation.writer.bytes)
+    let result = number == Self.spareRoute ? send(request, declaring: route) : carrier.send(request, on: peer.link)
     guard let failure = CallFailure(sending: result, to: peer.node) else { return }
-    // Unless the end of the link has failed it already.
+    // Fail the call, unless the closing of the link has already done so.
     _ = settle(call, .failure(failure))
+  }
+
+  private func send(_ request: Frame, declaring route: CallRoute) -> SendResult {
+    spareRouteLock.withLock { _ in
+      let result = carrier.send(Frame(kind: .route, lane: .calls, id: UInt64(Self.spareRoute), body: route.body), on: peer.link)
+      return result == .queued ? carrier.send(request, on: peer.link) : result
+    }
   }
 
   /// The route's number on this link, announced before its first use.
   private static func number(of route: CallRoute, _ state: inout State, send: (Frame) -> SendResult) -> UInt32? {
     if let known = state.routesOut[route] { return known }
-    guard state.routesOut.count < CallLimits.routesMax else { return nil }
+    guard state.routesOut.count < CallLimits.routesMax else { return spareRoute }
     let number = UInt32(state.routesOut.count)
     // A refused announcement is not remembered; a closed link is noticed by the request that follows.
     switch send(Frame(kind: .route, lane: .calls, id: UInt64(number), body: route.body)) {
@@ -114,20 +126,15 @@ final class CallSession: Sendable {
 
   // MARK: Calls served here
 
-  /// Learns what a route number stands for; false when the peer breaks the rules of routes.
-  func learn(_ number: UInt64, _ route: CallRoute) -> Bool {
-    state.withLock { state in
-      guard let number = UInt32(exactly: number), number < CallLimits.routesMax, state.routesIn[number] == nil else {
-        return false
-      }
-      state.routesIn[number] = route
-      return true
-    }
+  /// Learns what a route number stands for, unless the peer breaks the rules of routes.
+  func learn(_ number: UInt64, _ route: CallRoute) {
+    guard let number = UInt32(exactly: number), number <= Self.spareRoute else { return }
+    state.withLock { if $0.routesIn[number] == nil || number == Self.spareRoute { $0.routesIn[number] = route } }
   }
 
   func route(_ number: UInt32) -> CallRoute? { state.withLock { $0.routesIn[number] } }
 
-  /// Notes a call that will be served; false when the link has ended or the number is in use.
+  /// Registers an inbound call. Returns false if the link has closed or the call number is in use.
   func accept(_ call: InboundCall) -> Bool {
     state.withLock { state in
       guard state.closed == nil, state.running[call.id] == nil else { return false }
@@ -136,7 +143,7 @@ final class CallSession: Sendable {
     }
   }
 
-  /// Forgets a call that was noted and then not taken.
+  /// Unregisters an inbound call that was rejected after `accept`.
   func abandon(_ call: UInt64) { state.withLock { $0.running[call] = nil } }
 
   func cancelInbound(_ call: UInt64) { state.withLock { $0.running[call] }?.cancel() }
@@ -159,10 +166,10 @@ final class CallSession: Sendable {
 
   // MARK: The end
 
-  /// Whether nothing would be lost with it: no calls, and no route that the peer counts on.
+  /// Whether the session can be dropped safely: it has no calls, and no route that the peer relies on.
   var isIdle: Bool { state.withLock { $0.pending.isEmpty && $0.running.isEmpty && $0.routesIn.isEmpty } }
 
-  /// Fails every call that waits, because the cluster has given the peer up, though the link may not know it yet.
+  /// Fails all pending calls because the cluster considers the peer gone, although the link may still be open.
   func giveUp(_ reason: String) {
     let waiting = state.withLock { state in
       defer { state.pending = [:] }
@@ -195,7 +202,7 @@ enum CallFailure: Error {
 
   static func error(_ code: MeshError.Code, _ message: String) -> CallFailure { .other(MeshError(code, message)) }
 
-  /// The failure of a request that was not taken; nil for one that was.
+  /// The failure for a request that the link did not accept; nil if it was queued.
   init?(sending result: SendResult, to node: NodeName) {
     switch result {
     case .queued: return nil

@@ -1,6 +1,6 @@
-/// An argument or result of a remote call whose type admits numbers that its users cannot count with.
+/// A remote call's argument or result whose numbers must be range-checked before they are used in arithmetic.
 package protocol CheckedValue {
-  /// Otherwise the call fails with `badArguments`.
+  /// If false, the call fails with `badArguments`.
   var isWithinLimits: Bool { get }
 }
 

@@ -5,15 +5,17 @@ import Synchronization
 final class DeadlineQueue: Sendable {
   typealias Clock = ContinuousClock
 
-  private struct Entry {
+  private struct Entry: Comparable {
     var deadline: Clock.Instant
     var session: CallSession
     var call: UInt64
+
+    static func < (a: Entry, b: Entry) -> Bool { a.deadline < b.deadline }
+    static func == (a: Entry, b: Entry) -> Bool { a.deadline == b.deadline }
   }
 
   private struct State {
-    /// A binary heap, the earliest first.
-    var heap: [Entry] = []
+    var heap = Heap<Entry>()
     var sleepingUntil: Clock.Instant?
     var sleeper: Task<Void, Never>?
     var compactAt = 1_024
@@ -23,9 +25,8 @@ final class DeadlineQueue: Sendable {
 
   func add(_ deadline: Clock.Instant, session: CallSession, call: UInt64) {
     state.withLock { state in
-      if state.heap.count >= state.compactAt { Self.compact(&state) }
-      state.heap.append(Entry(deadline: deadline, session: session, call: call))
-      Self.siftUp(&state.heap)
+      if state.heap.unordered.count >= state.compactAt { Self.compact(&state) }
+      state.heap.insert(Entry(deadline: deadline, session: session, call: call))
       if let until = state.sleepingUntil, until <= deadline { return }
       sleep(until: deadline, &state)
     }
@@ -46,7 +47,7 @@ final class DeadlineQueue: Sendable {
       var due: [Entry] = []
       while let first = state.heap.first, first.deadline <= now {
         due.append(first)
-        Self.removeFirst(&state.heap)
+        state.heap.removeFirst()
       }
       state.sleepingUntil = nil
       state.sleeper = nil
@@ -59,39 +60,14 @@ final class DeadlineQueue: Sendable {
   func stop() {
     state.withLock { state in
       state.sleeper?.cancel()
-      state.heap = []
+      state.heap = Heap()
     }
   }
 
-  /// Answered calls leave their entry behind; it goes when they have become the larger part.
+  /// Answered calls leave stale entries in the heap. This removes them once they are the majority.
   private static func compact(_ state: inout State) {
-    var live = state.heap.filter { $0.session.isPending($0.call) }
-    live.sort { $0.deadline < $1.deadline }
-    state.heap = live
+    let live = state.heap.unordered.filter { $0.session.isPending($0.call) }
+    state.heap = Heap(live)
     state.compactAt = max(1_024, live.count * 2)
-  }
-
-  private static func siftUp(_ heap: inout [Entry]) {
-    var child = heap.count - 1
-    while child > 0 {
-      let parent = (child - 1) / 2
-      guard heap[child].deadline < heap[parent].deadline else { return }
-      heap.swapAt(child, parent)
-      child = parent
-    }
-  }
-
-  private static func removeFirst(_ heap: inout [Entry]) {
-    heap.swapAt(0, heap.count - 1)
-    heap.removeLast()
-    var parent = 0
-    while true {
-      var smallest = parent
-      for child in [2 * parent + 1, 2 * parent + 2]
-      where child < heap.count && heap[child].deadline < heap[smallest].deadline { smallest = child }
-      guard smallest != parent else { return }
-      heap.swapAt(parent, smallest)
-      parent = smallest
-    }
   }
 }

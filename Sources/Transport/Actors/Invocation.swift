@@ -39,7 +39,7 @@ public struct MeshInvocationDecoder: DistributedTargetInvocationDecoder {
   private let tape: ValueTape
   private let count: Int
   private var next = 0
-  /// Where the next argument stands on the tape.
+  /// The index of the next argument in the `ValueTape`.
   private var index = 0
 
   init(body: [UInt8], head: CallHead, system: SocketActorSystem? = nil) throws {
@@ -71,7 +71,7 @@ public struct MeshInvocationDecoder: DistributedTargetInvocationDecoder {
   public mutating func decodeReturnType() throws -> (any Any.Type)? { nil }
 }
 
-/// Encodes results. An actor system has to name such a type, but none is made: `MeshTarget` runs the calls, not Swift's runtime.
+/// Required by `DistributedActorSystem` but never instantiated, since `MeshTarget` runs calls instead of Swift's runtime.
 public struct MeshResultHandler: DistributedTargetInvocationResultHandler {
   public typealias SerializationRequirement = any Codable
 
@@ -92,7 +92,7 @@ public struct MeshResultHandler: DistributedTargetInvocationResultHandler {
 }
 
 extension ValueError {
-  /// Words for an error of coding that tell nothing of the values.
+  /// Describes a coding error without revealing any values.
   static func text(_ error: any Error) -> String {
     switch error {
     case let error as ValueError: error.description

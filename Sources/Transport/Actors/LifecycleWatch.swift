@@ -6,9 +6,9 @@ public enum Termination: Hashable, Sendable {
   case ended
   /// No actor of that name lived on its node when the watch arrived.
   case absent
-  /// The cluster has given its node up: it is dead, or has left.
+  /// The actor's node is dead or has left the cluster.
   case nodeGone
-  /// The actor's node has as many watches as it may, so this watch will never report.
+  /// The actor's node has reached its limit of watches, so this watch will never fire.
   case refused
 }
 
@@ -24,7 +24,7 @@ public protocol LifecycleWatch: DistributedActor where ActorSystem == SocketActo
 }
 
 extension LifecycleWatch {
-  /// Has this actor told when `actor` is gone, at once if it is gone already. To watch twice is to watch once.
+  /// Notifies this actor when `actor` terminates, or at once if it already has. Watching again has no effect.
   ///
   /// - Throws: `overloaded` when too many are watched, `nodeUnreachable` when no address of its node is known.
   @discardableResult
@@ -37,19 +37,19 @@ extension LifecycleWatch {
     return actor
   }
 
-  /// Takes the watch back: `terminated` is not called for it unless it was already under way.
+  /// Cancels the watch. `terminated` is not called for it, unless the notification is already in flight.
   public func unwatchTermination<Watched: MeshActor>(of actor: Watched) {
     actorSystem.unwatch(actor.id, for: .actor(id))
   }
 }
 
-/// A watch of something that is no actor; ends with `SocketActorSystem.unwatch`.
+/// A watch whose watcher is not an actor. `SocketActorSystem.unwatch` cancels it.
 public struct ActorWatch: Hashable, Sendable {
   public let actor: MeshActorID
   let number: UInt64
 }
 
-/// The receiver.
+/// The receiver of a termination notice.
 enum Watcher: Hashable, Sendable {
   case actor(MeshActorID)
   case closure(UInt64)

@@ -6,7 +6,7 @@ import Synchronization
 public protocol LinkActor: MeshActor {}
 
 extension LinkActor {
-  public nonisolated var unownedExecutor: UnownedSerialExecutor { actorSystem.linkExecutor.queue.asUnownedSerialExecutor() }
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { actorSystem.linkExecutor.serialExecutor }
 }
 
 /// Runs tasks and actors on the thread that carries the links, so that a remote call wakes no other thread.
@@ -14,7 +14,8 @@ extension LinkActor {
 /// It is for code that takes microseconds and never blocks: while that runs, no frame arrives, not even a heartbeat. Jobs run one
 /// at a time. Once the loop has stopped they run on the thread pool, so that no task is left waiting.
 public final class LinkExecutor: TaskExecutor {
-  fileprivate let queue: LinkJobs
+  private let queue: LinkJobs
+  package var serialExecutor: UnownedSerialExecutor { queue.asUnownedSerialExecutor() }
 
   init(loop: EventLoop?) { queue = LinkJobs(loop: loop) }
 
@@ -32,7 +33,7 @@ private final class LinkJobs: SerialExecutor {
   private struct State {
     var waiting = ContiguousArray<Job>()
     var head = 0
-    /// A thread takes jobs, or is about to.
+    /// Whether a thread is running the queued jobs, or is about to.
     var isScheduled = false
 
     mutating func take() -> Job? {
@@ -56,6 +57,8 @@ private final class LinkJobs: SerialExecutor {
 
   func enqueue(_ job: consuming ExecutorJob) { add(.actor(UnownedJob(job))) }
 
+  func isIsolatingCurrentContext() -> Bool? { loop?.isOnLoop }
+
   func add(_ job: Job) {
     let wasScheduled = state.withLock { state in
       state.waiting.append(job)
@@ -68,7 +71,7 @@ private final class LinkJobs: SerialExecutor {
     if loop?.postUnlessStopped({ self.run() }) != true { Task.detached { self.run() } }
   }
 
-  /// Runs a turn's share of the jobs, those that they add included: a call takes several, and should not poll between them.
+  /// Runs one loop iteration's batch of jobs, including those they enqueue, so that a call's jobs need no poll in between.
   private func run() {
     for _ in 0..<SocketLimits.loopJobsPerTurn {
       switch state.withLock({ $0.take() }) {

@@ -34,12 +34,12 @@ final class InboundCall: Sendable {
   func cancel() {
     state.withLock { state in
       state.isCancelled = true
-      // Within the lock, or a runner could have gone on to another call.
+      // Cancel under the lock, or the runner task could have moved on to another call.
       state.task?.cancel()
     }
   }
 
-  /// Runs the call in a runner's task; false when that was cancelled with it, and another has to go on.
+  /// Runs the call in a runner's task. Returns false if that task was cancelled with the call, so a new runner is needed.
   fileprivate func run(in runner: Task<Void, Never>?) async -> Bool {
     let isEarly = state.withLock { state in
       if !state.isCancelled { state.task = runner }
@@ -87,7 +87,7 @@ final class Mailbox: Sendable {
     var head = 0
     var bytes = 0
     var perCaller: [NodeName: Share] = [:]
-    /// A runner takes calls, or is about to.
+    /// Whether a runner task is processing calls, or is about to.
     var isRunning = false
     var runner: Task<Void, Never>?
     var concurrentRunning = 0
@@ -132,7 +132,7 @@ final class Mailbox: Sendable {
     case run(InboundCall)
   }
 
-  /// Calls waiting, without those that run.
+  /// The number of queued calls, excluding running ones.
   var count: Int { state.withLock { $0.count } }
 
   /// Takes the call, or returns false when the mailbox or the caller's share of it is full.
@@ -150,7 +150,7 @@ final class Mailbox: Sendable {
     return accepted
   }
 
-  /// Starts what may start: concurrent calls each by itself, a serial one by a runner, which then goes on with the others.
+  /// Starts the calls that are ready: each concurrent call in its own task, a serial call in a runner that then continues.
   private func startReady() {
     while true {
       let step = state.withLock { state -> Step in

@@ -22,7 +22,7 @@ public struct MeshTarget: Sendable {
   /// Actor and function: `ConfigActor.submit(_:)`.
   public let name: String
 
-  /// Allows a function: `MeshTarget("add(_:)") { (counter: Counter, n: Int) in try await counter.add(n) }`.
+  /// Exposes a function: `MeshTarget("add(_:)") { (counter: Counter, n: Int) in try await counter.add(n) }`.
   public init<Act: MeshActor, each Argument: Codable & Sendable, Result: Codable & Sendable>(
     _ function: String, order: Order = .serial, call: @escaping @Sendable (Act, repeat each Argument) async throws -> Result
   ) {
@@ -33,7 +33,7 @@ public struct MeshTarget: Sendable {
     }
   }
 
-  /// Allows a function without a result.
+  /// Exposes a function without a result to remote callers.
   public init<Act: MeshActor, each Argument: Codable & Sendable>(
     _ function: String, order: Order = .serial, call: @escaping @Sendable (Act, repeat each Argument) async throws -> Void
   ) {
@@ -86,11 +86,13 @@ public struct MeshTarget: Sendable {
 /// Swift's runtime finds a function by its name alone and would run another type's method on this actor's memory. So only
 /// the closures in `targets` run for a peer.
 public protocol MeshActor: DistributedActor where ActorSystem == SocketActorSystem {
-  /// The well-known name under which the actor is found on its node; one of each type lives on a node.
+  /// The well-known name under which the first actor of this type is found on its node. `makeActor` names others.
   static var name: String { get }
   static var targets: [MeshTarget] { get }
   /// The functions that have another name on the wire than in `targets`, because nodes of an earlier version know them by it.
   static var wireNames: [String: String] { get }
+  /// The error types besides `MeshError` that are sent to remote callers intact. Others might leak sensitive data.
+  static var errorTypes: [any (Error & Codable).Type] { get }
 }
 
 extension MeshActor {
@@ -102,6 +104,13 @@ extension MeshActor {
   }
 
   public static var wireNames: [String: String] { [:] }
+  public static var errorTypes: [any (Error & Codable).Type] { [] }
+
+  static func name(ofInstance instance: String) throws -> String {
+    let full = "\(name)/\(instance)"
+    guard full.utf8.count > CallLimits.actorNameBytesMax else { return full }
+    throw MeshError(.invalid, "an actor's name has at most \(CallLimits.actorNameBytesMax) bytes, including '\(name)/'")
+  }
 
   static func wireName(of target: MeshTarget) -> String { wireNames[target.function] ?? target.function }
 }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Where a distributed actor lives and what it is called there. A plain value: it names, it grants nothing.
+/// A distributed actor's node and name. It only identifies the actor, and grants no access.
 public struct MeshActorID: Hashable, Sendable, Codable, CustomStringConvertible {
   public let node: NodeName
   public let name: String

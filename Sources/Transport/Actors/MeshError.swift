@@ -1,9 +1,9 @@
-/// The one error that crosses between nodes: a code to act on, words to read, and whether trying again may help.
+/// The error sent between nodes: a machine-readable code, a message, and whether a retry may help.
 ///
-/// Whatever else a remote actor throws arrives as `internal` with its type's name only.
+/// Whatever else a remote actor throws arrives as `internal` with its type's name only, unless it is among the actor's `errorTypes`.
 public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
   public enum Code: UInt8, CaseIterable, Sendable, Codable {
-    /// Something this side does not know a better word for; also every code of a newer version.
+    /// An error with no more specific code, or a code from a newer version.
     case `internal` = 0
     /// No link to the node, or the link ended before the reply.
     case nodeUnreachable = 1
@@ -21,7 +21,7 @@ public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvert
     case badArguments = 7
     /// The caller's identity may not do this.
     case unauthorized = 8
-    /// The act carries an epoch that has been replaced.
+    /// The request carries a role epoch that has been superseded.
     case staleEpoch = 9
     /// The recipient does not hold the role that the call needs.
     case notHolder = 10

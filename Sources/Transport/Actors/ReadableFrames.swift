@@ -35,6 +35,7 @@ extension Frame {
       _ = try? tape.decode(Sample.self, at: 0)
       return true
     case .void: return body.count == 1
+    case .typedError: return (try? ValueTape(body, from: 1, count: 2).string(0)) != nil
     case .error:
       var reader = ByteReader(body[1...])
       return (try? MeshError(parsingReply: &reader)) != nil
@@ -43,7 +44,7 @@ extension Frame {
   }
 }
 
-/// Something of every form that a value can have.
+/// A type that covers every kind of encoded value, for fuzzing.
 private indirect enum Sample: Decodable {
   case text(String)
   case number(Int)

@@ -5,9 +5,9 @@ import Synchronization
 /// A local actor as remote calls see it: its mailbox, the targets of its type, and how to run one of them.
 final class Recipient: Sendable {
   let mailbox: Mailbox
-  /// By caller; the strangers' is under nil.
+  /// The mailboxes of low-privilege callers, by node. The one shared by unknown callers is under nil.
   private let smallMailboxes = Mutex<[NodeName?: Mailbox]>([:])
-  /// Tells this actor from others that had its name before or in another process; never zero.
+  /// The actor's incarnation, which distinguishes it from others of the same name, in any process. Never zero.
   let life: UInt64
   private let targets: [String: MeshTarget]
   private let find: @Sendable () -> (any MeshActor)?
@@ -50,14 +50,14 @@ final class Recipient: Sendable {
     }
   }
 
-  /// Runs the target and returns the body of its reply; whatever happens there is one.
+  /// Runs the target and returns the body of its reply. Errors also produce a reply.
   func execute(_ target: MeshTarget, body: [UInt8], head: CallHead) async -> [UInt8] {
+    guard let actor else { return MeshError(.unknownActor, "the actor has ended").replyBody }
     do {
-      guard let actor else { throw MeshError(.unknownActor, "the actor has ended") }
       var decoder = try MeshInvocationDecoder(body: body, head: head, system: actor.actorSystem)
       return try await target.run(actor, &decoder)
     } catch {
-      return MeshError(wrapping: error).replyBody
+      return TypedErrorReply.body(of: error, among: type(of: actor).errorTypes) ?? MeshError(wrapping: error).replyBody
     }
   }
 }

@@ -32,7 +32,7 @@ public struct TracedCall: Sendable {
   public let actor: String
   public let caller: NodeName
   public let trace: CallTrace
-  /// From its arrival to its reply.
+  /// The time from the call's arrival to its reply.
   public let duration: Duration
   /// Whether the reply is an error.
   public let failed: Bool
@@ -54,13 +54,13 @@ public enum RemoteCall {
   /// The node whose call is being served, as its certificate proves it; nil for calls from this process.
   public static var caller: NodeName? { inbound?.peer.node }
 
-  /// The same with its link.
+  /// The node whose call is being served, together with its link.
   public static var peer: LinkPeer? { inbound?.peer }
 
   /// When the caller stops waiting for the call being served; nil for calls from this process.
   public static var deadline: ContinuousClock.Instant? { inbound?.deadline }
 
-  /// Runs `body` with another time limit for the calls it makes. A call served here never outlasts its own caller's.
+  /// Runs `body` with a different timeout for its remote calls. Nested calls never outlast the inbound call's deadline.
   nonisolated(nonsending) public static func with<Value>(
     timeout: Duration, _ body: nonisolated(nonsending) () async throws -> Value
   ) async rethrows -> Value {
@@ -68,7 +68,7 @@ public enum RemoteCall {
   }
 
   /// The deadline of a call made now.
-  static func outboundDeadline(now: ContinuousClock.Instant) -> ContinuousClock.Instant {
+  package static func outboundDeadline(now: ContinuousClock.Instant) -> ContinuousClock.Instant {
     let asked = max(.zero, min(timeout ?? CallLimits.timeoutDefault, CallLimits.timeoutMax))
     let own = now.advanced(by: asked)
     // A task that the function has started inherits the context, and may outlive the call.

@@ -82,8 +82,23 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   public func assignID<Act: DistributedActor>(_ actorType: Act.Type) -> MeshActorID where Act.ID == MeshActorID {
-    if let known = actorType as? any MeshActor.Type { return MeshActorID(node: node, name: known.name) }
-    return MeshActorID(node: node, name: actors.unusedName(of: actorType))
+    if let reserved = ReservedName.current?.take(for: actorType, on: node) { return reserved }
+    let wellKnown = (actorType as? any MeshActor.Type)?.name
+    if let wellKnown, actors.reserve(wellKnown) { return MeshActorID(node: node, name: wellKnown) }
+    return MeshActorID(node: node, name: "\(wellKnown ?? "\(actorType)")#\(actors.unusedLife())")
+  }
+
+  /// Creates an actor that other nodes find by an instance name: `makeActor(named: "lobby") { Room(actorSystem: $0) }`.
+  ///
+  /// - Throws: `conflict` while an actor of this type and name lives on this node.
+  public nonisolated(nonsending) func makeActor<Act: MeshActor>(
+    named instance: String, _ make: nonisolated(nonsending) (SocketActorSystem) async throws -> Act
+  ) async throws -> Act {
+    let id = MeshActorID(node: node, name: try Act.name(ofInstance: instance))
+    guard actors.reserve(id.name) else { throw MeshError(.conflict, "the actor \(id) exists already") }
+    let reserved = ReservedName(id, for: Act.self)
+    defer { if let unused = reserved.take(for: Act.self, on: node) { resignID(unused) } }
+    return try await ReservedName.$current.withValue(reserved) { try await make(self) }
   }
 
   public func actorReady<Act: DistributedActor>(_ actor: Act) where Act.ID == MeshActorID {
@@ -95,13 +110,13 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   public func resignID(_ id: MeshActorID) {
     let ended = actors.removeEnded(id.name)
-    // Another that has taken the name already keeps what it watches.
+    // If a new actor has already taken the name, leave its watches alone.
     guard ended != nil || actors.recipient(id.name) == nil else { return }
     watches.forget(.actor(id))
     if let ended { watches.ended(id, life: ended.life) }
   }
 
-  /// Returns if the actor lives on its node. It names no function, which a node notices only after it has found the actor.
+  /// Throws unless the actor exists. It calls an empty function name, which a node rejects only after finding the actor.
   func reach(_ id: MeshActorID) async throws {
     do {
       _ = try await perform(id, "", makeInvocationEncoder())
@@ -124,7 +139,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     return watch
   }
 
-  /// Takes a watch back: it is not told any more, unless that was already under way.
+  /// Cancels a watch. Its callback is not called, unless the notification is already in flight.
   public func unwatch(_ watch: ActorWatch) { watches.unwatch(watch.actor, for: .closure(watch.number)) }
 
   func watch(_ actor: MeshActorID, for watcher: Watcher, told: @escaping WatchTable.Told) throws(MeshError) {
@@ -133,8 +148,8 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   func unwatch(_ actor: MeshActorID, for watcher: Watcher) { watches.unwatch(actor, for: watcher) }
 
-  /// Takes the nodes that the cluster has given up: dead, or left. Watches of actors there are told, and calls that wait
-  /// for a reply from there fail now, not when the link has been silent for long enough.
+  /// Sets the nodes that are dead or have left. Watchers of their actors are notified, and pending calls to them fail now instead
+  /// of when the link times out.
   public func update(gone: Set<NodeName>) {
     let new = watches.update(gone: gone)
     guard !new.isEmpty else { return }
@@ -143,7 +158,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   private func receive(watch frame: Frame, from peer: LinkPeer) {
-    // A frame that cannot be read comes from a newer version, and costs that peer only its watch.
+    // An unparsable frame comes from a newer version. Ignoring it only costs that peer its watch.
     switch frame.kind {
     case .watch:
       if let request = try? WatchRequest(parsing: frame.body) { watches.receivedWatch(frame.id, request, from: peer) }
@@ -168,6 +183,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   ) async throws -> Success where Act.ID == MeshActorID {
     let target = try names.onWire(target, of: Act.self, types: invocation.types)
     let body = try await perform(actor.id, target, invocation)
+    try TypedErrorReply.rethrow(body, of: Act.self, in: self)
     let tape: ValueTape
     do {
       guard body.first == ReplyStatus.value.rawValue else { throw ValueError.mismatch(expected: "a result") }
@@ -183,12 +199,14 @@ public final class SocketActorSystem: DistributedActorSystem {
     on actor: Act, target: RemoteCallTarget, invocation: inout MeshInvocationEncoder, throwing: Failure.Type
   ) async throws where Act.ID == MeshActorID {
     let target = try names.onWire(target, of: Act.self, types: invocation.types)
-    guard try await perform(actor.id, target, invocation) == [ReplyStatus.void.rawValue] else {
+    let body = try await perform(actor.id, target, invocation)
+    try TypedErrorReply.rethrow(body, of: Act.self, in: self)
+    guard body == [ReplyStatus.void.rawValue] else {
       throw MeshError(.badArguments, "\(actor.id) answered with a result where none belongs")
     }
   }
 
-  /// Sends the call and returns the body of its reply, which is not an error.
+  /// Sends the call and returns the body of its reply, which is not a `MeshError`.
   private func perform(
     _ id: MeshActorID, _ target: String, _ invocation: MeshInvocationEncoder
   ) async throws(MeshError) -> [UInt8] {
@@ -200,7 +218,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     let route = CallRoute(actor: id.name, target: target)
     var result = await exchange(route, invocation, deadline, with: id.node)
     if case .failure(.linkEnded) = result {
-      // The link was replaced between the choice and the call, which happens once.
+      // The link was replaced after it was chosen, so the call was never sent. Retry once.
       result = await exchange(route, invocation, deadline, with: id.node)
     }
     let body = try result.mapError { MeshError($0, of: id.node) }.get()
@@ -233,7 +251,7 @@ public final class SocketActorSystem: DistributedActorSystem {
       session.cancel(call)
     }
     if case .failure(.linkEnded) = result, session.isIdle {
-      // The link may have ended before the session was made, and then the session would stay.
+      // The link may have closed before the session was created, in which case the session would leak.
       closeSession(link, .linkEnded)
     }
     return result
@@ -265,9 +283,10 @@ public final class SocketActorSystem: DistributedActorSystem {
     case .reply: session.reply(frame.id, body: frame.body)
     case .cancel: session.cancelInbound(frame.id)
     case .route:
-      // A route that is refused makes the requests that use it fail by name.
+      // Ignore an invalid route: the requests that use it then fail with an explicit error.
       guard let route = try? CallRoute(parsing: frame.body) else { return }
-      _ = session.learn(frame.id, route)
+      // A system with a `CallGate` is the mesh, which has too few actors to need `spareRoute`.
+      if gate == nil || frame.id != CallSession.spareRoute { session.learn(frame.id, route) }
     default: return
     }
   }
@@ -332,7 +351,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     report(
       TracedCall(
         actor: actor, caller: call.caller, trace: trace, duration: arrived.duration(to: .now),
-        failed: reply.first == ReplyStatus.error.rawValue))
+        failed: reply.first == ReplyStatus.error.rawValue || reply.first == ReplyStatus.typedError.rawValue))
   }
 
   private static func run(
@@ -353,7 +372,7 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   // MARK: Numbers
 
-  /// Has each call told that carried a trace and was served here, so that a trace can be followed from node to node.
+  /// Sets a callback for each traced call served here, so that a trace can be followed from node to node.
   public func onTracedCall(_ report: @escaping @Sendable (TracedCall) -> Void) { traced.withLock { $0 = report } }
 
   /// The counters of the system since it was made.
@@ -375,9 +394,9 @@ public struct CallStatistics: Hashable, Sendable, Codable {
   public var callsRefused: UInt64
   /// Replies that no call waited for: late, unknown or twice.
   public var unexpectedReplies: UInt64
-  /// Replies that found the queue to the caller full.
+  /// The number of replies dropped because the send queue to the caller was full.
   public var lostReplies: UInt64
-  /// Watches kept now: made here, and made by peers of actors here.
+  /// The current watches: those made by this node, and those that peers have on its actors.
   public var watchesMade: Int
   public var watchesServed: Int
 }

@@ -1,4 +1,5 @@
 import Distributed
+internal import FoundationEssentials
 
 extension ValueTape {
   /// Decodes the value at a node.
@@ -33,6 +34,7 @@ extension ValueTape {
     case is Int64.Type: value = try number(index) as Int64
     case is Float.Type: value = try float(index)
     case is Double.Type: value = try double(index)
+    case _ where nodes[index].kind == .bytes && type == Data.self: value = Data(try byteArray(index))
     default: return try T(from: TapeDecoder(tape: self, index: index))
     }
     guard let typed = value as? T else { throw ValueError.mismatch(expected: "\(type)") }

@@ -1,3 +1,4 @@
+internal import FoundationEssentials
 import Primitives
 
 /// Writes `Encodable` values in one pass into one buffer, which may begin with room for a header.
@@ -7,13 +8,14 @@ final class ValueWriter {
   /// The containers that are open, outermost first. Writing to one closes all inside it.
   private var open: [Open] = []
   private var serial: UInt64 = 0
+  private var dataBytes = 0
 
   private struct Open {
     var serial: UInt64
     var isMap: Bool
   }
 
-  /// A container's place among the open ones.
+  /// A container's position in the stack of open containers.
   struct Place {
     var depth: Int
     var serial: UInt64
@@ -102,6 +104,9 @@ final class ValueWriter {
       writer.string(value)
     } else if Self.isScalar(T.self) {
       try writeScalar(value)
+    } else if T.self == Data.self, let data = value as? Data {
+      dataBytes += data.count
+      if dataBytes > CallLimits.dataAsValuesMax { try write([UInt8](data)) } else { try writeComposite(data) }
     } else {
       try writeComposite(value)
     }
@@ -245,7 +250,7 @@ private struct SingleWriter: SingleValueEncodingContainer {
   func encode<T: Encodable>(_ value: T) throws { try writer.write(value) }
 }
 
-/// Stands where a class asks to encode its superclass apart, which the format has no form for.
+/// The encoder returned for encoding a superclass separately, which the format does not support.
 private struct RefusingEncoder: Encoder, SingleValueEncodingContainer {
   var codingPath: [any CodingKey] { [] }
   var userInfo: [CodingUserInfoKey: Any] { [:] }

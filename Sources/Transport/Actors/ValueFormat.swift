@@ -13,14 +13,14 @@ enum ValueTag {
   static let string: UInt8 = 7
   /// Varint length, bytes.
   static let bytes: UInt8 = 8
-  /// Values up to `end`.
+  /// An array, whose elements follow until the `end` tag.
   static let array: UInt8 = 9
   static let end: UInt8 = 10
   /// Keys, each followed by a value, up to key 0.
   static let map: UInt8 = 11
   static let smallNumber: UInt8 = 128
 
-  /// Key references in a map: the end, a new key spelled out, or the n-th key spelled out before in this message plus two.
+  /// Key codes in a map: 0 ends the map, 1 introduces a new key, and n + 2 repeats this message's n-th key.
   static let keyEnd: UInt64 = 0
   static let keyNew: UInt64 = 1
   static let keyFirst: UInt64 = 2

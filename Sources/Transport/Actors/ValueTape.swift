@@ -1,10 +1,10 @@
 import Primitives
 
-/// Received values, checked whole before any is decoded: one node each, in the order of the wire.
+/// Received values, parsed into a flat array of nodes in wire order and fully validated before any is decoded.
 ///
 /// Every bound (nesting, count, lengths, UTF-8) is enforced here, so the decoder on top only walks.
 final class ValueTape {
-  /// Resolves the actors among the values.
+  /// The actor system that resolves actor references among the values.
   var system: SocketActorSystem?
 
   enum Kind: UInt8 { case null, bool, unsigned, negative, float, double, string, bytes, array, map }
@@ -13,7 +13,7 @@ final class ValueTape {
     var kind: Kind
     /// The key it has in its map, as an index into `keys`; −1 outside maps.
     var key: Int32
-    /// The node after this one and all inside it.
+    /// The index just past this node and all of its descendants.
     var end: Int32
     /// A number's value, a float's bits, or where a string's or bytes' content starts.
     var payload: UInt64
@@ -25,7 +25,7 @@ final class ValueTape {
   private(set) var nodes: [Node] = []
   private(set) var keys: [String] = []
 
-  /// Parses `count` values from `offset`, which must end the bytes.
+  /// Parses `count` values starting at `offset`. They must consume all remaining bytes.
   init(_ bytes: [UInt8], from offset: Int, count: Int) throws(ValueError) {
     self.bytes = bytes
     guard offset <= bytes.count, bytes.count <= Int(Int32.max) else { throw .truncated }

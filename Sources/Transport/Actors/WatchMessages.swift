@@ -1,9 +1,9 @@
 import Primitives
 
-/// The body of a watch: the actor, and which life of it when that was known before.
+/// The body of a watch frame: the actor, and its incarnation if already known.
 struct WatchRequest: Hashable, Sendable {
   var actor: String
-  /// Zero: whichever lives under that name now.
+  /// The actor's incarnation; zero means whichever actor has the name now.
   var life: UInt64
 
   init(actor: String, life: UInt64) {
@@ -26,7 +26,7 @@ struct WatchRequest: Hashable, Sendable {
   }
 }
 
-/// The body of `watching`: which life of the actor is watched, never zero.
+/// The body of `watching`: the incarnation of the watched actor, never zero.
 struct WatchedLife: Hashable, Sendable {
   var life: UInt64
 
@@ -47,7 +47,7 @@ struct WatchedLife: Hashable, Sendable {
 }
 
 extension Termination {
-  /// The body of `terminated`. That a node is gone is never told by the node.
+  /// Parses the body of `terminated`. It is never `nodeGone`, which a node cannot report about itself.
   init?(parsing body: [UInt8]) {
     switch body {
     case [0]: self = .ended

@@ -1,12 +1,12 @@
 import Primitives
 import Synchronization
 
-/// Watches of actors across nodes, both ways. A watch belongs to the link it was made on and is made again on the next.
+/// Tracks death watches on actors across nodes, in both directions. A watch is tied to its link and resent on the next.
 final class WatchTable: Sendable {
   typealias Told = @Sendable (Termination) -> Void
 
   private let carrier: any FrameCarrier
-  /// The life of the local actor of a name; nil when there is none.
+  /// Returns the incarnation of the local actor with a name; nil if there is none.
   private let life: @Sendable (String) -> UInt64?
   private let pause: @Sendable (Duration) async throws -> Void
   private let state = Mutex(State())
@@ -16,7 +16,7 @@ final class WatchTable: Sendable {
     var watchers: [Watcher: Told] = [:]
     /// The watch's number on the wire, a new one each time it is sent; zero for local actors.
     var number: UInt64 = 0
-    /// Where it was sent; nil while it has to be sent again.
+    /// The link on which the watch was sent; nil while it has to be resent.
     var link: LinkID?
     var life: UInt64 = 0
   }
@@ -38,7 +38,7 @@ final class WatchTable: Sendable {
     var served: [LinkID: [UInt64: String]] = [:]
     var servedOf: [String: Set<Served>] = [:]
     var servedCount = 0
-    /// Messages that found a queue full and have to reach their peer all the same.
+    /// Frames that met a full send queue and must be retried.
     var unsent: [NodeName: [(peer: LinkPeer, frame: Frame)]] = [:]
 
     var gone: Set<NodeName> = []
@@ -61,7 +61,7 @@ final class WatchTable: Sendable {
     let isLocal = actor.node == carrier.localNode
     let result = state.withLock { state -> Result<Termination?, MeshError> in
       if state.watched[actor]?.watchers[watcher] != nil {
-        // The watcher may be a new one with the old one's name.
+        // Overwrite any existing callback, since a new watcher may have reused the name.
         state.watched[actor]?.watchers[watcher] = told
         return .success(nil)
       }
@@ -96,7 +96,7 @@ final class WatchTable: Sendable {
     state.withLock { forget(watcher, actor, &$0) }
   }
 
-  /// Takes back everything that an actor which has ended watched.
+  /// Cancels all watches of a terminated watcher.
   func forget(_ watcher: Watcher) {
     state.withLock { state in
       for actor in state.byWatcher[watcher] ?? [] { forget(watcher, actor, &state) }
@@ -110,7 +110,7 @@ final class WatchTable: Sendable {
     guard let watched = state.watched[actor], watched.watchers.isEmpty else { return }
     drop(actor, &state)
     guard let link = watched.link else { return }
-    // A lost frame costs the peer an entry until the link ends.
+    // If this frame is lost, the peer only keeps a stale entry until the link closes.
     _ = carrier.send(Frame(kind: .unwatch, lane: .calls, id: watched.number), on: link)
   }
 
@@ -130,7 +130,7 @@ final class WatchTable: Sendable {
     return Array(watched.watchers.values)
   }
 
-  /// Makes the watch on the link that there is now, or tries again later.
+  /// Sends the watch on the current link, or schedules a retry.
   private func send(_ actor: MeshActorID, _ state: inout State) {
     guard var watched = state.watched[actor] else { return }
     if watched.number != 0 { state.numbers[watched.number] = nil }
@@ -198,7 +198,7 @@ final class WatchTable: Sendable {
   }
 
   private func send(_ frame: Frame, to peer: LinkPeer, _ state: inout State) {
-    // On a link that has ended it is not awaited: the watch is made again on the next.
+    // Retry only if the queue is full. If the link has closed, the peer renews its watch on the next link.
     guard carrier.send(frame, on: peer.link) == .queueFull else { return }
     state.unsent[peer.node, default: []].append((peer, frame))
     retry(peer.node, &state)
@@ -231,7 +231,7 @@ final class WatchTable: Sendable {
     }
   }
 
-  /// The nodes that the cluster has given up, all of them. Returns those that are new.
+  /// Sets the full list of nodes that are dead or have left. Returns the newly added ones.
   func update(gone: Set<NodeName>) -> Set<NodeName> {
     let (new, told) = state.withLock { state -> (Set<NodeName>, [Told]) in
       let new = gone.subtracting(state.gone)
@@ -257,7 +257,7 @@ final class WatchTable: Sendable {
 
   // MARK: Trying again
 
-  /// Sends what waits for the node, with growing pauses, until all of it was taken.
+  /// Resends the node's pending frames with backoff until the link has accepted them all.
   private func retry(_ node: NodeName, _ state: inout State) {
     guard !state.isClosed, state.retries[node] == nil, !state.gone.contains(node) else { return }
     state.retries[node] = Task { [weak self, pause] in
@@ -285,6 +285,6 @@ final class WatchTable: Sendable {
     }
   }
 
-  /// Watches kept: made here, and by peers.
+  /// The numbers of watches made by this node and by its peers.
   var counts: (made: Int, served: Int) { state.withLock { ($0.watchers, $0.servedCount) } }
 }

@@ -35,27 +35,27 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
   case progress = 21
   /// Offers to close a link that is not used, or agrees to that.
   case unused = 22
-  /// The leader's view of the members, and their answers.
+  /// The leader's health poll: its view of the members, and their responses.
   case rollCall = 23
 
   /// A remote call.
   case request = 32
-  /// The one answer to a call.
+  /// The single reply to a call.
   case reply = 33
   /// The caller no longer wants an answer.
   case cancel = 34
-  /// Names a recipient and target once, for the requests that follow on this link.
+  /// Assigns a number to an actor and function, which later requests on this link use instead of the names.
   case route = 35
-  /// Asks to be told when an actor is gone; its number is the asker's.
+  /// Requests notification when an actor terminates. The sender chooses the watch's number.
   case watch = 36
-  /// The actor of that watch lives, and which life of it is watched.
+  /// Confirms that the watched actor is alive, and gives its incarnation.
   case watching = 37
-  /// The actor of that watch is gone, and why.
+  /// Reports that a watched actor has terminated, and why.
   case terminated = 38
-  /// The asker no longer wants to be told.
+  /// Cancels a watch.
   case unwatch = 39
 
-  /// For messages to people.
+  /// The kind's name in human-readable messages.
   var words: String { self == .catchUp ? "catch-up" : "\(self)" }
 
   /// Bytes of one whole message of this kind, all fragments together.
@@ -142,7 +142,7 @@ public struct Frame: Hashable, Sendable {
     repeat { taken = encode(from: taken, into: &bytes) } while taken < body.count
   }
 
-  /// Appends the frame that begins with this byte of the body; where the next one begins.
+  /// Appends the fragment that starts at this offset of the body. Returns the offset of the next fragment.
   func encode(from start: Int, into bytes: inout [UInt8]) -> Int {
     let end = min(body.count, start + LinkLimits.fragmentBytesMax)
     FrameHeader(

@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// One link, and the queue of frames for it, as long as this process lives. Never used twice.
+/// Identifies one link and its frame queue. An id is never reused within a process.
 public struct LinkID: Hashable, Sendable {
   public let number: UInt64
   init(_ number: UInt64) { self.number = number }
@@ -11,9 +11,9 @@ public struct LinkID: Hashable, Sendable {
 public struct LinkPeer: Hashable, Sendable {
   public let node: NodeName
   public let link: LinkID
-  /// The reason for which the link was accepted; known where a frame has arrived on it.
+  /// Why the peer is trusted; known only for a link on which a frame has arrived.
   public let trust: LinkTrust?
-  /// The address of the link's other end; known likewise.
+  /// The address of the link's remote end; known only for a link on which a frame has arrived.
   public let host: IPAddress?
 
   public init(node: NodeName, link: LinkID, trust: LinkTrust? = nil, host: IPAddress? = nil) {
@@ -34,8 +34,8 @@ public struct LinkPeer: Hashable, Sendable {
 /// thread, must return at once, and have to be set before the carrier starts.
 public protocol FrameCarrier: AnyObject, Sendable {
   var localNode: NodeName { get }
-  /// The link on which frames for `node` travel now: established, or a queue that the next one empties.
-  /// Nil when no address is known or too many peers have state.
+  /// The current link to `node`: an established one, or a queue that the next link will drain. Nil if no address is known or the
+  /// peer limit is reached.
   func link(to node: NodeName) -> LinkID?
   func send(_ frame: Frame, on link: LinkID) -> SendResult
   func onFrame(_ kinds: [FrameKind], _ handler: @escaping @Sendable (LinkPeer, Frame) -> Void)

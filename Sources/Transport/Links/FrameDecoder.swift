@@ -1,4 +1,4 @@
-/// Why a byte stream is not one of frames; the link that carries it is closed.
+/// A framing error in the byte stream, which closes the link.
 public enum FrameError: Error, Hashable, Sendable, CustomStringConvertible {
   /// A frame announces more bytes than a frame may have.
   case frameTooLong(bytes: UInt32)

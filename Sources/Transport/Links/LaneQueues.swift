@@ -19,7 +19,7 @@ struct LaneQueues: Sendable {
   private struct Queue: Sendable {
     private var messages: [Frame] = []
     private var head = 0
-    /// Bytes of the first message's body that were taken.
+    /// The bytes of the first message's body that were already dequeued.
     private(set) var taken = 0
     /// Frames and bytes that wait, headers included.
     private(set) var count = 0
@@ -84,17 +84,17 @@ struct LaneQueues: Sendable {
     return .queued
   }
 
-  /// The next frame to write is of this lane; of bulk only when it may go.
+  /// The lane of the next frame to write. The bulk lane is considered only if `mayTakeBulk` is true.
   private func next(mayTakeBulk: Bool) -> Lane? {
     Lane.allCases.first { count($0) > 0 && ($0 != .bulk || mayTakeBulk) }
   }
 
-  /// Appends frames to `batch` until it holds `limit` bytes or nothing that may go waits: no frame of bulk begins beyond
-  /// `bulkRoom` bytes of them. Returns the bytes of bulk taken.
+  /// Appends frames to `batch` until it has `limit` bytes or nothing sendable is left. No bulk frame starts after `bulkRoom`
+  /// bytes of bulk. Returns the bulk bytes taken.
   @discardableResult
   mutating func take(into batch: inout [UInt8], limit: Int, bulkRoom: Int = .max) -> Int {
     var bulk = 0
-    // The link writes pings and pongs between batches, in the urgent lane: no message of that lane may be open there.
+    // Finish a partly taken urgent message, since the link writes pings and pongs in that lane between batches.
     while batch.count < limit || queues[Int(Lane.urgent.rawValue)].taken > 0, let lane = next(mayTakeBulk: bulk < bulkRoom) {
       let before = batch.count
       _ = queues[Int(lane.rawValue)].pop(into: &batch)

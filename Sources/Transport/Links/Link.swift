@@ -3,7 +3,7 @@ import Glibc
 import Networking
 import Primitives
 
-/// The events of a link, for its network. All on the loop.
+/// Receives a link's events, all on the event loop.
 protocol LinkOwner: AnyObject {
   var loop: EventLoop { get }
   var gracePeriod: @Sendable () -> Duration { get }
@@ -22,14 +22,18 @@ final class Link: EventHandler, TurnHandler {
     case failed(String, LinkDownCause = .closed)
     case refusedHere(LinkHandshake.Refusal)
     case refusedByPeer(LinkRejection, String)
-    /// On purpose, by either side.
+    /// Either side closed the link deliberately.
     case goodbye(String)
   }
 
   private enum Phase { case connecting, securing, greeting, established, closing, closed }
 
   let address: SocketAddress
-  let dialled: NodeName?
+  let isOutbound: Bool
+  /// The node that this side meant to reach. It is nil for an accepted link, and for one to a seed.
+  var dialled: NodeName? { local.dialled }
+  /// Receives the outcome of the handshake with a seed.
+  var seedWaiter: CheckedContinuation<NodeName, any Error>?
   let isReplacement: Bool
   private unowned let owner: any LinkOwner
   private let descriptor: Int32
@@ -39,9 +43,9 @@ final class Link: EventHandler, TurnHandler {
   private var phase: Phase
   private var registration: Registration?
   private var timer = TimerToken.none
-  /// Until its handshake is done.
+  /// The TLS session, until its handshake completes.
   private var session: TLSSession?
-  /// From then on.
+  /// The encrypted channel, once the TLS handshake has completed.
   private(set) var channel: LinkChannel?
   private var handshake: LinkHandshake?
   private var decoder = FrameDecoder()
@@ -49,52 +53,51 @@ final class Link: EventHandler, TurnHandler {
   private var isShutDown: Bool = false
   let beganAt: Instant = EventLoop.monotonicNow()
   private var isTurnDue = false
-  /// Bytes wait for the socket to take them.
+  /// Whether output is waiting for the socket to become writable.
   private var isBlocked = false
-  /// The link itself has written something, or there is room for more bulk.
+  /// Whether a flush is needed, because the link queued a control frame or the bulk window has opened.
   private var isFlushDue = false
   /// The decoder's state at the last check.
   private var isMidMessage = false
 
   private(set) var peer: LinkHandshake.Peer?
   private(set) var peerExpiry = Int64.max
-  private(set) var untimely: UntimelyPeer?
+  private(set) var untimely: ClockSkewedPeer?
   private(set) var establishedAt = Instant.zero
   private(set) var framesReceived: UInt64 = 0
   var outbox: Outbox?
   var roundTrip: Duration?
   /// The frames of a peer that the log has not admitted yet; nil once it has.
   var held: [Frame]?
-  /// This side, and the peer, have said that another link took over.
+  /// Whether this side, and whether the peer, has announced that another link replaces this one.
   var isRetired = false
   var isRetiredByPeer = false
-  /// When the last frame came that was not about the link itself.
+  /// When the last frame arrived, not counting the link's own control frames.
   var usedAt: Instant = .zero
-  /// When this side last offered to close it.
+  /// When this side last offered to close the idle link.
   var offeredAt: Instant = .zero
 
   /// Takes over a connected or connecting descriptor.
   init(
-    owner: any LinkOwner, descriptor: Int32, address: SocketAddress, dialled: NodeName?, local: LinkHandshake.Local,
+    owner: any LinkOwner, descriptor: Int32, address: SocketAddress, isOutbound: Bool, local: LinkHandshake.Local,
     security: LinkSecurity
   ) {
     self.owner = owner
     self.descriptor = descriptor
     self.address = address
-    self.dialled = dialled
+    self.isOutbound = isOutbound
     self.local = local
     self.security = security
     isReplacement = local.isReplacement
-    phase = dialled == nil ? .securing : .connecting
+    phase = isOutbound ? .connecting : .securing
   }
 
-  var isOutbound: Bool { dialled != nil }
   /// The node whose Hello this side has accepted, while the handshake is not finished.
   var greeted: NodeName? { handshake?.peer?.node }
-  /// The present time by the wall clock as it was set when this link began.
+  /// The current wall time, ignoring any clock changes since this link was opened.
   var wallSeconds: UInt64? { local.wallSeconds() }
   var isEstablished: Bool { phase == .established }
-  /// Whether this side has not yet told the peer that it is welcome, so the attempt can be dropped unseen.
+  /// Whether the link is still in the TCP or TLS handshake, so it can be dropped before the peer relies on it.
   var isEarly: Bool { phase == .connecting || phase == .securing }
 
   func start() {
@@ -106,8 +109,8 @@ final class Link: EventHandler, TurnHandler {
     var lowWater: Int32 = 16_384
     // Keeps bulk bytes out of the kernel, where an urgent frame could not overtake them.
     setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, &lowWater, socklen_t(MemoryLayout<Int32>.size))
-    let limit = dialled == nil ? LinkLimits.handshakeTimeout : LinkLimits.connectTimeout
-    setTimer(limit, dialled == nil ? "the handshake took longer than \(limit)" : "no answer within \(limit)")
+    let limit = isOutbound ? LinkLimits.connectTimeout : LinkLimits.handshakeTimeout
+    setTimer(limit, isOutbound ? "no answer within \(limit)" : "the handshake took longer than \(limit)")
     if phase == .securing { secure() }
   }
 
@@ -116,7 +119,7 @@ final class Link: EventHandler, TurnHandler {
     let due: Instant = owner.loop.now + delay
     timer = owner.loop.schedule(after: delay) { [weak self] in
       guard let self else { return }
-      // This node is short of CPU itself: to begin again would throw away the work that is done, and make more.
+      // If this node is short of CPU, restarting the handshake would waste the work done and add more load.
       let isOverloaded: Bool =
         EventLoop.monotonicNow() - due > LinkLimits.lateTimer || owner.gracePeriod() >= LinkLimits.connectTimeout
       guard repeats > 0, isOverloaded else { return finish(.failed(words)) }
@@ -159,7 +162,7 @@ final class Link: EventHandler, TurnHandler {
   private func secure() {
     phase = .securing
     do throws(TLSError) {
-      session = try TLSSession(dialled == nil ? security.server : security.client, descriptor: descriptor)
+      session = try TLSSession(isOutbound ? security.client : security.server, descriptor: descriptor)
     } catch {
       return finish(.failed(error.description))
     }
@@ -189,15 +192,15 @@ final class Link: EventHandler, TurnHandler {
     }
     let chain = session.peerChain
     peerExpiry = chain.first?.notAfter ?? .max
-    let role: PeerRole = dialled == nil ? .server : .client
-    let peerRole: PeerRole = dialled == nil ? .client : .server
+    let role: PeerRole = isOutbound ? .client : .server
+    let peerRole: PeerRole = isOutbound ? .server : .client
     let channel = LinkHandshake.Channel(
       role: role, exporter: exporter, identity: identity(session.verification, chain, as: peerRole),
       identityUnder: { [trustDomain = local.node.trustDomain] authorities in
         Self.identity(of: chain, under: authorities, trustDomain: trustDomain, as: peerRole)
       })
     if case .failure(let reason) = channel.identity {
-      untimely = UntimelyPeer(refusedFor: reason, chain, as: peerRole, under: security.credentials.bundle)
+      untimely = ClockSkewedPeer(refusedFor: reason, chain, as: peerRole, under: security.credentials.bundle)
     }
     phase = .greeting
     self.session = nil
@@ -214,7 +217,7 @@ final class Link: EventHandler, TurnHandler {
   ) -> Result<SPIFFEID, CertificateError> {
     switch verification {
     case .member(let identity): .success(identity)
-    // A worker node's own authority is unknown to TLS.
+    // A worker node's own CA is not among those that TLS trusts.
     case .unverified(.expired), .unverified(.notYetValid), .unverified(.unknownAuthority), .unverified(.noTrustedAuthorities):
       Result { () throws(CertificateError) in
         try security.credentials.bundle.verifyNode(chain: chain, at: Int64(time(nil)), as: role)
@@ -247,6 +250,7 @@ final class Link: EventHandler, TurnHandler {
         phase = .established
         establishedAt = owner.loop.now
         owner.established(self, peer)
+        seedWaiter.take()?.resume(returning: peer.node)
       case .refuse(let refusal): close(.refusedHere(refusal))
       case .refused(let code, let text): finish(.refusedByPeer(code, text))
       case .fail(let text): finish(.failed(text))
@@ -256,7 +260,7 @@ final class Link: EventHandler, TurnHandler {
 
   // MARK: Bytes
 
-  /// Reads all there is, and only then hands it on: a receiver writes to the channel at once, from another thread, and has it alone.
+  /// Reads everything before delivering it, so that a receiver replying at once from another thread has the channel to itself.
   ///
   /// - Parameter mayHaveEnded: the end of the stream may wait behind the bytes, and no further event would tell of it.
   private func read(mayHaveEnded: Bool = true) {
@@ -323,20 +327,20 @@ final class Link: EventHandler, TurnHandler {
     }
   }
 
-  /// Queues a frame of the link's own ahead of everything not yet taken from the outbox.
+  /// Queues one of the link's control frames ahead of everything still in the outbox.
   func write(_ frame: Frame) {
     channel?.append(frame)
     isFlushDue = true
   }
 
-  /// Takes the id of a pong; false when it answers no mark of a bulk transfer.
+  /// Handles a pong; false if it does not answer a flow-control ping of the bulk lane.
   func answered(_ id: UInt64) -> Bool {
     guard channel?.answered(id) == true else { return false }
     isFlushDue = true
     return true
   }
 
-  /// Asks the peer whether it is there.
+  /// Pings the peer to check that it is alive.
   func ask() {
     channel?.asked(at: owner.loop.now)
     write(Frame(kind: .ping, lane: .urgent, id: owner.loop.now.nanoseconds))
@@ -353,7 +357,7 @@ final class Link: EventHandler, TurnHandler {
     case .unfinished: return goOnNextTurn()
     case .failed(let failure): return finish(end ?? failure)
     }
-    // Once only: each call wakes the loop, which would call again until the peer has closed.
+    // Shut down only once, since each shutdown wakes the event loop, which would spin until the peer closes.
     guard phase == .closing, !isShutDown, channel.shutdown() else { return }
     isShutDown = true
     Glibc.shutdown(descriptor, Int32(SHUT_WR))
@@ -361,8 +365,7 @@ final class Link: EventHandler, TurnHandler {
 
   // MARK: The end
 
-  /// Writes what the link itself has queued, then ends. The peer's last bytes are read, or its unread ones would make the
-  /// kernel discard ours.
+  /// Flushes the link's own frames, then closes. Input is drained, since unread bytes would make the kernel discard the output.
   func close(_ end: End) {
     guard phase != .closing, phase != .closed else { return }
     guard channel != nil, phase != .connecting, phase != .securing else { return finish(end) }

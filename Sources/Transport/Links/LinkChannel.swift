@@ -23,9 +23,9 @@ final class LinkChannel: Sendable {
   /// The outcome of a flush.
   enum Flush: Equatable {
     case done
-    /// The socket is full; its readiness will tell.
+    /// The socket is full; wait until it is writable.
     case blocked
-    /// As much was written as one turn may, and more waits.
+    /// The write limit for one event loop iteration was reached, and more data is waiting.
     case unfinished
     case failed(Link.End)
   }
@@ -35,9 +35,9 @@ final class LinkChannel: Sendable {
 
   // MARK: Reading, on the loop
 
-  /// The result, and why there will be no further bytes; nil while there may be some.
+  /// Returns the read result and, if the connection has ended, the reason.
   func read(into buffer: UnsafeMutableRawBufferPointer, at now: Instant) -> (result: IOResult, end: Link.End?) {
-    // The address goes through the lock as a number: spans of the caller's may not.
+    // Pass the address into the lock as an integer, since the caller's buffer may not be passed in directly.
     let address = UInt(bitPattern: buffer.baseAddress)
     let count = buffer.count
     return state.withLock { state in
@@ -61,25 +61,25 @@ final class LinkChannel: Sendable {
     case .endOfStream: return .failed("the peer closed the connection")
     case .failed(let code):
       guard let failure = session.failure else { return .failed(SystemError.text(code), LinkDownCause(errorNumber: code)) }
-      // A process that ends a link says so in TLS; the kernel, for a process that was killed, does not.
+      // An orderly close sends TLS close_notify. When a process is killed, the kernel closes the socket without it.
       if case .truncated = failure { return .failed(failure.description, .reset) }
       guard case .system(let error) = failure else { return .failed(failure.description) }
       return .failed(failure.description, LinkDownCause(errorNumber: error.code))
     }
   }
 
-  /// Takes the id of a pong; false when it answers no mark of a bulk transfer.
+  /// Handles a pong; false if it does not answer a flow-control ping of the bulk lane.
   func answered(_ id: UInt64) -> Bool { state.withLock { $0.window.answered(id) } }
 
   // MARK: Writing
 
-  /// Queues a frame of the link's own ahead of everything not yet taken from an outbox.
+  /// Queues one of the link's control frames ahead of everything still in an outbox.
   func append(_ frame: Frame) { state.withLock { frame.encode(into: &$0.pending) } }
 
-  /// Writes what waits here and in the outbox. On the loop.
+  /// Writes the pending bytes and the outbox's frames. Runs on the event loop.
   func flush(_ outbox: Outbox?, at now: Instant) -> Flush { state.withLock { Self.flush(&$0, outbox, now) } }
 
-  /// Writes what waits in the outbox, from any thread, unless others are at it or their bytes still wait.
+  /// Flushes the outbox from any thread, unless another thread is writing or earlier bytes are still pending.
   ///
   /// - Returns: false when the loop has to be woken: nothing was written, or not everything, or the connection failed.
   func flushNow(_ outbox: Outbox) -> Bool {
@@ -93,14 +93,14 @@ final class LinkChannel: Sendable {
     guard let session = state.session else { return .done }
     var total = 0
     while true {
-      // The rest of a batch is filled up, or it would take a TLS record and a system call of its own.
+      // Top up a partly written batch, or its remainder would need its own TLS record and system call.
       if state.pending.isEmpty || (state.written > 0 && state.pending.count - state.written < LinkLimits.writeBatchBytes) {
         state.pending.removeFirst(state.written)
         state.written = 0
         if let outbox { take(from: outbox, &state, now) }
         if state.pending.isEmpty { return .done }
       }
-      // The peer may take bytes as fast as they come: others have their turn, too.
+      // Yield to other work, since a fast peer may never fill the socket.
       guard total < LinkLimits.writeTurnBytes else { return .unfinished }
       switch state.pending[state.written...].withUnsafeBytes({ session.write($0) }) {
       case .bytes(let count):
@@ -136,7 +136,7 @@ final class LinkChannel: Sendable {
 
   // MARK: The end
 
-  /// Says that no more bytes come. False when the socket is full: try again when it is writable.
+  /// Sends TLS close_notify. Returns false if the socket is full; call again once it is writable.
   func shutdown() -> Bool { state.withLock { $0.session?.shutdown() ?? true } }
 
   /// Ends the session, before its descriptor is closed.

@@ -5,15 +5,15 @@ import Primitives
 public struct LinkCredentials: Sendable {
   /// The node's certificate `spiffe://<trust domain>/node/<name>` and its key.
   public var identity: TLSIdentity
-  /// The authorities that peers may come to trust for this node: its own, and during a rotation the next one.
+  /// The CAs that this node offers to peers: its own and, during a rotation, the next one.
   public var authorities: [Certificate]
   /// The authorities that are trusted now; may be empty at first start.
   public var bundle: TrustBundle
   /// The secret that nodes prove to each other before they trust each other's CA; nil when this node has none.
   public var joinSecret: [UInt8]?
-  /// Other readings of the secret's file, which peers may have used.
+  /// Alternative interpretations of the join secret file, which peers may have used.
   public var otherSecrets: [[UInt8]] = []
-  /// The token that this node came with, until it trusts the others and they trust it.
+  /// This node's join token, used until it and the other members trust each other.
   public var token: LinkToken?
 
   public init(
@@ -27,12 +27,12 @@ public struct LinkCredentials: Sendable {
   }
 }
 
-/// Credentials compiled for connections: they outlive a change that comes while a connection is being made.
+/// Credentials prepared for use by connections. A handshake in progress keeps them even if they are replaced.
 struct LinkSecurity: Sendable {
   let credentials: LinkCredentials
   let server: TLSContext
   let client: TLSContext
-  private let trust: GrowingTrust
+  private let trust: AppendOnlyTrustBundle
 
   static let applicationProtocol = "mesh-link"
 
@@ -55,7 +55,7 @@ struct LinkSecurity: Sendable {
       client = old.client
       return
     }
-    trust = GrowingTrust(credentials.bundle)
+    trust = AppendOnlyTrustBundle(credentials.bundle)
     server = try .server(identity: credentials.identity, trust: .reported(trust), protocols: [Self.applicationProtocol])
     client = try .client(identity: credentials.identity, trust: .reported(trust), protocols: [Self.applicationProtocol])
   }

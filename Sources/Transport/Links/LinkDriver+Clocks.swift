@@ -1,16 +1,16 @@
 import Networking
 import Primitives
 
-/// Two nodes compare their wall clocks as they open a link. A node whose clock is set opens its links anew.
+/// Nodes compare wall clocks when they open a link. A node whose clock is changed reopens its links.
 extension LinkDriver {
-  /// Reads the wall clock once and counts on from there, so that a link shows later by which clock it was opened.
+  /// Reads the wall clock once and counts on from there, so that a later clock change can be detected per link.
   func clockOfNewLink() -> () -> UInt64? {
     let seconds = wallSeconds()
     let readAt = EventLoop.monotonicNow()
     return { UInt64(max(0, seconds + (EventLoop.monotonicNow() - readAt).components.seconds)) }
   }
 
-  /// Looks at the links and not for a jump: a jump may be over before it is seen, and a replacement may lose against another link.
+  /// Checks each link's clock rather than watching for a jump, which may be missed. A replacement may also lose a tie-break.
   func replaceLinksOfEarlierClock() {
     let present = max(0, wallSeconds())
     replaceLinks { peer, link in

@@ -22,14 +22,14 @@ extension LinkDriver {
     }
   }
 
-  /// Frames wait for a node that has no link.
+  /// Called when frames are queued for a node that has no link.
   func need(_ node: NodeName) {
     guard let outbox = shared.current(node), peers[node]?.link?.outbox !== outbox else { return }
     guard !isClosing else { return drop(outbox, "this node is closing its links") }
     guard let peer = peers[node] else { return dial(node) }
     guard peer.dial == nil else { return }
     if let redialAt = peer.redialAt, peer.failures > 0 {
-      // Soon enough to wait for; otherwise the callers are told now what was wrong the last time.
+      // Keep the frames if the redial is soon. Otherwise fail the callers now with the last error.
       if redialAt - loop.now > LinkLimits.redial.initial * 4 { drop(outbox, peer.lastFailure) }
       return
     }
@@ -40,7 +40,7 @@ extension LinkDriver {
     let token = loop.schedule(after: delay) { [weak self] in
       guard let self else { return }
       with(node) { $0.redialAt = nil }
-      // Only a link tells that the clocks agree again.
+      // Also redial a peer with clock skew, since only a new link can show that the clocks agree again.
       if peers[node]?.isWanted == true || peers[node]?.clockDiffers == true || shared.current(node) != nil { dial(node) }
     }
     with(node) { peer in
@@ -58,11 +58,7 @@ extension LinkDriver {
     }
     guard let address = found ?? shared.address(node) else { return dialFailed(node, "no address is known", nil) }
     do throws(SystemError) {
-      let source = address.family == local.address.family ? local.address : local.secondAddress
-      let socket = try Socket.connect(to: address, from: source?.sourceForDialling)
-      let link = Link(
-        owner: self, descriptor: socket.release(), address: address, dialled: node,
-        local: handshakeLocal(dialled: node, isReplacement: isReplacement), security: security)
+      let link = try connect(to: address, as: handshakeLocal(dialled: node, isReplacement: isReplacement))
       with(node) { $0.dial = link }
       start(link)
     } catch {
@@ -70,7 +66,25 @@ extension LinkDriver {
     }
   }
 
-  /// Dials a peer that has answered at another one's address, as after hosts have swapped theirs. The new link proves its name.
+  func dial(seed address: SocketAddress, for waiter: CheckedContinuation<NodeName, any Error>) {
+    do {
+      guard !isClosing else { throw MeshError(.unavailable, "this node is closing its links") }
+      let link = try connect(to: address, as: handshakeLocal())
+      link.seedWaiter = waiter
+      start(link)
+    } catch {
+      waiter.resume(throwing: MeshError(.nodeUnreachable, "\(error)"))
+    }
+  }
+
+  private func connect(to address: SocketAddress, as handshake: LinkHandshake.Local) throws(SystemError) -> Link {
+    let source = address.family == local.address.family ? local.address : local.secondAddress
+    let socket = try Socket.connect(to: address, from: source?.sourceForDialling)
+    return Link(
+      owner: self, descriptor: socket.release(), address: address, isOutbound: true, local: handshake, security: security)
+  }
+
+  /// Dials a peer that responded at another peer's address, as after an address swap. The handshake verifies its name.
   func follow(_ node: NodeName, to address: SocketAddress) {
     guard peers[node]?.link == nil, shared.address(node) != address else { return }
     peers[node]?.dial?.finish(.goodbye("it has moved"))
@@ -87,7 +101,7 @@ extension LinkDriver {
     guard peers[node]?.link == nil else { return }
     if let outbox = shared.current(node) { drop(outbox, text) }
     let failures = with(node) { $0.failures }
-    // A node replaces a certificate that is out of date within a second, and a clock may be corrected at any moment.
+    // Certificate refusals are transient: an outdated one is replaced within a second, and a clock may be corrected.
     let isLasting = refusal != nil && refusal != .untrustedCertificate
     let pause = refusal == .nameInUse ? LinkLimits.redialForName : LinkLimits.redialRefused
     let delay = isLasting ? pause : Self.redialDelay(failures: failures)
@@ -115,7 +129,7 @@ extension LinkDriver {
     }
   }
 
-  /// Spread in time, or all nodes that renew together would dial together.
+  /// Adds jitter, or all nodes that renew together would dial at the same time.
   func scheduleReplacement(_ node: NodeName, within range: ClosedRange<Duration>) {
     let delay = random.duration(in: range)
     if let due = peers[node]?.replacementAt, due <= loop.now + delay { return }
@@ -133,7 +147,7 @@ extension LinkDriver {
 }
 
 extension SocketAddress {
-  /// The address to dial from, so that peers see where the node lives; nil for a wildcard.
+  /// The source address for outbound links, so that peers see the node's own address; nil for a wildcard.
   var sourceForDialling: IPAddress? {
     guard let ip, !ip.isUnspecified else { return nil }
     return ip

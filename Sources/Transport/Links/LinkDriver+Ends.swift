@@ -11,13 +11,19 @@ extension LinkDriver {
       events(.clockDiffers(peer.node, seconds: lead))
     }
     let reason = Self.words(end)
+    if let waiter = link.seedWaiter.take() {
+      switch Self.refusal(end) {
+      case .joinSecretMismatch: waiter.resume(throwing: MeshError.wrongSecret(at: link.address))
+      case let code: waiter.resume(throwing: MeshError(code == nil ? .nodeUnreachable : .invalid, "\(link.address): \(reason)"))
+      }
+    }
     if let peer = link.peer {
       endedEstablished(link, peer.node, end)
     } else if let node = link.dialled, peers[node]?.dial === link {
       with(node) { $0.dial = nil }
       let refusal = Self.refusal(end)
       if let present = peers[node]?.link {
-        // The link was made before both sides knew their cluster.
+        // Close the existing link too, which was opened before both sides knew their cluster ids.
         if refusal == .wrongCluster { return present.close(.goodbye(reason)) }
         if link.isReplacement { scheduleReplacement(node, within: LinkLimits.redial.limit...(LinkLimits.redial.limit * 2)) }
         return
@@ -61,7 +67,7 @@ extension LinkDriver {
     }
     if let outbox = link.outbox { drop(outbox, reason) }
     guard wasCurrent else { return }
-    // Under overload a peer gives up a handshake that this side has just finished: its process is not gone.
+    // An overloaded peer may abandon a handshake that this side just finished. That reset does not mean that it died.
     let isAbandoned: Bool = Self.cause(end) == .reset && loop.now < link.beganAt + gracePeriod()
     events(.down(node, isAbandoned ? .timedOut : Self.cause(end), text: reason))
     guard !isClosing, peers[node]?.isWanted == true, peers[node]?.dial == nil else { return }
@@ -81,7 +87,7 @@ extension LinkDriver {
         .refused(
           refusal.code, byPeer: false, node: refusal.node, address: address, text: "\(who) was refused: \(refusal.here)"))
     case .refusedByPeer(let code, let words):
-      // These two nodes may not dial each other the other way round.
+      // Name the peer on an inbound link too, since this node might never dial it.
       let node = link.dialled ?? (code == .copy || code == .formerVoter ? link.greeted : nil)
       let who = node.map { "\(address) (\($0))" } ?? "\(address)"
       events(

@@ -16,11 +16,11 @@ final class LinkDriver: LinkOwner {
   /// Tells this node's cluster from others of the same name, once it is known.
   var clusterID: ClusterID?
   var memberKeys: MemberKeys?
-  /// The answer to every peer, once this node has given up its name.
+  /// The refusal sent to every peer once this node has given up its name.
   private var withdrawal: LinkDenial?
-  /// This node is a member: the token that it came with is shown no more, and makes it believe nobody.
+  /// True once this node is a member. Its join token is then neither presented nor used to trust peers.
   var isTokenRetired = false
-  /// Nil where this node keeps all its links.
+  /// How long an unused link stays open; nil if this node keeps all its links.
   var unusedTime: Duration?
   var gracePeriod: @Sendable () -> Duration = { .zero }
 
@@ -39,7 +39,7 @@ final class LinkDriver: LinkOwner {
   struct PeerLinks {
     var isWanted = false
     var link: Link?
-    /// Links that end when their calls are answered.
+    /// Replaced links, which close once their in-flight calls complete.
     var retired: [Link] = []
     var dial: Link?
     var redial = TimerToken.none
@@ -48,7 +48,7 @@ final class LinkDriver: LinkOwner {
     var replacementAt: Instant?
     var failures = 0
     var lastFailure = ""
-    var claim: NameClaim = .init()
+    var claim = NameClaim()
     /// The peer's wall clock differed from this node's when the last link was opened.
     var clockDiffers = false
     var refusedProcess: (incarnation: UInt64, denial: LinkDenial)?
@@ -98,7 +98,7 @@ final class LinkDriver: LinkOwner {
     }
     start(
       Link(
-        owner: self, descriptor: descriptor, address: address, dialled: nil, local: handshakeLocal(), security: security))
+        owner: self, descriptor: descriptor, address: address, isOutbound: false, local: handshakeLocal(), security: security))
   }
 
   func handshakeLocal(dialled: NodeName? = nil, isReplacement: Bool = false) -> LinkHandshake.Local {
@@ -128,7 +128,7 @@ final class LinkDriver: LinkOwner {
       !state.claim.yields(to: peer.incarnation, isAtHoldersAddress: known.address.ip == link.address.ip),
       (known.channel?.keepalive.silence(at: loop.now) ?? .zero) < LinkLimits.aliveWindow
     {
-      // Should it have gone without a word, that is known when the newcomer comes again.
+      // Ping the name's current holder, so that if it died silently, that is known by the newcomer's next attempt.
       known.ask()
       return LinkHandshake.Refusal(
         code: .nameInUse, node: peer.node,
@@ -188,7 +188,7 @@ final class LinkDriver: LinkOwner {
       retire(existing)
     case .drop:
       existing.finish(.goodbye("\(node) has restarted"))
-      // The end of the old link has ended the join, and without one the new link's frames would be held for ever.
+      // Closing the old link cancelled the join. Announce it again, or the new link's frames would be held for ever.
       if peer.awaitsAdmission { announceJoin(of: peer, on: link) }
       adopt(link, peer, isFirst: true)
     case .keep:
@@ -225,13 +225,13 @@ final class LinkDriver: LinkOwner {
       peerLinks.link = link
       return peerLinks.dial
     }
-    // An attempt of ours that the peer has not seen yet is not needed; its rule prefers the lower name's.
+    // Drop this node's own dial if the peer has not seen it yet, since the link dialled by the lower name wins.
     if let dial, dial !== link, dial.isEarly, node < local.name { dial.finish(.goodbye("the peer was faster")) }
     if isFirst { events(.up(node, incarnation: peer.incarnation, trust: peer.trust, address: link.address)) }
     link.flush()
   }
 
-  /// Leaves the link to the calls that are open on it.
+  /// Retires the link: it takes no new calls, and stays open for those in flight.
   func retire(_ link: Link) {
     guard let node = link.peer?.node, !link.isRetired else { return }
     link.isRetired = true
@@ -263,7 +263,7 @@ final class LinkDriver: LinkOwner {
     case .pong:
       if link.answered(frame.id) { break }
       let sample = loop.now - Instant(nanoseconds: frame.id)
-      // A number that no ping of ours can have had is the peer's mistake.
+      // Ignore an impossible round-trip time, which means that the peer sent a wrong ping id.
       guard sample >= .zero, sample < LinkLimits.silenceTimeout * 2 else { return }
       link.roundTrip = link.roundTrip.map { $0 * 7 / 8 + sample / 8 } ?? sample
     case .goodbye:
@@ -314,7 +314,7 @@ final class LinkDriver: LinkOwner {
 
   private func tick() {
     isTicking = false
-    // A loop that was itself stalled has not listened: that is no evidence against its peers.
+    // If this loop was stalled, it read nothing, so the silence does not count against the peers.
     let stalled = loop.now - nextTick > LinkLimits.keepaliveInterval
     let unixSeconds = Int64(time(nil))
     let allowed: Duration = gracePeriod()
@@ -343,7 +343,7 @@ final class LinkDriver: LinkOwner {
     let former: Certificate? = security.credentials.identity.chain.first
     security = new
     guard new.credentials.identity.chain.first != former else { return }
-    // Peers end a link when the certificate that it began with expires.
+    // Peers close a link when the certificate used in its handshake expires.
     let left: Duration = .seconds(max(0, (former?.notAfter ?? 0) - wallSeconds()))
     guard unusedTime != nil, left / 4 > LinkLimits.replacementSpread else { return replaceLinks { _, _ in true } }
     for node in peers.keys.sorted() where shared.address(node) != nil && peers[node]?.link != nil {
@@ -361,7 +361,7 @@ final class LinkDriver: LinkOwner {
   func belong(to cluster: ClusterID) {
     guard clusterID != cluster else { return }
     clusterID = cluster
-    // A peer that did not know it either when the link was made says it on the next one.
+    // Replace links whose peer did not know the cluster id yet, so that it sends the id in the new handshake.
     replaceLinks { _, link in link.peer?.clusterID == nil }
     for peer in peers.values {
       for link in peer.all where link.peer?.clusterID.map({ $0 != cluster }) == true {

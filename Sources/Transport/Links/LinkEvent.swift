@@ -7,12 +7,12 @@ public struct LocalNode: Hashable, Sendable {
   public var name: NodeName
   /// The cluster's name; a link to a node of another cluster is refused.
   public var cluster: DNSLabel
-  /// Another one with every start of the process.
+  /// Changes with every start of the process.
   public var incarnation: UInt64
   public var trustDomain: String
   /// Where links are accepted, and the address links are dialled from.
   public var address: SocketAddress
-  /// The same in the other address family, on a dual-stack host.
+  /// The link address in the other address family, on a dual-stack host.
   public var secondAddress: SocketAddress?
 
   public init(name: NodeName, cluster: DNSLabel, incarnation: UInt64, trustDomain: String, address: SocketAddress) {
@@ -26,13 +26,13 @@ public struct LocalNode: Hashable, Sendable {
 
 /// Why a peer was accepted.
 public enum LinkTrust: Hashable, Sendable {
-  /// The peer's certificate chains to the trust bundle, or it proved the key of an authority in the bundle.
+  /// The peer's certificate chains to the trust bundle, or it proved that it holds the key of a CA in the bundle.
   case bundle
-  /// The peer proved that it knows the join secret; its certificate chains to the authority it offered.
+  /// The peer proved that it knows the join secret, and its certificate chains to the CA that it offered.
   case joinSecret
-  /// The peer proved the join token with that id; its certificate chains to the authority it offered.
+  /// The peer proved that it holds the join token with this id, and its certificate chains to the CA that it offered.
   case token(UInt64)
-  /// The peer proved that it knows the token that this node came with.
+  /// The peer proved that it knows this node's own join token.
   case ownToken
   /// The peer proved a key that members share, and has a later trust bundle than this node: it may have joined while this node
   /// was away.
@@ -51,19 +51,19 @@ public enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
   case joinSecretMissing = 7
   case selfConnection = 8
   case nameInUse = 9
-  /// From nodes of version 0.3, which let the later start win. This goes with the support for 0.3.
+  /// Sent by version 0.3, in which the later incarnation wins. Remove when support for 0.3 ends.
   case staleIncarnation = 10
-  /// The cluster declined the node: removed, or its name belongs to another authority.
+  /// The cluster declined the node: it was removed, or its name is registered with another CA.
   case declined = 11
   case overloaded = 12
   /// The join token is unknown, expired, used up, or was not proved.
   case tokenRefused = 13
   /// The node was a voter before the cluster was recovered without it.
   case formerVoter = 14
-  /// The refusing node knows that it is a copy of a member, and takes no link.
+  /// The refusing node has detected that it is a clone of a member, and accepts no links.
   case copy = 15
 
-  /// Whether it says that the refused node is no member.
+  /// Whether the rejection means that the refused node is not a cluster member.
   public var deniesMembership: Bool {
     [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .staleIncarnation, .declined, .tokenRefused, .formerVoter].contains(
       self)
@@ -81,9 +81,9 @@ public struct LinkDenial: Hashable, Sendable {
   }
 }
 
-/// The state of the peer by a link's end.
+/// How a link ended, as a hint about the peer's state.
 public enum LinkDownCause: Hashable, Sendable {
-  /// Either side ended it in order, or gave it up while the peer may well be there.
+  /// Either side closed the link cleanly, or abandoned it although the peer may still be alive.
   case closed
   /// Reset by the peer or its host: the process is likely gone.
   case reset
@@ -102,7 +102,7 @@ public enum LinkDownCause: Hashable, Sendable {
 
 /// The events of links, in their order, on the control loop's thread.
 public enum LinkEvent: Hashable, Sendable {
-  /// A peer proved the join secret; its authority may join the trust bundle. Always before the `up` of its link.
+  /// A peer proved the join secret, so its CA may enter the trust bundle. Always precedes the link's `up` event.
   case introduced(NodeName, incarnation: UInt64, authority: [UInt8])
   /// A peer proved a join token: it may be admitted. Always before the `up` of its link.
   case joining(NodeName, token: UInt64, authority: [UInt8], address: SocketAddress)

@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// The handshake of one link after TLS: two Hellos, judged by each side, and a Welcome from each.
+/// A link's handshake after TLS: each side sends a Hello, validates the peer's, and responds with a Welcome.
 ///
 /// A peer is believed when its certificate chains to the trust bundle, or when it proves the join secret or a token on this very
 /// connection and its certificate chains to the authority it offers. Either way the certificate must name the node it claims. Whether
@@ -12,15 +12,15 @@ struct LinkHandshake {
     var node: LocalNode
     var authorities: [[UInt8]]
     var joinSecret: [UInt8]?
-    /// Accepted from peers as well.
+    /// Alternative join secrets that are also accepted from peers.
     var otherSecrets: [[UInt8]] = []
-    /// The node this side meant to reach; nil when it was called.
+    /// The node that this side dialled; nil for an inbound link.
     var dialled: NodeName?
     var isReplacement = false
     var versions = ProtocolRange.links
-    /// A join token that this side came with.
+    /// This side's join token, if any.
     var token: LinkToken?
-    /// Judges a token that the peer says it has.
+    /// Validates the join token that the peer presents.
     var judgeToken: LinkTokenJudge = { _, _, _ in .refused("it knows no join tokens yet") }
     var wallSeconds: () -> UInt64? = { nil }
     /// Tells this side's cluster from others of the same name, when it is known.
@@ -31,12 +31,12 @@ struct LinkHandshake {
 
   /// The facts of the TLS connection and its peer.
   struct Channel {
-    /// This side's part in TLS.
+    /// Whether this side is the TLS client or server.
     var role: PeerRole
     var exporter: [UInt8]
     /// The identity under the trust bundle, or why there is none.
     var identity: Result<SPIFFEID, CertificateError>
-    /// The identity when these authorities were trusted.
+    /// Returns the identity that the peer would have if the given CAs were trusted.
     var identityUnder: ([[UInt8]]) -> Result<SPIFFEID, CertificateError>
   }
 
@@ -51,16 +51,16 @@ struct LinkHandshake {
     var clockLead: Int64?
     /// The id of the peer's cluster, as far as the peer knew it.
     var clusterID: ClusterID?
-    /// The peer has the key of the first authority that it offers.
+    /// The peer has proved that it holds the key of the first CA that it offers.
     var ownsAuthority = false
-    /// The peer is believed for a signed token alone: nothing that it sends counts before the log says which class it has.
+    /// The peer is trusted only for a signed token, so its frames are held until the Raft log records its node class.
     var awaitsAdmission = false
   }
 
-  /// A refusal, in words for both sides.
+  /// A handshake refusal, with a message for each side.
   struct Refusal: Error, Hashable {
     var code: LinkRejection
-    /// The node the peer claims to be, if it came to that.
+    /// The node that the peer claims to be, if the handshake got that far.
     var node: NodeName?
     /// The text after "n4 at 127.0.0.4:50312 was refused: ".
     var here: String
@@ -70,9 +70,9 @@ struct LinkHandshake {
 
   enum Effect {
     case send(Frame)
-    /// The peer is believed and believes this side.
+    /// Both sides have authenticated each other.
     case established(Peer)
-    /// This side refuses; its Reject is in an effect before.
+    /// This side refuses the peer. An earlier effect sends the Reject frame.
     case refuse(Refusal)
     /// The peer refused this side.
     case refused(LinkRejection, String)
@@ -113,8 +113,8 @@ struct LinkHandshake {
     return Frame(kind: .hello, lane: .urgent, body: hello.body)
   }
 
-  /// Takes the next frame of the peer. `admit` is asked last, about a peer that is otherwise accepted, once for each `LinkTrust`
-  /// that it has shown, until one is enough.
+  /// Handles the peer's next frame. If all other checks pass, `admit` is called for each `LinkTrust` that the peer has proved,
+  /// until one is accepted.
   mutating func receive(_ frame: Frame, admit: (Peer) -> Refusal?) -> [Effect] {
     guard !isOver else { return [] }
     switch frame.kind {
@@ -142,7 +142,7 @@ struct LinkHandshake {
     }
   }
 
-  /// The peer has proved nothing, so its word on membership does not count. A newcomer knows no member, and has to take any word.
+  /// An unauthenticated peer's claims about membership are ignored, except by a joining node, which knows no member yet.
   private var mayBeImpostor: Bool {
     guard let peer else { return true }
     return peer.trust == .ownToken && (local.membership?.bundle.version ?? 0) > 0
@@ -161,7 +161,7 @@ struct LinkHandshake {
         proof(of: $0, by: channel.role.other, node: peer.node, authorities: peer.authorities)
       }
       guard isProved else {
-        // A worker node cannot answer a token; this node believes it as soon as it has the log.
+        // A worker node cannot prove the token back to this node, which will trust it once it has the Raft log.
         let isEarly = token.keys.isSigned && welcomeProof.isEmpty
         return reject(
           Refusal(
@@ -186,11 +186,11 @@ struct LinkHandshake {
 
   /// The result of checking a Hello.
   private struct Judged {
-    /// The peer, by each reason to believe it.
+    /// One entry for each `LinkTrust` that the peer has proved.
     var peers: [Peer]
     /// The body of this side's Welcome.
     var answer: [UInt8]
-    /// Why the token that it came with does not count.
+    /// Why the peer's join token was rejected.
     var tokenRefusal: Refusal?
   }
 
@@ -231,14 +231,14 @@ struct LinkHandshake {
         ownsAuthority: ownsAuthority, awaitsAdmission: isSigned && hello.token.map { trust == .token($0.id) } == true)
     }
     switch tokenKey {
-    // A peer that came with a token does not know this side's authority yet: the token proves both to each other.
+    // A peer joining by token does not know this side's CA yet, so the token authenticates both sides.
     case .success(let keys)?: return Judged(peers: peers, answer: keys.proof { proof(of: $0) })
     case .failure(let refusal)?: return Judged(peers: peers, answer: [], tokenRefusal: refusal)
     case nil: return Judged(peers: peers, answer: [])
     }
   }
 
-  /// Two clusters may have one name and one secret, when a node has begun one by itself.
+  /// Compares cluster ids, since a node that bootstrapped alone forms a second cluster with the same name and secret.
   private func checkCluster(_ hello: LinkHello) throws(Refusal) {
     guard let own = local.clusterID, let other = hello.clusterID, own != other else { return }
     let words =
@@ -279,7 +279,7 @@ struct LinkHandshake {
     return .success(keys)
   }
 
-  /// Version, cluster and name, before anything is computed for the peer.
+  /// Checks the version, cluster and name before doing any computation for the peer.
   private func checkPlace(_ hello: LinkHello) throws(Refusal) -> UInt16 {
     guard let version = local.versions.common(with: hello.versions) else {
       let own = local.versions
@@ -313,7 +313,7 @@ struct LinkHandshake {
     return version
   }
 
-  /// The node that the peer's certificate names, and every reason to believe it, the plainest first.
+  /// Returns the node that the peer's certificate names, and every reason to trust it, the simplest first.
   private func believe(
     _ hello: LinkHello, _ tokenKey: Result<TokenKeys, Refusal>?, ownsAuthority: Bool
   ) throws(Refusal) -> (SPIFFEID, [LinkTrust]) {
@@ -327,8 +327,7 @@ struct LinkHandshake {
     if provesSecret { reasons.append(.joinSecret) }
     if let token = hello.token, case .success? = tokenKey { reasons.append(.token(token.id)) }
     if let version = laterTrustVersion(hello) { reasons.append(.laterMember(trustVersion: version)) }
-    // The peer's Welcome has to prove the token. A token of its own says nothing: members of earlier versions go on showing
-    // theirs.
+    // The peer's Welcome must prove this node's token. The peer's own token means nothing: older members keep presenting theirs.
     if local.token != nil { reasons.append(.ownToken) }
     switch channel.identity {
     case .success(let identity): return (identity, reasons)
@@ -387,7 +386,7 @@ struct LinkHandshake {
         + "for any other node, copy the join secret file of a node of the cluster")
   }
 
-  /// The node that the peer's certificate names, when the authority it offers is trusted.
+  /// The node that the peer's certificate names, assuming that the CA it offers is trusted.
   private func identity(under hello: LinkHello) throws(Refusal) -> SPIFFEID {
     switch channel.identityUnder(hello.authorities) {
     case .success(let identity): return identity
@@ -403,7 +402,7 @@ extension PeerRole {
   fileprivate var other: PeerRole { self == .server ? .client : .server }
 }
 
-/// Failed proofs by source address: a guesser is shut out before TLS costs anything.
+/// Counts failed authentications by source address, to block brute-force attempts before the TLS handshake.
 struct ProofLimiter {
   private struct Source {
     var windowStart: Instant
@@ -433,7 +432,7 @@ struct ProofLimiter {
 }
 
 extension LinkHandshake.Peer {
-  /// The part of `clockLead` that a hello which waited to be read does not explain.
+  /// The clock skew that remains after allowing for the time that the Hello may have waited to be read.
   func clockLead(afterHandshakeOf time: Duration) -> Int64? {
     clockLead.map { $0 < 0 ? min(0, $0 + time.components.seconds) : $0 }
   }

@@ -19,13 +19,13 @@ struct LinkHello: Hashable, Sendable {
   var authorities: [[UInt8]]
   /// Empty when the sender has no join secret.
   var proof: [UInt8]
-  /// A join token that the sender has, proved.
+  /// The proof that the sender holds a join token, if it has one.
   var token: TokenProof?
   /// The sender's wall clock in seconds since 1970; nil from versions that do not say it.
   var wallSeconds: UInt64?
   /// Tells the sender's cluster from others of the same name; nil while the sender does not know it.
   var clusterID: ClusterID?
-  /// nil from versions that do not send it.
+  /// The sender's proof of membership; nil from older versions.
   var member: MemberProof?
 
   struct TokenProof: Hashable, Sendable {
@@ -114,7 +114,7 @@ struct LinkHello: Hashable, Sendable {
   }
 }
 
-/// A code with words for people: the body of Reject and Goodbye.
+/// A code and a human-readable message: the body of Reject and Goodbye frames.
 struct LinkNotice: Hashable, Sendable {
   var code: UInt8
   var text: String

@@ -1,15 +1,15 @@
 import Primitives
 
-/// When a link asks whether its peer still answers, and when it gives it up. Times are of the loop's clock.
+/// Decides when a link pings its peer and when it times out. Times use the event loop's clock.
 ///
 /// A link at rest is asked seldom: membership probes the nodes themselves. One that waits for an answer is asked soon, so what hangs on
 /// a peer that has stopped ends as quickly as if every link were asked all the time.
 struct LinkKeepalive: Sendable, Equatable {
   private(set) var heardAt: Instant
   private(set) var askedAt: Instant?
-  /// The first message written since the peer was last heard to which it may owe an answer.
+  /// When the first message that may need a reply was written since the peer last sent anything.
   private(set) var unansweredSince: Instant?
-  /// Since when a message has begun and not ended.
+  /// When the partly received message began to arrive.
   private(set) var openSince: Instant?
 
   init(at now: Instant) { heardAt = now }
@@ -31,7 +31,7 @@ struct LinkKeepalive: Sendable, Equatable {
     if !isOpen { openSince = nil } else if completed || openSince == nil { openSince = now }
   }
 
-  /// How long the peer has owed an answer.
+  /// How long a reply from the peer has been outstanding.
   func silence(at now: Instant) -> Duration { unansweredSince.map { now - $0 } ?? .zero }
 
   /// Whether to ping now. When both sides are idle, the side that dialled pings, which also measures the round trip.

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Bounds of frames, links and calls. Each is refused by name when crossed, never truncated.
+/// Limits of frames, links and calls. Exceeding one gives an error that names it; nothing is truncated.
 public enum LinkLimits {
   /// Bytes of a frame's body on the wire: with its header one frame fills one TLS record (RFC 8446 section 5.1, 2^14), so
   /// an urgent frame waits for at most one record of a bulk transfer.
@@ -13,11 +13,11 @@ public enum LinkLimits {
   public static let offeredAuthoritiesMax = 2
   /// Bytes of one offered certificate (DER).
   public static let certificateBytesMax = 4_096
-  /// Bytes of an authority's signature in a Hello: that of an RSA key of 8,192 bits.
+  /// The longest CA signature in a Hello, enough for an 8,192-bit RSA key.
   static let signatureBytesMax = 1_024
-  /// Shared keys that one Hello proves: the present one and the 16 before it that the log keeps.
+  /// The most shared keys that one Hello proves: the current key and the 16 earlier ones kept in the Raft log.
   static let memberProofsMax = 17
-  /// Frames that are kept of a newcomer until the log has admitted it; it sends a handful, and repeats those that are lost.
+  /// The most frames buffered from a joining node until Raft admits it. It sends only a few, and resends lost ones.
   static let heldFramesMax = 64
   /// Bytes of human text in Reject and Goodbye.
   public static let textBytesMax = 512
@@ -28,11 +28,11 @@ public enum LinkLimits {
 
   /// Frames (fragments) waiting in one lane of one link.
   public static let laneFramesMax = 4_096
-  /// Frames waiting in the calls lane: all the calls that may wait for replies, in the part of it that requests get.
+  /// The frame limit of the calls lane, sized so that the requests' share of it holds all calls that may be pending.
   public static let callsFramesMax = CallLimits.pendingMax / 3 * 4 + 4
   /// Bytes waiting in the urgent lane of one link: some Raft appends and lease renewals.
   public static let urgentBytesMax = 8 << 20
-  /// Bytes waiting in the calls lane of one link: 1,000 calls with 10 KB each in the part of it that requests get, twice.
+  /// The byte limit of a link's calls lane. The part reserved for requests holds 2,000 calls of 10 KB.
   public static let callsBytesMax = 32 << 20
   /// Bytes waiting in the bulk lane of one link: two snapshots.
   public static let bulkBytesMax = 64 << 20
@@ -40,10 +40,10 @@ public enum LinkLimits {
   public static let writeBatchBytes = 16_384
   /// Bytes written to one link before the event loop serves others.
   public static let writeTurnBytes = 262_144
-  /// Bytes of bulk on their way that the peer has not read: an urgent frame waits 1.5 ms for them where 700 MB/s are read, and a
-  /// transfer over a round trip of 100 ms is as quick as 10 MB/s.
+  /// The most unread bulk bytes in flight. They delay an urgent frame by 1.5 ms at 700 MB per second, and allow 10 MB per second
+  /// over a 100 ms round trip.
   public static let bulkWindowBytes = 1 << 20
-  /// Bytes of bulk after which the peer is asked how far it has read: often enough that the window never closes on a quick peer.
+  /// The bulk bytes between flow-control pings, few enough that a fast peer never exhausts the window.
   public static let bulkMarkBytes = 131_072
   /// Bytes read from one link before they are decoded and handed on.
   public static let deliveryBytes = 65_536
@@ -60,47 +60,46 @@ public enum LinkLimits {
   public static let proofWindow: Duration = .seconds(60)
   /// Source addresses whose failures are remembered; the oldest is forgotten first.
   public static let failedProofSourcesMax = 1_024
-  /// Peers with state (established, dialled or queued for).
+  /// The most peers tracked, whether connected, being dialled or with queued frames.
   public static let peersMax = 4_096
 
-  /// A TCP connect that has not finished.
   public static let connectTimeout: Duration = .seconds(3)
-  /// TLS and Hello together, from accept or connect.
+  /// The timeout for the TLS and Hello handshakes together, measured from accept or connect.
   public static let handshakeTimeout: Duration = .seconds(5)
-  /// How often those two times begin again when their timer fires later than `lateTimer`.
+  /// How often the connect and handshake timeouts restart when their timer fires more than `lateTimer` late.
   static let handshakeExtensionsMax: Int = 3
   static let lateTimer: Duration = .milliseconds(100)
-  /// A started frame that has not arrived whole.
+  /// The timeout for the rest of a partly received frame.
   public static let frameTimeout: Duration = .seconds(10)
-  /// Between two looks at all links.
+  /// The interval between keep-alive checks of all links.
   public static let keepaliveInterval: Duration = .seconds(1)
-  /// Between two pings of a link at rest: membership, not the link, finds out that a node has died.
+  /// The ping interval of an idle link. Dead nodes are detected by SWIM, not by links.
   public static let restInterval: Duration = .seconds(10)
-  /// The side that did not dial waits so much longer, and so seldom pings.
+  /// The accepting side waits this much longer than the dialling side, so it rarely pings.
   static let restLead: Duration = .milliseconds(2_500)
-  /// A peer that may owe an answer for this long is pinged at the next look.
+  /// A peer whose reply may have been outstanding this long is pinged at the next check.
   public static let responseTimeout: Duration = .milliseconds(500)
-  /// Without any byte from a peer that may owe an answer, a ping's at least: it is dead.
+  /// A peer that owes a reply, at least to a ping, and sends nothing for this long is considered dead.
   public static let silenceTimeout: Duration = .seconds(3)
-  /// Seconds by which two wall clocks may differ before it is said: certificates are valid from some seconds before their issue.
+  /// The clock skew tolerated without a warning, in seconds. Certificates are backdated by a few seconds.
   public static let clockToleranceSeconds: Int64 = 5
-  /// A peer that has owed no answer for this long is alive: nobody else gets its name.
+  /// A peer counts as alive, and keeps its name, unless a reply has been outstanding for this long.
   public static let aliveWindow: Duration = .milliseconds(1_500)
-  /// A link that neither side keeps is closed after this long without use: a dashboard that is open keeps its links.
+  /// An idle link that neither side needs permanently closes after this long. An open dashboard keeps its links in use.
   public static let unusedTime: Duration = .seconds(20)
-  /// In which a node makes its links anew, for each `replacementsPerSpread` of them: a handshake takes some milliseconds.
+  /// Link replacements are spread over this time per `replacementsPerSpread` links. A handshake takes a few milliseconds.
   static let replacementSpread: Duration = .milliseconds(500)
   static let replacementsPerSpread: Int = 16
-  /// The same after a renewal in a large cluster, whose nodes may all renew in the same minute.
+  /// The spread after a certificate renewal in a large cluster, whose nodes may all renew in the same minute.
   static let renewalSpread: Duration = .seconds(120)
-  /// A retired link that still owes replies.
+  /// How long a retired link may stay open for outstanding replies.
   public static let retirementTimeout: Duration = .seconds(300)
   /// The delay before dialling again after connect errors.
   public static let redial = Backoff(from: .milliseconds(50), upTo: .seconds(2))
   /// The wait after the peer refused us: only a person or a new certificate changes that.
   public static let redialRefused: Duration = .seconds(10)
-  /// The same where another process has the name. Even half of it is longer than `aliveWindow`, so a second refusal shows that it lives.
+  /// The redial delay after a name conflict. It outlasts `aliveWindow` despite jitter, so a second refusal is a real conflict.
   static let redialForName: Duration = .seconds(4)
-  /// A goodbye that the peer has not read.
+  /// How long to wait for the peer to read a Goodbye.
   public static let goodbyeTimeout: Duration = .seconds(1)
 }

@@ -33,17 +33,17 @@ public final class LinkNetwork: FrameCarrier {
 
   public var localNode: NodeName { local.name }
 
-  /// Asked, on the loop, about each peer that is otherwise accepted. Set before `listen`.
+  /// Sets the callback that admits or denies each authenticated peer, on the event loop. Call before `listen`.
   public func onAdmission(
     _ judge: @escaping @Sendable (NodeName, LinkTrust, _ authorities: [[UInt8]], _ ownsFirst: Bool) -> LinkDenial?
   ) {
     shared.handlers.withLock { $0.admission = judge }
   }
 
-  /// Asked, on the loop, about each join token that a stranger comes with. Set before `listen`.
+  /// Sets the callback that validates an unknown peer's join token, on the event loop. Call before `listen`.
   public func onToken(_ judge: @escaping LinkTokenJudge) { shared.handlers.withLock { $0.token = judge } }
 
-  /// Asked, on the loop, how much longer than usual a peer may take: a link that is given up under overload costs another handshake.
+  /// Sets a callback, run on the loop, that extends peers' timeouts. Dropping a link under overload costs another handshake.
   public func allow(gracePeriod: @escaping @Sendable () -> Duration) {
     loop.post { [driver] in driver.value.gracePeriod = gracePeriod }
   }
@@ -61,7 +61,7 @@ public final class LinkNetwork: FrameCarrier {
     return address
   }
 
-  /// Keeps a link to each of these nodes, and to no other of its own accord.
+  /// Maintains a permanent link to each of these nodes. Links to others are opened only on demand.
   ///
   /// - Parameter unusedTime: after which other links are closed, unless their peers keep them. Nil: they stay.
   public func setPeers(_ peers: [NodeName: SocketAddress], closingOthersAfter unusedTime: Duration? = nil) {
@@ -72,6 +72,14 @@ public final class LinkNetwork: FrameCarrier {
     }
   }
 
+  /// Opens a link to whichever node listens at the address, and returns that node's name.
+  package func connect(toSeed address: SocketAddress) async throws -> NodeName {
+    try await withCheckedThrowingContinuation { waiter in
+      let isPosted = loop.postUnlessStopped { [driver] in driver.value.dial(seed: address, for: waiter) }
+      if !isPosted { waiter.resume(throwing: MeshError(.unavailable, "this node is shutting down")) }
+    }
+  }
+
   /// Whether frames for the node can be sent; dials nobody.
   public func hasAddress(of node: NodeName) -> Bool { shared.address(node) != nil || shared.current(node) != nil }
 
@@ -79,26 +87,26 @@ public final class LinkNetwork: FrameCarrier {
   public func learn(_ node: NodeName, at address: SocketAddress) { learn([node: address]) }
   public func learn(_ addresses: [NodeName: SocketAddress]) { shared.learn(addresses) }
 
-  /// Takes other credentials for new connections. When this node's certificate changed, links are made anew, each old one
-  /// ending when its calls are answered.
+  /// Replaces the credentials for new connections. If this node's certificate changed, links are reopened, and each old one
+  /// closes once its calls complete.
   public func update(_ credentials: LinkCredentials) throws(TLSError) {
     let security = try LinkSecurity(credentials, after: latestSecurity.withLock { $0 })
     latestSecurity.withLock { $0 = security }
     loop.post { [driver] in driver.value.update(security) }
   }
 
-  /// Says which cluster of its name this node belongs to. Links with nodes of another one end.
+  /// Sets the id that distinguishes this cluster from others of the same name. Links to other clusters are closed.
   public func belong(to cluster: ClusterID) { loop.post { [driver] in driver.value.belong(to: cluster) } }
 
-  /// Has new connections prove these keys beside the credentials.
+  /// Sets the membership keys that new connections prove, in addition to the credentials.
   public func prove(_ keys: MemberKeys) { loop.post { [driver] in driver.value.memberKeys = keys } }
 
-  /// The log has admitted the node that came with a signed token and that authority: its frames count from now on.
+  /// Releases the held frames of a node that joined with a signed token and this CA, once the Raft log has admitted it.
   public func release(_ node: NodeName, authority: [UInt8]) {
     loop.post { [driver] in driver.value.release(node, authority: authority) }
   }
 
-  /// Leaves the join token of the credentials out of new connections, for good.
+  /// Permanently stops presenting the join token on new connections.
   public func retireToken() { loop.post { [driver] in driver.value.isTokenRetired = true } }
 
   // MARK: Frames
@@ -139,10 +147,10 @@ public final class LinkNetwork: FrameCarrier {
     shared.handlers.withLock { $0.closed.append(handler) }
   }
 
-  /// Asks `onAdmission` again about those of these nodes that the join secret alone has let in, and ends the links that it denies.
+  /// Reruns `onAdmission` for the given nodes that were admitted by the join secret alone, and closes denied links.
   public func judgeAgain(_ nodes: Set<NodeName>) { loop.post { [driver] in driver.value.judgeAgain(nodes) } }
 
-  /// Ends the links with the process at the other end, and refuses it from now on. The node's next process is judged anew.
+  /// Closes the links to the peer's process and refuses it from now on. The node's next process is evaluated afresh.
   public func refuseProcess(of peer: LinkPeer, _ denial: LinkDenial) {
     loop.post { [driver] in driver.value.refuseProcess(of: peer, denial) }
   }
@@ -227,7 +235,7 @@ final class SharedLinks: Sendable {
     return outbox
   }
 
-  /// Leaves a queue to the calls that are open on it: new frames get another.
+  /// Retires a queue: its in-flight calls keep using it, and new frames go to another.
   func takeOutOfUse(_ outbox: Outbox) {
     state.withLock { if $0.current[outbox.node] === outbox { $0.current[outbox.node] = nil } }
   }

@@ -12,9 +12,9 @@ enum LinkPreference {
   enum Choice: Hashable {
     /// The new link takes over; the old one ends when its calls are answered.
     case replace
-    /// The peer has restarted: the old link leads nowhere.
+    /// The peer has restarted, so the old link is dead.
     case drop
-    /// The new link ends when its calls are answered.
+    /// The old link stays in use, and the new one closes once its calls complete.
     case keep
   }
 

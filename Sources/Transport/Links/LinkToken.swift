@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// A join token as links prove it.
+/// A join token in the form used by the link handshake.
 public struct LinkToken: Sendable {
   public let id: UInt64
   let keys: TokenKeys
@@ -44,17 +44,17 @@ enum TokenKeys: Sendable {
   }
 }
 
-/// A node's answer to the join token of an unknown peer.
+/// The result of validating an unknown peer's join token.
 public enum LinkTokenAnswer: Sendable {
-  /// The key to check the stranger's proof with.
+  /// The key that verifies the peer's proof of the token.
   case key([UInt8])
   /// The keys of a token that is proved by signatures.
   case signed(newcomer: PublicKey, answer: PrivateKey)
-  /// Why it lets nobody in, for the stranger to read.
+  /// Why the token is rejected, in a message for the peer.
   case refused(String)
-  /// Why this node cannot judge it. The stranger may be a member by its next attempt.
+  /// Why this node cannot validate the token. The peer may be a member by its next attempt.
   case undecided(String)
 }
 
-/// Judges a token by its id, for a node that offers these authorities.
+/// Validates a token by its id, for a node that offers these CAs.
 public typealias LinkTokenJudge = @Sendable (_ token: UInt64, _ node: NodeName, _ authorities: [[UInt8]]) -> LinkTokenAnswer

@@ -7,9 +7,9 @@ import Primitives
 public struct MemberKeys: Sendable {
   /// The key of the node's own CA, which the cluster knows for as long as the node is a member.
   var authority: PrivateKey
-  /// Known to all control nodes: the present one, then those before it.
+  /// The keys known to all control nodes: the current one first, then the earlier ones.
   var shared: [[UInt8]]
-  /// On a control node of a cluster with worker nodes: one for each shared key.
+  /// One signing key per shared key. Set only on control nodes of a cluster that has worker nodes.
   var control: [PrivateKey]
   /// On a worker node, which has no shared key: checks the signatures of control nodes.
   var controlKey: PublicKey?
@@ -29,9 +29,9 @@ struct MemberProof: Hashable, Sendable {
   var signature: [UInt8]
   /// One for each shared key: the receiver may have missed the latest.
   var proofs: [[UInt8]]
-  /// Of the sender's join token, if that is proved by a signature.
+  /// The signature that proves the sender's join token, if it is a signed token.
   var tokenSignature: [UInt8] = []
-  /// As `proofs`, for worker nodes.
+  /// The counterpart of `proofs` that worker nodes can verify.
   var controlSignatures: [[UInt8]] = []
 
   /// - Parameter prove: makes the `JoinProof` of a key for the sender.
@@ -50,7 +50,7 @@ struct MemberProof: Hashable, Sendable {
     (try? Certificate(der: authority).publicKey)?.isValid(signature, for: Self.signed(prove)) == true
   }
 
-  /// Whether the bundle has the key of `authority`. A renewed authority keeps its key. That of a worker node counts for its own name only.
+  /// Whether the bundle has this CA's key, which survives renewal. A worker node's CA is valid only for its own name.
   static func isKnown(_ authority: [UInt8], of node: NodeName, to bundle: TrustBundle) -> Bool {
     guard let offered = try? Certificate(der: authority), let key = try? offered.publicKey else { return false }
     let subject = offered.subject

@@ -13,19 +13,19 @@ final class Outbox: Sendable {
   private struct State {
     var queues = LaneQueues()
     var isClosed = false
-    /// New calls belong on the link that took over.
+    /// Whether another link has replaced this one, so that new calls must use that link.
     var isRetired = false
-    /// A link will look at the queues without being woken.
+    /// Whether the link will check the queues anyway, so that senders need not wake it.
     var isAwake = true
-    /// Calls without a reply, of both directions.
+    /// The numbers of outbound and inbound calls that still await a reply.
     var callsSent = 0
     var callsReceived = 0
-    /// Something was queued since the last batch to which the peer may owe an answer.
+    /// Whether a frame that may need a reply was queued since the last batch.
     var asksForAnswer = false
-    /// The channel, for senders that write by themselves.
+    /// The link's channel, for senders that write directly instead of waking the event loop.
     var channel: LinkChannel?
 
-    /// Whether this frame is of the only call under way: with others, the loop writes what they send together.
+    /// Whether the frame belongs to the only call in flight. With several calls, the loop batches their writes.
     func isAlone(_ frame: Frame) -> Bool {
       switch frame.kind {
       case .request: callsSent == 1 && callsReceived == 0
@@ -37,7 +37,7 @@ final class Outbox: Sendable {
 
   /// The messages of one batch.
   struct Taken {
-    /// Whether something to which the peer may owe an answer was queued since the batch before.
+    /// Whether a frame that may need a reply was queued since the previous batch.
     var asksForAnswer: Bool
     var bulkBytes: Int
   }
@@ -64,8 +64,8 @@ final class Outbox: Sendable {
     return result
   }
 
-  /// Adds the next bytes to write to a batch; of bulk about as much as there is room for. When the batch stays empty, the next
-  /// send wakes the link, and so does the peer by reading more.
+  /// Appends the next bytes to a batch, with about `bulkRoom` of bulk at most. If the batch stays empty, the link is woken by the
+  /// next send, or when the peer reads more.
   @discardableResult
   func take(into batch: inout [UInt8], bulkRoom: Int = .max) -> Taken {
     state.withLock { state in
@@ -90,7 +90,7 @@ final class Outbox: Sendable {
   var queuedBytes: Int { state.withLock { $0.queues.bytes } }
   var callsInFlight: Int { state.withLock { $0.callsSent + $0.callsReceived } }
 
-  /// Takes no new calls, and says so to the peer behind everything that waits.
+  /// Stops accepting new calls, and queues a notice of that to the peer after all waiting frames.
   func retire() {
     state.withLock { $0.isRetired = true }
     let notice = LinkNotice(code: LinkNotice.replaced, text: "another link has taken over")

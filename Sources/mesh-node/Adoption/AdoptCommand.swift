@@ -25,7 +25,7 @@ extension Command {
       .value("timeout", "TIME", "how long each application may take to become healthy and to serve (default: 2m)"),
     ]
   ) { arguments in
-    let wishes = try AdoptionWishes(arguments)
+    let wishes = try AdoptionOptions(arguments)
     let format = try arguments.format
     let timeout = try arguments.duration("timeout") ?? RestartWatch.usualTimeout
     guard geteuid() == 0 else { throw CommandFailure("only root sees the sockets of all programs: sudo mesh-node adopt") }
@@ -65,7 +65,7 @@ extension Command {
   }
 }
 
-extension AdoptionWishes {
+extension AdoptionOptions {
   fileprivate init(_ arguments: Arguments) throws(UsageError) {
     self.init()
     only = arguments.operands
@@ -87,7 +87,7 @@ extension AdoptionPlan.Step {
       let attacher = try UnitAttacher(arguments[1], Arguments(Array(arguments.dropFirst()), for: .attach))
       let probes = possibleHTTPPorts.map(HTTPProbe.init).filter(\.getsResponse)
       try attacher.attach()
-      // The service of a socket unit may not have been needed yet.
+      // A socket-activated service may not have been started yet.
       if kind == .socket, !attacher.isActive { return }
       return try await attacher.restart(within: timeout, probes: probes)
     }
@@ -99,7 +99,7 @@ extension AdoptionPlan.Step {
     }
   }
 
-  /// For a shell.
+  /// The command line in a form that a shell can run.
   fileprivate var commandLine: String {
     let words = arguments.map { word in
       let isPlain = !word.isEmpty && word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:=@/".contains($0)) }
@@ -110,7 +110,7 @@ extension AdoptionPlan.Step {
 }
 
 extension AdoptionPlan {
-  /// A shell script: all but the commands is a comment.
+  /// Formats the output as a shell script, in which everything but the commands is a comment.
   fileprivate func lines(isRun: Bool) -> [String] {
     func comment(_ text: String, _ style: Terminal.Style = .dim) -> String {
       Terminal.styled("# \(Terminal.clean(text))", style)

@@ -15,7 +15,7 @@ struct HostSurveyor {
   let nodeAddress: IPAddress
   let namespace: String
 
-  /// Their processes hold the ports that containers publish.
+  /// The programs whose processes hold the ports that containers publish.
   private static let portHolders: Set<String> = ["conmon", "docker-proxy", "aardvark-dns"]
 
   func survey() throws -> HostSurvey {
@@ -44,8 +44,8 @@ struct HostSurveyor {
     return survey
   }
 
-  /// keepalived's, and the further IPv4 addresses of the node's interface, where Pacemaker puts them. Bridges of containers have
-  /// the same address on every host, and IPv6 interfaces have several of their own.
+  /// Finds keepalived's addresses, and the extra IPv4 addresses on the node's interface, where Pacemaker puts them. Container
+  /// bridges are skipped, as they have the same address on every host, and so is IPv6, where several addresses are normal.
   private func floatingAddresses() throws -> Set<IPAddress> {
     let files =
       ["/etc/keepalived/keepalived.conf"] + fileNames(in: "/etc/keepalived/conf.d").map { "/etc/keepalived/conf.d/\($0)" }
@@ -90,7 +90,7 @@ struct HostSurveyor {
       program.isLocal = !["/lib/", "/usr/lib/", "/run/systemd/generator"].contains(where: unit["FragmentPath"].hasPrefix)
       program.listeners = unit.listeners
       if kind == .service {
-        // A user's own services and terminals are not those of user@.service.
+        // Ignore the cgroup of user@.service, since the user's services and terminals in it do not belong to that unit.
         let group = id.hasPrefix("user@") ? "" : unit["ControlGroup"]
         let own = unclaimed.partition { !group.isEmpty && "\($0.controlGroup)/".hasPrefix("\(group)/") }
         program.add(unclaimed[own...])
@@ -107,7 +107,7 @@ struct HostSurveyor {
       program.warnings = filters?.warnings ?? []
       programs.append(program)
     }
-    // The processes of one server share its sockets; those of an SSH session have none that is of interest.
+    // Group processes, since those of one server share its sockets. SSH sessions have no relevant sockets.
     let strays = Dictionary(grouping: unclaimed.filter { !["sshd", "sshd-session", "mesh-node"].contains($0.command) }) {
       "\($0.controlGroup) \($0.command)"
     }
@@ -130,7 +130,7 @@ struct HostSurveyor {
   // MARK: Containers
 
   private func containers(of engine: ContainerEngine) throws -> [Program] {
-    // podman answers only behind its socket unit, which is left as it was.
+    // podman's API needs its socket unit, which is restored to its previous state afterwards.
     var started: String?
     if let unit = engine.socketUnit, try Systemctl.property("LoadState", of: unit) == "loaded",
       try Systemctl.property("ActiveState", of: unit) != "active"

@@ -40,7 +40,7 @@ struct PortProbe {
 
   private func tryFromContainers(_ place: SocketAddress) -> PortExposure {
     let attempts = survey.programs.compactMap { program -> (name: String, attempt: ConnectionAttempt)? in
-      // The mark keeps an attached container's rules from redirecting it.
+      // The socket mark keeps an attached container's rules from redirecting the probe.
       let attempt = try? program.process.flatMap(NetworkNamespace.init(ofProcess:))?.inside {
         ConnectionAttempt(place, mark: PrivateNetwork.mark)
       }

@@ -7,17 +7,17 @@ import Primitives
 struct ProcessSockets {
   let pid: pid_t
   let command: String
-  /// Below the root of cgroup v2.
+  /// The process's cgroup path, relative to the cgroup v2 root.
   let controlGroup: String
   let tcp: [KernelSocket]
   let udp: [KernelSocket]
 
   /// A line has some 150 bytes, so this is more than a million sockets.
   private static let tableBytesMax = 256 << 20
-  /// A server opens its port in one of its first processes.
+  /// The most descendants searched. A server opens its port in one of its first processes.
   private static let descendantsMax: Int = 64
 
-  /// Those that have any.
+  /// All processes that have TCP or UDP sockets in the host's network.
   static var all: [ProcessSockets] {
     func byInode(_ transport: String) -> [UInt64: KernelSocket] {
       Dictionary(tables(transport, of: "self").map { ($0.inode, $0) }) { first, _ in first }
@@ -75,7 +75,7 @@ struct ProcessSockets {
     }
   }
 
-  /// Of a link like `socket:[4711]`.
+  /// Parses the inode from a symbolic link such as `socket:[4711]`.
   static func inode(ofLink path: String, kind: String) -> UInt64? {
     var target = [CChar](repeating: 0, count: 64)
     let count = readlink(path, &target, target.count)

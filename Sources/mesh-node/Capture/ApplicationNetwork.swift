@@ -11,15 +11,15 @@ import Synchronization
 /// This process goes into that network, too. It hands the node the sockets at which the calls arrive, and others to call the application
 /// by.
 final class ApplicationNetwork {
-  /// Of the Unix socket at which the node gets them.
+  /// The name of the Unix socket from which the node gets sockets inside this namespace.
   let name: String
   private let maker: SocketMaker
   private let thread: BackgroundThread
-  /// Owns the rules in a container, which therefore go with this process.
+  /// Owns the rules in a container, so they are removed when this process exits.
   private let nftables: Nftables
   private var rules: NamespaceRules
 
-  /// Begins this program anew where it is in the host's network still.
+  /// Re-executes this program if it is still in the host's network namespace.
   ///
   /// - Parameter own: the host's address, which the application finds here as well.
   convenience init(with own: IPAddress, for node: AdminClient) throws {
@@ -27,7 +27,7 @@ final class ApplicationNetwork {
     try self.init(NamespaceRules(), isV6: own.isV6, for: node)
   }
 
-  /// In the container that the calling thread has joined.
+  /// Sets up capture in the container whose network namespace the calling thread has joined.
   convenience init(ofContainerAt address: IPAddress, _ rules: NamespaceRules, for node: AdminClient) throws {
     try self.init(rules, isV6: address.isV6, for: node)
     for routes in Routes.allCases { try routes.add() }
@@ -51,7 +51,7 @@ final class ApplicationNetwork {
     try nftables.load(rules.ruleset, after: rules.lastingTable)
   }
 
-  /// The lasting table needs the route of the virtual addresses.
+  /// Keeps the route for virtual addresses if the persistent nftables table still needs it.
   func removeRoutes() {
     for routes in Routes.allCases where routes != .virtualAddresses || rules.datagramTargets.isEmpty { try? routes.remove() }
   }
@@ -62,7 +62,7 @@ final class ApplicationNetwork {
     for socket in maker.sockets { shutdown(socket, Int32(SHUT_RD)) }
   }
 
-  /// Before each registration, for which the node comes for the sockets.
+  /// Call before each registration, during which the node connects to fetch the sockets.
   func expectNode() { maker.expectNode() }
 
   private static func enter(_ own: IPAddress) throws {
@@ -78,7 +78,7 @@ final class ApplicationNetwork {
     return CommandFailure("\(step): \(errorText(code))\(remedy)")
   }
 
-  /// The sockets at which captured calls arrive. Without IPv6 there are half as many.
+  /// Opens the sockets that receive captured traffic, for IPv4 and, if available, IPv6.
   private static func listen(takesInbound: Bool) throws -> [Int32] {
     var sockets: [Int32] = []
     for (index, address) in [IPAddress.v4(0x7F00_0001), .v6(high: 0, low: 1)].enumerated() {
@@ -102,16 +102,16 @@ final class ApplicationNetwork {
   }
 }
 
-/// Answers the node, which asks by one byte: for so many new sockets, for another kind of them, or for those that listen.
+/// Serves the node's one-byte requests: for a number of new sockets, another socket kind, or the listening sockets.
 private final class SocketMaker: @unchecked Sendable {
   private let door = cl_private_network_door()
   let sockets: [Int32]
   private let isV6: Bool
   private let client: AdminClient
   private var nodes: [Int32] = []
-  /// By connection, where it has asked for others than the application's stream sockets.
+  /// The socket kind that each connection has requested, if it is not the application's stream sockets.
   private var kinds: [Int32: InsideSocketKind] = [:]
-  /// The process that is admitted once, where users cannot be told apart.
+  /// The PID allowed to connect once, for when a user namespace makes the peer's user indistinguishable.
   private let expected = Mutex<pid_t?>(nil)
   private static let unmappedUser: uid_t = 65_534
 
@@ -138,7 +138,7 @@ private final class SocketMaker: @unchecked Sendable {
     }
   }
 
-  /// Whoever gets these sockets has the application's calls, and speaks as the application.
+  /// Checks the peer, since whoever gets these sockets receives the application's calls and can impersonate it.
   private func admit(_ node: consuming Socket) {
     guard let peer = try? node.peerCredentials(), isNode(peer) else { return }
     nodes.append(node.release())
@@ -153,8 +153,8 @@ private final class SocketMaker: @unchecked Sendable {
     }
   }
 
-  /// Only root does without a user namespace, in which all other users have one number. Asked each time: at boot the node's socket,
-  /// which tells its user, comes later than this process.
+  /// Whether the node's user id is visible here. Except for root, a user namespace maps all other users to one id. Not cached: at
+  /// boot the node's socket, which reveals its user, appears after this process starts.
   private var seesNodesUser: Bool {
     guard let owner = client.owner, owner != Self.unmappedUser else { return false }
     return geteuid() == 0 || geteuid() == owner
@@ -175,7 +175,7 @@ private final class SocketMaker: @unchecked Sendable {
       return true
     }
     if count == 0 {
-      // No copy stays here: SYNs would go on waiting in the queue of a node that has died.
+      // Keep no copy of this socket, or SYNs would stay queued for a node that has died.
       let netlink = [cl_queue_socket()].filter { $0 >= 0 }
       defer { for socket in netlink { close(socket) } }
       let listeners = ListenerTable()
@@ -194,7 +194,7 @@ private final class SocketMaker: @unchecked Sendable {
     let socket = kind == .netfilter ? cl_queue_socket() : isStream ? cl_socket_stream(family) : cl_socket_datagram(family)
     guard socket >= 0 else { return nil }
     if kind == .netfilter { return socket }
-    // Lets the node call from a client's address.
+    // A transparent socket lets the node connect with the original client's source address.
     if isStream { _ = cl_set_transparent(socket, family) }
     if cl_set_mark(socket, PrivateNetwork.mark) == 0 { return socket }
     close(socket)

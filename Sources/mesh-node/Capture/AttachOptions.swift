@@ -6,12 +6,12 @@ import Primitives
 
 /// The options of `attach` that describe a workload, as a unit passes them on.
 struct AttachOptions {
-  /// Those of `run` that are not about starting a command.
+  /// The options of `run` that are not about starting a command.
   static let all = Command.run.options.filter { !["capture", "cgroup", "user", "stop-timeout", "forward"].contains($0.name) }
 
-  /// The cluster file and the node.
+  /// The options that name the cluster file and the node.
   let place: [String]
-  /// With `place`.
+  /// The options for `run`, including those in `place`.
   let run: [String]
   let request: WorkloadRequest
   /// Where the node connects to the application.
@@ -35,7 +35,7 @@ struct AttachOptions {
 }
 
 extension Arguments {
-  /// Attaching again replaces all other options, but opens no port that `adopt` has kept closed.
+  /// Re-attaching replaces all options, except that ports which `adopt` kept private stay private.
   func keepingPrivatePorts(of earlier: OptionsFile) -> Arguments {
     let given = allValues("label")
     let kept = earlier.privatePortLabels.filter { label in !given.contains { $0.hasPrefix(label.prefix { $0 != "=" } + "=") } }

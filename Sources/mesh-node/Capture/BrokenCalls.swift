@@ -9,12 +9,12 @@ struct BrokenCalls {
   private typealias Service = (namespace: String, name: String)
 
   private let edges: [EdgeTraffic]
-  /// Those that have lasting connections from this host's units, none of which goes to a service's name.
+  /// The service graph edges whose long-lived connections from this host's units all go by address, not service name.
   private let byAddress: Set<EdgeTraffic>
   /// The namespaces in which a caller needs an identity.
   private let guarded: Set<String>
 
-  /// Without a running node it knows none.
+  /// Without a running node, no calls are known.
   init(client: AdminClient?) {
     edges = ((try? client?.call(AdminAPI.traffic))?.edges ?? []).filter(\.mutualTLS)
     let services = edges.isEmpty ? [] : (try? client?.call(AdminAPI.services)) ?? []
@@ -67,13 +67,13 @@ extension EdgeTraffic {
   fileprivate var caller: (namespace: String, name: String) { (sourceNamespace, source) }
   fileprivate var called: (namespace: String, name: String) { (destinationNamespace, destination) }
 
-  /// The members of a cluster call each other one by one, which a name cannot do.
+  /// Members of an application cluster call each other individually by address, which a service name cannot replace.
   ///
   /// - Parameter peers: the other ends of the caller's open connections.
   fileprivate func goesByAddress(_ peers: Set<SocketAddress>, among services: [ServiceInfo]) -> Bool {
     let named = services.filter { ($0.namespace, $0.name) == called }
     let virtual = Set(named.compactMap { $0.address.flatMap { IPAddress($0) } })
-    // By port, as the server that the caller has chosen may be detached already, and a further name has its own address.
+    // Match by port, since the caller's chosen server may already be detached, and an additional name has its own address.
     let ports = Set(named.flatMap(\.endpoints).compactMap { try? SocketAddress(parsing: $0.address).port })
     let addresses = peers.filter { $0.port.map(ports.contains) == true || $0.ip.map(virtual.contains) == true }.compactMap(\.ip)
     return !addresses.contains(where: \.isVirtual) && (caller == called || !addresses.isEmpty)

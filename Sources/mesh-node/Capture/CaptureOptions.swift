@@ -1,7 +1,7 @@
 import Admin
 import Capture
 
-/// `run --capture`
+/// The values of `run --capture`.
 enum CaptureMode: String {
   case host, `private`
 
@@ -10,7 +10,7 @@ enum CaptureMode: String {
     self = mode
   }
 
-  /// nil without that option. Options that would have no effect are refused.
+  /// Returns nil without `--capture`. Throws for options that would have no effect.
   init?(_ arguments: Arguments) throws(UsageError) {
     let mode = try arguments.value("capture").map(CaptureMode.init(named:))
     let hasCommand = arguments.trailing?.isEmpty == false
@@ -67,6 +67,6 @@ struct CaptureOptions {
 }
 
 extension GuardedPorts {
-  /// Nil for a command that no unit of the mesh has started.
+  /// The value passed in the environment; nil unless one of the mesh's systemd units started this command.
   static var inEnvironment: GuardedPorts? { currentEnvironment()[variable].flatMap(GuardedPorts.init) }
 }

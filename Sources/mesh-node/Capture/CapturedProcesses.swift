@@ -8,7 +8,7 @@ struct CapturedProcesses {
   /// The control group that this process has left for a new one.
   private var formerGroup: ControlGroup?
 
-  /// Processes that something else starts.
+  /// Selects the processes that the arguments name, which this command does not start itself.
   init(namedBy arguments: Arguments) throws {
     switch (arguments.value("cgroup"), arguments.value("user")) {
     case (let path?, nil): selector = .controlGroup(try ControlGroup(path))
@@ -17,8 +17,8 @@ struct CapturedProcesses {
     }
   }
 
-  /// Moves this process into a control group of the workload's own, which its command then inherits: a socket keeps the group in
-  /// which it was made.
+  /// Moves this process into a dedicated cgroup before its command starts and inherits it, since a socket stays in the cgroup in
+  /// which it was created.
   init(startedFor request: WorkloadRequest, as user: HostUser?) {
     let own = ControlGroup(ofProcess: getpid())
     do throws(CaptureError) {

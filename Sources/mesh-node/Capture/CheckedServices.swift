@@ -2,7 +2,7 @@ import Admin
 import Capture
 import Primitives
 
-/// The services of `--service-check` that workloads belong to which are about to be detached.
+/// The `--service-check` services that contain workloads which are about to be detached.
 struct CheckedServices {
   private let client: AdminClient?
   private let before: [ServiceInfo]
@@ -26,7 +26,7 @@ struct CheckedServices {
     }
   }
 
-  /// For when the workloads have gone: the names that have none left.
+  /// The services left without any workload. Read this after the workloads have gone.
   var emptied: [(namespace: String, name: String)] {
     let now = before.isEmpty ? [] : (try? client?.call(AdminAPI.services)) ?? []
     return Self.endpoints(of: before).map { ($0.service.namespace, $0.service.name) }.filter { name in

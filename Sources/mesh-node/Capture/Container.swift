@@ -39,7 +39,7 @@ final class Container {
     return own.first { !$0.isV6 } ?? own.first ?? .loopback
   }
 
-  /// Before the routes of capture are added.
+  /// Call this before the capture routes are added.
   func request(isOfProject: Bool) -> ContainerRequest {
     // Connecting a datagram socket sends nothing. These addresses are reserved, so only a default route leads there.
     let far: IPAddress = address.isV6 ? .v6(high: 0x3FFF_0FFF_0000_0000, low: 1) : .v4(0xC612_FFFE)

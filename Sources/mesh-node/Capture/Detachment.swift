@@ -2,7 +2,7 @@ import Admin
 import Capture
 import Primitives
 
-/// `detach`
+/// Implements `mesh-node detach`.
 struct Detachment {
   let units: [AttachedUnit]
   let containers: [AttachedContainers]

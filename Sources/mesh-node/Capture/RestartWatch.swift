@@ -1,24 +1,22 @@
 import Admin
-import Capture
-import Networking
 
 /// Waits until a program that has just been attached works as it did before.
 struct RestartWatch {
-  /// What the program lacks, in words that follow its name.
+  /// What the program still lacks, as a phrase to follow its name in a message.
   enum Lack {
     case awaited(String)
-    /// It may be gone for a harmless reason.
+    /// Something is missing, but possibly for a harmless reason.
     case doubtful(String)
     case final(String)
   }
 
   static let usualTimeout: Duration = .seconds(120)
   private static let doubtTimeout: Duration = .seconds(15)
-  /// Each look reads the kernel's whole table of connections.
+  /// Each poll reads the kernel's whole connection table.
   private static let interval: Duration = .milliseconds(400)
 
   let program: String
-  /// The arguments of `detach`.
+  /// The arguments for `detach` that undo the attachment.
   let undo: String
   let timeout: Duration
 

@@ -9,7 +9,7 @@ enum SavedFirewall {
     let ruleset: SavedRuleset
   }
 
-  /// Of Debian's and Red Hat's nftables.service.
+  /// The files that nftables.service loads on Debian and Red Hat.
   private static let usualPaths: [String] = ["/etc/nftables.conf", "/etc/sysconfig/nftables.conf"]
   /// Block lists of whole countries have some megabytes.
   private static let bytesMax: Int = 256 << 20
@@ -44,13 +44,13 @@ enum SavedFirewall {
     return results
   }
 
-  /// Those with tables of the mesh, among these and all that they include.
+  /// The files that contain the mesh's tables, among these paths and everything that they include.
   private static func files(from paths: [String]) -> [File] {
     var pending = paths
     var seen = Set<String>()
     var found = [File]()
     while let written = pending.popLast(), seen.count < filesMax {
-      // A link must stay one.
+      // Resolve the path, so that rewriting the file does not replace a symbolic link.
       guard let path = resolvedPath(written) else { continue }
       guard seen.insert(path).inserted, let bytes = try? readFile(path, bytesMax: bytesMax) else { continue }
       let ruleset = SavedRuleset(bytes)

@@ -3,7 +3,7 @@ import Glibc
 
 /// systemctl(1)
 enum Systemctl {
-  /// As sd_booted(3) tells it.
+  /// Whether the host runs systemd, by the same test as sd_booted(3).
   static var isRunning: Bool { access("/run/systemd/system", F_OK) == 0 }
 
   static func run(_ arguments: String...) throws { try run(arguments) }

@@ -4,7 +4,7 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// `attach UNIT`, which `adopt` carries out too.
+/// Implements `attach UNIT`, which `adopt` also uses.
 struct UnitAttacher {
   private let unit: AttachedUnit
   private let facts: UnitFacts
@@ -21,7 +21,7 @@ struct UnitAttacher {
     sockets = try unit.openSockets()
     unit.sockets = sockets.map { $0["Id"] }
     workload = try AttachOptions(arguments, defaults: ["--service=\(unit.serviceName)"] + Self.socketDefaults(facts, arguments))
-    // An HTTP server gains more from being withdrawn before it stops. A template has no start or stop to follow.
+    // Keep only a TCP service registered after it stops; HTTP is better drained first. A template has no start or stop.
     let outlivesService = facts.leavesProcesses && workload.request.protocol == "tcp"
     // A health check that connects would start a service that was stopped.
     let sleepsBehindSockets =
@@ -73,7 +73,7 @@ struct UnitAttacher {
     try unit.attach(options)
   }
 
-  /// Returns when the unit answers where it did before.
+  /// Restarts the unit, and returns once it responds on the same ports as before.
   ///
   /// - Parameter probes: those that got a response before.
   func restart(within timeout: Duration, probes: [HTTPProbe] = []) async throws {
@@ -113,7 +113,7 @@ struct UnitAttacher {
 
   private var activeSockets: [String] { sockets.filter { $0["ActiveState"] == "active" }.map { $0["Id"] } }
 
-  /// Those with a listener from outside the slice, which no declared port covers.
+  /// The socket units that have a listener outside the unit's slice on a port that is not declared.
   private var unguardedSockets: [String] {
     let foreign = (ListenerTable.ofThisHost.entries() ?? []).filter { listener in
       let isDeclared = request.ports.contains(listener.port) && listener.accepts(at: workload.address)
@@ -124,7 +124,7 @@ struct UnitAttacher {
     return sockets.filter { !places.isDisjoint(with: $0.listeners) }.map { $0["Id"] }.filter(activeSockets.contains)
   }
 
-  /// A program that finds IPv6 closed goes on by IPv4.
+  /// Blocked IPv6 alone is only a warning, since programs fall back to IPv4.
   private static func tryFirewall() throws {
     guard let blocked = try? RedirectProbe.ofHost.blockedAddressesBeforeCapture(), !blocked.isEmpty else { return }
     let message = "\(RedirectProbe.finding(about: blocked, in: "this host"))\n\(RedirectProbe.remedy(for: blocked))"
@@ -140,7 +140,7 @@ struct UnitAttacher {
     unit.kind == .service ? ProcessSockets.listeners(where: unit.runs) : facts.listeners
   }
 
-  /// A socket unit says where it listens.
+  /// Derives default options from the addresses on which a socket unit listens.
   private static func socketDefaults(_ facts: UnitFacts, _ arguments: Arguments) -> [String] {
     let wanted = arguments.value("port") == nil ? nil : (try? WorkloadRequest(arguments, defaultService: ""))?.port
     let addresses = facts.listeners.filter { wanted == nil || $0.port == wanted }.compactMap(\.ip)
@@ -196,6 +196,6 @@ struct UnitAttacher {
 extension IPAddress {
   var isVirtual: Bool { AddressBlock.virtual.contains { $0.contains(bytes) } }
 
-  /// What a name means without the mesh.
+  /// The addresses that a name resolves to without the mesh.
   static func siteAddresses(of name: String) -> [IPAddress] { ((try? lookUp(name)) ?? []).filter { !$0.isVirtual } }
 }

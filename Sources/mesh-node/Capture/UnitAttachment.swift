@@ -14,7 +14,7 @@ extension AttachedUnit {
     guard let triggered = facts.triggeredService else {
       throw CommandFailure("\(unit) starts no service, but \(facts["Triggers"]): attach the services themselves")
     }
-    // Its name goes into files, like that of the unit.
+    // Validate the service's name, which is written into files like the unit's name.
     _ = try AttachedUnit(triggered.replacing("@.", with: "."))
     service = triggered
     return facts
@@ -63,7 +63,7 @@ extension AttachedUnit {
       throw CommandFailure("\(path) was not written by mesh-node: give it another name")
     }
     for path in writtenPaths where files[path] == nil { try UnitFile.remove(path) }
-    // First the options, by which `detach` finds the rest; last the drop-in, which puts the others to use.
+    // Write the options file first, since `detach` finds the rest through it, and last the drop-in that activates them.
     let order = [optionsFile.path] + files.keys.filter { $0 != optionsFile.path && $0 != dropInPath } + [dropInPath]
     for path in order { try UnitFile.write(files[path] ?? "", to: path) }
     try Systemctl.run("daemon-reload")
@@ -71,7 +71,7 @@ extension AttachedUnit {
       try Self.detach([self])
       throw CommandFailure(problem)
     }
-    // Nothing else would end the registration of an earlier attachment.
+    // Stop an earlier attachment's persistent registration, which nothing else would end.
     if !isPersistent, hasPersistentRegistration { try Systemctl.run("stop", persistentService) }
   }
 
@@ -106,7 +106,7 @@ extension AttachedUnit {
       _ = try? Systemctl.run("restart", workloadService)
       for unit in reopened + running { try Systemctl.run("start", unit) }
     case .service:
-      // In one transaction, which keeps their order.
+      // Restart the units in one systemd transaction, which preserves their ordering.
       try Systemctl.run(["restart"] + activeUnits + (isPersistent ? [persistentService] : []))
     case .socket where !isTemplate: try Systemctl.run("try-restart", workloadService, service)
     case .socket, .timer: try Systemctl.run("try-restart", workloadService)
@@ -124,7 +124,7 @@ extension AttachedUnit {
 
   /// The units keep running, outside the mesh. They are withdrawn together, as each withdrawal may take seconds.
   static func detach(_ units: [AttachedUnit]) throws {
-    // First, or a service would be stopped with a workload that it requires.
+    // Remove the files first, or systemd would stop a service along with the workload unit that it requires.
     for path in units.flatMap(MaintenanceHold.paths) + units.flatMap(\.writtenPaths) { try UnitFile.remove(path) }
     if Systemctl.isRunning, !units.isEmpty {
       try Systemctl.run("daemon-reload")
@@ -133,7 +133,7 @@ extension AttachedUnit {
     for unit in units { try UnitFile.remove(unit.optionsFile.path) }
   }
 
-  /// Those of this host that systemd has started, with the instances of a template in its place.
+  /// This host's attached units that systemd has started, with each template replaced by its instances.
   static var running: [AttachedUnit] {
     guard Systemctl.isRunning else { return [] }
     return all.flatMap { $0.units { !["inactive", "failed"].contains($0) } }.compactMap { try? AttachedUnit($0) }

@@ -9,7 +9,7 @@ enum UnitFile {
     try replaceFile(path, with: Array(text.utf8), mode: 0o644)
   }
 
-  /// With its directory, when that is empty then.
+  /// Removes the file, and its directory if that becomes empty.
   static func remove(_ path: String) throws {
     guard unlink(path) == 0 || errno == ENOENT else { throw CommandFailure("cannot remove \(path): \(errorText(errno))") }
     rmdir(directory(of: path))

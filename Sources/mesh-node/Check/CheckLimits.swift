@@ -1,17 +1,17 @@
 /// Thresholds and bounds of `mesh-node check`.
 enum CheckLimits {
-  /// Of a file in /proc or /etc, which has some lines.
+  /// The most bytes read from a file in /proc or /etc, which normally has only a few lines.
   static let fileBytesMax = 1 << 20
-  /// For connecting to other nodes: as long as the proxy waits.
+  /// The timeout for connecting to other nodes, the same as the proxy's.
   static let connectTimeout: Duration = .seconds(3)
   /// Nodes that are tried at once, two ports each: well below the usual limit of 1,024 open files.
   static let peersAtOnce = 200
-  /// A full table drops new connections of the whole host.
+  /// The warning threshold for conntrack usage. A full table drops new connections for the whole host.
   static let conntrackPercentMax = 80
-  /// Below this a voter stops voting.
+  /// The free disk space below which a Raft voter stops voting.
   static let diskMebibytesMin = 1
   /// Room for the largest configuration with its log and snapshot.
   static let diskMebibytesAdvised = 1_024
-  /// The reasons that `check` gives for hardening, in one line; `harden` shows all.
+  /// The most hardening findings that `check` lists in its one line; `harden` shows all.
   static let openFindingsShown = 3
 }

@@ -14,7 +14,7 @@ struct CheckResult: Encodable {
   /// Why it matters.
   var consequence: String?
   var remedy: String?
-  /// Where the finding is one of the problems that `top` and `mesh_problems` have.
+  /// The problem code, if the finding is one that `top` and `mesh_problems` also report.
   var code: String?
 
   static func ok(_ area: Area, _ finding: String) -> CheckResult { CheckResult(area: area, outcome: .ok, finding: finding) }
@@ -37,7 +37,7 @@ struct CheckResult: Encodable {
     return result
   }
 
-  /// The results by area, and their sum.
+  /// Formats the results by area, followed by a summary.
   static func report(_ results: [CheckResult], listsPasses: Bool) -> [String] {
     let sections = Area.allCases.flatMap { area -> [String] in
       let lines = results.filter { $0.area == area && (listsPasses || $0.outcome != .ok) }.flatMap(\.lines)

@@ -8,7 +8,7 @@ enum ClusterChecks {
   /// - Parameter others: of the node, whose notes may say the same as a warning.
   static func added(to others: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
     var results = others
-    // Earlier versions do not have the route.
+    // Ignore errors, since older nodes lack this admin endpoint.
     let found = try? client.call(AdminAPI.reachability)
     if let problem = found?.problem {
       results.removeAll { $0.code == Problem.Code.nodeUnreachable.rawValue && $0.finding == problem }
@@ -18,7 +18,7 @@ enum ClusterChecks {
     } else if let nodes = found?.reachedFrom, !nodes.isEmpty {
       results.append(.ok(.peers, "this node is reached from \(nodes.joined(separator: ", "))"))
     }
-    // A site that is not connected is among the node's notes.
+    // A disconnected site is already reported in the node's notes.
     for site in (try? client.call(AdminAPI.sites))?.sites ?? [] where site.relation != "guest" {
       if let time = site.roundTripMilliseconds {
         results.append(.ok(.peers, "site \(site.name) is connected, round trip \(time) ms"))
@@ -30,7 +30,7 @@ enum ClusterChecks {
     return results
   }
 
-  /// For a node that has never run. One that runs says among its notes whether the cluster still needs the files.
+  /// Only for a node that has never run. A running node reports in its notes whether the cluster still needs the files.
   static func firstConfiguration(of file: ClusterFile, on node: ClusterFile.Node) -> [CheckResult] {
     guard !fileExists("\(file.dataDirectory(of: node))/node.json"), let problem = SeedConfiguration.readingProblem(of: file)
     else { return [] }
@@ -41,7 +41,7 @@ enum ClusterChecks {
     ]
   }
 
-  /// What restores the cluster when all its hosts are lost.
+  /// Tells the user what to keep in order to restore the cluster after losing all hosts.
   static func whatToKeep(secretAt path: String) -> String {
     "keep a copy of \(path) and regular backups (mesh-node cluster backup FILE) away from the cluster's hosts"
   }

@@ -4,7 +4,7 @@ import Glibc
 import Primitives
 import Problems
 
-/// Compares the attached containers of this host with their workloads. It also finds what a follower that does not run cannot report.
+/// Compares this host's attached containers with their workloads. It works even if `ContainerFollower` is not running.
 enum ContainerChecks {
   static func added(to results: [CheckResult], _ client: AdminClient) -> [CheckResult] {
     let attached = AttachedContainers.all

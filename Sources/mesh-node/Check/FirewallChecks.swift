@@ -1,4 +1,5 @@
 import Capture
+import Networking
 import Problems
 
 /// Tries whether the host's firewall lets captured calls pass. Whether other nodes get through shows only on their hosts.
@@ -11,7 +12,7 @@ enum FirewallChecks {
     let tables = listing.split(whereSeparator: \.isWhitespace)
     let captures = tables.contains { $0.hasPrefix(HostRules.ownedTablePrefix) }
     var results = [firewalld].compactMap(\.self) + filtersOfUnits
-    // The kernel removes an owned table with its node; the base table stays.
+    // The kernel removes the node's own nftables table when the process exits, but the base table stays.
     if !captures, tables.contains(HostRules.baseTableName[...]) {
       results.append(
         .warning(
@@ -30,7 +31,13 @@ enum FirewallChecks {
 }
 
 extension FirewallChecks {
-  /// A filter of systemd holds only for its unit's sockets, so no connection of another process can try it.
+  /// Whether the problem is outdated. The node tests the firewall only occasionally, so a rule may have been fixed since.
+  static func refutes(_ problem: Problem) -> Bool {
+    problem.code == .captureBlocked && problem.probed == true
+      && (try? RedirectProbe.ofHost.blockedAddressesBeforeCapture()) == []
+  }
+
+  /// A systemd filter applies only to its unit's sockets, so no other process can test it by connecting.
   private static var filtersOfUnits: [CheckResult] {
     guard Systemctl.isRunning else { return [] }
     return AttachedUnit.all.compactMap { try? $0.filters().obstacle }.map {

@@ -9,7 +9,7 @@ struct FirewalldChecks {
   private typealias Port = (number: UInt16, transport: FirewalldZone.Transport)
 
   private let zones: [FirewalldZone]
-  /// What holds after a reload or a reboot.
+  /// The zones that apply after a reload or a reboot.
   private let permanentZones: [FirewalldZone]
   private let defaultZone: String
 
@@ -43,7 +43,7 @@ struct FirewalldChecks {
     }
   }
 
-  /// The remedy names ports. With a service of the package in a zone, firewalld would fail once the package is removed.
+  /// The remedy lists ports, since a zone using the package's firewalld service would break when the package is removed.
   ///
   /// - Parameter names: the zones of which one has to admit the ports; the remedy is for the first.
   private func warning(about ports: [Port], in names: [String], why: String) -> CheckResult? {

@@ -1,10 +1,10 @@
 import Admin
 
-/// Names what is still open on this node. Only warnings: a cluster that is not hardened works as it always did.
+/// Reports the security gaps that remain on this node. These are only warnings, since hardening is optional.
 enum HardeningChecks {
   /// - Parameter others: of the node, whose notes name refused objects, too.
   static func added(to others: [CheckResult], _ client: AdminClient) -> [CheckResult] {
-    // Earlier versions do not have the route.
+    // Ignore errors, since older nodes lack this admin endpoint.
     guard let report = try? client.call(AdminAPI.hardening, query: "scope=node") else { return others }
     let state: CheckResult =
       report.hardened

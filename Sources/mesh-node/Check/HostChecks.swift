@@ -11,7 +11,7 @@ enum HostChecks {
     return captureFeatures + others.compactMap(\.self)
   }
 
-  /// Warnings only: applications that use `http_proxy` need none of them.
+  /// Checks the features needed for traffic capture. Only warnings, since applications that use `http_proxy` need none.
   private static var captureFeatures: [CheckResult] {
     let why = "applications cannot be captured without it"
     var results: [CheckResult] = []
@@ -88,7 +88,7 @@ enum HostChecks {
       consequence: "a node with a full disk takes no part in changes", remedy: "make room, or choose another dataDirectory")
   }
 
-  /// For a node that is started from this shell. A node that runs reports its own limit.
+  /// Checks the open files limit that a node started from this shell would get. A running node reports its own.
   static var openFiles: CheckResult {
     OpenFiles.warning.map { .warning(.resources, $0) } ?? .ok(.resources, "the limit of open files is high enough")
   }

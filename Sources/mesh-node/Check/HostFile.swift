@@ -2,7 +2,7 @@ import Cluster
 
 /// Small files of /proc and /etc.
 enum HostFile {
-  /// Without comment lines and the last line end; nil when it cannot be read.
+  /// The file's text without comment lines or the final newline; nil if it cannot be read.
   static func text(_ path: String) -> String? { lines(path)?.joined(separator: "\n") }
 
   static func number(_ path: String) -> Int? { text(path).flatMap { Int($0) } }

@@ -3,14 +3,14 @@ import Networking
 import Nodes
 import Primitives
 
-/// Checks of this host's ports, and of the way to other nodes.
+/// Checks of this host's ports, and of connectivity to other nodes.
 enum NetworkChecks {
   struct Peer {
     var name: String
     var address: String
   }
 
-  /// For a node that does not run.
+  /// Checks that a stopped node's ports are free.
   static func freePorts(_ ports: MeshPorts, at ip: IPAddress) -> [CheckResult] {
     let numbers = [ports.mesh, ports.link, ports.metrics, ports.health]
     var errors: [SystemError] = []
@@ -35,7 +35,7 @@ enum NetworkChecks {
       return .ok(.dns, "\(name) resolves to \(try IPAddress.lookUp(name).map { "\($0)" }.joined(separator: ", "))")
     } catch {
       return .error(
-        .dns, error.message, why: "it cannot be called by name",
+        .dns, "\(error)", why: "it cannot be called by name",
         fix: "check the name and the servers in /etc/resolv.conf; names of the mesh resolve only in captured workloads")
     }
   }

@@ -11,7 +11,7 @@ enum NodeChecks {
 
   static func all(_ client: AdminClient, of node: ClusterFile.Node, ports: MeshPorts) throws -> [CheckResult] {
     let status = try client.call(AdminAPI.status)
-    // To such a node all others look dead, and the remedies for that would do harm.
+    // To a node that is not a member, all others look dead, and the remedies for that would do harm.
     if ProblemChecks.problems(of: status).contains(where: { $0.code == .notAMember }) {
       return [readiness(status)] + ProblemChecks.ofNode(status)
     }
@@ -48,7 +48,7 @@ enum NodeChecks {
         .node, "the cluster has not begun", why: "its first election needs all of the voters \(voters)",
         fix: refusal == nil ? "start \(awaited); where a node runs already, look at its log" : "see the refusal below")
     }
-    // A problem without a remedy of its own is that of missing voters.
+    // The only outage problem without its own remedy is that of missing voters.
     let remedy = outage.map { $0.remedy == nil && refusal == nil ? $0.code.entry.remedy : "see the findings below" }
     return .error(
       .node, "this node reaches no leader that has a majority of the voters \(voters)", why: "nothing can be changed here",
@@ -95,7 +95,7 @@ enum NodeChecks {
           fix: lacksRights
             ? "run it as the package does, with \(grant)AF_PACKET among RestrictAddressFamilies" : "see: mesh-node status")
       }
-      // A problem is among the node's notes.
+      // A problem with the VIP is already reported in the node's notes.
       guard holding.holder != nil, holding.problem == nil else { return nil }
       guard holding.standby.isEmpty else {
         return .ok(.node, "\(holding.text); standby: \(holding.standby.joined(separator: ", "))")
@@ -106,7 +106,7 @@ enum NodeChecks {
     }
   }
 
-  /// One that follows no change is among the node's problems, too.
+  /// A replaced process that cannot follow changes is also reported among the node's problems.
   private static func replacedProcesses(_ status: NodeStatus) -> [CheckResult] {
     let all = status.replacedProcesses ?? []
     let results: [CheckResult] = all.map { one in

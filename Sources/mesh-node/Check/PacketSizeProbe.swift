@@ -2,9 +2,9 @@ import CLinux
 import Glibc
 import Networking
 
-/// Finds a path that takes connections and loses packets of full size. The peer's kernel acknowledges them, so its node may be busy.
+/// Detects MTU black holes: paths that connect but drop full-size packets. The peer's kernel ACKs even if its node is busy.
 final class PacketSizeProbe {
-  /// The beginning of a TLS record, for whose rest a node waits. It fills a jumbo frame.
+  /// An incomplete TLS record, so the node waits for the rest. It fills a jumbo frame.
   private static let message: [UInt8] = [22, 3, 1, 0x3F, 0] + [1, 0, 0x3E, 0xFC] + [UInt8](repeating: 0, count: 9_000)
   private static let pollMilliseconds: Int32 = 10
 
@@ -18,7 +18,7 @@ final class PacketSizeProbe {
     var open = addresses.compactMap { address in (try? PacketSizeProbe(address)).map { (address: address, probe: $0) } }
     let deadline = ContinuousClock.now + time
     while !open.isEmpty, ContinuousClock.now < deadline {
-      // No event tells of an acknowledgement.
+      // Poll, since no event signals a TCP acknowledgement.
       _ = poll(nil, 0, pollMilliseconds)
       open.removeAll { $0.probe.advance() }
     }

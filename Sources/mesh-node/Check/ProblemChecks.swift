@@ -5,7 +5,7 @@ import Problems
 
 /// The problems that the node and the mesh know of, as lines of `check`.
 enum ProblemChecks {
-  /// A node of an earlier version has only sentences.
+  /// Nodes of earlier versions report only messages, without problem codes.
   static func problems(of status: NodeStatus) -> [Problem] {
     let beginnings: [(String, Problem.Code)] = [
       ("this node is no member", .notAMember), ("the clock of", .clockSkew), ("gossip by UDP", .gossipFailure),
@@ -15,9 +15,10 @@ enum ProblemChecks {
       ?? status.notes.map { note in Problem(beginnings.first { note.hasPrefix($0.0) }?.1 ?? .other, note, severity: .warning) }
   }
 
-  /// Only what makes calls fail at this node fails the check. Ports and guards have checks of their own.
+  /// Only problems that break calls at this node fail the check. Ports and access controls are checked separately.
   static func ofNode(_ status: NodeStatus) -> [CheckResult] {
-    let results = problems(of: status).filter { ![.openGuard, .missingPrivileges].contains($0.code) }.map { problem in
+    let current = problems(of: status).filter { !FirewallChecks.refutes($0) }
+    let results = current.filter { ![.openGuard, .missingPrivileges].contains($0.code) }.map { problem in
       var line = result(problem)
       if problem.code == .strangerOnPort { line.consequence = strangers(at: status) }
       return line
@@ -34,9 +35,9 @@ enum ProblemChecks {
     .coded(problem.code)
   }
 
-  /// Adds what `top` shows and `results` lack, as warnings: a script that checks this host must not fail for another.
+  /// Adds the other problems in `top` as warnings, so that checking this host does not fail because of another host.
   static func addingMesh(to results: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
-    // A worker node reads no reports of others.
+    // A worker node may not read other nodes' reports.
     guard status.nodeClass != "worker", let problems = try? client.call(AdminAPI.traffic).problems else { return results }
     let foundHere = Set(
       [Problem.Code.noQuorum, .nodeDown, .nodeRefused, .nodeLagging, .singleVoter, .openGuard].map(\.rawValue))
@@ -49,7 +50,7 @@ enum ProblemChecks {
       + lacking.map { CheckResult(area: .mesh, outcome: .warning, finding: $0.message, remedy: $0.remedy, code: $0.code) }
   }
 
-  /// Only root sees the processes of other users, so the node cannot name them.
+  /// Names the other processes that hold the ports. The node cannot, since only root sees other users' processes.
   private static func strangers(at status: NodeStatus) -> String {
     let ports = Set((status.stoppedUnits ?? []).flatMap(\.ports))
     let found = Dictionary(

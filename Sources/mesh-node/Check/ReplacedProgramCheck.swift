@@ -2,7 +2,7 @@ import Cluster
 import Glibc
 import Primitives
 
-/// An upgrade reloads the node, but not the units that hold its attachments.
+/// Finds attachment units that still run the old binary, since an upgrade reloads only the node.
 enum ReplacedProgramCheck {
   static var results: [CheckResult] {
     guard let own = program(of: "self") else { return [] }

@@ -3,10 +3,10 @@ import MeshObjects
 import Primitives
 
 extension AdminClient {
-  /// Other writers may win this often in a row. Each loss costs a few milliseconds.
+  /// The most consecutive write conflicts to retry. Each costs a few milliseconds.
   private static let conflictsMax: Int = 100
 
-  /// Runs a change that depends on what it has read, and again when somebody else has changed the configuration in between.
+  /// Runs a read-modify-write change, and retries it if the configuration was changed in between.
   ///
   /// - Parameter change: reads what it needs, and sends its request with this `expectedRevision`.
   func atOneRevision<Answer>(_ change: (_ revision: UInt64) throws -> Answer) async throws -> Answer {

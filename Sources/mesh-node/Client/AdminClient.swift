@@ -8,9 +8,9 @@ import Primitives
 /// Talks HTTP/1.1 to a node's admin socket: one request a connection, blocking.
 struct AdminClient: Sendable {
   private let own: AdminSocket
-  /// Of all nodes in the cluster file. Only those of this host exist.
+  /// The admin sockets of all nodes in the cluster file. Only those of this host exist.
   private var all: [AdminSocket] = []
-  /// nil: no other node may answer.
+  /// Picks another local node if this one does not respond; nil if falling back is not allowed.
   private var fallback: NodeFallback?
 
   private var socket: AdminSocket { fallback?.socket ?? own }
@@ -19,7 +19,7 @@ struct AdminClient: Sendable {
   var isListening: Bool { socket.isListening }
   var isForbidden: Bool { socket.isForbidden }
   var owner: uid_t? { socket.owner }
-  /// Says why another node answers; nil while none does.
+  /// Explains why the command fell back to another node; nil if it did not.
   var fallbackNote: String? { fallback?.note }
 
   /// A client of the node that the arguments name. Where they name none, a command about the cluster may ask any node of this host.
@@ -46,7 +46,7 @@ struct AdminClient: Sendable {
   func call<Request: Encodable, Response: Decodable>(
     _ route: AdminRoute<Request, Response>, _ body: Request, timeout: Duration = .seconds(10)
   ) throws -> Response {
-    // The node has to refuse and audit the act, not the size of its body.
+    // Send no body, so that the node refuses and audits the action itself instead of rejecting the body's size.
     let bytes = route.permission == .administer && isForbidden ? [] : Array(try JSONEncoder().encode(body))
     return try decode(exchange(route, query: "", body: bytes, timeout: timeout))
   }
@@ -66,7 +66,7 @@ struct AdminClient: Sendable {
     }
   }
 
-  /// Hands the lines of a stream to `handle` until that returns false. When the node fails, the stream of another one takes over.
+  /// Passes each streamed line to `handle` until it returns false. If the node fails, the stream resumes on another.
   ///
   /// - Parameters:
   ///   - what: the stream's name in an error.
@@ -102,7 +102,7 @@ struct AdminClient: Sendable {
 
   init(own: AdminSocket) { self.own = own }
 
-  /// For a request that must not wait in the socket of a frozen node, which would carry it out long after the user has given up.
+  /// Checks that the node responds first. A frozen node would run a queued request long after the user has given up.
   func awaitAnswer() throws(CommandFailure) {
     guard isListening, !socket.answers(within: .seconds(3)) else { return }
     Terminal.errorLine("waiting for node \(node), which does not answer …")
@@ -141,7 +141,7 @@ struct AdminClient: Sendable {
 
   @discardableResult private func fallBackIfSilent() -> Bool { fallback?.replaceIfSilent(socket, among: all) ?? false }
 
-  /// By path, for Envoy's admin socket; routes of a node go through `call`.
+  /// Sends a raw request by path, for Envoy's admin socket. Requests to a node use `call` instead.
   func exchange(_ method: String, _ path: String, body: [UInt8], timeout: Duration) throws -> HTTPResponse {
     let connection = try send(method, path, body: body, timeout: timeout)
     do {
@@ -161,7 +161,7 @@ struct AdminClient: Sendable {
     }
   }
 
-  /// As kubectl does (RFC 7234 5.5, code 299).
+  /// Prints the response's `Warning` headers, as kubectl does (RFC 7234 5.5, code 299).
   private static func printWarnings(of response: HTTPResponse) {
     for field in response.headers where field.name == "warning" && field.value.hasPrefix("299 ") {
       guard let text = field.value.split(separator: "\"").dropFirst().first else { continue }

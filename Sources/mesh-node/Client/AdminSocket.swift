@@ -34,12 +34,12 @@ struct AdminSocket: Sendable {
     return stat(usablePath, &status) == 0 ? status.st_uid : nil
   }
 
-  /// Whether some process has the socket, answering or not.
+  /// Whether a process is listening on the socket, even if it does not respond.
   var isListening: Bool { (try? connected(timeout: .seconds(1))) != nil }
 
   /// A frozen process still accepts connections, so only an answer shows that the node works.
   func answers(within timeout: Duration) -> Bool {
-    // The node may refuse this user the question, and would audit that.
+    // Skip the probe request, which the node might refuse and audit for this user.
     guard !isForbidden else { return isListening }
     let probe = try? send(AdminAPI.version.method, AdminAPI.version.path, body: [], timeout: timeout)
     return (try? probe?.readResponse(bodyBytesMax: CommandLineLimits.answerBytesMax)) != nil

@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 
 /// A stream socket whose calls wait, for the one request that a command sends over it.
@@ -29,6 +30,14 @@ final class BlockingConnection {
     self.descriptor = descriptor
     _ = fcntl(descriptor, F_SETFL, 0)
     setTimeout(SO_RCVTIMEO, to: timeout)
+  }
+
+  /// Connects. A `sendTimeout` of zero sets no limit on connecting and sending.
+  convenience init(to address: SocketAddress, timeout: Duration, sendTimeout: Duration = .zero) throws(Failure) {
+    try self.init(family: address.ip.map { $0.isV6 ? AF_INET6 : AF_INET } ?? AF_UNIX, timeout: timeout)
+    setTimeout(SO_SNDTIMEO, to: sendTimeout)
+    let code = address.withSockaddr { connect(descriptor, $0, $1) == 0 ? 0 : errno }
+    guard code == 0 else { throw .system(errno: code ?? ENAMETOOLONG) }
   }
 
   deinit { close(descriptor) }

@@ -4,11 +4,11 @@ import Synchronization
 
 /// Chooses between this folder's cluster file and the installed one, where the user has named none.
 final class ClusterFileChoice: Sendable {
-  /// A command may stop the node by which the choice was made.
+  /// Cached, since a command may stop the node on which the choice was based.
   private let chosen: Mutex<String?> = Mutex(nil)
 
   enum Choice {
-    /// There is no other.
+    /// There is only one cluster file to choose.
     case only(String)
     case local
     /// This folder has a file too, but only the installed node runs.
@@ -31,7 +31,7 @@ final class ClusterFileChoice: Sendable {
     mayMeanDemo = command.traits.contains(.cleansUp) || words.contains { $0.lowercased().contains("bookinfo") }
   }
 
-  /// Tells the user once if there were two to choose from.
+  /// Returns the chosen cluster file, and tells the user once if there were two candidates.
   func path(for scope: Scope) throws(CommandFailure) -> String {
     if let path = chosen.withLock({ $0 }) { return path }
     let choice = Self.choose(for: scope)
@@ -43,7 +43,7 @@ final class ClusterFileChoice: Sendable {
     case .installed where command.fitsEitherCluster || DemoFiles.isDemos(local) && !mayMeanDemo:
       Terminal.errorLine("note: using \(installed), because no node of \(local) runs")
     case .installed:
-      // The clean-up of a demo that has ended must not reach the installed cluster.
+      // A command that cleans up after a finished demo must not fall back to the installed cluster.
       throw CommandFailure(
         """
         no node of \(local) runs, but the installed node does, so it is unclear which cluster you mean

@@ -26,7 +26,7 @@ final class NodeFallback: Sendable {
     return true
   }
 
-  /// For a question whose failure is no news to the user: asks one node after the other, without a probe or a note.
+  /// Tries each node in turn without a probe or a notice, for queries whose failure the user need not know about.
   static func firstAnswer<Answer>(
     among all: [AdminSocket], from node: String?, nodesMax: Int = .max, _ ask: (AdminClient) throws -> Answer
   ) -> Answer? {
@@ -36,7 +36,7 @@ final class NodeFallback: Sendable {
     return nil
   }
 
-  /// Those that exist on this host, beginning with a node's.
+  /// The admin sockets that exist on this host, starting with the given node's.
   private static func inTurn(_ all: [AdminSocket], from node: String?) -> [AdminSocket] {
     let position = all.firstIndex { $0.node == node } ?? 0
     return (all.dropFirst(position) + all.prefix(position)).filter { $0.owner != nil }

@@ -1,8 +1,8 @@
-/// One or two words that users bring from kubectl and istioctl, and the command that does their job.
+/// Maps a command familiar from kubectl or istioctl to the equivalent command here.
 struct Alias: Sendable {
   let spelling: String
   let command: Command
-  /// The words that it puts before the user's own.
+  /// The arguments that the alias inserts before the user's own.
   let implied: [String]
 
   private init(_ spelling: String, for command: Command, adding implied: [String] = []) {
@@ -34,7 +34,7 @@ struct Alias: Sendable {
     kinds.split(separator: " ").map { Alias("get \($0)", for: command) }
   }
 
-  /// The command that lists a kind which is no configuration.
+  /// The command that lists a kind which is not a configuration object.
   static func command(listing kind: String) -> Command? { CommandTree.command(spelled: "get \(kind.lowercased())")?.command }
 
   /// Commands that print a list. They accept `list` after their name, since `token list` and `gateway list` make it a habit.

@@ -5,7 +5,7 @@ struct Arguments: Sendable {
   let command: String
   private(set) var subcommand: Subcommand?
   private(set) var scope: Scope
-  let fallback: NodeFallback = .init()
+  let fallback = NodeFallback()
   let fileChoice: ClusterFileChoice
   private let formats: [String]
   private var flags: Set<String> = []
@@ -40,7 +40,7 @@ struct Arguments: Sendable {
       }
       let (option, attached) = try Self.find(word, in: options, command: command.path)
       guard option.placeholder != nil else {
-        // kubectl says `--dry-run=server`, `--wait=false`.
+        // Accept kubectl's forms with a value, such as `--dry-run=server` and `--wait=false`.
         switch attached {
         case nil, "true": flags.insert(option.name)
         case "server" where option.name == "dry-run", "client" where option.name == "dry-run": flags.insert(option.name)
@@ -71,11 +71,11 @@ struct Arguments: Sendable {
     }
     guard !flag("help") else { return }
     if let word = operands.first, !command.takesOperands { throw Self.surplus(word, command) }
-    // Before the command has changed anything.
+    // Validate the output format now, before the command changes anything.
     if let text = value("output"), !formats.isEmpty, !formats.contains(text) { _ = try format }
   }
 
-  /// Scripts may rely on a command that has always accepted them, so such a command only warns.
+  /// A command that has always accepted other subcommands' options only warns, since scripts may rely on that.
   func reportOptionsOfOtherSubcommands(of command: Command) throws(UsageError) {
     guard let chosen = subcommand ?? command.subcommands.first(where: { $0.isDefault && operands.isEmpty }) else { return }
     for name in command.options.map(\.name) where !chosen.options.contains(name) && (flag(name) || value(name) != nil) {
@@ -98,7 +98,7 @@ struct Arguments: Sendable {
     return (parts[0], parts[1])
   }
 
-  /// A word that means nothing is refused: who wrote it expects something of it.
+  /// An extra argument is an error, since the user expects it to have some effect.
   private static func surplus(_ word: String, _ command: Command) -> UsageError {
     if command.startsProgram { return UsageError("put the application's command after --: -- \(word)") }
     if command.options.contains(where: { $0.name == "filename" }) {
@@ -148,17 +148,9 @@ struct Arguments: Sendable {
   func duration(_ name: String) throws(UsageError) -> Duration? {
     guard let text = value(name) else { return nil }
     let units: [Substring: Double] = ["ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
-    var rest = text[...]
-    var milliseconds = 0.0
-    repeat {
-      let digits = rest.prefix { $0.isASCII && $0.isNumber || $0 == "." }
-      let unit = rest.dropFirst(digits.count).prefix(while: \.isLetter)
-      guard let number = Double(digits), let factor = units[unit] else {
-        throw UsageError("--\(name) is a time such as 500ms, 30s, 2m, 1h or 7d, not '\(text)'")
-      }
-      milliseconds += number * factor
-      rest = rest.dropFirst(digits.count + unit.count)
-    } while !rest.isEmpty
+    guard let milliseconds = DurationForm.value(of: text, units: units) else {
+      throw UsageError("--\(name) is a time such as 500ms, 30s, 2m, 1h or 7d, not '\(text)'")
+    }
     guard milliseconds <= Double(CommandLineLimits.hoursMax) * 3_600_000 else {
       throw UsageError("--\(name) is at most \(CommandLineLimits.hoursMax)h, not '\(text)'")
     }

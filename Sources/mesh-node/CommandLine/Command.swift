@@ -6,7 +6,7 @@ struct CommandOption: Sendable {
   let short: Character?
   let placeholder: String?
   let help: String
-  /// The values that a shell offers.
+  /// The values offered by shell completion.
   var values = Candidates()
   /// The heading under which the help lists it.
   var section: String = "options"
@@ -36,34 +36,34 @@ struct CommandOption: Sendable {
   }
 }
 
-/// What a command is about. It decides what happens when this host's node is down and the user has named no node.
+/// Whether a command acts on the cluster or on one node. It decides the fallback if the default node is down.
 enum Scope: Sendable {
   /// It shows or changes the cluster, so another node of this host can answer.
   case cluster
   /// It acts on one node, or needs none. It never goes to another node.
   case node
-  /// It prepares or starts a node, so a node that runs already does not tell which cluster file is meant.
+  /// The command prepares or starts a node, so an already running node does not indicate which cluster file is meant.
   case stoppedNode
 }
 
 /// A command: everything that `--help`, completion, parsing and dispatch need.
 struct Command: Sendable {
-  /// One word, which calls it wherever the help lists it.
+  /// The single word that invokes the command, wherever the help lists it.
   let name: String
   /// The words by which the help lists it, such as `node drain`.
   private(set) var path: String
   let group: Group
-  /// Without a subcommand.
+  /// The scope that applies when no subcommand is given.
   let scope: Scope
   let traits: Set<Trait>
-  /// The operands as the usage line shows them; `Completer` reads this, too. Empty: it takes none. The command counts them itself.
+  /// The operands for the usage line and for `Completer`; empty if there are none. The command validates their number.
   let operands: String
-  /// Options that the usage line names, as nothing goes without them.
+  /// The required options, which the usage line shows.
   let mainOptions: String
   /// The command line of another program, which follows `--`, for the usage line; empty: it starts none.
   let program: String
   let summary: String
-  /// Paragraphs with empty lines between them, which the help wraps anew. An indented line stays a line.
+  /// The help text, as paragraphs separated by blank lines. They are rewrapped, except for indented lines.
   let discussion: String
   let examples: [String]
   let subcommands: [Subcommand]
@@ -78,11 +78,11 @@ struct Command: Sendable {
   var fitsEitherCluster: Bool { group == .inspect || traits.contains(.fitsEitherCluster) }
 
   enum Trait: Sendable {
-    /// It overwrites and stops nothing of a cluster, so it may go to the installed node while this folder's cluster is down.
+    /// The command overwrites and stops nothing, so it may use the installed node while this folder's cluster is down.
     case fitsEitherCluster
-    /// It undoes or removes something, so it never goes to the installed node in the place of a demo that has ended.
+    /// The command undoes or removes something, so it never falls back from a finished demo to the installed node.
     case cleansUp
-    /// It has never accepted them, so no script relies on that.
+    /// Options of other subcommands are an error rather than a warning, since this command never accepted them.
     case refusesOptionsOfOtherSubcommands
   }
 
@@ -138,33 +138,17 @@ struct Command: Sendable {
 struct Subcommand: Sendable {
   let name: String
   let scope: Scope
-  let operands: String
-  /// Other words for a name of one word.
-  let aliases: [String]
+  var operands: String = ""
+  /// Alternative names for a single-word subcommand.
+  var aliases: [String] = []
   /// The command does this when it gets no operand.
-  let isDefault: Bool
+  var isDefault: Bool = false
   let summary: String
-  let discussion: String
+  var discussion: String = ""
   let examples: [String]
-  /// The names of those options of the command that apply to it.
-  let options: [String]
+  /// The names of the parent command's options that apply to this subcommand.
+  var options: [String] = []
   var words: [String] { name.split(separator: " ").map(String.init) }
-
-  init(
-    _ name: String, scope: Scope, operands: String = "", aliases: [String] = [], isDefault: Bool = false, summary: String,
-    discussion: String = "",
-    examples: [String], options: [String] = []
-  ) {
-    self.name = name
-    self.scope = scope
-    self.operands = operands
-    self.aliases = aliases
-    self.isDefault = isDefault
-    self.summary = summary
-    self.discussion = discussion
-    self.examples = examples
-    self.options = options
-  }
 }
 
 /// Options that every command takes.
@@ -183,7 +167,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
   case usage = 2
   case departed = 3
   case noVerdict = 4
-  /// As in istioctl analyze.
+  /// The exit code when analysis finds problems, as in `istioctl analyze`.
   case found = 79
 
   var meaning: String {
@@ -209,9 +193,9 @@ struct UsageError: Error {
 /// The command could not do its work: printed as is, exit 1.
 struct CommandFailure: Error, CustomStringConvertible {
   let message: String
-  /// The `errno` behind it, where a caller tells causes apart.
+  /// The underlying `errno`, for callers that need to distinguish causes.
   let code: Int32?
-  /// A further line for the user. It takes work to find, so a caller that only tries again does not pay for it.
+  /// An extra line of advice. It is costly to compute, so it is lazy, and callers that only retry skip it.
   var advice: (@Sendable () -> String?)?
   var description: String { message }
 

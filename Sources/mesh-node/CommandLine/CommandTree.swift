@@ -1,21 +1,16 @@
-/// A word that only holds commands.
+/// A command that only groups other commands.
 struct ParentCommand: Sendable {
   let name: String
   let summary: String
-
-  fileprivate init(_ name: String, summary: String) {
-    self.name = name
-    self.summary = summary
-  }
 }
 
-/// All commands, and the place of each on the command line.
+/// All commands and their hierarchy.
 enum CommandTree {
   static let parents: [ParentCommand] = [
-    ParentCommand("node", summary: "drain, reload or remove a node"),
-    ParentCommand("cluster", summary: "back up, restore, harden or diagnose the cluster"),
-    ParentCommand("cert", summary: "list certificates, keep one in files, or change the CA"),
-    ParentCommand("workload", summary: "list and withdraw workloads, and prepare a host for them"),
+    ParentCommand(name: "node", summary: "drain, reload or remove a node"),
+    ParentCommand(name: "cluster", summary: "back up, restore, harden or diagnose the cluster"),
+    ParentCommand(name: "cert", summary: "list certificates, keep one in files, or change the CA"),
+    ParentCommand(name: "workload", summary: "list and withdraw workloads, and prepare a host for them"),
   ]
 
   /// In the order of the help.
@@ -43,7 +38,7 @@ enum CommandTree {
 
   static func children(of path: String) -> [Command] { commands.filter { $0.path.hasPrefix("\(path) ") } }
 
-  /// By its path, its name or an alias, with the words that the alias adds.
+  /// Finds a command by path, name or alias, and returns it with the arguments that the alias implies.
   static func command(spelled spelling: String) -> (command: Command, implied: [String])? {
     let alias = Alias.all.first { $0.spelling == spelling }
     let wanted = alias?.command.name ?? spelling

@@ -1,6 +1,6 @@
 /// The text of `mesh-node COMMAND --help`.
 struct Help {
-  private var page: HelpPage = .init()
+  private var page = HelpPage()
 
   static func command(_ command: Command, _ subcommand: Subcommand?, isFull: Bool) -> String {
     var help = Help()

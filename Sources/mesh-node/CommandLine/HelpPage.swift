@@ -6,7 +6,7 @@ struct HelpPage {
   private static let widthMin: Int = 40
   /// Longer lines are hard to read, however wide the window is.
   private static let terminalWidthMax: Int = 120
-  /// With less room for the second column of a row, it goes below the first.
+  /// If less width than this remains for a description, it moves to the line below its term.
   private static let descriptionWidthMin: Int = 30
 
   private let width: Int

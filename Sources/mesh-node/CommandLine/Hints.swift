@@ -1,9 +1,9 @@
 import MeshObjects
 import Primitives
 
-/// Answers to words that users bring from kubectl, istioctl, systemctl and Consul.
+/// Hints for commands and options that users know from kubectl, istioctl, systemctl and Consul.
 enum Hints {
-  /// A user who mistyped something harmless must not be led to one of these.
+  /// Disruptive commands, which are never suggested as the correction of a typo.
   private static let disruptive: [Command] = [
     .stop, .leave, .forget, .drain, .delete, .detach, .withdraw, .rollback, .restore, .recoverQuorum, .reload, .rotateGossipKey,
     .rotateJoinSecret, .maintenance,
@@ -17,7 +17,7 @@ enum Hints {
     return "there is no command '\(parent.name) \(shown)'; \(elsewhere ?? choice)"
   }
 
-  /// By its meaning, else by its spelling.
+  /// Suggests a command with the same meaning, or else one with a similar spelling.
   private static func answer(toCommand name: String) -> String? {
     if let answer = answer(toMeaning: name.lowercased()) { return answer }
     let known = CommandTree.commands.map(\.name) + CommandTree.parents.map(\.name) + Alias.ofCommands.map(\.spelling)
@@ -70,7 +70,7 @@ enum Hints {
     }
   }
 
-  /// For an option that mesh-node does not have.
+  /// Returns a hint for an option that mesh-node does not have.
   static func answer(toOption name: String) -> String? {
     switch name {
     case "kustomize", "k": "render it first: kubectl kustomize FOLDER | mesh-node apply -f -"
@@ -81,7 +81,7 @@ enum Hints {
     }
   }
 
-  /// Refuses kinds, with commas between, that have a command of their own.
+  /// Refuses any of the comma-separated kinds that has a command of its own.
   static func check(kinds: String) throws(UsageError) {
     for word in kinds.split(separator: ",") where ObjectKind(named: String(word)) == nil {
       if let command = Alias.command(listing: String(word)) {

@@ -2,7 +2,7 @@
 struct Invocation {
   enum Target {
     case overview
-    /// The list of the commands that it holds.
+    /// A command group, for which the list of its commands is shown.
     case parent(ParentCommand)
     case command(Command, words: [String])
     case unknown(String, parent: ParentCommand?)

@@ -5,7 +5,7 @@ enum Overview {
     .dashboard,
   ]
 
-  /// It fits one screen.
+  /// The short overview, which fits on one screen.
   static var short: String {
     var page = introduction
     let column = everyday.map(\.name.count).max() ?? 0

@@ -2,8 +2,8 @@ import Cluster
 
 /// The arguments of this process, its own name first.
 enum ProgramArguments {
-  /// Swift's runtime finds them by way of `environ`, and finds none when a preloaded library, such as libfaketime, has called
-  /// `setenv` before it.
+  /// Falls back to the kernel's copy. Swift's runtime locates the arguments through `environ`, which fails if a preloaded library
+  /// such as libfaketime has called `setenv`.
   static let all: [String] = CommandLine.arguments.isEmpty ? fromKernel() : CommandLine.arguments
 
   /// What Linux allows for arguments and environment together.

@@ -10,7 +10,7 @@ enum TokenArgument {
   static func text(_ argument: String) throws -> String {
     let isShort = argument.utf8.count < bytesMin && !argument.hasPrefix("mesh")
     guard argument.hasPrefix("@") || isShort || fileExists(argument) else {
-      // Every user of the host may read the command lines of all processes.
+      // Hide the token, since any user of the host can read a process's command line.
       cl_hide_argument(argument)
       return argument
     }

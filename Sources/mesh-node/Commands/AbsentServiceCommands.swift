@@ -26,12 +26,15 @@ extension Command {
 }
 
 extension AdminClient {
-  /// Ends the name of a service whose last workload was just detached. Returns a warning when the name stays.
+  /// Forgets the name of a service whose last workload was just detached. Returns a warning if the name remains.
   func forgetDetached(_ name: String, in namespace: String) async -> String? {
     // The node takes a moment to drop the registration.
     for _ in 0..<30 {
       guard let all = try? call(AdminAPI.workloads) else { break }
-      if all.contains(where: { $0.namespace == namespace && $0.service == name && $0.health != "leaving" }) { return nil }
+      if all.contains(where: { $0.namespace == namespace && $0.service == name && !["leaving", "crashed"].contains($0.health) })
+      {
+        return nil
+      }
       do {
         _ = try call(AdminAPI.forgetService, ForgetServiceRequest(name: name, namespace: namespace), timeout: .seconds(5))
         return nil

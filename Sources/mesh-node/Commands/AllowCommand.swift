@@ -48,7 +48,7 @@ extension Command {
     let answer = try AdminClient(arguments).call(AdminAPI.allow, request, timeout: timeout + .seconds(10))
     for note in answer.notes { Terminal.errorLine(Terminal.styled("note: ", .yellow) + Terminal.clean(note)) }
     if request.dryRun, arguments.flag("everywhere"), !request.remove {
-      // Without the policies that go with it, a default deny refuses every call.
+      // A default-deny policy applied without its ALLOW policies would refuse every call.
       let advice = "apply this policy with those for the other callers; mesh-node apply --dry-run judges them together"
       Terminal.errorLine(Terminal.styled("note: ", .yellow) + advice)
     } else {

@@ -100,7 +100,7 @@ private struct AnalysisLine: Encodable {
 }
 
 extension Finding {
-  /// Whether it is about an object of the namespace, of none, or about no object.
+  /// Whether the finding concerns an object in this namespace, an object without a namespace, or no object.
   fileprivate func isAbout(_ namespace: String) -> Bool {
     guard let name = object.split(separator: " ").last, name.contains("/") else { return true }
     return name.prefix { $0 != "/" } == namespace
@@ -115,64 +115,29 @@ private struct Analysis {
     let paths = arguments.allValues("filename") + arguments.operands
     let isLive = arguments.flag("live") || paths.isEmpty
     let files = paths.isEmpty ? [] : try ConfigSources.read(paths, isRecursive: arguments.flag("recursive"))
-    var input = AnalysisInput { Certificate.problem(ofChain: $0, now: Int64(time(nil))) }
-    var found: [Finding] = []
-    let namespace = arguments.value("namespace")
-    // The findings that admission would report for the files, and has reported for the live objects that stay.
-    let changes = ChangeSet(files, defaultNamespace: namespace ?? "default")
-    if isLive {
-      let live = try AdminClient(arguments).call(AdminAPI.live, query: "hosts=all")
-      Command.warn(ofMissing: live.missing ?? [])
-      input.nodesOpenPorts = true
-      input.guardFacts = live.guardFacts
-      input.isolatesTenants = live.isolatesTenants == true
-      input.use(credentialProblems: live.credentialProblems ?? [:])
-      let replaced = Set(changes.objects.map(\.key.description))
-      found += ChangeSet([ConfigSource(name: "live", text: live.objects)]).findings.filter { !replaced.contains($0.object) }
-      input.add(ConfigSource(name: "", text: live.registry))
-      input.add(ConfigSource(name: "live", text: live.objects))
-      found += (live.reachablePorts ?? []).map { port in
-        Finding(
-          severity: .warning, code: Finding.Code.reachablePort, object: "Pod \(port.namespace)/\(port.workload)",
-          reason: port.reason + (port.node.map { " (node \($0))" } ?? ""),
-          hint: ReachablePort.hint)
-      }
-      found += (live.sharedAccounts ?? []).map(\.finding)
-      found += (live.teamFindings ?? []).filter { !replaced.contains($0.object) }
-      if live.isolatesTenants == true {
-        // Objects from before isolation was enabled stay until an operator reviews them.
-        let objects = ChangeSet([ConfigSource(name: "live", text: live.objects)]).objects
-        var settings = ReferenceRules.Settings()
-        settings.hasImports = input.hasImports
-        found += ReferenceRules.foreignHosts(in: objects, settings: settings)
-      }
-    } else {
-      input.addDefaultIngressGateway()
+    let live = isLive ? try AdminClient(arguments).call(AdminAPI.live, query: "hosts=all") : nil
+    Command.warn(ofMissing: live?.missing ?? [])
+    let analysis = ConfigurationAnalysis(
+      live: live, stored: [ConfigSource(name: "live", text: live?.objects ?? "")], files: files,
+      in: arguments.value("namespace") ?? "default", now: Int64(time(nil)))
+    let ports = (live?.reachablePorts ?? []).map { port in
+      Finding(
+        severity: .warning, code: Finding.Code.reachablePort, object: "Pod \(port.namespace)/\(port.workload)",
+        reason: port.reason + (port.node.map { " (node \($0))" } ?? ""), hint: ReachablePort.hint)
     }
-    for file in files { input.add(file, namespace: namespace ?? "default") }
-    input.addWorkloadsOfDeployments()
     subject = (paths + (isLive ? ["the live configuration"] : [])).joined(separator: ", ")
 
     let wanted = Set(arguments.allValues("analyzer"))
     if let unknown = wanted.first(where: { name in !Analyzer.all.contains { $0.name == name } }) {
       throw UsageError("there is no analyzer '\(unknown)'; --list shows them")
     }
-    let analyzers = Analyzer.all.filter { analyzer in
-      if !wanted.isEmpty { return wanted.contains(analyzer.name) }
-      switch analyzer.scope {
-      case .configuration, .everything: return true
-      case .workloads: return input.hasWorkloads
-      case .kubernetes: return arguments.flag("kubernetes")
-      }
-    }
-    found = wanted.isEmpty ? found + changes.findings : []
-    for analyzer in analyzers { found += analyzer.findings(in: input) }
+    let found = analysis.findings(
+      of: wanted, withKubernetes: arguments.flag("kubernetes"), besides: ports + (live?.sharedAccounts ?? []).map(\.finding))
     let least = try Command.level(arguments, "output-threshold", .info)
     let suppressed = try arguments.allValues("suppress").map(Suppression.init)
-    var seen: Set<Finding> = []
-    findings = found.map(\.asAnalyzed).filter { finding in
-      finding.severity >= least && !suppressed.contains { $0.covers(finding) } && !input.suppresses(finding)
-        && (arguments.namespaceFilter.map { finding.isAbout($0) } ?? true) && seen.insert(finding).inserted
+    findings = found.filter { finding in
+      finding.severity >= least && !suppressed.contains { $0.covers(finding) }
+        && (arguments.namespaceFilter.map { finding.isAbout($0) } ?? true)
     }.sorted { a, b in
       a.severity != b.severity ? a.severity > b.severity : (a.source, a.line, a.object) < (b.source, b.line, b.object)
     }

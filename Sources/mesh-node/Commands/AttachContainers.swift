@@ -2,12 +2,12 @@ import Admin
 import Capture
 import Glibc
 
-/// The forms of `attach` that capture a network of its own.
+/// The forms of `attach` that capture a separate network namespace.
 extension Command {
   static func attachContainers(_ attached: AttachedContainers, _ arguments: Arguments) async throws -> ExitStatus {
     let socketPath = arguments.value("engine-socket")
     let isForeground = arguments.flag("foreground")
-    // At boot the guard has to stand before the engine runs.
+    // At boot, the fail-closed rules must be in place before the container engine runs.
     let known = isForeground ? socketPath.map { (ContainerEngine(socketPath: $0), [EngineContainer]()) } : nil
     let (engine, containers) = try known ?? attached.findEngine(socketPath: socketPath)
     let plan = try ContainerPlan(

@@ -12,12 +12,12 @@ extension Command {
     examples: ["mesh-node cert ca"],
     subcommands: [
       Subcommand(
-        "use", scope: .cluster, operands: "FOLDER", summary: "switch to your own certificate authority",
+        name: "use", scope: .cluster, operands: "FOLDER", summary: "switch to your own certificate authority",
         discussion:
-          "FOLDER has the files that Istio reads: \(OperatorAuthority.File.allCases.map(\.rawValue).joined(separator: ", ")).",
+          "FOLDER has the files that Istio reads: \(OperatorCA.File.allCases.map(\.rawValue).joined(separator: ", ")).",
         examples: ["mesh-node cert ca use ./cacerts"]),
       Subcommand(
-        "built-in", scope: .cluster, summary: "switch back to the nodes' built-in authorities",
+        name: "built-in", scope: .cluster, summary: "switch back to the nodes' built-in authorities",
         examples: ["mesh-node cert ca built-in"]),
     ]
   ) { arguments in
@@ -37,7 +37,7 @@ extension Command {
 
   private static func authorityFiles(in folder: String) throws -> [String: Data] {
     var files: [String: Data] = [:]
-    for file in OperatorAuthority.File.allCases {
+    for file in OperatorCA.File.allCases {
       let path = "\(folder)/\(file.rawValue)"
       guard fileExists(path) else { continue }
       do { files[file.rawValue] = Data(try readFile(path, bytesMax: CommandLineLimits.authorityFileBytesMax)) } catch {
@@ -45,7 +45,7 @@ extension Command {
       }
     }
     guard !files.isEmpty else {
-      throw CommandFailure("\(folder) has none of \(OperatorAuthority.File.allCases.map(\.rawValue).joined(separator: ", "))")
+      throw CommandFailure("\(folder) has none of \(OperatorCA.File.allCases.map(\.rawValue).joined(separator: ", "))")
     }
     return files
   }

@@ -5,7 +5,7 @@ import Nodes
 import Primitives
 
 extension Command {
-  static let backup: Command = .init(
+  static let backup = Command(
     "backup", .operate, scope: .cluster, operands: "FILE", summary: "write the cluster's state to a file",
     discussion: """
       The backup has every change that was acknowledged before the command began. If the node cannot confirm that with a
@@ -32,7 +32,7 @@ private struct BackupCommand {
     var bytes: Int
     var revision: UInt64
     var objects: Int
-    /// nil where this host has none.
+    /// The path of the join secret file; nil if this host has none.
     var joinSecretFile: String?
   }
 
@@ -57,7 +57,7 @@ private struct BackupCommand {
     let hasSecret = access(secretPath, F_OK) == 0 || errno == EACCES
     if !hasSecret { Terminal.errorLine(adviceWithoutSecret) }
     let advice = "keep it away from the cluster's hosts, with a copy of \(secretPath): its Secrets open with that alone"
-    // What goes to standard output is the backup, and nothing else.
+    // If the backup is written to standard output, print nothing else there.
     if ownDescriptor(path) == STDOUT_FILENO {
       if hasSecret, isatty(STDERR_FILENO) == 1 { Terminal.errorLine(advice) }
       return
@@ -73,13 +73,13 @@ private struct BackupCommand {
   private func write(_ bytes: [UInt8]) throws -> Backup {
     do {
       let backup = try Backup(bytes: bytes)
-      // A single node that has lost its disk begins a new cluster, of which this is a consistent read.
+      // A single node that lost its disk starts a new cluster, whose valid but empty backup must not replace a real one.
       if backup.revision == 0, let earlier, earlier.revision > 0 {
         throw CommandFailure(
           "node \(client.node) has never had a configuration, and \(path) holds revision \(earlier.revision); "
             + "nothing was written. Restore that backup, or name another file")
       }
-      // A write beyond `ulimit -f` has to fail, so that its draft is removed.
+      // Make a write beyond `ulimit -f` return an error, so that the temporary file is removed.
       signal(SIGXFSZ, SIG_IGN)
       try replaceFile(path, with: bytes, mode: 0o600)
       return backup

@@ -93,7 +93,7 @@ extension Command {
     _ = try? ProcessSettings.raiseDescriptorLimit()
     if let move { results.append(.warning(.ports, move)) }
     results += [HostChecks.openFiles] + placed.ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
-    // The nodes of a new cluster have not been started either.
+    // Unreachable peers are only warnings, since in a new cluster they have not been started either.
     let peers = file.nodes.filter { $0 != node }.map {
       NetworkChecks.Peer(name: $0.name.string, address: node.peerAddress($0.dialledAddress, second: $0.secondAddress))
     }

@@ -1,5 +1,5 @@
 extension Command {
-  static let cleanFirewall: Command = .init(
+  static let cleanFirewall = Command(
     "clean-firewall", .operate, scope: .node, operands: "[FILE...]", summary: "remove the mesh's tables from a saved firewall",
     discussion: """
       A ruleset that nft list ruleset has saved contains the mesh's tables, and nft cannot load those at boot. This command

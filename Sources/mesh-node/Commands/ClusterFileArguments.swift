@@ -6,7 +6,7 @@ import Primitives
 extension ClusterFile {
   static let standardPath = "cluster.json"
 
-  /// What `--config`, `$MESH_CONFIG` or the default names.
+  /// The cluster file's path, from `--config`, `$MESH_CONFIG` or the default.
   static func path(_ arguments: Arguments) throws -> String {
     try arguments.namedFile ?? arguments.fileChoice.path(for: arguments.scope)
   }

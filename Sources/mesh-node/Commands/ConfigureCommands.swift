@@ -159,7 +159,7 @@ enum ConfigSources {
   }
 }
 
-/// The result of a command that found nothing to change. Programs get the fields of an `ApplyReport`.
+/// Prints the result of a command that changed nothing. JSON and YAML output have the fields of an `ApplyReport`.
 func showNoChange(at client: AdminClient, as format: OutputFormat, table: [String]) throws {
   struct Report: Encodable {
     let revision: UInt64
@@ -172,7 +172,7 @@ func showNoChange(at client: AdminClient, as format: OutputFormat, table: [Strin
   try show(Report(revision: client.call(AdminAPI.status).revision), as: format) { _ in table }
 }
 
-/// Shows what a change came to. One that was waited for has failed while nodes do not serve it.
+/// Prints the result of a change. If the command waited, it fails unless all nodes serve the change.
 func conclude(_ report: ApplyReport, as format: OutputFormat, dryRun: Bool, waited: Bool) throws -> ExitStatus {
   report.recordedCalls?.warn(isDryRun: dryRun)
   try show(report, as: format) { reportLines($0, dryRun: dryRun, waited: waited) }
@@ -207,7 +207,7 @@ func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] 
   lines.append("revision \(report.revision)")
   if waited {
     let milliseconds = oneDecimal(report.elapsedMilliseconds)
-    // More names would hide those that lag; `-o json` has them all.
+    // Show only a count for many nodes, so that the lagging ones stand out. `-o json` lists them all.
     let names: String = report.serving.count > 32 ? "\(report.serving.count) nodes" : report.serving.joined(separator: ", ")
     let serving = report.serving.isEmpty ? "no node" : names
     lines.append("served by \(serving) after \(milliseconds) ms")
@@ -216,7 +216,7 @@ func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] 
   return lines
 }
 
-/// In the order of the files' lines.
+/// Formats the findings, ordered by their position in the files.
 func findingLines(_ findings: [FindingInfo], isStyled: Bool = true) -> [String] {
   let files = Dictionary(findings.enumerated().map { ($1.file, $0) }) { first, _ in first }
   let sorted = findings.enumerated().sorted { a, b in

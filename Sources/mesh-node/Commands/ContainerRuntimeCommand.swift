@@ -1,7 +1,7 @@
 import Glibc
 
 extension Command {
-  static let containerRuntime: Command = .init(
+  static let containerRuntime = Command(
     "container-runtime", .workloads, scope: .node, operands: "SUBCOMMAND",
     summary: "capture containers before their first instruction",
     discussion: """
@@ -10,14 +10,14 @@ extension Command {
       """,
     subcommands: [
       Subcommand(
-        "install", scope: .node, summary: "set it up for the engines of this host, without restarting a container",
+        name: "install", scope: .node, summary: "set it up for the engines of this host, without restarting a container",
         examples: ["sudo mesh-node workload container-runtime install --dry-run"], options: ["dry-run"]),
       Subcommand(
-        "remove", scope: .node, summary: "let containers start without the mesh again",
+        name: "remove", scope: .node, summary: "let containers start without the mesh again",
         examples: ["sudo mesh-node workload container-runtime remove"],
         options: ["dry-run"]),
       Subcommand(
-        "hold", scope: .node, operands: "BUNDLE [SIGNAL] | -",
+        name: "hold", scope: .node, operands: "BUNDLE [SIGNAL] | -",
         summary: "wait until a container is captured or withdrawn; the runtime and the hook run this",
         examples: ["mesh-node workload container-runtime hold /run/containerd/io.containerd.runtime.v2.task/moby/ID"]),
     ],

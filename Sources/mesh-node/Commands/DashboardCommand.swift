@@ -31,10 +31,10 @@ extension Command {
   }
 }
 
-/// The browser of whoever sits at this machine.
+/// Opens URLs in the local user's browser.
 private enum Browser {
-  /// The address has a secret, and everybody on the host sees the arguments of programs: the browser is given a file of the user's own
-  /// that leads there.
+  /// The URL contains a secret, and process arguments are visible to all users, so the browser gets a private file that redirects
+  /// to it.
   static func open(_ url: String) {
     let environment = currentEnvironment()
     guard getuid() != 0, environment["DISPLAY"] != nil || environment["WAYLAND_DISPLAY"] != nil,

@@ -3,7 +3,7 @@ import MeshObjects
 import Primitives
 
 extension Command {
-  static let describe: Command = .init(
+  static let describe = Command(
     "describe", .inspect, scope: .cluster, operands: "service SERVICE | workload WORKLOAD | node [NODE] | KIND [NAME]",
     summary: "summarize a service, a workload, a node or an object",
     discussion: """

@@ -40,7 +40,7 @@ extension Command {
   }
 
   private static func timeStamp() -> String {
-    let digits = AdminTime.text(seconds: Int64(time(nil))).filter(\.isNumber)
+    let digits = UTCTime.text(seconds: Int64(time(nil))).filter(\.isNumber)
     return "\(digits.prefix(8))-\(digits.dropFirst(8).prefix(4))"
   }
 }
@@ -57,7 +57,7 @@ private final class DiagnosisFolder {
   private var base: String { directory.path }
   private let name: String
   private(set) var missing: [String] = []
-  /// Those that have told something of themselves.
+  /// The nodes that have contributed to the report.
   private(set) var nodes: Set<String> = []
 
   init(_ name: String) throws {
@@ -72,7 +72,7 @@ private final class DiagnosisFolder {
     Terminal.errorLine(Terminal.clean(problem))
   }
 
-  /// Fetches parts, says which one it is at, and goes on without those that cannot be had.
+  /// Fetches the report's parts, showing progress and skipping any that are unavailable.
   func add(from client: AdminClient, node: String?, parts: [String]) {
     for part in parts {
       Terminal.errorLine("\(node ?? "all nodes"): \(part)")
@@ -82,8 +82,7 @@ private final class DiagnosisFolder {
         try write(answer, to: node.map { "\(name)/\($0)" } ?? name)
         if let node { nodes.insert(node) }
       } catch {
-        let problem = (error as? AdminFailure)?.message ?? "\(error)"
-        note("\(node ?? "all nodes"), \(part): \(problem)")
+        note("\(node ?? "all nodes"), \(part): \(error)")
       }
     }
   }
@@ -92,7 +91,7 @@ private final class DiagnosisFolder {
     do {
       try createDirectories("\(base)/\(folder)")
       for file in answer.files {
-        // A node's names are its own word: none leads out of the folder.
+        // File names come from the node and are untrusted, so they must not escape the folder.
         let plain = file.name.filter { $0.isASCII && ($0.isLetter || $0.isNumber || ".-".contains($0)) }
         guard plain.contains(where: \.isLetter) else { continue }
         try replaceFile("\(base)/\(folder)/\(plain)", with: Array(file.text.utf8), mode: 0o600)

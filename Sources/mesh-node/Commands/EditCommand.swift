@@ -58,12 +58,12 @@ extension Command {
   }
 }
 
-/// Objects as they are shown in an editor, with what is said of them above.
+/// Objects as shown in an editor, below a header with messages about them.
 struct ObjectDraft {
   static let name = "what was edited"
-  /// YAML of the objects, without the lines above.
+  /// The objects' YAML, without the header.
   private(set) var body: String
-  /// Why it was refused, the last time.
+  /// Why the last attempt to apply the draft was rejected.
   private var reasons: [String] = []
 
   init(_ objects: [StoredObjectInfo]) { body = objects.map(\.versionedYAML).joined(separator: "---\n") }
@@ -79,7 +79,7 @@ struct ObjectDraft {
     (Self.head + (wasRefused ? [""] + reasons : [])).map { $0.isEmpty ? "#\n" : "# \($0)\n" }.joined() + body
   }
 
-  /// Takes what was saved; false when that is nothing new.
+  /// Accepts the text saved in the editor; false if it is unchanged.
   mutating func take(_ edited: String) -> Bool {
     let lines = edited.split(separator: "\n", omittingEmptySubsequences: false)
     let saved = lines.drop { $0.hasPrefix("#") }.joined(separator: "\n")
@@ -88,7 +88,7 @@ struct ObjectDraft {
     return true
   }
 
-  /// Lines are counted as the editor will show them.
+  /// Records a rejection, with line numbers adjusted to what the editor will show.
   mutating func refuse(_ refusal: AdminFailure) {
     let above = Self.head.count + 2 + refusal.findings.count
     let findings = refusal.findings.map { finding in

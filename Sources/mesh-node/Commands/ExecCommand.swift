@@ -37,11 +37,11 @@ extension Command {
     guard options.isEmpty || mode == .host else { throw UsageError("--exclude and --fail-closed need --capture host") }
     let user = try arguments.value("user").flatMap { try HostUser.other(named: $0, toStart: command[0]) }
     var request = try WorkloadRequest(arguments, defaultService: WorkloadFacts.commandService)
-    // Names its control group.
+    // This name is also used for the command's control group.
     request.name = "exec-pid-\(getpid())"
     try request.validate(nodeAddress: node.address)
     try client.requirePermission(for: "exec")
-    // Before anything is changed: it may begin this program anew.
+    // Do this before changing anything, since it may re-execute this program.
     let network = mode == .private ? try ApplicationNetwork(with: applicationAddress(node.address), for: client) : nil
     let names = try freeNames(in: request.namespace, at: client)
     let captured = mode == .host ? CapturedProcesses(startedFor: request, as: user) : nil
@@ -54,10 +54,10 @@ extension Command {
       .run(command, as: user, workloadSocket: file.workloadSocketPath(of: node))
   }
 
-  /// The lowest free one, then a few at random for commands that start together. Numbers are reused: each name of a workload is a label
-  /// of metrics, and cron may run a command every minute.
+  /// Candidate names: the lowest free number, then a few random ones for concurrent commands. Numbers are reused, since each
+  /// workload name is a metric label, and cron may run a command every minute.
   private static func freeNames(in namespace: String, at client: AdminClient) throws -> [String] {
-    // A user with a grant may not list them.
+    // A user with only a grant may not list workloads.
     let workloads = client.isForbidden ? [] : try client.call(AdminAPI.workloads)
     let taken = Set(workloads.filter { $0.node == client.node && $0.namespace == namespace }.map(\.name))
     let free = (1...taken.count + 64).map { "exec-\($0)" }.filter { !taken.contains($0) }

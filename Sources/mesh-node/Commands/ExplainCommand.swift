@@ -135,7 +135,7 @@ extension Command {
 
   private static func token(_ text: String) throws -> String {
     guard text.hasPrefix("@") || fileExists(text) else {
-      // Every user of the host may read the command lines of all processes.
+      // Hide the value, since any user of the host can read a process's command line.
       cl_hide_argument(text)
       return text
     }

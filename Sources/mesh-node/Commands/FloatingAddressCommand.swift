@@ -4,7 +4,7 @@ import MeshObjects
 import Primitives
 
 extension Command {
-  static let floatingAddress: Command = .init(
+  static let floatingAddress = Command(
     "floating-address", .workloads, scope: .cluster, operands: "SUBCOMMAND",
     summary: "let calls to an address of keepalived or Pacemaker follow its holder",
     discussion: """
@@ -13,17 +13,17 @@ extension Command {
       """,
     subcommands: [
       Subcommand(
-        "add", scope: .cluster, operands: "RANGE", summary: "allow an address or a block",
+        name: "add", scope: .cluster, operands: "RANGE", summary: "allow an address or a block",
         examples: [
           "mesh-node workload floating-address add 10.0.0.100",
           "mesh-node workload floating-address add 10.0.0.96/28 --worker db1 --worker db2",
         ],
         options: ["worker"]),
       Subcommand(
-        "remove", scope: .cluster, operands: "RANGE", summary: "take a range back",
+        name: "remove", scope: .cluster, operands: "RANGE", summary: "take a range back",
         examples: ["mesh-node workload floating-address remove 10.0.0.100"], options: []),
       Subcommand(
-        "list", scope: .cluster, summary: "show the ranges, and who holds their addresses",
+        name: "list", scope: .cluster, summary: "show the ranges, and who holds their addresses",
         examples: ["mesh-node workload floating-address list"], options: []),
     ],
     options: [.value("worker", "NODE", "a worker node that may hold it, as all control nodes may; repeatable")]
@@ -79,9 +79,7 @@ extension Command {
       var table = Table("RANGE", "WORKER NODES", "HELD")
       for row in rows {
         let held = row.holders.sorted { $0.key < $1.key }.map { "\($0.key) by \($0.value)" }
-        table.row(
-          row.range, row.workerNodes.isEmpty ? "-" : row.workerNodes.joined(separator: ", "),
-          held.isEmpty ? "-" : held.joined(separator: ", "))
+        table.row(row.range, row.workerNodes.joined(separator: ", "), held.joined(separator: ", "))
       }
       return table.lines
     }

@@ -9,10 +9,10 @@ extension Command {
     discussion: "Without a subcommand, it lists the gateways.",
     subcommands: [
       Subcommand(
-        "list", scope: .cluster, isDefault: true, summary: "list the gateways of all nodes",
+        name: "list", scope: .cluster, isDefault: true, summary: "list the gateways of all nodes",
         examples: ["mesh-node gateway list"], options: ["namespace", "all-namespaces"]),
       Subcommand(
-        "add", scope: .node, operands: "[NAME]", summary: "start a gateway on this node, or change it",
+        name: "add", scope: .node, operands: "[NAME]", summary: "start a gateway on this node, or change it",
         discussion: """
           The node keeps the gateway across restarts. The gateway gets a service of its name, and the labels app=NAME and
           istio=NAME (without the prefix istio-).
@@ -22,14 +22,14 @@ extension Command {
           "sudo mesh-node gateway add --for shop -n shop",
         ], options: ["namespace", "for", "label", "service-account", "address", "port"]),
       Subcommand(
-        "remove", scope: .node, operands: "[NAME]", summary: "stop a gateway that was added on this node",
+        name: "remove", scope: .node, operands: "[NAME]", summary: "stop a gateway that was added on this node",
         examples: ["sudo mesh-node gateway remove istio-ingressgateway"], options: ["namespace", "for"]),
       Subcommand(
-        "adopt", scope: .cluster, operands: "CLASS ...",
+        name: "adopt", scope: .cluster, operands: "CLASS ...",
         summary: "serve the Gateways and Ingresses of another controller's class",
         examples: ["mesh-node gateway adopt nginx"]),
       Subcommand(
-        "release", scope: .cluster, operands: "CLASS ...", summary: "stop serving an adopted class",
+        name: "release", scope: .cluster, operands: "CLASS ...", summary: "stop serving an adopted class",
         examples: ["mesh-node gateway release nginx"]),
     ],
     options: [
@@ -106,7 +106,7 @@ private struct GatewayCommand {
     }
   }
 
-  /// The gateway that the Gateway of `--for` asks for; nil while there is no such Gateway.
+  /// The gateway workload requested by the Gateway named in `--for`; nil if there is no such Gateway.
   private func asked() throws -> GatewayDefinition? {
     guard let key = servedKey else { return nil }
     let stored = try ["gtw", "gatewayclass"].flatMap { try client.objects("kind=\($0)&form=yaml") }
@@ -117,7 +117,7 @@ private struct GatewayCommand {
     return GatewayDefinition(for: key, among: objects)
   }
 
-  /// Of the node's gateway for `--for`: the Gateway may be gone, or ask for another name by now.
+  /// The name of the gateway running for `--for`. The Gateway may since have been deleted, or ask for another name.
   private func runningName() throws -> String? {
     guard let key = servedKey else { return nil }
     let names = try client.call(AdminAPI.gateways).filter {

@@ -67,7 +67,7 @@ extension WorkloadGrant {
     guard !services.isEmpty || arguments.flag("capture") else {
       throw UsageError("specify the service: --service NAME; for exec alone, give --capture instead")
     }
-    // The user of a container, or of systemd's DynamicUser=, may have a number alone.
+    // The user of a container, or of systemd's DynamicUser=, may have a numeric id but no name.
     if uid_t(user) == nil { _ = try HostUser(user) }
     self.init(
       user: user, namespace: arguments.value("namespace") ?? "default", accounts: accounts.isEmpty ? ["default"] : accounts,

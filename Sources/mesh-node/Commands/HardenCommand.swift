@@ -1,4 +1,5 @@
 import Admin
+import Primitives
 
 extension Command {
   static let harden = Command(
@@ -60,9 +61,8 @@ extension HardeningReport {
 
   private func section(_ title: String, _ effect: HardeningFinding.Effect) -> [String] {
     let lines = findings.filter { $0.effect == effect }.flatMap { finding in
-      let shown = finding.nodes.prefix(CommandLineLimits.namedNodesMax)
-      let more = finding.nodes.count > shown.count ? " and \(finding.nodes.count - shown.count) more" : ""
-      return ["  \(finding.subject): \(finding.reason) (on \(shown.joined(separator: ", "))\(more))"]
+      let nodes = finding.nodes.listed(atMost: CommandLineLimits.namedNodesMax)
+      return ["  \(finding.subject): \(finding.reason) (on \(nodes))"]
         + (finding.remedy.map { ["      \(effect == .remains ? "to close it" : "to keep it"): \($0)"] } ?? [])
     }
     return lines.isEmpty ? [] : [Terminal.styled(title, .bold)] + lines.map(Terminal.clean)

@@ -17,7 +17,7 @@ extension Command {
     examples: ["mesh-node roles", "mesh-node roles --watch"],
     subcommands: [
       Subcommand(
-        "transfer", scope: .cluster, operands: "ROLE NODE", summary: "move a role to another node",
+        name: "transfer", scope: .cluster, operands: "ROLE NODE", summary: "move a role to another node",
         discussion: "The current holder stops acting before the new one begins.",
         examples: ["mesh-node roles transfer configuration n2"])
     ],
@@ -32,11 +32,11 @@ extension Command {
     examples: ["mesh-node services", "mesh-node services -n shop --watch"],
     subcommands: [
       Subcommand(
-        "absent", scope: .cluster, summary: "list service names that no longer have a workload",
+        name: "absent", scope: .cluster, summary: "list service names that no longer have a workload",
         discussion: "The name of a service keeps resolving for 30 days after its last workload has gone.",
         examples: ["mesh-node services absent"], options: ["namespace", "all-namespaces"]),
       Subcommand(
-        "forget", scope: .cluster, operands: "SERVICE", summary: "remove such a name at once",
+        name: "forget", scope: .cluster, operands: "SERVICE", summary: "remove such a name at once",
         examples: ["mesh-node services forget reviews"], options: ["namespace"]),
     ],
     options: [watchOption] + namespaceFilterOptions
@@ -95,17 +95,13 @@ extension Command {
     .flag("all-namespaces", short: "A", "all namespaces, which is the default"),
   ]
 
-  /// Shows the answer once, or with `--watch` whenever what `compare` leaves of it changes.
+  /// Prints the result once or, with `--watch`, whenever the part that `compare` selects changes.
   static func watching<Value: Codable & Hashable & Sendable>(
     _ arguments: Arguments, _ route: AdminRoute<NoBody, Value>, query: String = "",
     select: (Value) -> Value = { $0 }, compare: (Value) -> Value = { $0 }, table: @escaping @Sendable (Value) -> [String]
   ) async throws -> ExitStatus {
     let client = try AdminClient(arguments)
     let format = try arguments.format
-    guard arguments.flag("watch") else {
-      try show(select(client.call(route, query: query)), as: format, table: table)
-      return .done
-    }
     var last: Value?
     while true {
       let value = try select(client.call(route, query: query))
@@ -115,6 +111,7 @@ extension Command {
         try show(value, as: format, table: table)
         last = compare(value)
       }
+      guard arguments.flag("watch") else { return .done }
       try await Task.sleep(for: .milliseconds(250))
     }
   }

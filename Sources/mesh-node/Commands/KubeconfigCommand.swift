@@ -21,13 +21,13 @@ extension Command {
     ],
     subcommands: [
       Subcommand(
-        "list", scope: .cluster, summary: "list the recorded kubeconfigs and the teams' namespaces",
+        name: "list", scope: .cluster, summary: "list the recorded kubeconfigs and the teams' namespaces",
         examples: ["mesh-node cluster kubeconfig list"]),
       Subcommand(
-        "revoke", scope: .cluster, operands: "ID", summary: "revoke a kubeconfig on all nodes, and end its watches",
+        name: "revoke", scope: .cluster, operands: "ID", summary: "revoke a kubeconfig on all nodes, and end its watches",
         examples: ["mesh-node cluster kubeconfig revoke ID"]),
       Subcommand(
-        "release", scope: .cluster, operands: "NAMESPACE", summary: "take a namespace away from its team",
+        name: "release", scope: .cluster, operands: "NAMESPACE", summary: "take a namespace away from its team",
         discussion: "The team's kubeconfigs are revoked, and the objects in the namespace are no longer confined to it.",
         examples: ["mesh-node cluster kubeconfig release shop"]),
     ],
@@ -124,7 +124,7 @@ private struct Kubeconfig {
     guard isRenewal ? namespaces.isEmpty : arguments.value("id") == nil else {
       throw UsageError("--id goes with --credential, and --namespace without it")
     }
-    // A team has no access to the admin socket, from which other files get their certificates.
+    // A team's certificate is always embedded: teams cannot use the admin socket, where other kubeconfigs fetch theirs.
     isEmbedded = arguments.flag("embed") || !namespaces.isEmpty
     let lifetime = try arguments.duration("lifetime") ?? .seconds(isEmbedded ? 24 * 3600 : 3600)
     var request = KubernetesAccessRequest(
@@ -144,7 +144,7 @@ private struct Kubeconfig {
     if let warning = access.warning { Terminal.errorLine("warning: \(warning)") }
   }
 
-  /// Another kubeconfig may hold the only keys of other clusters.
+  /// Refuses to overwrite an unrelated kubeconfig, which may hold the only keys to other clusters.
   static func checkReplaceable(_ path: String) throws {
     var status = stat()
     guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0,

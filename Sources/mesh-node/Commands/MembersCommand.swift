@@ -34,7 +34,7 @@ extension Command {
       compare: { members in members.map { $0.withoutAge } },
       table: { members in
         guard query.isEmpty, let margin = voterMargin(of: members) else { return memberLines(members, isWide: isWide) }
-        // Scripts read the table line by line.
+        // The note goes to standard error, since scripts read the table line by line.
         if !Terminal.isInteractive { Terminal.errorLine("note: \(margin)") }
         return memberLines(members, isWide: isWide) + (Terminal.isInteractive ? ["", margin] : [])
       })
@@ -42,7 +42,7 @@ extension Command {
 }
 
 extension MemberInfo {
-  /// The member but for how long it has been so, which always changes.
+  /// A copy without the time in the current state, which always changes.
   fileprivate var withoutAge: MemberInfo {
     var member = self
     member.since = 0
@@ -51,7 +51,7 @@ extension MemberInfo {
   }
 }
 
-/// Says how many voters may fail. A script gets it only where that is fewer than the number of nodes suggests.
+/// Says how many voters may fail. Non-interactive output has it only if that is fewer than the node count suggests.
 private func voterMargin(of members: [MemberInfo]) -> String? {
   if members.count > 2, members.count(where: { $0.shownState != "dead" }) == 1, Terminal.isInteractive {
     return "this node reaches no other node, so it may be the one that is cut off; look from another host"
@@ -89,7 +89,7 @@ func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
   return lines + [""] + draining.map { "to put \($0) back into service: mesh-node node undrain \($0)" }
 }
 
-/// The line of `status`.
+/// The member counts as `status` prints them.
 func memberCounts(_ status: NodeStatus) -> String {
   let members = status.members
   let stopped = status.stoppedNodes?.count ?? members.left

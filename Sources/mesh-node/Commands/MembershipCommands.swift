@@ -12,7 +12,7 @@ extension Command {
     discussion: "A join token admits a node that is not listed in the cluster file.",
     subcommands: [
       Subcommand(
-        "create", scope: .cluster, summary: "create a join token",
+        name: "create", scope: .cluster, summary: "create a join token",
         discussion: """
           Prints the token once; the cluster does not store it. Save it on the new host in a file that only its owner can
           read. Then run mesh-node join @FILE there, or without the package, mesh-node start --token @FILE.
@@ -27,10 +27,10 @@ extension Command {
           "mesh-node token create --worker --allow shop --node w1",
         ], options: ["ttl", "uses", "worker", "allow"]),
       Subcommand(
-        "list", scope: .cluster, summary: "list the tokens and the nodes that have used them",
+        name: "list", scope: .cluster, summary: "list the tokens and the nodes that have used them",
         examples: ["mesh-node token list"]),
       Subcommand(
-        "revoke", scope: .cluster, operands: "ID", summary: "revoke a token; nodes that have used it stay",
+        name: "revoke", scope: .cluster, operands: "ID", summary: "revoke a token; nodes that have used it stay",
         examples: ["mesh-node token revoke ID"]),
     ],
     options: [
@@ -52,7 +52,7 @@ extension Command {
       let request = TokenRequest(
         ttlSeconds: UInt64(max(0, try arguments.duration("ttl")?.inSeconds ?? 3600)),
         uses: UInt32(try arguments.number("uses", in: 1...1000) ?? 1), allow: allow.isEmpty ? nil : allow, node: bound)
-      // A route of its own: a node of an earlier version would ignore the grant, and make a control node's token.
+      // Worker tokens use a separate endpoint, since an older node would ignore the grant and issue a control node's token.
       let route = allow.isEmpty ? AdminAPI.createToken : AdminAPI.createWorkerToken
       let reply = try client.call(route, request, timeout: .seconds(30))
       if let revoked = reply.revoked {
@@ -180,7 +180,7 @@ extension Command {
 }
 
 extension Arguments {
-  /// Removes the `--node` that names a future worker node. A node of the cluster file is the one to talk to, as in every command.
+  /// Consumes `--node` if it names a future worker node. If it names a node in the cluster file, it selects the node to call.
   fileprivate mutating func takeNameOfWorker() throws -> String? {
     let listed = try ClusterFile.load(self).nodes.map(\.name.string)
     let names = allValues("node")
@@ -226,7 +226,7 @@ struct TokenStart {
     do { token = try JoinTokenText(parsing: text) } catch { throw CommandFailure("\(error)") }
   }
 
-  /// Writes the cluster file of the new node, unless there is one, as where a node was forgotten and joins anew.
+  /// Writes the new node's cluster file unless one exists, as when a removed node rejoins.
   func writeClusterFile(_ arguments: Arguments) throws {
     let path = try ClusterFile.path(arguments)
     guard !fileExists(path) else { return try check(ClusterFile(readingFile: path), name: arguments.value("node")) }
@@ -244,7 +244,7 @@ struct TokenStart {
     let file = ClusterFile.text(
       joining: token, as: name, address: own.address, secondAddress: arguments.value("second-address"),
       locality: arguments.value("locality") ?? "", listen: own.listen, isGateway: arguments.flag("gateway"))
-    // A mistake in the arguments is told before anything is written.
+    // Parse the file first, so that invalid arguments are reported before anything is written.
     _ = try ClusterFile(parsing: Array(file.utf8), path: path)
     try replaceFile(path, with: Array(file.utf8), mode: 0o644)
     Terminal.line("wrote \(path); later starts need no token: mesh-node start --node \(name)")
@@ -267,7 +267,7 @@ struct TokenStart {
     }
   }
 
-  /// A token lets nobody into another cluster than its own, and a folder has the file of one node.
+  /// Checks that the existing file matches: a token is valid only for its cluster, and a folder holds one node's file.
   func check(_ file: ClusterFile, name: String?) throws {
     guard file.cluster == token.cluster, file.trustDomain == token.trustDomain else {
       let advice =

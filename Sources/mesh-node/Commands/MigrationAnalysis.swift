@@ -6,7 +6,7 @@ import Nodes
 struct MigrationAnalysis {
   let arguments: Arguments
 
-  /// All of them are held in memory, with their trees; the largest platforms' repositories have a tenth of this.
+  /// All files are held in memory with their parse trees. The largest platform repositories have a tenth of this.
   private static let bytesMax = 128 << 20
 
   func run(failingFrom threshold: Finding.Severity) throws -> ExitStatus {
@@ -20,7 +20,7 @@ struct MigrationAnalysis {
     return failing.contains { verdict.count($0) > 0 } ? .found : .done
   }
 
-  /// A repository has other files, too: only those with objects are kept, and one that cannot be read stops nothing.
+  /// Reads the repository's files that contain objects. An unreadable file does not stop the analysis.
   private func sources() throws -> [ConfigSource] {
     let paths = arguments.allValues("filename") + arguments.operands
     guard !paths.isEmpty, !arguments.flag("live") else {

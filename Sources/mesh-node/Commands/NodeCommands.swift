@@ -24,7 +24,7 @@ extension Command {
     do {
       try file.asOwner { try JoinSecret.create(at: file.joinSecretPath) }
     } catch let error as FileError {
-      // Root writes nothing into the folders of the package's user, who could have put a link there.
+      // Root must not write into folders of the package's user, who could have planted a symbolic link there.
       guard !file.joinSecretPath.hasPrefix("\(InstalledNode.stateDirectory)/"),
         (try? JoinSecret.create(at: file.joinSecretPath)) != nil
       else { throw CommandFailure("\(error)") }
@@ -78,7 +78,7 @@ extension Command {
     try joining?.writeClusterFile(arguments)
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
-    // A refusal would keep a node down whose unit still has the options of its first start.
+    // Only warn, since an error would keep a node down whose unit still has the options of its first start.
     if let conflict = NodeOptions(arguments).conflict(with: node, in: file) { Terminal.warn(conflict) }
     let cores = UInt64(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
     let drain = try arguments.duration("drain")
@@ -88,7 +88,7 @@ extension Command {
       drain: drain, logFile: arguments.value("log"),
       token: joining?.token, rejoins: arguments.flag("rejoin"))
     if guest != nil { options.siteToken = token }
-    // The options for joining hold for one start only.
+    // Omit the join options from the reload command, since they apply to one start only.
     var lasting = ["drain", "log"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
     // A reload may start an earlier version, which does not know --threads.
     if let threads = arguments.value(threadsOption) { lasting.append("--workers=\(threads)") }

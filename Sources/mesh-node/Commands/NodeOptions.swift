@@ -1,7 +1,7 @@
 import Nodes
 import Primitives
 
-/// The options that describe a new node. Once it has a cluster file, that decides.
+/// The options that describe a new node. Once the node has a cluster file, the file takes precedence.
 struct NodeOptions {
   private let arguments: Arguments
 

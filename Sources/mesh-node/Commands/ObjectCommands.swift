@@ -72,7 +72,7 @@ extension Command {
       let text = try client.bytes(AdminAPI.export, query: "secrets=\(!arguments.flag("without-secrets"))\(namespace)")
       Terminal.write(String(decoding: text, as: UTF8.self))
     } catch let failure as AdminFailure where failure.code == .notFound {
-      // A node that was started by an earlier version lists its objects.
+      // Fall back to listing the objects if the running node is of an earlier version.
       Terminal.write(try objects(as: "yaml").map(\.yaml).joined(separator: "---\n"))
     }
     return .done
@@ -88,9 +88,8 @@ extension Command {
       guard !list.isEmpty else { return ["No changes yet."] }
       var table = Table("REVISION", "BEFORE", "AUTHOR", "CHANGES")
       for item in list {
-        let shown = item.changes.prefix(3).map { "\($0.action) \($0.kind.lowercased())/\($0.name)" }
-        let rest = item.changes.count > shown.count ? " and \(item.changes.count - shown.count) more" : ""
-        table.row("\(item.revision)", "\(item.previous)", item.author, shown.joined(separator: ", ") + rest)
+        let changes = item.changes.map { "\($0.action) \($0.kind.lowercased())/\($0.name)" }
+        table.row("\(item.revision)", "\(item.previous)", item.author, changes.listed(atMost: 3))
       }
       return table.lines
     }

@@ -15,9 +15,9 @@ struct ObjectQuery {
 
   enum Format: String, CaseIterable { case table, wide, name, yaml, json }
 
-  /// A name, and the kind that stands before it.
+  /// An object name from the command line, with its kind prefix.
   struct Name {
-    /// As written.
+    /// The kind as the user typed it.
     let kind: String
     let name: String
 
@@ -122,7 +122,7 @@ struct ObjectQuery {
     }
   }
 
-  /// One event, in a line where the format has lines.
+  /// Prints one watch event, on a single line if the format is line-based.
   func show(_ type: ObjectEvent.Kind, _ object: StoredObjectInfo, isFirst: Bool) {
     switch format {
     case .table, .wide:
@@ -166,7 +166,7 @@ func jsonList(of items: [String]) -> String {
   "{\"apiVersion\":\"v1\",\"items\":[\(items.joined(separator: ",\n"))],\"kind\":\"List\"}"
 }
 
-/// The objects that a watch has shown: by labels an object can come and go without being written or deleted.
+/// The objects that a watch has shown. With a label selector, objects can appear and vanish without being created or deleted.
 struct ShownObjects {
   private let query: ObjectQuery
   private var shown: [String: StoredObjectInfo] = [:]
@@ -179,7 +179,7 @@ struct ShownObjects {
     let isWanted = event.type != .deleted && query.selects(event.object)
     let earlier = shown[key]
     guard isWanted || earlier != nil else { return }
-    // A node that takes the watch over begins with all objects.
+    // After a failover, the new node replays all objects, so skip those already shown.
     if event.type == .added, let earlier, earlier.resourceVersion >= event.object.resourceVersion { return }
     shown[key] = isWanted ? event.object : nil
     query.show(isWanted ? (earlier == nil ? .added : .modified) : .deleted, event.object, isFirst: isFirst)
@@ -210,7 +210,7 @@ extension StoredObjectInfo {
     return ObjectKind(group: parts.count == 2 ? String(parts[0]) : "", documentKind: kind)
   }
 
-  /// `kind/name`, which `get` and `delete` take; of a kind whose name two groups have, with its group.
+  /// The `kind/name` that `get` and `delete` accept. It includes the API group if two groups share the kind's name.
   var resourceName: String { "\((objectKind?.rawValue ?? kind).lowercased())/\(name)" }
 
   /// The object with its generation and the version it was read at.
@@ -219,7 +219,7 @@ extension StoredObjectInfo {
     return Self.insert("\(generation)\n  resourceVersion: \"\(resourceVersion)\"", after: "\nmetadata:", in: yaml)
   }
 
-  /// The same as JSON. Keys are sorted and quotes in texts escaped, so the first `"metadata":{` is the object's own.
+  /// The JSON form of `versionedYAML`. Keys are sorted and quotes escaped, so the first `"metadata":{` is the object's own.
   var versionedJSON: String {
     let generation = generation.map { "\"generation\":\($0)," } ?? ""
     return harmless(

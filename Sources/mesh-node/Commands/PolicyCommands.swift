@@ -8,14 +8,14 @@ extension Command {
     discussion: "Every node records who calls its workloads, with which method and path.",
     subcommands: [
       Subcommand(
-        "suggest", scope: .cluster, summary: "print AuthorizationPolicies that allow only the recorded calls",
+        name: "suggest", scope: .cluster, summary: "print AuthorizationPolicies that allow only the recorded calls",
         examples: ["mesh-node policy suggest > policies.yaml"], options: ["namespace", "all-namespaces", "dry-run", "detail"]),
       Subcommand(
-        "check", scope: .cluster, operands: "-f FILE", summary: "list the recorded calls that some policies would refuse",
+        name: "check", scope: .cluster, operands: "-f FILE", summary: "list the recorded calls that some policies would refuse",
         discussion: "Nothing is applied. The exit code is 79 if a call would be refused.",
         examples: ["mesh-node policy check -f policies.yaml"], options: ["filename", "namespace"]),
       Subcommand(
-        "lift", scope: .cluster, summary: "delete all AuthorizationPolicies and PeerAuthentications in one revision",
+        name: "lift", scope: .cluster, summary: "delete all AuthorizationPolicies and PeerAuthentications in one revision",
         discussion:
           """
           Every workload admits every caller afterwards. Policies that select only gateways stay. If a policy guards both

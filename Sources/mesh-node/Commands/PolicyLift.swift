@@ -2,7 +2,8 @@ import Admin
 import MeshObjects
 import Primitives
 
-/// `policy lift`: deletes the policies of workloads in one revision. One by one, the last ALLOW policy would shut out all others.
+/// `policy lift` deletes the workloads' policies in one revision. Deleted singly, the last ALLOW policy would deny all other
+/// callers.
 struct PolicyLift {
   private static let timeout: Duration = .seconds(30)
 

@@ -8,16 +8,16 @@ extension Command {
     discussion: "Clusters and endpoints have the meaning that they have in Envoy.",
     subcommands: [
       Subcommand(
-        "listeners", scope: .cluster, aliases: ["listener"], summary: "list the ports on which the proxy listens",
+        name: "listeners", scope: .cluster, aliases: ["listener"], summary: "list the ports on which the proxy listens",
         examples: ["mesh-node config listeners"], options: ["port"]),
       Subcommand(
-        "routes", scope: .cluster, aliases: ["route"], summary: "list the HTTP routes",
+        name: "routes", scope: .cluster, aliases: ["route"], summary: "list the HTTP routes",
         examples: ["mesh-node config routes --fqdn reviews"], options: ["workload", "fqdn", "port"]),
       Subcommand(
-        "clusters", scope: .cluster, aliases: ["cluster"], summary: "list the upstream clusters",
+        name: "clusters", scope: .cluster, aliases: ["cluster"], summary: "list the upstream clusters",
         examples: ["mesh-node config clusters --port 9080"], options: ["fqdn", "port", "subset"]),
       Subcommand(
-        "endpoints", scope: .cluster, aliases: ["endpoint"], summary: "list the endpoints of the upstream clusters",
+        name: "endpoints", scope: .cluster, aliases: ["endpoint"], summary: "list the endpoints of the upstream clusters",
         examples: ["mesh-node config endpoints --fqdn reviews --subset v2 -o json"], options: ["fqdn", "port", "subset"]),
     ],
     options: [
@@ -104,7 +104,7 @@ private struct ConfigFilter {
   func admits(port number: UInt16) -> Bool { port == nil || port == number }
   func admits(subset name: String) -> Bool { subset == nil || subset == name }
 
-  /// By a name such as `outbound|9080|v1|reviews.default.svc.cluster.local`.
+  /// Matches a cluster name such as `outbound|9080|v1|reviews.default.svc.cluster.local`.
   func admits(cluster: String) -> Bool {
     guard let name = ClusterName(cluster) else { return host == nil && port == nil && subset == nil }
     return admits(host: name.host) && admits(port: UInt16(name.port) ?? 0) && admits(subset: name.subset)

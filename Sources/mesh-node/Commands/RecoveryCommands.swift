@@ -3,7 +3,7 @@ import Glibc
 import Nodes
 import Primitives
 
-/// Restore, and the way out when a majority of the voters is lost.
+/// The commands that restore a backup and recover from a lost quorum.
 extension Command {
   static let restore = Command(
     "restore", .operate, scope: .stoppedNode, operands: "FILE", summary: "create a new cluster from a backup",

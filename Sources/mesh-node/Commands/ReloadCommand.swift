@@ -27,7 +27,7 @@ extension Command {
     let drain = try arguments.duration("drain")
     let request = ReloadRequest(drainSeconds: drain?.inSeconds)
     try client.awaitAnswer()
-    let cuts = (try? client.call(AdminAPI.status, timeout: .seconds(3))).map { ReloadCuts($0, drain: drain).sentences } ?? []
+    let cuts = (try? client.call(AdminAPI.status, timeout: .seconds(3))).map { reloadCuts($0, drain: drain) } ?? []
     if arguments.flag("dry-run") {
       try show(["cuts": cuts], as: arguments.format) { _ in cuts.isEmpty ? ["a reload would cut no connection"] : cuts }
       return .done
@@ -54,30 +54,24 @@ extension Command {
   }
 }
 
-/// The shell takes its terminal back when the process that it has started ends.
+/// Whether the process logs to a terminal, which the shell takes back when the process that it started exits.
 private func logsToTerminal(_ process: some BinaryInteger) -> Bool {
   guard let resolved = resolvedPath("/proc/\(process)/fd/2") else { return false }
   return ["/dev/pts/", "/dev/tty"].contains(where: resolved.hasPrefix)
 }
 
 /// The connections that a reload would end.
-private struct ReloadCuts {
-  let sentences: [String]
-
-  init(_ status: NodeStatus, drain: Duration?) {
-    guard let replaced = status.replacedProcesses else {
-      let time = age(drain?.inSeconds ?? 900)
-      sentences = ["version \(status.version) cuts the connections that are still open \(time) after the reload"]
-      return
-    }
-    if let drain {
-      let time = age(drain.inSeconds)
-      sentences = replaced.map { "\($0.words) ends within \(time)" } + ["connections that are open now end within \(time)"]
-    } else {
-      sentences = replaced.dropLast(ReplacedProcessInfo.limit - 1).map {
-        "\($0.words) ends if the present process keeps a connection: a node keeps \(ReplacedProcessInfo.limit) replaced ones"
-      }
-    }
+private func reloadCuts(_ status: NodeStatus, drain: Duration?) -> [String] {
+  guard let replaced = status.replacedProcesses else {
+    let time = age(drain?.inSeconds ?? 900)
+    return ["version \(status.version) cuts the connections that are still open \(time) after the reload"]
+  }
+  if let drain {
+    let time = age(drain.inSeconds)
+    return replaced.map { "\($0.words) ends within \(time)" } + ["connections that are open now end within \(time)"]
+  }
+  return replaced.dropLast(ReplacedProcessInfo.limit - 1).map {
+    "\($0.words) ends if the present process keeps a connection: a node keeps \(ReplacedProcessInfo.limit) replaced ones"
   }
 }
 
@@ -90,7 +84,7 @@ extension ReplacedProcessInfo {
 }
 
 extension AdminClient {
-  /// Waits on a thread of its own, as the call is held until there is news.
+  /// Runs on its own thread, since the call is a long poll.
   func follow(_ report: ReplacedReport, timeout: Duration) async throws -> ReplacedUpdate {
     try await withCheckedThrowingContinuation { continuation in
       DispatchQueue.global().async {
@@ -104,7 +98,7 @@ extension AdminClient {
     let deadline = ContinuousClock.now + ReloadLimits.total
     let processes = [WatchedProcess(reload.previousProcess), WatchedProcess(reload.process)]
     while ContinuousClock.now < deadline, isListening {
-      // systemd keeps the socket of a node that has died, and starts no other before this command has ended.
+      // Check the PIDs: systemd keeps a dead node's socket open, and does not restart it until this command exits.
       let haveEnded = processes.allSatisfy(\.hasEnded)
       do {
         let answer = try call(AdminAPI.process, timeout: .seconds(3))

@@ -3,13 +3,14 @@ import MeshObjects
 import Primitives
 
 extension Command {
-  static let rollout: Command = .init(
+  static let rollout: Command = Command(
     "rollout", .traffic, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands],
     summary: "run a canary release with automatic rollback",
     discussion: "Without a subcommand, it lists the releases.",
     subcommands: [
       Subcommand(
-        "start", scope: .cluster, operands: "SERVICE --to VERSION", summary: "shift traffic to a new version step by step",
+        name: "start", scope: .cluster, operands: "SERVICE --to VERSION",
+        summary: "shift traffic to a new version step by step",
         discussion: """
           The new version gets a growing share of the requests. It is promoted at the end, or rolled back as soon as it fails
           more often than the old version, or answers with more 3xx or 4xx. With --wait, the exit code is 0 after a promotion and 1 after a rollback.
@@ -20,7 +21,7 @@ extension Command {
           "min-workloads", "force", "detailed-exit-code",
         ]),
       Subcommand(
-        "status", scope: .cluster, operands: "[SERVICE]", isDefault: true,
+        name: "status", scope: .cluster, operands: "[SERVICE]", isDefault: true,
         summary: "show the latest release of one service or of all",
         discussion: """
           With --wait, the exit code is 0 after a promotion and 1 after a rollback. It is also 0 for a failed release if the
@@ -29,13 +30,14 @@ extension Command {
         examples: ["mesh-node rollout status reviews"],
         options: ["namespace", "all-namespaces", "wait", "timeout", "to", "detailed-exit-code"]),
       Subcommand(
-        "promote", scope: .cluster, operands: "SERVICE", summary: "send all requests to the new version now",
+        name: "promote", scope: .cluster, operands: "SERVICE", summary: "send all requests to the new version now",
         examples: ["mesh-node rollout promote reviews"], options: ["namespace", "to", "force"]),
       Subcommand(
-        "abort", scope: .cluster, operands: "SERVICE", summary: "roll a running release back now",
+        name: "abort", scope: .cluster, operands: "SERVICE", summary: "roll a running release back now",
         examples: ["mesh-node rollout abort reviews --to v2"], options: ["namespace", "to", "force"]),
       Subcommand(
-        "undo", scope: .cluster, operands: "SERVICE", summary: "roll the latest release back now, also after its promotion",
+        name: "undo", scope: .cluster, operands: "SERVICE",
+        summary: "roll the latest release back now, also after its promotion",
         examples: ["mesh-node rollout undo reviews"], options: ["namespace", "to", "force"]),
     ],
     options: [
@@ -62,7 +64,7 @@ extension Command {
       throw UsageError(
         "expected rollout start SERVICE --to VERSION, status [SERVICE], promote SERVICE, abort SERVICE or undo SERVICE")
     }
-    // kubectl's habit: `rollout status deployment/reviews`.
+    // kubectl users may write `rollout status deployment/reviews`.
     if let name = names.first, (try? DNSLabel(name)) == nil {
       throw UsageError("'\(name.prefix(80))' is not the name of a service; write the name alone, and its namespace with -n")
     }
@@ -76,17 +78,15 @@ extension Command {
       default: return try command.end(name, verb)
       }
     } catch let error where arguments.flag("detailed-exit-code") && !(error is UsageError) {
-      let message = (error as? CommandFailure)?.message ?? (error as? AdminFailure)?.message ?? "\(error)"
-      Terminal.errorLine(
-        Terminal.styled("error: ", .red)
-          + message.split(separator: "\n").map { Terminal.clean(String($0)) }.joined(separator: "\n"))
+      let lines = "\(error)".split(separator: "\n").map { Terminal.clean(String($0)) }
+      Terminal.errorLine(Terminal.styled("error: ", .red) + lines.joined(separator: "\n"))
       return .noVerdict
     }
   }
 }
 
 private struct RolloutCommand {
-  /// A node that restarts or is reloaded does not end a wait.
+  /// How long a wait tolerates an absent node, so that a restart or reload does not end it.
   private static let absenceMax: Duration = .seconds(60)
 
   private let arguments: Arguments
@@ -163,7 +163,7 @@ private struct RolloutCommand {
     request.to = arguments.value("to")
     request.force = arguments.flag("force")
     request.undo = verb == "undo"
-    // A node before 0.3.0 would not look at the version.
+    // Check the version here, since nodes before 0.3.0 ignore it.
     if let version = request.to { _ = try release(name, of: version) }
     let reply = try client.call(
       verb == "promote" ? AdminAPI.promoteRelease : AdminAPI.abortRelease, request, timeout: .seconds(60))
@@ -176,12 +176,12 @@ private struct RolloutCommand {
     try show(last, as: format, table: \.lines)
     guard arguments.flag("wait") else { return .done }
     if last.isUnderWay { throw CommandFailure("the time of --timeout is over; the release goes on") }
-    // A script that names its version asks whether that has been promoted.
+    // With `--to`, the exit code tells a script whether that version was promoted.
     if arguments.value("to") != nil || arguments.flag("detailed-exit-code") {
       if last.canary == nil { throw CommandFailure("\(last.service) has had no release") }
       return last.isFailed ? .failed : .done
     }
-    // Who has waited for the release itself gets its failure, however soon the selector is set back.
+    // A caller that waited for the release still sees its failure, even if the selector is reverted right away.
     if last.isReverted == true, !first.isUnderWay { return .done }
     return last.isFailed || last.phase == "Initializing" ? .failed : .done
   }

@@ -117,7 +117,7 @@ extension Command {
     request.labels.merge(xds?.role.labels ?? [:]) { $1 }
     let client = AdminClient(of: node, in: file)
     let mode = try CaptureMode(arguments)
-    // First of all: it may begin this program anew.
+    // Do this first, since it may re-execute this program.
     let network =
       mode == .private ? try ApplicationNetwork(with: applicationAddress(request.address ?? node.address), for: client) : nil
     let started = command.isEmpty ? xds?.envoy ?? [] : command
@@ -151,7 +151,7 @@ extension Command {
     }
   }
 
-  /// Whose rights the application gets; nil: those of this process.
+  /// The user that the application runs as; nil for the user of this process.
   private static func user(_ name: String?, for command: [String]) throws -> HostUser? {
     guard let program = command.first else {
       if name != nil { throw UsageError("--user is for the COMMAND that is started: -- COMMAND") }
@@ -219,7 +219,7 @@ extension WorkloadRequest {
 }
 
 extension Arguments {
-  /// Of `--label KEY=VALUE`.
+  /// Parses the `--label KEY=VALUE` options.
   func labels() throws(UsageError) -> [String: String] {
     var labels: [String: String] = [:]
     for text in allValues("label") {
@@ -242,7 +242,7 @@ extension WorkloadRequest {
     return (parts.count > 1 ? String(parts[0]) : nil, UInt16(number))
   }
 
-  /// Ports after the first one. As in Kubernetes, the name says the protocol: one without a name speaks what the first speaks.
+  /// The ports after the first. As in Kubernetes, the name gives the protocol; an unnamed port uses the first port's.
   private func otherPorts(_ ports: some Sequence<(name: String?, number: UInt16)>) throws(UsageError) -> [String: UInt16] {
     var named: [String: UInt16] = [:]
     var numbers = [port]

@@ -6,7 +6,7 @@ import Nodes
 import Primitives
 import Problems
 
-/// Making a host with the package a node.
+/// The commands that set up a node on a host where the package is installed.
 extension Command {
   private static let nodeOptions: [CommandOption] = [
     .value("listen", "ADDRESS", "the local address to listen on, if NAT translates --address"),

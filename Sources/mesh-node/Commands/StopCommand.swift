@@ -5,7 +5,7 @@ import Nodes
 import Primitives
 
 extension Command {
-  static let stop: Command = .init(
+  static let stop = Command(
     "stop", .run, scope: .node, traits: [.cleansUp], operands: "[NODE]",
     summary: "shut a node down; it stays a member of the cluster",
     discussion: """
@@ -111,7 +111,7 @@ private struct StopCommand {
 
 private struct SystemdUnit {
   let name: String
-  /// With `--user` for a unit of a user's own manager.
+  /// The `systemctl` command, with `--user` for a unit of a per-user systemd instance.
   let systemctl: [String]
 
   func stop() throws { try ChildProcess.output(of: systemctl + ["stop", name]) }

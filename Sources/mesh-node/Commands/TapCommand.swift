@@ -1,5 +1,6 @@
 import Admin
 import FoundationEssentials
+import Primitives
 
 extension Command {
   static let tap = Command(
@@ -46,7 +47,7 @@ extension Command {
 extension RequestLine {
   fileprivate static let heads = "TIME          STATUS      TOOK  CALL"
 
-  /// Longer ones move the rest of their own line only.
+  /// The widest value that is aligned. A longer value only shifts the rest of its own line.
   private static let alignedMax = 60
 
   /// The time of day, UTC.
@@ -67,9 +68,8 @@ extension RequestLine {
 
   /// - Parameter width: of the callers and services so far: nobody knows how wide the next ones are.
   fileprivate func row(_ width: inout Int) -> String {
-    func padded(_ text: String, to width: Int) -> String { String(repeating: " ", count: max(0, width - text.count)) + text }
     let hasFailed = status >= 500 || (grpcStatus ?? 0) != 0 || flags != "-"
-    let outcome = padded(outcome, to: 6)
+    let outcome = outcome.rightAligned(to: 6)
     var call = "\(callerName.isEmpty ? "-" : callerName) → \(target)"
     width = max(width, min(call.count, Self.alignedMax))
     call += String(repeating: " ", count: max(0, width - call.count))
@@ -78,7 +78,7 @@ extension RequestLine {
       ? "TCP \(detail), \(requestBytes) bytes there, \(responseBytes) back"
       : "\(method) \(path)  \(id)\(detail == "mirror" ? "  (mirror)" : "")"
     let note = hasFailed && `protocol` != "tcp" && flags != "-" ? "  \(flags)" : ""
-    return "\(clock)  \(hasFailed ? Terminal.styled(outcome, .red) : outcome)  \(padded(took, to: 8))  "
+    return "\(clock)  \(hasFailed ? Terminal.styled(outcome, .red) : outcome)  \(took.rightAligned(to: 8))  "
       + Terminal.clean("\(call)  \(rest)\(note)")
   }
 

@@ -1,4 +1,5 @@
 import Admin
+import MeshObjects
 import Primitives
 import Problems
 
@@ -16,12 +17,15 @@ extension Command {
     let client = try AdminClient(arguments)
     let format = try arguments.format
     guard format == .table, Terminal.isInteractive, !arguments.flag("once") else {
-      try show(wanted.part(of: client.call(AdminAPI.traffic)), as: format, table: { topLines($0) + notes(of: client) })
+      let all = try client.call(AdminAPI.traffic)
+      try show(wanted.part(of: all), as: format, table: { wanted.heading(for: all) + topLines($0) + notes(of: client, $0) })
       return .done
     }
     while true {
-      let lines = topLines(try wanted.part(of: client.call(AdminAPI.traffic))) + notes(of: client)
-      // The redraw wipes standard error off the screen.
+      let all = try client.call(AdminAPI.traffic)
+      let info = try wanted.part(of: all)
+      let lines = wanted.heading(for: all) + topLines(info) + notes(of: client, info)
+      // Repeat the fallback note, since redrawing erases what was written to standard error.
       Terminal.redraw((client.fallbackNote.map { ["note: \($0)"] } ?? []) + lines)
       try await Task.sleep(for: .seconds(2))
     }
@@ -79,17 +83,33 @@ struct TrafficSelection {
     return words.count == 2 ? isWanted(words[0], words[1]) : isWanted("", id)
   }
 
-  private func isWanted(_ problem: ProblemInfo) -> Bool {
-    problem.service.map(isWanted(id:)) == true || (problem.consequences ?? []).contains { isWanted($0) }
+  /// The wanted services and all that they call, directly or not, as `namespace/name`.
+  private func dependencies(in info: TrafficInfo) -> Set<String> {
+    let calls = Dictionary(grouping: info.edges) { "\($0.sourceNamespace)/\($0.source)" }
+    var open = info.services.map(\.id).filter(isWanted(id:))
+    var reached = Set(open)
+    while let id = open.popLast() {
+      open += (calls[id] ?? []).map { "\($0.destinationNamespace)/\($0.destination)" }.filter { reached.insert($0).inserted }
+    }
+    return reached
   }
 
-  /// The others stay, since the problem of a node may matter to any service.
-  private func wantedFirst(_ problems: [ProblemInfo]) -> [ProblemInfo] {
-    (problems.filter { isWanted($0) } + problems.filter { !isWanted($0) }).map { problem in
+  /// Lists these services' problems first. The rest are kept, since a node's problem may affect any service.
+  private func sorted(_ problems: [ProblemInfo], beginningWith ids: Set<String>) -> [ProblemInfo] {
+    (problems.filter { $0.concerns(ids) } + problems.filter { !$0.concerns(ids) }).map { problem in
       var problem = problem
-      problem.consequences = problem.consequences.map(wantedFirst)
+      problem.consequences = problem.consequences.map { sorted($0, beginningWith: ids.filter(isWanted(id:))) }
       return problem
     }
+  }
+
+  /// The heading shown if none of the problems affects the selected service.
+  func heading(for info: TrafficInfo) -> [String] {
+    let ids = dependencies(in: info)
+    guard let service, !info.problems.isEmpty, info.problems.allSatisfy({ $0.service != nil && !$0.concerns(ids) }) else {
+      return []
+    }
+    return ["No problem found at \(Terminal.clean(service)) or what it calls. Elsewhere:"]
   }
 
   func part(of info: TrafficInfo) throws(CommandFailure) -> TrafficInfo {
@@ -103,31 +123,54 @@ struct TrafficSelection {
       isWanted($0.sourceNamespace, $0.source) || isWanted($0.destinationNamespace, $0.destination)
     }
     part.refusals = info.refusals?.filter { isWanted(id: $0.source) || isWanted(id: $0.destination) }
-    if service != nil { part.problems = wantedFirst(info.problems) }
+    if service != nil { part.problems = sorted(info.problems, beginningWith: dependencies(in: info)) }
     return part
   }
 }
 
-/// What this host's attachments offer to the whole mesh.
-private func notes(of client: AdminClient) -> [String] {
+extension ServiceTraffic {
+  fileprivate var id: String { "\(namespace)/\(name)" }
+}
+
+extension ProblemInfo {
+  fileprivate func concerns(_ ids: Set<String>) -> Bool {
+    ([self] + (consequences ?? [])).contains { ids.contains($0.service ?? "") }
+  }
+}
+
+/// The findings about objects, and what this host's attachments offer to the whole mesh.
+private func notes(of client: AdminClient, _ info: TrafficInfo) -> [String] {
   let open = ((try? client.call(AdminAPI.status))?.problems ?? []).filter { $0.code == .openPort && $0.severity == .info }
-  return (open.isEmpty ? [] : [""]) + open.map { "note: \(Terminal.clean($0.text))" }
+  let shownMax = 8
+  let findings = (info.findings ?? []).filter { finding in !info.problems.contains { $0.message.hasSuffix(finding.message) } }
+  var notes = findings.prefix(shownMax).map { "\($0.field): \($0.message)" }
+  if info.findings == nil || findings.count > shownMax {
+    notes.append("mesh-node analyze checks the rest of the configuration")
+  }
+  notes += open.map(\.text)
+  return (notes.isEmpty ? [] : [""]) + notes.map { "note: \(Terminal.clean($0))" }
 }
 
 private func topLines(_ info: TrafficInfo) -> [String] {
   var lines = info.problems.flatMap(problemLines)
   let refused = refusalLines(info.refusals)
   if lines.isEmpty {
-    lines = [refused.isEmpty ? "No problem found." : "No problem found now, but the mesh has refused calls earlier."]
+    lines = [refused.isEmpty ? "No problem found." : "No problem found now, but the mesh has refused calls."]
+    if info.findings?.contains(where: { Finding.Code.ofFailingCalls.contains($0.code) }) == true {
+      lines = ["No call fails now, but the configuration has mistakes; see the notes below."]
+    }
   }
   var table = Table(
     "SERVICE", "NAMESPACE", "STATE", "REQUESTS", "ATTEMPTS", "FAILED", "4XX", "P50", "P99", "ENDPOINTS", states: [2])
+  let unjudged = Set(info.problems.flatMap { $0.unjudged ?? [] })
+  func state(_ word: String, of id: String) -> String { word == "ok" && unjudged.contains(id) ? "unknown" : word }
   func rank(_ service: ServiceTraffic) -> (Int, String, String) {
     (place(service.state, service.requestsPerSecond), service.namespace, service.name)
   }
   for service in info.services.sorted(by: { rank($0) < rank($1) }) {
     table.row(
-      name(service.name, hostOf: service.node), service.namespace, service.state, rate(service.requestsPerSecond),
+      name(service.name, hostOf: service.node), service.namespace, state(service.state, of: service.id),
+      rate(service.requestsPerSecond),
       service.attemptsPerSecond.map(rate) ?? "-", percent(service.failedPercent),
       service.clientErrorPercent.map(percent) ?? "-",
       duration(service.p50Milliseconds), duration(service.p99Milliseconds),
@@ -136,7 +179,11 @@ private func topLines(_ info: TrafficInfo) -> [String] {
   func edgeRank(_ edge: EdgeTraffic) -> (Int, String, String, String) {
     (place(edge.state, edge.requestsPerSecond), edge.sourceNamespace, edge.source, edge.destination)
   }
-  return lines + refused + [""] + table.lines + [""] + edgeLines(info.edges.sorted { edgeRank($0) < edgeRank($1) })
+  var edges = info.edges.sorted { edgeRank($0) < edgeRank($1) }
+  for (index, edge) in edges.enumerated() {
+    edges[index].state = state(edge.state, of: "\(edge.destinationNamespace)/\(edge.destination)")
+  }
+  return lines + refused + [""] + table.lines + [""] + edgeLines(edges)
 }
 
 /// A cause with its remedy, and below it the first of its consequences.
@@ -149,7 +196,7 @@ private func problemLines(_ problem: ProblemInfo) -> [String] {
     + (all.count > shown ? ["  and \(all.count - shown) more, which -o json lists"] : [])
 }
 
-/// Where a row stands: first what needs somebody, then what is busy. Numbers that move a little move no rows.
+/// A table row's sort rank: problems first, then busy services. Small changes in rate do not reorder rows.
 private func place(_ state: String, _ requestsPerSecond: Double) -> Int {
   let urgency = ["error": 0, "warning": 1][state] ?? 2
   return urgency * 10_000 - (requestsPerSecond > 0 ? Int(requestsPerSecond.exponent) / 2 : -1000)

@@ -1,5 +1,4 @@
 import Admin
-import MeshObjects
 import Primitives
 
 extension Command {
@@ -18,14 +17,14 @@ extension Command {
       """,
     subcommands: [
       Subcommand(
-        "status", scope: .cluster, summary: "show the current or the last trial",
+        name: "status", scope: .cluster, summary: "show the current or the last trial",
         discussion: "With --wait, the exit code is 0 if the change is promoted to all nodes, and 1 otherwise.",
         examples: ["mesh-node trial status --wait"], options: ["wait"]),
       Subcommand(
-        "list", scope: .cluster, summary: "list the last 20 trials and their outcomes",
+        name: "list", scope: .cluster, summary: "list the last 20 trials and their outcomes",
         examples: ["mesh-node trial list"]),
       Subcommand(
-        "abort", scope: .cluster, summary: "end the current trial and discard its change",
+        name: "abort", scope: .cluster, summary: "end the current trial and discard its change",
         examples: ["mesh-node trial abort"]),
     ],
     options: [.flag("wait", "follow the trial until it ends")]
@@ -59,7 +58,7 @@ func trialLines(_ trials: [TrialInfo]) -> [String] {
 /// Begins a trial and follows it to its end.
 struct TrialFollower {
   private static let pause: Duration = .milliseconds(250)
-  /// Beyond a trial's duration. Its nodes go back after 30 s, and no verdict comes later.
+  /// The extra wait after a trial's duration. Trial nodes revert after 30 s, and no verdict comes later.
   private static let timeout: Duration = .seconds(45)
 
   let client: AdminClient
@@ -104,7 +103,7 @@ struct TrialFollower {
     return trial.revision != nil && trial.lagging ?? [] == [] ? .done : .failed
   }
 
-  /// Programs read one value from standard output.
+  /// Prints progress. With JSON or YAML output it goes to standard error, so that standard output has one value.
   private func tell(_ line: String) { if format == .table { Terminal.line(line) } else { Terminal.errorLine(line) } }
 
   private func begin(_ request: TrialRequest, within timeout: Duration) async throws -> TrialReport {
@@ -112,7 +111,7 @@ struct TrialFollower {
     var told: String?
     while true {
       let report: TrialReport
-      // The node catches up, validates and writes, each within the timeout, and asks all nodes.
+      // Allow for several timeouts: the node catches up, validates, commits and queries all nodes.
       do {
         report = try client.call(
           AdminAPI.beginTrial, request, timeout: .milliseconds(3 * request.change.timeoutMilliseconds + 15_000))
@@ -127,7 +126,7 @@ struct TrialFollower {
     }
   }
 
-  /// Tells each step. The node may restart meanwhile.
+  /// Prints each step of the trial. The node may restart meanwhile.
   func follow(_ begun: TrialInfo) async throws -> TrialInfo {
     let deadline = ContinuousClock.now + .seconds(begun.seconds - begun.judgedSeconds) + Self.timeout
     var trial = begun

@@ -11,7 +11,7 @@ struct Candidates: Sendable {
   var words: [Word] = []
   /// The shell adds the names of files itself.
   var includesFiles = false
-  /// Further words, which the cluster file or a running node knows.
+  /// Additional candidates that are looked up in the cluster file or on a running node.
   var names: [LiveNames] = []
 
   static let files = Candidates(includesFiles: true)
@@ -20,7 +20,7 @@ struct Candidates: Sendable {
 }
 
 extension Candidates {
-  /// What a word in capitals stands for in the help.
+  /// The completions for an upper-case placeholder in the help.
   init(placeholder: String) {
     switch placeholder {
     case "FILE", "FOLDER": self = .files
@@ -37,14 +37,12 @@ extension Candidates {
 }
 
 /// Completes a command line from the declarations of the commands, and with the names that a running node knows.
-struct Completer {
-  let commands: [Command]
-
+enum Completer {
   /// - Parameters:
   ///   - current: the part of the word before the cursor.
   ///   - earlier: the words between the program's name and that one.
-  func candidates(for current: String, after earlier: [String]) -> Candidates {
-    let line = TypedLine(earlier, commands: commands)
+  static func candidates(for current: String, after earlier: [String]) -> Candidates {
+    let line = TypedLine(earlier)
     var prefix = ""
     var candidates = Candidates()
     if line.optionAwaitingValue == nil, !line.isPastOptions, current.hasPrefix("-"), let equals = current.firstIndex(of: "=") {
@@ -64,7 +62,7 @@ struct Completer {
     return candidates
   }
 
-  private func unfiltered(for current: String, in line: TypedLine) -> Candidates {
+  private static func unfiltered(for current: String, in line: TypedLine) -> Candidates {
     if let option = line.optionAwaitingValue { return line.values(of: option) }
     if line.isPastOptions, line.command?.startsProgram == true { return .files }
     if current.hasPrefix("-"), !line.isPastOptions {
@@ -117,22 +115,20 @@ struct Completer {
   private static func isLiteral(_ choice: Substring) -> Bool { choice.first?.isLowercase == true }
 }
 
-/// An unfinished command line. Unlike `Arguments` it passes over mistakes.
+/// A partly typed command line. Unlike `Arguments`, it ignores errors.
 private struct TypedLine {
-  private let commands: [Command]
-  /// The words that are no options.
+  /// The typed words that are not options.
   private var spelling: [String] = []
   private(set) var command: Command?
   private(set) var operands: [String] = []
   private(set) var optionAwaitingValue: CommandOption?
-  /// By the name of their option.
+  /// The option values, keyed by option name.
   private(set) var values: [String: String] = [:]
   /// `--` was typed.
   private(set) var isPastOptions = false
   var takesObjects: Bool { command?.operands.contains("KIND/NAME") == true }
 
-  init(_ words: [String], commands: [Command]) {
-    self.commands = commands
+  init(_ words: [String]) {
     for word in words {
       if let option = optionAwaitingValue {
         values[option.name] = word
@@ -159,9 +155,9 @@ private struct TypedLine {
     }
   }
 
-  /// Before the command's name, the options of any command may stand.
+  /// Any command's options may appear before the command's name.
   func option(spelled word: String) -> CommandOption? {
-    (commonOptions + (command?.options ?? commands.flatMap(\.options))).first { $0.isSpelled(word) }
+    (commonOptions + (command?.options ?? CommandTree.commands.flatMap(\.options))).first { $0.isSpelled(word) }
   }
 
   func values(of option: CommandOption) -> Candidates {

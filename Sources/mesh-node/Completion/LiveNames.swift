@@ -8,9 +8,9 @@ enum LiveNames: Sendable {
   case nodesOfFile, members, roles, services, workloads, namespaces
   case objects(kind: String)
 
-  /// The user is waiting at a prompt.
+  /// Short, since the user is waiting at a prompt.
   private static let timeout: Duration = .seconds(1)
-  /// Each one that is frozen costs `timeout`.
+  /// Each frozen node that is queried costs `timeout`.
   private static let nodesAskedMax: Int = 3
 
   init?(placeholder: String) {
@@ -38,7 +38,7 @@ enum LiveNames: Sendable {
     let names: [String]? = NodeFallback.firstAnswer(among: sockets, from: own.name.string, nodesMax: Self.nodesAskedMax) {
       try ask($0, namespace: options["namespace"] ?? "default")
     }
-    // The shell puts them on the command line unquoted.
+    // Keep only safe names, since the shell inserts them into the command line unquoted.
     return (names ?? []).filter { $0.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-._".contains($0)) } }
   }
 

@@ -1,4 +1,4 @@
-/// A shell that mesh-node completes in.
+/// A shell for which mesh-node provides completion.
 ///
 /// The scripts hold no names: they pass the command line to `mesh-node __complete`, so a saved script stays right after an upgrade.
 enum Shell: String, CaseIterable {
@@ -7,8 +7,8 @@ enum Shell: String, CaseIterable {
   static let requestWord = "__complete"
 
   /// The reply to a script: `files` or `words`, then a line for each word, with its description after a tab.
-  static func reply(to words: [String], commands: [Command]) -> [String] {
-    let candidates = Completer(commands: commands).candidates(for: words.last ?? "", after: words.dropLast())
+  static func reply(to words: [String]) -> [String] {
+    let candidates = Completer.candidates(for: words.last ?? "", after: words.dropLast())
     return [candidates.includesFiles ? "files" : "words"]
       + candidates.words.map { $0.help.isEmpty ? $0.text : "\($0.text)\t\($0.help)" }
   }

@@ -5,14 +5,14 @@ import Primitives
 
 /// The command that deletes what `demo --bookinfo` leaves in a cluster, and none of the user's own objects.
 struct BookinfoCleanUp {
-  /// It has a route for each service, under the names that all examples use.
+  /// This example has a route for each service, under the names that all examples use.
   private static let example: String = "examples/all-v1.yaml"
 
   private let keys: Set<ObjectKey>
-  /// Objects that had one of these names before the demo began, and are like none of Bookinfo's or of its examples.
+  /// The user's own objects: they had one of these names before the demo, and match neither Bookinfo nor its examples.
   private let foreign: Set<ObjectKey>
 
-  /// Before the demo creates anything.
+  /// Call this before the demo creates anything.
   init(_ objects: [MeshObject], asking client: AdminClient) throws {
     let files: [(path: String, objects: [MeshObject])] = BookinfoConfiguration.files.map {
       ($0.path, ChangeSet([ConfigSource(name: $0.path, bytes: $0.bytes)]).objects)

@@ -68,7 +68,7 @@ struct BookinfoOnRunningNodes {
     return status
   }
 
-  /// False when the user has ended the wait.
+  /// Waits for the node to be ready. Returns false if the user interrupts.
   private func awaitReadiness(of client: AdminClient) throws -> Bool {
     let deadline = ContinuousClock.now + Self.readyTimeout
     var hasSaidSo = false
@@ -98,7 +98,7 @@ struct BookinfoOnRunningNodes {
     }
   }
 
-  /// Creates the missing objects. A gateway that cannot open a port is not ready for any of its hosts, so that change is undone.
+  /// Creates the missing objects. Undoes that if the gateway cannot open the port, which would make it unready for all hosts.
   private func configure(_ objects: [MeshObject], _ gateway: DemoGateway, on port: UInt16, _ client: AdminClient) throws {
     let stored = Set(
       try client.objects("namespace=default&form=row").map { [$0.objectKind?.rawValue, DemoGateway.presentName($0.name)] })
@@ -120,7 +120,7 @@ struct BookinfoOnRunningNodes {
     throw CommandFailure("node \(closed.node) cannot open \(closed.address): \(closed.reason); \(Self.portAdvice)")
   }
 
-  /// The folder of the cluster file where that has Bookinfo, or else one that is written here; nil where nothing can be written.
+  /// The folder with Bookinfo's configuration: the cluster file's, or else a new one here; nil if none can be written.
   private func configurationFolder() -> String? {
     if let own = DemoFiles.folder(of: file), fileExists("\(own)/examples/reviews-90-10.yaml") { return own }
     return (try? DemoFiles.writeConfiguration(in: ".")).map { _ in DemoFiles.folder }
@@ -133,7 +133,7 @@ struct BookinfoOnRunningNodes {
     return try DemoPlan.objects(in: folder.map { try ConfigSources.read([$0]) } ?? builtIn)
   }
 
-  /// Root's applications could read the node's keys. `nobody` serves where that user may run the program.
+  /// Applications run as root could read the node's keys, so they run as `nobody` if that user may execute the program.
   private var applicationUser: String? {
     let isOpenToAll = sequence(first: options.programs.bookinfo[...]) { path in path.lastIndex(of: "/").map { path[..<$0] } }
       .allSatisfy { path in

@@ -22,7 +22,7 @@ final class DemoCluster {
     let kind: Kind
     let arguments: [String]
     var process: ChildProcess?
-    /// The process of a node that the demo has not started itself: `mesh-node reload` or the user has.
+    /// The PID of a node process started by `mesh-node reload` or by the user instead of by the demo.
     var replacement: pid_t?
     var processID: pid_t? { replacement ?? process?.pid }
     var restartAt: ContinuousClock.Instant?
@@ -73,7 +73,7 @@ final class DemoCluster {
     try start(children.count - 1)
   }
 
-  /// Keeps the first address of the page and each node's dashboard answering while their node is down. Call it before `startAll`.
+  /// Starts relays that keep the product page's first URL and each dashboard up while their node is down. Call before `startAll`.
   func startStandIns() throws {
     try createDirectories(plan.file.demoDirectory)
     lock = try DirectoryLock(directory: plan.file.demoDirectory)
@@ -93,7 +93,7 @@ final class DemoCluster {
   private func start(_ index: Int) throws {
     let child = children[index]
     var environment = currentEnvironment()
-    // The same on all hosts, so that they share their users. It protects nothing: Bookinfo takes any password.
+    // All hosts use the same secret, so that they share sessions. It protects nothing: Bookinfo accepts any password.
     environment["SESSION_SECRET"] = "bookinfo of \(plan.file.cluster)"
     environment["CLUSTER_NAME"] = plan.file.cluster.string
     let log = open("\(logDirectory)/\(child.name).log", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
@@ -121,7 +121,7 @@ final class DemoCluster {
       if children[index].processID != nil {
         children[index].restartAt = nil
       } else if before.processID != nil {
-        // Who has left for good stays out.
+        // Do not restart a node that has left the cluster permanently.
         let restartAfter = reason == .status(ExitStatus.departed.rawValue) ? nil : restartAfter
         children[index].restartAt = restartAfter.map { .now + $0 }
         events.append(Event(text: ending(of: before, reason, restartAfter), endedNode: before.isNode ? before.name : nil))
@@ -148,7 +148,7 @@ final class DemoCluster {
     return bytes.split(separator: ASCII.newline).last.map { Terminal.clean(String(decoding: $0.suffix(300), as: UTF8.self)) }
   }
 
-  /// The process that has a node's data directory, where that is not the demo's child.
+  /// The process that holds a node's data directory lock, if it is not the demo's own child.
   private func replacement(of child: Child) -> pid_t? {
     plan.nodes.first { $0.name.string == child.name }.flatMap {
       NodeLock(of: $0, in: plan.file).holder(otherThan: child.process?.pid)
@@ -183,7 +183,7 @@ final class DemoCluster {
   private func stop(_ indices: [Int], within limit: Duration) {
     let deadline = ContinuousClock.now + limit
     for index in children.indices { children[index].restartAt = nil }
-    // A process that SIGSTOP has paused has to go on in order to end.
+    // Also send SIGCONT, since a process paused by SIGSTOP must resume in order to exit.
     for index in indices { for signal in [SIGTERM, SIGCONT] { send(signal, to: children[index]) } }
     while indices.contains(where: { children[$0].processID != nil }) {
       _ = try? supervise(restartAfter: nil)
@@ -198,7 +198,9 @@ final class DemoCluster {
   }
 
   /// The admin client of the first node that runs.
-  var anyClient: AdminClient? { plan.nodes.first { isRunning($0.name.string) }.flatMap { client($0.name.string) } }
+  func anyClient(avoiding node: String? = nil) -> AdminClient? {
+    plan.nodes.map(\.name.string).first { $0 != node && isRunning($0) }.flatMap { client($0) }
+  }
 
   /// Nil when all nodes are alive and ready, each role has a live holder and each workload is healthy, as every node sees it.
   func whatIsMissing() -> String? {

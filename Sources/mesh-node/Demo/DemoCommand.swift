@@ -33,14 +33,14 @@ extension Command {
   }
 }
 
-/// What the command line says to every form of the demo.
+/// The command-line options shared by every form of the demo.
 struct DemoOptions {
   let programs: DemoPrograms
   let port: UInt16?
   /// Page views a second.
   let rate: Double
   let restartAfter: Duration
-  /// The applications get no `http_proxy`.
+  /// Whether calls are captured transparently instead of going through `http_proxy`.
   let capturesCalls: Bool
   let isFresh: Bool
 

@@ -4,8 +4,8 @@ import Glibc
 import Nodes
 import Primitives
 
-/// What the demo needs of files, written into a folder that has no cluster file: every other command finds them there, too, and they are
-/// the user's from then on.
+/// Writes the demo's files into a folder that has no cluster file. Other commands find them there too, and the user owns them
+/// from then on.
 enum DemoFiles {
   static let folder: String = "bookinfo"
 
@@ -31,7 +31,7 @@ enum DemoFiles {
 
   /// The cluster file that the arguments name. Where nobody names one and none is there, it is written with Bookinfo's configuration.
   static func load(_ arguments: Arguments) throws -> ClusterFile {
-    // Never the file of an installed node.
+    // The demo never defaults to an installed node's cluster file.
     let path = arguments.namedFile ?? ClusterFile.standardPath
     if path == ClusterFile.standardPath, !fileExists(path) {
       try write(in: ".", network: "127.0.0")
@@ -57,7 +57,7 @@ enum DemoFiles {
   /// Files that are there already stay as they are.
   static func writeConfiguration(in directory: String) throws(FileError) {
     let base = "\(directory)/\(folder)"
-    // Open to the user, too, who ran the demo with sudo.
+    // Make the folders accessible to the user who ran the demo with sudo.
     for path in [base, "\(base)/examples"] where !fileExists(path) {
       try createDirectories(path)
       chmod(path, 0o755)

@@ -8,10 +8,10 @@ struct DemoGateway {
   /// Clusters and folders in which an earlier version has run the demo still have the former names.
   private static let renamed: [String: String] = ["bookstore-entrance": name, "bookstore-front": "bookinfo"]
   static let standardPort: UInt16 = 8080
-  /// Above anything that a node stores.
-  private static let limits: JSONValue.Limits = .init(bytes: 16 << 20, depth: 128, values: 1 << 20)
+  /// These limits exceed any object that a node stores.
+  private static let limits = JSONValue.Limits(bytes: 16 << 20, depth: 128, values: 1 << 20)
 
-  /// As the cluster has it; nil: it has none.
+  /// The Gateway as stored in the cluster; nil if there is none.
   private let stored: JSONValue?
   /// The names of all other Gateways, of both APIs, by the ports that they open.
   private(set) var others: [UInt16: String] = [:]
@@ -36,7 +36,7 @@ struct DemoGateway {
 
   var port: UInt16? { stored.flatMap { Self.ports(of: $0).first } }
 
-  /// Does nothing where the cluster has no such Gateway, or has it on that port.
+  /// Moves Bookinfo's Gateway to the port. Does nothing if the Gateway is absent or already uses it.
   @discardableResult
   func move(to port: UInt16) throws -> ApplyReport? {
     guard let stored, self.port != port else { return nil }
@@ -67,7 +67,7 @@ struct DemoGateway {
     replacing(["spec", "servers", "port", "number"], in: gateway, with: .number("\(port)"))
   }
 
-  /// Of a list on the path, the first item is followed.
+  /// Replaces the value at the path. Where the path crosses a list, it follows the first item.
   private static func replacing(_ path: ArraySlice<String>, in value: JSONValue, with new: JSONValue) -> JSONValue {
     guard let key = path.first else { return new }
     switch value {

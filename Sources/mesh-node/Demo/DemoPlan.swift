@@ -21,9 +21,9 @@ struct DemoPlan: Sendable {
   let startsNodes: Bool
   /// The folder of Bookinfo's configuration, as the user would type it.
   let configuration: String?
-  /// The port of the page.
+  /// The gateway port that serves the product page.
   let gatewayPort: UInt16
-  /// The port that the configuration's files give the page.
+  /// The product page's port as written in the configuration files.
   let writtenPort: UInt16
 
   /// - Parameter on: positions of nodes in the file.

@@ -35,7 +35,7 @@ enum DemoPreflight {
   }
 
   private static func ports(of plan: DemoPlan) -> [Port] {
-    // Not the metrics port: an installed node has that of 127.0.0.1.
+    // Skip the metrics port, since an installed node holds that port on 127.0.0.1.
     let own = [(plan.file.ports.mesh, "mesh"), (plan.file.ports.link, "cluster link"), (plan.file.ports.health, "health")]
     return plan.nodes.flatMap { node in own.map { Port(address: node.address, number: $0, use: "\($1) port of \(node.name)") } }
       + plan.workloads.map { Port(address: $0.address, number: $0.port, use: $0.label) }

@@ -10,20 +10,20 @@ final class DemoSession {
   private let demo: DemoCluster
   private let options: DemoOptions
   private var screen: DemoScreen
-  private var failover: FailoverWatch = .init()
+  private var failover = FailoverWatch()
   private var traffic: TrafficGenerator?
   private var members: [MemberInfo] = []
-  /// The node that answered last. It is asked first, so that a node that hangs delays only one look.
+  /// The node that responded last. It is tried first, so that a hung node delays only one poll.
   private var client: AdminClient?
   private var hasSetPort: Bool = false
   private var toldNotes: Set<String> = []
   private let began: ContinuousClock.Instant = .now
 
-  /// A demo that is broken at once gets its traffic after this time.
+  /// Traffic starts after this time even if the demo has never become ready.
   private static let startTime: Duration = .seconds(15)
-  /// The revision that the nodes serve, and since when. Shares count from then.
+  /// The revision that the nodes serve, and since when. Traffic percentages are measured from that time.
   private var revision: (number: UInt64, since: ContinuousClock.Instant) = (0, .now)
-  /// Rates are those of the last seconds.
+  /// The window over which request rates are computed.
   private static let window: Duration = .seconds(10)
 
   static func isEnd(_ signal: Int32) -> Bool { [SIGINT, SIGTERM, SIGHUP].contains(signal) }
@@ -99,7 +99,7 @@ final class DemoSession {
     return answer?.roles ?? []
   }
 
-  /// Sets the page's port at the start, and again when the user has applied the files, which have another.
+  /// Sets the page's port at the start, and again after the user applies the files, which specify a different port.
   private func keepPort(_ client: AdminClient) {
     let plan = demo.plan
     guard plan.startsNodes, !hasSetPort || plan.gatewayPort != plan.writtenPort, members.leader != nil,
@@ -116,7 +116,7 @@ final class DemoSession {
     demo.plan.startsNodes ? demo.plan.gateways.prefix(1).map(\.address) : members.filter(\.gateway).map(\.address)
   }
 
-  /// Traffic before the page is served would count the start as failures, and so would the mesh.
+  /// Traffic waits until the page is served, or both the demo and the mesh would count the start-up as failures.
   private var isServing: Bool {
     func serves(_ address: String) -> Bool {
       let page = PageClient(address: address, port: demo.plan.gatewayPort, timeout: .seconds(1)).request("GET", "/productpage")
@@ -132,14 +132,14 @@ final class DemoSession {
     return Set(healthy.map { "\($0.name)@\($0.node)" }).isSuperset(of: demo.plan.workloads.map(\.label))
   }
 
-  /// Says what the node knows against serving the page.
+  /// Prints the problems that the node reports as keeping the page from being served.
   private func tellObstacles() {
     guard let client, let notes = try? client.call(AdminAPI.status, timeout: .seconds(1)).notes else { return }
     for note in notes where toldNotes.insert(note).inserted { screen.note("\(client.node): \(note)") }
   }
 
   private func startTraffic() {
-    traffic = TrafficGenerator(gateways: gateways.map { ($0, demo.plan.gatewayPort) }, rate: options.rate, clients: 4)
+    traffic = TrafficGenerator(gateways: gateways, port: demo.plan.gatewayPort, rate: options.rate, clients: 4)
     screen.note("the page is served; generating \(Int(options.rate)) page views a second")
     if demo.plan.startsNodes, let note = noteOnEditedFiles() { screen.note(note) }
   }
@@ -163,7 +163,7 @@ final class DemoSession {
     view.pages = (gateways.filter { !down.contains($0) } + gateways.filter(down.contains)).map {
       "http://\(AddressForm.hostPort($0, demo.plan.gatewayPort))/productpage"
     }
-    view.processes = demo.children.map { DemoView.Process(name: $0.name, id: $0.processID, isNode: $0.isNode) }
+    view.processes = demo.children
     guard let traffic else { return view }
     let outage = failover.outage.map { (node: $0.node, pages: traffic.counts.since($0.pagesBefore)) }
     view.traffic = DemoView.Traffic(

@@ -1,4 +1,3 @@
-import Glibc
 import HTTPCodec
 import Networking
 import Primitives
@@ -44,7 +43,7 @@ struct PageClient: Sendable {
   let address: String
   let port: UInt16
   var timeout: Duration = .seconds(10)
-  /// A host without power refuses nothing, and the next gateway is to be asked soon.
+  /// A powered-off host never refuses a connection, so time out quickly and try the next gateway.
   private static let connectTimeout: Duration = .seconds(1)
 
   /// nil without a complete response.
@@ -62,10 +61,9 @@ struct PageClient: Sendable {
 
   func attempt(_ method: String, _ path: String, headers: [String] = [], body: String = "") -> Attempt {
     let start = ContinuousClock.now
-    let family = AddressForm.isIPv6(address) ? AF_INET6 : AF_INET
-    guard let connection = try? BlockingConnection(family: family, timeout: timeout) else { return .notConnected }
-    connection.setTimeout(SO_SNDTIMEO, to: Self.connectTimeout)
-    guard connect(connection.descriptor) else { return .notConnected }
+    guard let ip = IPAddress(address),
+      let connection = try? BlockingConnection(to: .ip(ip, port: port), timeout: timeout, sendTimeout: Self.connectTimeout)
+    else { return .notConnected }
     var lines = [
       "\(method) \(path) HTTP/1.1", "host: bookinfo.example:\(port)", "user-agent: mesh-node-demo", "connection: close",
     ]
@@ -79,10 +77,5 @@ struct PageClient: Sendable {
       let page = String(decoding: response.body, as: UTF8.self)
       return .answered(PageAnswer(status: response.status, headers: response.headers, body: page, elapsed: .now - start))
     } catch { return .broken }
-  }
-
-  private func connect(_ descriptor: Int32) -> Bool {
-    guard let ip = IPAddress(address) else { return false }
-    return SocketAddress.ip(ip, port: port).withSockaddr { Glibc.connect(descriptor, $0, $1) == 0 } ?? false
   }
 }

@@ -87,7 +87,7 @@ struct SitesDemo {
     }
     introduce()
     let traffic = TrafficGenerator(
-      gateways: east.plan.gateways.map { ($0.address, east.plan.gatewayPort) }, rate: options.rate, clients: 4)
+      gateways: east.plan.gateways.map(\.address), port: east.plan.gatewayPort, rate: options.rate, clients: 4)
     defer { traffic.stop() }
     var shownAt: ContinuousClock.Instant = .now
     while try supervise() {
@@ -110,7 +110,7 @@ struct SitesDemo {
 
   /// True once all workloads are healthy, and each site knows the other's.
   private func join() throws -> Bool {
-    guard let inviting = east.anyClient, let joining = west.anyClient,
+    guard let inviting = east.anyClient(), let joining = west.anyClient(),
       try [inviting, joining].allSatisfy({
         try $0.call(AdminAPI.workloads).allSatisfy { $0.health == "healthy" } && $0.call(AdminAPI.status).ready
       })
@@ -145,7 +145,7 @@ struct SitesDemo {
   }
 
   private func summary(of samples: [TrafficGenerator.Sample]) -> String {
-    let state: String = (try? east.anyClient?.call(AdminAPI.sites, timeout: .seconds(2)))?.sites.first?.state ?? "not known"
+    let state: String = (try? east.anyClient()?.call(AdminAPI.sites, timeout: .seconds(2)))?.sites.first?.state ?? "not known"
     return
       "\(samples.count) page views, \(samples.count { !$0.succeeded }) failed; reviews from east: \(samples.count { $0.reviews == .blackStars }), "
       + "from west: \(samples.count { $0.reviews == .redStars }); west is \(state)"

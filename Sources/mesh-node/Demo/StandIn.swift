@@ -3,12 +3,12 @@ import Glibc
 import Networking
 import Synchronization
 
-/// Takes the connections to a port of one of the demo's nodes while that node does not listen, and relays them to another node.
-/// On real hosts, a moving address does this.
+/// Accepts connections on a demo node's port while that node is down, and relays them to another node. On real hosts, a gateway
+/// VIP does this.
 ///
 /// It listens all the time, at the IPv4-mapped form of the address. The kernel prefers the node's IPv4 socket whenever there is one.
 enum StandIn {
-  /// Each has a thread. A browser opens six.
+  /// Each connection has its own thread. A browser opens six.
   private static let connectionsMax: Int = 256
   private static let connections = Atomic<Int>(0)
 
@@ -41,8 +41,7 @@ enum StandIn {
     }
     guard connections.add(1, ordering: .relaxed).newValue <= connectionsMax,
       let address = target().flatMap({ SocketAddress(endpoint: $0, port: port) }),
-      let server = try? BlockingConnection(family: AF_INET, timeout: .zero),
-      address.withSockaddr({ connect(server.descriptor, $0, $1) }) == 0
+      let server = try? BlockingConnection(to: address, timeout: .zero)
     else { return }
     _ = fcntl(client, F_SETFL, 0)
     let upload = BackgroundThread { [descriptor = server.descriptor] in copy(from: client, to: descriptor) }

@@ -43,7 +43,7 @@ final class Tour {
       do { try body() } catch let failure as TourFailure {
         failures += 1
         Terminal.line("      \(Terminal.styled("FAILED", .red)) \(failure.message)")
-        // Later steps build on a whole cluster: bring back what this one left broken.
+        // Later steps need a healthy cluster, so restart whatever this step left stopped.
         try? restoreAll()
       }
       if Signals.pending().contains(where: { $0 == SIGINT || $0 == SIGTERM }) { throw CommandFailure("interrupted") }
@@ -99,10 +99,8 @@ final class Tour {
   }
 
   func client(avoiding node: String? = nil) throws -> AdminClient {
-    for entry in demo.plan.nodes where entry.name.string != node && demo.isRunning(entry.name.string) {
-      if let client = demo.client(entry.name.string) { return client }
-    }
-    throw TourFailure("no node runs")
+    guard let client = demo.anyClient(avoiding: node) else { throw TourFailure("no node runs") }
+    return client
   }
 
   /// Applies one of the demo's example files and waits until every live node serves it.

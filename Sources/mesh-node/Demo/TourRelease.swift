@@ -20,7 +20,7 @@ extension Tour {
       _ = try client.call(AdminAPI.startRelease, request, timeout: .seconds(60))
     } catch let failure as AdminFailure { throw TourFailure("starting the release: \(failure.message)") }
     let traffic = TrafficGenerator(
-      gateways: demo.plan.gateways.map { ($0.address, demo.plan.gatewayPort) }, rate: 50, clients: 16)
+      gateways: demo.plan.gateways.map(\.address), port: demo.plan.gatewayPort, rate: 50, clients: 16)
     defer { traffic.stop() }
     func release(where holds: (ReleaseInfo) -> Bool) throws -> ReleaseInfo? {
       pause(.milliseconds(500))

@@ -12,7 +12,7 @@ extension Tour {
     let client = try client()
     let members = try client.call(AdminAPI.members)
     saw("members: " + members.map { "\($0.name) \($0.state)" }.joined(separator: ", "))
-    // A role may start beside another while no other node can take it yet; it moves once the cluster has been quiet.
+    // Two roles may start on one node while no other can take them. One moves once the cluster has been stable.
     let roles = try eventually(within: .seconds(60), "three roles on three nodes") { () -> [RoleInfo]? in
       let roles = try client.call(AdminAPI.roles)
       return Set(roles.compactMap(\.holder)).count == 3 ? roles : nil
@@ -128,7 +128,7 @@ extension Tour {
     guard let gateway = demo.plan.gateways.first(where: { $0.name.string != victim }) else {
       throw TourFailure("\(victim) is the only gateway")
     }
-    let traffic = TrafficGenerator(gateways: [(gateway.address, demo.plan.gatewayPort)], rate: 50, clients: 16)
+    let traffic = TrafficGenerator(gateways: [gateway.address], port: demo.plan.gatewayPort, rate: 50, clients: 16)
     defer { traffic.stop() }
     pause(.seconds(1))
     let killed = ContinuousClock.now
@@ -167,7 +167,7 @@ extension Tour {
     )
   }
 
-  /// The roles once none is held by the victim any more and those it held have a higher epoch.
+  /// Waits until the killed node's roles have moved to other nodes with a higher epoch, and returns all roles.
   private func movedRoles(from before: [RoleInfo], victim: String) throws -> [RoleInfo]? {
     let after = try client(avoiding: victim).call(AdminAPI.roles, timeout: .seconds(1))
     let moved = before.filter { $0.holder == victim }.allSatisfy { old in
@@ -186,7 +186,7 @@ extension Tour {
   func killWorkload() throws {
     guard let victim = demo.plan.workloads.first(where: { $0.service == "details" }) else { throw TourFailure("no details") }
     let traffic = TrafficGenerator(
-      gateways: demo.plan.gateways.map { ($0.address, demo.plan.gatewayPort) }, rate: 50, clients: 16)
+      gateways: demo.plan.gateways.map(\.address), port: demo.plan.gatewayPort, rate: 50, clients: 16)
     defer { traffic.stop() }
     pause(.seconds(1))
     let killed = ContinuousClock.now

@@ -1,4 +1,3 @@
-import Primitives
 import Synchronization
 
 /// Opens the product page at a steady rate through the gateways in turn, and counts what it saw.
@@ -24,7 +23,7 @@ final class TrafficGenerator: Sendable {
 
   private struct State {
     var samples: [Sample] = []
-    var counts: Counts = .init()
+    var counts = Counts()
     var stopping = false
   }
   private let state = Mutex(State())
@@ -32,7 +31,7 @@ final class TrafficGenerator: Sendable {
 
   /// Starts `rate` requests a second over `clients` threads; each client keeps its own schedule, so a slow answer
   /// delays only its own next request.
-  init(gateways: [(address: String, port: UInt16)], rate: Double, clients: Int) {
+  init(gateways: [String], port: UInt16, rate: Double, clients: Int) {
     let interval = Duration.seconds(Double(clients) / rate)
     let start = ContinuousClock.now
     let started = (0..<clients).map { client in
@@ -42,7 +41,7 @@ final class TrafficGenerator: Sendable {
         while !state.withLock({ $0.stopping }) {
           sleepUntil(next)
           next = max(next + interval, .now - interval)
-          record(Self.open(gateways, startingAt: turn))
+          record(Self.open(gateways.map { PageClient(address: $0, port: port) }, startingAt: turn))
           turn += 1
         }
       }
@@ -50,12 +49,10 @@ final class TrafficGenerator: Sendable {
     threads.withLock { $0 = started }
   }
 
-  /// Opens the page at one gateway; like a browser with several addresses, at the next when nobody takes the connection.
-  private static func open(_ gateways: [(address: String, port: UInt16)], startingAt turn: Int) -> PageAnswer? {
+  /// Requests the page from one gateway, and tries the next if the connection fails, like a browser with several addresses.
+  private static func open(_ gateways: [PageClient], startingAt turn: Int) -> PageAnswer? {
     for offset in gateways.indices {
-      let gateway = gateways[(turn + offset) % gateways.count]
-      let client = PageClient(address: gateway.address, port: gateway.port)
-      switch client.attempt("GET", "/productpage") {
+      switch gateways[(turn + offset) % gateways.count].attempt("GET", "/productpage") {
       case .answered(let answer): return answer
       case .notConnected: continue
       case .broken: return nil

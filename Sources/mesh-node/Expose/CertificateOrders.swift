@@ -23,9 +23,9 @@ struct CertificateOrders {
   let arguments: Arguments
   let client: AdminClient
   let namespace: String
-  /// Of the Certificates.
+  /// The names of the Certificates.
   let names: [String]
-  /// By name, the namespaces of those that lie elsewhere.
+  /// The namespace of each Certificate that is outside the command's namespace, keyed by Certificate name.
   var places: [String: String] = [:]
 
   static func validate(_ arguments: Arguments) throws(UsageError) {
@@ -51,13 +51,40 @@ struct CertificateOrders {
     )
   }
 
-  /// The one that is named, that the Certificates have already, or the only one.
-  func issuer() throws -> ObjectKey {
-    let all = try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
+  /// Chooses the issuer; nil if the user supplies the hosts' certificates.
+  ///
+  /// - Parameter areExposed: such hosts keep theirs, also when the cluster has got an issuer since.
+  func issuerUnlessSupplied(areExposed: Bool) throws -> ObjectKey? {
+    let all = try issuers()
+    let named = arguments.value("issuer")
+    let isAsked = named == "none" && !all.contains { $0.name == named }
+    guard isAsked || named == nil && (all.isEmpty || areExposed) else { return try issuer(among: all) }
+    guard try reports().isEmpty else {
+      if isAsked { throw CommandFailure("the cluster orders these certificates; delete their Certificate objects first") }
+      return try issuer(among: all)
+    }
+    let secrets = Set(try client.objects("kind=secret&form=row&consistent=true").map { "\($0.namespace)/\($0.name)" })
+    guard let lacking = names.first(where: { !secrets.contains("\(place(of: $0))/\($0)-tls") }) else { return nil }
+    let own =
+      "store your own certificate: mesh-node secret create tls \(lacking)-tls -n \(place(of: lacking)) --cert FILE --key FILE"
+    if !isAsked, !all.isEmpty { return try issuer(among: all) }
+    throw CommandFailure(isAsked ? own : "\(Self.firstIssuer)\nfor a private name, \(own)")
+  }
+
+  private static let firstIssuer: String =
+    "name the certificate authority once, for example: --acme letsencrypt --email you@example.com"
+
+  private func issuers() throws -> [ObjectKey] {
+    try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
       try client.objects("kind=\(kind.rawValue)&form=row&consistent=true")
         .filter { $0.enforced && (kind == .clusterIssuer || Set(names.map(place)) == [$0.namespace]) }
         .map { ObjectKey(kind: kind, namespace: $0.namespace, name: $0.name) }
     }
+  }
+
+  /// The issuer that the user named, else the one that the Certificates already use, else the only one.
+  func issuer(among listed: [ObjectKey]? = nil) throws -> ObjectKey {
+    let all = try listed ?? issuers()
     let known = all.map(\.name).joined(separator: ", ")
     if let name = arguments.value("issuer") {
       if let named = all.first(where: { $0.name == name }) { return named }
@@ -65,10 +92,7 @@ struct CertificateOrders {
     }
     let used = Set(try reports().map(\.issuer)).filter(all.contains)
     if let only = used.count == 1 ? used.first : all.count == 1 ? all.first : nil { return only }
-    throw CommandFailure(
-      all.isEmpty
-        ? "name the certificate authority once, for example: --acme letsencrypt --email you@example.com"
-        : "choose an issuer with --issuer: \(known)")
+    throw CommandFailure(all.isEmpty ? Self.firstIssuer : "choose an issuer with --issuer: \(known)")
   }
 
   private func place(of name: String) -> String { places[name] ?? namespace }
@@ -77,7 +101,7 @@ struct CertificateOrders {
     try client.call(AdminAPI.orderedCertificates).filter { $0.namespace == place(of: $0.name) && names.contains($0.name) }
   }
 
-  /// By the name of each host whose order has failed, the present time in milliseconds.
+  /// Maps each host whose order has failed to the current time in milliseconds.
   func attempts() throws -> [String: Int64] {
     let now = Int64(Date.now.timeIntervalSince1970 * 1000)
     var attempts: [String: Int64] = [:]
@@ -87,7 +111,7 @@ struct CertificateOrders {
     return attempts
   }
 
-  /// Until each is issued or has failed.
+  /// Waits until each certificate is issued or has failed.
   func wait(until deadline: ContinuousClock.Instant) async throws -> [CertificateReport] {
     var shown: [String: String] = [:]
     while true {
@@ -111,7 +135,7 @@ func orderedCertificateLines(_ reports: [CertificateReport]) -> [String] {
   for report in reports {
     table.row(
       report.name, report.namespace, report.names.joined(separator: ","), report.ready ? "yes" : "no",
-      report.notAfter.map(CertificateReport.time) ?? "", report.renewalTime.map(CertificateReport.time) ?? "", report.summary)
+      report.notAfter.map(UTCTime.text(seconds:)) ?? "", report.renewalTime.map(UTCTime.text(seconds:)) ?? "", report.summary)
   }
   return table.isEmpty ? ["No certificates are ordered. Get one with: mesh-node expose SERVICE HOST"] : table.lines
 }

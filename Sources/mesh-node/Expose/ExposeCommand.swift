@@ -12,7 +12,8 @@ extension Command {
       gateways. In place of a service, you can give ADDRESS:PORT or the host of a ServiceEntry.
 
       The first time, choose the certificate authority with --acme, which also accepts its terms of service. Later runs use
-      the cluster's issuer. After a failure, run the command again to retry at once.
+      the cluster's issuer. After a failure, run the command again to retry at once. With --issuer none, or in a cluster
+      without an issuer, it uses your own certificate: for wiki.lan, the one in the Secret wiki-lan-tls.
 
       A later run keeps the options that it does not name, and your edits of the objects. A list of users, groups or
       addresses replaces the former one. The command says who gains access, and changes nothing if a page would lose a
@@ -54,7 +55,7 @@ private struct ExposeCommand {
   private let format: OutputFormat
   private let client: AdminClient
   private let orders: CertificateOrders
-  /// With the names that redirect.
+  /// The host names, including those that only redirect.
   private let hosts: [String]
   private let exposure: Exposure
   private let variants: [String: Exposure]
@@ -96,7 +97,7 @@ private struct ExposeCommand {
       arguments: arguments, client: client, namespace: namespace, names: hosts.map(Exposure.name), places: places)
     let new = try orders.newIssuer()
     let target = try ExposeOperands.target(service, in: namespace, arguments, client)
-    let issuerKey = try new?.key ?? orders.issuer()
+    let issuerKey = try new?.key ?? orders.issuerUnlessSupplied(areExposed: present.count == hosts.count)
     var exposure = Exposure(namespace: namespace, service: target.name, port: target.port, issuer: issuerKey)
     (exposure.plainPort, exposure.securePort) = ports
     exposure.kind = target.kind
@@ -157,18 +158,18 @@ private struct ExposeCommand {
     return .done
   }
 
-  /// Waits for the certificates, and tries each host. Returns what is wrong.
+  /// Waits for the certificates, probes each host, and returns the problems found.
   private func finish(_ answer: inout Answer, until deadline: ContinuousClock.Instant) async throws
     -> [String]
   {
     let checks = hosts.map { ExposureCheck(client: client, host: $0, exposure: variants[$0] ?? exposure) }
     let again = "the objects stay; run expose again when that is mended"
     if let closed = checks.lazy.map({ $0.closedPorts() }).first(where: { !$0.isEmpty }) { return closed + [again] }
-    answer.certificates = try await orders.wait(until: deadline)
+    if exposure.issuer != nil { answer.certificates = try await orders.wait(until: deadline) }
     guard answer.certificates.allSatisfy(\.ready) else {
       return ["the objects stay, and the cluster keeps trying; see: mesh-node cert list --acme"]
     }
-    // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
+    // The HTTPS listeners only open now. Reapplying the same objects changes nothing, but waits until every node serves them.
     let report = try await write(orElse: Self.interrupted)
     guard report.lagging.isEmpty else { return report.shortfalls }
     guard targetExists else {
@@ -203,7 +204,7 @@ private struct ExposeCommand {
     return try writer.judged(plan)
   }
 
-  /// Plans again, because an order may have taken minutes, in which guards may have been added.
+  /// Plans again, since access policies may have been added during the minutes that an order can take.
   ///
   /// - Parameter outcome: what a refusal says about the state of the cluster.
   private func write(orElse outcome: String) async throws -> ApplyReport {

@@ -103,7 +103,7 @@ extension HostOptions {
 
   private static func rate(_ text: String) throws(UsageError) -> (requests: Int, seconds: Int) {
     let parts: [Substring] = text.split(separator: "/")
-    // `--list` prints seconds.
+    // Units in seconds are accepted too, since `--list` prints them.
     let units: [Substring: Int] = ["s": 1, "m": 60, "h": 3_600, "1s": 1, "60s": 60, "3600s": 3_600]
     guard parts.count == 2, let requests = parseDecimal(parts[0].utf8, max: 100_000_000), requests > 0,
       let seconds = units[parts[1]]
@@ -114,9 +114,9 @@ extension HostOptions {
   }
 }
 
-/// Reads the operands and the options of `expose` that say what leads where.
+/// Parses the operands and options of `expose` that map hosts and paths to their targets.
 enum ExposeOperands {
-  /// In lower case, without the root's dot.
+  /// The host name in lower case, without a trailing dot.
   static func host(_ written: String) throws(UsageError) -> String {
     let host = (written.hasSuffix(".") ? String(written.dropLast()) : written).lowercased()
     let sample = Exposure(
@@ -130,7 +130,7 @@ enum ExposeOperands {
     return host
   }
 
-  /// Without its last slash; nil for all paths.
+  /// The path without its trailing slash; nil means all paths.
   static func path(_ arguments: Arguments) throws(UsageError) -> String? {
     guard let written = arguments.value("path") else { return nil }
     let segments: [Substring] = written.split(separator: "/")
@@ -166,11 +166,12 @@ enum ExposeOperands {
         }
         return Target(name: name == "localhost" ? "127.0.0.1" : AddressForm.canonical(name), port: wanted, kind: .address)
       }
-      // With a port, the service may start later.
+      // If the user gives a port, the service need not be running yet.
       if let wanted { return Target(name: name, port: wanted, exists: false) }
       let near = Spelling.nearest(to: name, among: own.map(\.name)).map { "did you mean '\($0)'?" }
       throw CommandFailure("there is no service '\(name)' in \(namespace); \(near ?? "start it first, or name its --port")")
     }
+    if service?.absent == true, let wanted { return Target(name: name, port: wanted, exists: false) }
     let ports = Set(found.ports.compactMap { UInt16($0.prefix { $0 != "/" }) }).sorted()
     guard let port = wanted ?? (ports.count == 1 ? ports.first : nil), ports.contains(port) else {
       throw CommandFailure("choose a port of \(name) with --port: it has \(ports.map { "\($0)" }.joined(separator: ", "))")

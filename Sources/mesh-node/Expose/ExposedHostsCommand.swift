@@ -73,13 +73,13 @@ struct ExposedHostsCommand {
 }
 
 extension AdminClient {
-  /// Leaves out those that do not exist.
+  /// Skips objects that do not exist.
   func delete(_ keys: [ObjectKey], at revision: UInt64?, dryRun: Bool = false) throws -> ApplyReport {
     let sources = try keys.flatMap { key in
       try objects("kind=\(queryEscaped(key.kind.rawValue))&namespace=\(key.namespace)&name=\(key.name)&form=json").map {
         stored in
         let metadata = JSONValue.object(["name": .string(key.name), "namespace": .string(key.namespace)])
-        // A Secret is shown without its values.
+        // Identify a Secret by its name only, since the node returns Secrets without their values.
         let secret = JSONValue.object(["apiVersion": .string("v1"), "kind": .string("Secret"), "metadata": metadata])
         return ConfigSource(name: "expose", bytes: key.kind == .secret ? secret.text : Array(stored.json.utf8))
       }

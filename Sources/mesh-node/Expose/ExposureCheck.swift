@@ -11,12 +11,12 @@ struct ExposureCheck {
     /// The step that has failed, at each node; empty where the requests have passed.
     var failures: [String] = []
     var passed: Bool = false
-    /// The application's status, where that is an error of the 400s.
+    /// The application's status code, if it is 4xx.
     var status: Int?
     var warnings: [String] = []
   }
 
-  /// Endpoints, an address and the key of a new login take a moment.
+  /// Allows time for endpoints, the gateway's address and a new login's cookie key to become available.
   private static let timeout: Duration = .seconds(10)
   private static let pause: Duration = .milliseconds(500)
   private static let callTime: Duration = .seconds(35)
@@ -31,7 +31,7 @@ struct ExposureCheck {
     "https://\(host)\(exposure.securePort == 443 ? "" : ":\(exposure.securePort)")\(exposure.path ?? "")"
   }
 
-  /// The ports that a gateway cannot open. No order needs to wait for those.
+  /// The ports that a gateway cannot open. There is no point in waiting for a certificate order on them.
   func closedPorts() -> [String] {
     let answer = try? client.call(
       AdminAPI.probeGateway, GatewayProbeRequest(gateway: gateway, url: nil), timeout: Self.callTime)
@@ -82,7 +82,7 @@ struct ExposureCheck {
     return "; to admit it: mesh-node policy allow \(caller) \(exposure.service)\(namespace)"
   }
 
-  /// Behind NAT or a CDN a name may lead anywhere. But at another address of this cluster, the host is not served.
+  /// Finds names that resolve to an address of this cluster that does not serve them. Outside addresses may be NAT or a CDN.
   private func misdirections(among objects: [MeshObject]) throws -> [String] {
     let own = ExposedHost.all(among: objects).filter { $0.host == host && $0.namespace == exposure.namespace }.flatMap(
       \.addresses)
@@ -96,7 +96,7 @@ struct ExposureCheck {
     }
   }
 
-  /// By this host's resolver.
+  /// Resolves the name with this host's resolver.
   static func addresses(of name: String) -> [String] {
     ((try? IPAddress.lookUp(name.replacing("*", with: "any"))) ?? []).map { AddressForm.canonical("\($0)") }
   }

@@ -1,7 +1,7 @@
 import Admin
 import MeshObjects
 
-/// What `expose` reads of the cluster before it plans.
+/// The cluster state that `expose` reads before planning a change.
 struct ExposureState {
   private(set) var objects: [MeshObject] = []
   /// Stored objects that this version cannot read, and so must not replace.

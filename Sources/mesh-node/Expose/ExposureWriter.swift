@@ -2,7 +2,7 @@ import Admin
 import MeshObjects
 import SnapshotModel
 
-/// Has the node try the change of an exposed host, and carries it out.
+/// Dry-runs a change to an exposed host on the node, and then applies it.
 struct ExposureWriter {
   let client: AdminClient
   let namespace: String
@@ -14,13 +14,13 @@ struct ExposureWriter {
     return try client.call(AdminAPI.previewGateways, request, timeout: .seconds(60))
   }
 
-  /// The change with the refusals and remarks of its dry run.
+  /// Dry-runs the change, and returns it with the resulting errors and notes.
   func judged(_ planned: ExposureChange) throws -> ExposureChange {
     guard planned.refusals.isEmpty else { return planned }
     return Self.judged(planned, by: try preview(planned))
   }
 
-  /// Plans a removal by its own dry run, and tries it again only where that has changed the plan.
+  /// Plans a removal using its own dry run, and repeats the dry run only if that changed the plan.
   func judgedRemoval(_ plan: (GatewayComparison?) -> ExposureChange) throws -> ExposureChange {
     let plain = plan(nil)
     guard plain.refusals.isEmpty else { return plain }
@@ -39,7 +39,7 @@ struct ExposureWriter {
     return change
   }
 
-  /// The node refuses the writes if anything has come between them and the dry run.
+  /// The node refuses the writes if the configuration has changed since the dry run.
   func carryOut(_ change: ExposureChange, at revision: UInt64, isDryRun: Bool = false) throws -> ApplyReport {
     var reports: [ApplyReport] = []
     var present = revision
@@ -53,16 +53,16 @@ struct ExposureWriter {
     }
     if !change.written.isEmpty { reports.append(try apply(change.written + change.secrets, at: present, isDryRun: isDryRun)) }
     let isRemoval = change.written.allSatisfy { $0.key.kind == .kubernetesGateway }
-    // What is said about a closed Gateway concerns the policies that go next.
+    // Drop the findings about a closed Gateway, since they concern policies that are deleted next.
     if isRemoval, !reports.isEmpty { reports[0].findings = [] }
-    // A dry run has not written the route that frees these objects.
+    // A dry run skips the deletion, since it has not written the route that makes these objects unused.
     if !change.dropped.isEmpty, !isDryRun || isRemoval {
       reports.append(try client.delete(change.dropped, at: reports.isEmpty ? present : nil, dryRun: isDryRun))
     }
     guard var report = reports.last else { throw CommandFailure("there is nothing to change") }
     report.changes = reports.flatMap(\.changes)
     report.findings = reports.flatMap(\.findings).filter { finding in
-      // The dry run has judged all steps together, and a port that is shared is news only at the first run.
+      // Drop these findings: the dry run checked all steps together, and a shared port is only reported on the first run.
       finding.code != Finding.Code.widenedAccess && finding.code != Finding.Code.sharedGatewayPort
     }
     if report.changes.contains(where: { $0.knownAction == .created && $0.kind == ObjectKind.httpRoute.rawValue }) {

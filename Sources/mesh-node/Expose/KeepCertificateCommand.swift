@@ -6,7 +6,7 @@ import Nodes
 import Primitives
 
 extension Command {
-  static let keepCertificate: Command = .init(
+  static let keepCertificate = Command(
     "keep-certificate", .security, scope: .cluster, mainOptions: "--directory DIRECTORY", operands: "HOST ...",
     summary: "keep an ACME certificate in files, and run a command after each renewal",
     discussion: """
@@ -26,9 +26,9 @@ extension Command {
 }
 
 private struct KeepCertificateCommand {
-  /// Between two looks at the Secret's version. A renewal comes days before the end.
+  /// The polling interval for the Secret's version. Renewals come days before expiry.
   private static let interval: Duration = .seconds(5)
-  /// After a failure, such as of the user's command.
+  /// The retry delay after a failure, for example of the user's command.
   private static let pause: Duration = .seconds(60)
   private static let exitInterval: Duration = .milliseconds(50)
 
@@ -48,7 +48,7 @@ private struct KeepCertificateCommand {
       throw CommandFailure("--install needs root and systemd; without them, run this with --once from cron")
     }
     hosts = try arguments.operands.map { try ExposeOperands.host($0) }
-    // Commands with other hosts must not take each other's Certificate.
+    // Hash the hosts into the name, so that commands with different hosts do not share a Certificate.
     let others = hosts.count == 1 ? "" : "-\(String(FNV1a.hash(hosts.sorted().joined(separator: " ").utf8) >> 40, radix: 16))"
     name = "\(Exposure.name(of: hosts[0]))\(others).files"
     orders = CertificateOrders(
@@ -78,15 +78,14 @@ private struct KeepCertificateCommand {
         }
         version = latest
       } catch {
-        Terminal.errorLine(
-          Terminal.clean("warning: \("\(error)"); trying again in a minute"))
+        Terminal.errorLine(Terminal.clean("warning: \(error); trying again in a minute"))
         try await Task.sleep(for: Self.pause)
       }
     }
     return .done
   }
 
-  /// Leaves the Certificate as it is, with its edits, unless it has failed or gets another issuer.
+  /// Orders the Certificate. An existing one keeps its edits, unless it has failed or its issuer changes.
   private func order() throws {
     let new = try orders.newIssuer()
     let attempt = try orders.attempts().values.first
@@ -105,7 +104,7 @@ private struct KeepCertificateCommand {
       .first?.resourceVersion
   }
 
-  /// A mark lasts from before the files change until the command has succeeded, so that no crash skips the command.
+  /// A marker exists from before the files change until the command succeeds, so that a crash cannot skip the command.
   private func update() async throws {
     let files = try orders.client.call(AdminAPI.certificateFiles, NameRequest(name: "\(orders.namespace)/\(name)"))
     let mark = "\(directory)/.changed"
@@ -126,7 +125,7 @@ private struct KeepCertificateCommand {
     unlink(mark)
   }
 
-  /// The command writes to this process's output. A server that it leaves in the background would keep a pipe open for ever.
+  /// The command inherits this process's output, since a server that it starts in the background would hold a pipe open.
   private func runToExit(_ command: String) async throws {
     let deadline = ContinuousClock.now + timeout
     let child = try ChildProcess(["/bin/sh", "-c", command], environment: currentEnvironment())
@@ -152,7 +151,7 @@ private struct KeepCertificateCommand {
     ]
     words += ["--node=\(orders.client.node)"]
     words += ["run", "timeout"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
-    // A unit's quoting is JSON's, and it expands % and $.
+    // systemd units use JSON-style quoting, and expand % and $.
     let command = words.map { JSONText.quoted($0).replacing("%", with: "%%").replacing("$", with: "$$") }
     let unit =
       "mesh-certificate-\(Exposure.name(of: hosts[0]))-\(String(FNV1a.hash(try existingPath(directory).utf8) >> 48, radix: 16)).service"

@@ -7,7 +7,7 @@ import Primitives
 
 /// Takes this host out of service, the applications before their node, and brings it back in the opposite order.
 struct Maintenance {
-  /// Version 0.3.0 and its Ansible role know only the second, and a maintenance may span an upgrade.
+  /// Version 0.3.0 and its Ansible role know only the second path, and maintenance may span an upgrade.
   private static let recordPaths: [String] = [InstalledNode.maintenanceFile, "/run/mesh-maintenance"]
 
   let client: AdminClient
@@ -63,7 +63,7 @@ struct Maintenance {
       : "this host was not in maintenance; node \(client.node) is ready, and the units that run are healthy"
   }
 
-  /// A workload without a port is healthy before its unit has started, so systemd is asked too.
+  /// Describes what is not ready. It also asks systemd, since a portless workload is healthy before its unit starts.
   private func lack(among units: [AttachedUnit]) throws -> String? {
     let healthy = try ownWorkloads().filter { $0.health == "healthy" }.map { "\($0.namespace)/\($0.name)" }
     let missing = units.compactMap { unit -> String? in
@@ -95,7 +95,7 @@ struct Maintenance {
     unit.optionsFile.workload.map { "\(unit.optionsFile.service?.namespace ?? "default")/\($0)" }
   }
 
-  /// The service of a socket or timer would run on without it.
+  /// Includes the service of a socket or timer unit, which would otherwise keep running.
   private static func systemdUnits(of attached: AttachedUnit) -> [String] {
     var unit = attached
     guard unit.kind != .service, (try? unit.resolve()) != nil else { return [unit.unit] }

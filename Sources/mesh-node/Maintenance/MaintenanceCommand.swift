@@ -2,7 +2,7 @@ import Glibc
 import Nodes
 
 extension Command {
-  static let maintenance: Command = .init(
+  static let maintenance = Command(
     "maintenance", .operate, scope: .node, operands: "SUBCOMMAND", summary: "take this host out of service, or bring it back",
     discussion: """
       A node that stops cuts its running applications off from their peers. These commands keep the order that a database
@@ -13,11 +13,11 @@ extension Command {
       """,
     subcommands: [
       Subcommand(
-        "begin", scope: .node, summary: "stop the attached units, then the node",
+        name: "begin", scope: .node, summary: "stop the attached units, then the node",
         discussion: "It refuses while containers or other workloads run on this node, or if the mesh would lose its quorum.",
         examples: ["sudo mesh-node node maintenance begin"], options: ["force"]),
       Subcommand(
-        "end", scope: .node, summary: "start the node, then the units that ran before, and wait until they are healthy",
+        name: "end", scope: .node, summary: "start the node, then the units that ran before, and wait until they are healthy",
         examples: ["sudo mesh-node node maintenance end"], options: ["timeout"]),
     ],
     options: [

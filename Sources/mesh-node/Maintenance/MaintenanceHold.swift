@@ -29,7 +29,7 @@ enum MaintenanceHold {
     try Systemctl.run("daemon-reload")
   }
 
-  /// One lies beside each drop-in that `attach` has written for a service, socket or timer.
+  /// One maintenance drop-in for each drop-in that `attach` has written for a service, socket or timer.
   static func paths(of unit: AttachedUnit) -> [String] {
     let directories = unit.writtenPaths.compactMap { path in path.lastIndex(of: "/").map { String(path[..<$0]) } }
     return Set(directories).filter { !$0.hasSuffix(".slice.d") }.sorted().map { "\($0)/\(name)" }

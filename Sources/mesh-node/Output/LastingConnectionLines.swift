@@ -1,7 +1,7 @@
 import Admin
 import Primitives
 
-/// For `status`: what keeps connections open, or ports closed, besides the workloads.
+/// The `status` lines about anything other than workloads that keeps connections open or ports closed.
 func lastingConnectionLines(_ status: NodeStatus) -> [String] {
   var lines: [String] = []
   if let replaced = status.replacedProcesses, !replaced.isEmpty {
@@ -20,9 +20,7 @@ func lastingConnectionLines(_ status: NodeStatus) -> [String] {
   }
   if let stopped = status.stoppedUnits, !stopped.isEmpty {
     var table = Table("STOPPED UNIT", "PORTS CLOSED TO OTHER HOSTS")
-    for unit in stopped {
-      table.row(unit.unit, unit.closedPorts.isEmpty ? "-" : unit.closedPorts.map { "\($0)" }.joined(separator: ", "))
-    }
+    for unit in stopped { table.row(unit.unit, unit.closedPorts.map { "\($0)" }.joined(separator: ", ")) }
     lines += [""] + table.lines
   }
   if let count = status.leftoverConnections, count > 0 {

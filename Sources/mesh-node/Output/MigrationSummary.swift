@@ -1,12 +1,12 @@
 import MeshObjects
 import Primitives
 
-/// A `MigrationVerdict` for people: the counts by kind, the causes by frequency, and the steps that the verdict takes for granted.
+/// Formats a `MigrationVerdict`: counts by kind, causes by frequency, and the steps that the verdict assumes.
 struct MigrationSummary {
   private typealias Outcome = MigrationVerdict.Outcome
   let verdict: MigrationVerdict
 
-  /// Causes that are shown for one outcome: the rest are single ones mostly, and `-o json` has all.
+  /// The most causes shown per outcome. The rest mostly occur once, and `-o json` lists all.
   private static let causesMax = 25
 
   var lines: [String] {

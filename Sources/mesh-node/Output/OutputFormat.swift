@@ -29,11 +29,11 @@ func json(_ value: some Encodable, layout: JSONEncoder.OutputFormatting = .prett
   return harmless(json: String(decoding: try encoder.encode(value), as: UTF8.self))
 }
 
-/// JSON that means the same and has nothing in it that steers a terminal.
+/// Returns equivalent JSON with terminal control characters escaped.
 func harmless(json: String) -> String {
   func isHidden(_ scalar: Unicode.Scalar) -> Bool { scalar.value >= 0x7F && scalar.steersTerminals }
   guard json.unicodeScalars.contains(where: isHidden) else { return json }
-  // Beyond ASCII there is only what stands in strings.
+  // In JSON, non-ASCII characters occur only inside strings, so escaping them is safe.
   return json.unicodeScalars.map { scalar in
     guard isHidden(scalar) else { return String(scalar) }
     return "\\u" + hexString([UInt8(truncatingIfNeeded: scalar.value >> 8), UInt8(truncatingIfNeeded: scalar.value)])
@@ -53,7 +53,7 @@ func report(_ reply: AdminAPI.Reply, _ arguments: Arguments) throws -> ExitStatu
   return .done
 }
 
-/// Ends a command with lines of its own, which JSON and YAML have as one message.
+/// Ends a command by printing these lines. JSON and YAML output have them as a single message.
 func report(_ lines: [String], _ arguments: Arguments) throws -> ExitStatus {
   try show(["message": lines.joined(separator: "\n")], as: arguments.format) { _ in lines }
   return .done

@@ -27,7 +27,7 @@ extension PolicyCheckAnswer {
     earlier.map { "not counted: \($0.calls) calls from before their callers were attached; such calls would be refused" }
   }
 
-  /// Says on standard error which recorded calls a change refuses. A change that refuses none is silent, but for a dry run.
+  /// Warns on standard error of the recorded calls that a change would deny. If none, only a dry run prints anything.
   func warn(isDryRun: Bool) {
     guard !refused.isEmpty || isDryRun else { return }
     let warning = Terminal.styled("warning: ", .yellow)

@@ -2,7 +2,7 @@
 struct Table {
   private let heads: [String]
   private var rows: [[String]] = []
-  /// Columns whose words tell a state and are coloured.
+  /// The columns that show a state and are therefore coloured.
   private let stateColumns: Set<Int>
   /// Spaces between two columns.
   var gap: Int = 3
@@ -20,7 +20,7 @@ struct Table {
 
   var isEmpty: Bool { rows.isEmpty }
 
-  /// Without as many of its last columns as do not fit, but with at least `columnsMin`.
+  /// Drops the trailing columns that do not fit, but keeps at least `columnsMin`.
   func fitted(to width: Int, columnsMin: Int) -> Table {
     let widths = self.widths
     let count =

@@ -17,7 +17,7 @@ enum Terminal {
     case cyan = "36"
   }
 
-  /// Stands for the escape character of a style until the text is written. Nobody else knows it, so no other text can be a style.
+  /// A placeholder for a style's escape character until output. It is random, so that untrusted text cannot inject styles.
   private static let styleMark = "<\(hexString(secureRandom(count: 8)))>"
 
   static func styled(_ text: String, _ style: Style) -> String {
@@ -26,13 +26,13 @@ enum Terminal {
 
   /// Writes a line to standard output, with control characters escaped but for tabs and line ends.
   static func line(_ text: String = "") { write(clean(text, keeping: layout) + "\n", to: STDOUT_FILENO) }
-  /// The same on standard error.
+  /// Writes a line to standard error, escaped as in `line`.
   static func errorLine(_ text: String) { write(clean(text, keeping: layout) + "\n", to: STDERR_FILENO) }
 
   static func warn(_ text: String) { errorLine(styled("warning: ", .yellow) + text) }
   private static let layout: [Unicode.Scalar] = ["\n", "\t"]
 
-  /// Puts lines in the place of those before, without a flicker. What does not fit into the window is cut off.
+  /// Replaces the previously drawn lines without flicker, cutting off whatever does not fit the window.
   static func redraw(_ lines: [String]) {
     let rows = Int(cl_terminal_rows(STDOUT_FILENO))
     let shown = rows > 1 && lines.count >= rows ? lines.prefix(rows - 2) + ["… a larger window shows more"] : lines[...]
@@ -62,7 +62,7 @@ enum Terminal {
     return text
   }
 
-  /// Colours the words that tell state.
+  /// Colours a word according to the state that it names.
   static func state(_ word: String, shownAs shown: String? = nil) -> String {
     let text = shown ?? word
     return switch word {

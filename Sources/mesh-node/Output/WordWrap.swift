@@ -16,7 +16,7 @@ struct WordWrap {
     return lines
   }
 
-  /// For a screen, where no line may be longer: it cuts such words.
+  /// Wraps text for a screen, where no line may overflow, by cutting words that are longer than a line.
   func cutting(_ text: String) -> [String] {
     let length: Int = max(1, width)
     return self(

@@ -5,14 +5,14 @@ import Primitives
 extension Command {
   private static let secretOptions: [String] = ["namespace", "replace", "dry-run", "wait", "timeout"]
 
-  static let secret: Command = .init(
+  static let secret = Command(
     "secret", .security, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands], operands: "SUBCOMMAND",
     summary: "create a Secret from files or literal values",
     discussion:
       "List Secrets with mesh-node get secrets, and remove one with mesh-node delete secret NAME. Values are never printed.",
     subcommands: [
       Subcommand(
-        "create tls", scope: .cluster, operands: "NAME --cert FILE --key FILE",
+        name: "create tls", scope: .cluster, operands: "NAME --cert FILE --key FILE",
         summary: "create a Secret from a certificate and its key",
         discussion: """
           Both files are in PEM format, and the key must belong to the first certificate. An Istio Gateway looks for the Secret in
@@ -21,7 +21,7 @@ extension Command {
         examples: ["mesh-node secret create tls shop-tls --cert shop.crt --key shop.key -n istio-system"],
         options: ["cert", "key"] + secretOptions),
       Subcommand(
-        "create generic", scope: .cluster, operands: "NAME", summary: "create a Secret from files and literal values",
+        name: "create generic", scope: .cluster, operands: "NAME", summary: "create a Secret from files and literal values",
         discussion: """
           Files are stored byte for byte, including a final newline. Prefer them to --from-literal, whose value stays in the
           history of your shell.

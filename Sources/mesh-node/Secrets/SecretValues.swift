@@ -6,12 +6,12 @@ import MeshObjects
 import Networking
 import Primitives
 
-/// The contents of a new Secret, from the options of `secret create`. No message has a value in it.
+/// The contents of a new Secret, from the options of `secret create`. Messages never include a secret value.
 struct SecretValues {
   private let type: String
   private var data: [String: [UInt8]] = [:]
 
-  /// Stores both in plain PEM, however the files were saved. So a key in the certificate's file does not end up in `tls.crt`.
+  /// Re-encodes the certificate and key as plain PEM, so that a key in the certificate's file does not end up in `tls.crt`.
   init(tls arguments: Arguments) throws {
     guard let chainPath = arguments.value("cert"), let keyPath = arguments.value("key") else {
       throw UsageError("specify the certificate and its key: --cert FILE --key FILE")
@@ -40,7 +40,7 @@ struct SecretValues {
   init(generic arguments: Arguments) throws {
     type = arguments.value("type") ?? "Opaque"
     let literals = arguments.allValues("from-literal")
-    // Every user of the host may read the command lines of all processes.
+    // Hide the values, since any user of the host can read a process's command line.
     for literal in literals { cl_hide_argument(literal) }
     for literal in literals {
       guard case (let key?, let value) = Self.split(literal) else { throw UsageError("--from-literal is KEY=VALUE") }
@@ -86,7 +86,7 @@ struct SecretValues {
     }
   }
 
-  /// By bytes, since a combining character after `=` would hide it.
+  /// Splits at `=` by bytes, since a following combining character would hide the `=` from a search by character.
   private static func split(_ text: String) -> (key: String?, value: String) {
     guard let equals = text.utf8.firstIndex(of: UInt8(ascii: "=")) else { return (nil, text) }
     return (

@@ -4,11 +4,11 @@ import Nodes
 import Primitives
 import Sites
 
-/// Makes this host a guest of the site that has made a token.
+/// Sets this host up as a guest of the site that issued the token.
 struct GuestStart {
   private let token: SiteToken
 
-  /// Nil for a token that is no site's.
+  /// Returns nil if the text is not a site token.
   init?(_ text: String) throws {
     guard SiteToken.word(in: text) != nil else { return nil }
     do { token = try SiteToken(parsing: text) } catch { throw CommandFailure(error.description) }
@@ -18,7 +18,7 @@ struct GuestStart {
     }
   }
 
-  /// Nil where the file is there, and this guest's.
+  /// Nil if the cluster file already exists and belongs to this guest.
   private func clusterFile(at path: String, _ arguments: Arguments, isInstalled: Bool) throws -> String? {
     guard !fileExists(path) else {
       let file = try ClusterFile(readingFile: path)
@@ -37,7 +37,7 @@ struct GuestStart {
       address: arguments.value("address") ?? "127.0.0.1", isInstalled: isInstalled)
   }
 
-  /// `join`: with the package's service.
+  /// Implements `join`, which runs the guest as the package's systemd service.
   func install(_ arguments: Arguments) async throws -> ExitStatus {
     let service = try SystemService(arguments)
     let text: String? = try clusterFile(at: InstalledNode.clusterFile, arguments, isInstalled: true)

@@ -2,7 +2,7 @@ import Admin
 import Primitives
 
 extension Command {
-  static let site: Command = .init(
+  static let site = Command(
     "site", .traffic, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands], operands: "SUBCOMMAND",
     summary: "connect this cluster to another cluster or to a guest",
     discussion: """
@@ -11,7 +11,7 @@ extension Command {
       """,
     subcommands: [
       Subcommand(
-        "invite", scope: .cluster, operands: "NAME", summary: "create a single-use token for another cluster",
+        name: "invite", scope: .cluster, operands: "NAME", summary: "create a single-use token for another cluster",
         discussion: """
           NAME is the name of the other cluster. This site needs a node with "border": "HOST:PORT" in its cluster file.
           """,
@@ -20,21 +20,22 @@ extension Command {
           "mesh-node site invite anna --guest --may-export shop/draft > token",
         ], options: ["ttl", "guest", "may-export"]),
       Subcommand(
-        "join", scope: .cluster, operands: "TOKEN", summary: "connect to the site that created a token",
+        name: "join", scope: .cluster, operands: "TOKEN", summary: "connect to the site that created a token",
         discussion: """
           Write @FILE to read the token from a file, or - to read it from standard input. This site needs a node with
           "border": true in its cluster file, and opens no port.
           """,
         examples: ["mesh-node site join @token"]),
       Subcommand(
-        "dial", scope: .cluster, operands: "NAME HOST:PORT", summary: "give a new address for a site that this one has joined",
+        name: "dial", scope: .cluster, operands: "NAME HOST:PORT",
+        summary: "give a new address for a site that this one has joined",
         discussion: "Use it after all border nodes of that site have changed their addresses.",
         examples: ["mesh-node site dial east east.example:15443"]),
       Subcommand(
-        "remove", scope: .cluster, operands: "NAME", summary: "disconnect a site, or cancel its invitation",
+        name: "remove", scope: .cluster, operands: "NAME", summary: "disconnect a site, or cancel its invitation",
         examples: ["mesh-node site remove west"]),
       Subcommand(
-        "domain", scope: .cluster, operands: "NAME", summary: "change this site's trust domain",
+        name: "domain", scope: .cluster, operands: "NAME", summary: "change this site's trust domain",
         discussion: "The workloads keep running, and policies written for the former trust domain keep working.",
         examples: ["mesh-node site domain east.example"]),
     ],
@@ -88,7 +89,7 @@ extension Command {
     return .done
   }
 
-  static let sites: Command = .init(
+  static let sites = Command(
     "sites", .inspect, scope: .cluster, summary: "list the other sites that this cluster is connected to",
     discussion: """
       Shows each site's state, its round-trip time, how recent its updates are, and the services that are exported in both

@@ -9,6 +9,7 @@ or one of them with --only captured or --only memory.
 from __future__ import annotations
 
 import argparse
+import atexit
 import contextlib
 import json
 import os
@@ -26,7 +27,7 @@ from go_peers import Caddy, Traefik
 from page import setting, version_of, write_block
 from pairs import Direct, OursCaptured, pairs
 from peers import (BULK_MODES, Envoy, EnvoyGuarded, EnvoyScaled, HAProxy, HAProxyScaled, Nginx, NginxScaled, Ours, OursGuarded,
-                   OursOnCores, OursScaled, OursTwoHops, Peer, Site, answers, eventually, rivals)
+                   OursOnCores, OursScaled, OursTwoHops, Peer, Site, answers, eventually, require, rivals)
 from tables import Samples, absolute, grid, microseconds, milliseconds, relative, size
 from tcp_pairs import OursCapturedTCP, redis_command, tcp_pairs
 
@@ -38,6 +39,15 @@ OPAQUE: str = "opaque TCP, "
 EXCHANGES: str = f"{OPAQUE}a GET of redis-benchmark, 16 connections"
 REDIS_REQUESTS: int = 20_000
 STREAM: str = f"{OPAQUE}a megabyte of one stream"
+HTTP2: str = "HTTP/2, 1 KB, 8 × 8 streams"
+UNARY: str = "gRPC, unary"
+STREAMING: str = "gRPC, 64 messages both ways"
+CAPTURE_TOOLS: tuple[str, ...] = ("dig", "ip", "nsenter", "setpriv", "unshare")
+TOOLS: dict[tuple[str, ...], tuple[str, ...]] = {
+    (f"{CALL}, 64 connections", CALL_AT_RATE): CAPTURE_TOOLS,
+    (EXCHANGES, STREAM): (*CAPTURE_TOOLS, "redis-benchmark", "redis-server"),
+    (HTTP2, UNARY, STREAMING): ("h2load",),
+}
 # A pool of connections is full after the first load or the second. One that is not after so many loses its connections.
 WARM_UPS_MAX: int = 6
 # A node gives the pages of its start back after 2 s.
@@ -50,6 +60,7 @@ class Bench:
         self.seconds, self.rounds = (1, 1) if quick else (2, 3)
         self.results, self.notes, self.for_manual = {}, [], for_manual
         self.directory = tempfile.mkdtemp(prefix="mesh-bench-")
+        atexit.register(self.clean_up)
         network = f"127.{random.randint(16, 90)}.{random.randint(0, 254)}"
         self.site = Site(self.directory, network, random.randint(20000, 30000))
 
@@ -187,13 +198,13 @@ class Bench:
         self.measure("HTTP/1.1, 64 KB, 64 connections", bulk, lambda peer: self.http(peer, path="/bytes/65536"), rounds=2)
         self.measure("HTTP/1.1, 10 MB, 8 connections", bulk,
                      lambda peer: self.http(peer, path="/bytes/10485760", connections=8), rounds=2)
-        self.measure("HTTP/2, 1 KB, 8 × 8 streams", self.able(peers, "http2"), lambda peer: self.h2load(peer, "http2"))
+        self.measure(HTTP2, self.able(peers, "http2"), lambda peer: self.h2load(peer, "http2"))
         body = self.messages("one.bin", 1)
         call = ("-H", "content-type: application/grpc", "-H", "te: trailers", "-d")
-        self.measure("gRPC, unary", self.able(peers, "grpc"),
+        self.measure(UNARY, self.able(peers, "grpc"),
                      lambda peer: self.h2load(peer, "grpc", *call, body, path="/bench.Echo/Call"))
         stream = self.messages("stream.bin", 64)
-        self.measure("gRPC, 64 messages both ways", self.able(peers, "grpc"),
+        self.measure(STREAMING, self.able(peers, "grpc"),
                      lambda peer: self.h2load(peer, "grpc", *call, stream, path="/bench.Echo/Stream"), rounds=2)
         self.measure("new connections, plain", web, lambda peer: self.connect(peer, "http"), rounds=2)
         self.measure("new connections, TLS 1.3", self.able(peers, "tls"),
@@ -353,10 +364,12 @@ class Bench:
         finally:
             origin.kill()
             origin.wait()
-            if os.environ.get("KEEP"):
-                print(f"logs in {self.directory}")
-            else:
-                shutil.rmtree(self.directory, ignore_errors=True)
+
+    def clean_up(self) -> None:
+        if os.environ.get("KEEP"):
+            print(f"logs in {self.directory}")
+        else:
+            shutil.rmtree(self.directory, ignore_errors=True)
 
     def run(self):
         site = self.site
@@ -380,9 +393,6 @@ class Bench:
 
     def run_opaque(self) -> None:
         if not self.wanted(EXCHANGES) and not self.wanted(STREAM):
-            return
-        if not shutil.which("redis-server"):
-            self.notes.append("opaque TCP is left out: Redis is not installed (apt-get install redis-server)")
             return
         with subprocess.Popen(redis_command(self.site), stdout=subprocess.DEVNULL) as redis:
             try:
@@ -434,10 +444,10 @@ class Bench:
 
 def run_and_report(bench: Bench, page: str | None) -> None:
     """The manual gets no table that lacks a required version, or in which a proxy failed."""
+    require(*sorted({tool for scenarios, tools in TOOLS.items() if any(map(bench.wanted, scenarios)) for tool in tools}))
     if lacking := [one for kind in (Nginx, HAProxy, Envoy) for one in missing(kind.command, kind.builds())]:
         print(f"not on the PATH: {', '.join(lacking)}; docs/reference/benchmarks.md says where to get them", file=sys.stderr)
         if page:
-            shutil.rmtree(bench.directory)
             sys.exit(f"{page} stays as it is: a comparison needs the cheapest versions")
     measured_with, began = setting(version_of(bench.mesh_node)), time.monotonic()
     try:

@@ -13,6 +13,7 @@ import sys
 import tempfile
 
 from counts import CountedCall, CountedHTTP2, CountedOneHop, CountedTunnels, count, is_of_worker, read_profile
+from peers import require
 
 LIST: str = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../Sources/mesh-node/function-order.txt")
 # Under load, what runs once for a turn of the event loop is shared by many requests.
@@ -20,6 +21,7 @@ REQUESTS_PER_RUN_MAX: int = 64
 
 
 def main() -> None:
+    require("h2load", "valgrind")
     mesh_node, mesh_load = map(os.path.abspath, sys.argv[1:3])
     symbols = subprocess.run(["nm", "--defined-only", "--just-symbols", mesh_node], capture_output=True, text=True, check=True)
     own, ordered = set(symbols.stdout.split()), []

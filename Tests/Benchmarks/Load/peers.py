@@ -16,6 +16,7 @@ from builds import Build, builds
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Processes/harness"))
 from mesh import Mesh, eventually  # noqa: E402
+from required_tools import require  # noqa: E402
 
 HTTP, GRPC, TCP, TLS = 8080, 8082, 8084, 8443
 CLOSED_BY = 20
@@ -28,6 +29,7 @@ class Site:
     """Addresses, certificates and directories of one run."""
 
     def __init__(self, directory, network, origin_port):
+        require("openssl", "taskset")
         self.directory, self.network = directory, network
         self.origin = f"{network}.200"
         self.origin_port, self.sink_port = origin_port, origin_port + 1

@@ -13,7 +13,7 @@ import uuid
 from concurrent import futures
 
 from bench import Bench
-from peers import VIRTUAL_SERVICE, OursSampled, OursTwoHops, Peer, eventually, private_bytes
+from peers import VIRTUAL_SERVICE, OursSampled, OursTwoHops, Peer, eventually, private_bytes, require
 
 GROWTH_MAX, NOISE_BYTES = 1.05, 1e6
 # Leaves the machine to others for most of the time.
@@ -100,6 +100,7 @@ def soak(bench, peers, minutes):
 
 
 def main(mesh_node, mesh_load, minutes=60):
+    require("curl", "h2load")
     bench = Bench(os.path.abspath(mesh_node), os.path.abspath(mesh_load), quick=True, only="")
     gateway = OursSampled(bench.site, 1, bench.mesh_node)
     with bench.origin():

@@ -17,6 +17,7 @@ import sys
 import harness_path  # noqa: F401
 from capture_lab import Lab, obstacle, shell
 from mesh import eventually
+from required_tools import require
 
 ROUNDS = 15
 WAYS = ("http_proxy", "http_proxy, tracked", "captured")
@@ -91,6 +92,7 @@ def queries(lab, seconds):
 
 
 def main(program, seconds="1"):
+    require("dnsperf", "nginx", "wrk")
     if reason := obstacle():
         return print(f"skipped: {reason}")
     with Lab(program) as lab:

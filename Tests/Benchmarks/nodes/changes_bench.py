@@ -1,24 +1,28 @@
 """Measures what one change of the configuration costs as the mesh grows, and how soon clients see it.
 
 growth  one node with a gateway and a workload; each service has ten endpoints and a VirtualService
+guards  one route changes beside exposed hosts with four guards each, or beside regular expressions; `services` lists Services
 served  time from `apply` to the first right answer of every node's gateway, under load, and errors on the way
 """
 
 import argparse
 import glob
 import http.client
+import itertools
 import json
 import os
 import select
 import signal
+import subprocess
 import sys
-import threading
 import time
 import typing
 
 import harness_path  # noqa: F401
+from load import Load
 from mesh import Mesh, UnixConnection, eventually
 from objects import GATEWAY, GATEWAY_PORT, document
+from paths import APPS
 
 ENDPOINTS = 10
 SERVICES_A_NAMESPACE = 100
@@ -76,7 +80,7 @@ class MeasuredMesh(Mesh):
     def change(self, verb, *objects, wait=True):
         """The request that `mesh-node apply` or `delete` sends, without the start of that program."""
         body = json.dumps({
-            "sources": [{"name": "change", "text": "\n---\n".join(map(json.dumps, objects))}], "objects": [], "namespace": "default",
+            "sources": [{"name": "change", "text": "\n---\n".join(one if isinstance(one, str) else json.dumps(one) for one in objects)}], "objects": [], "namespace": "default",
             "dryRun": False, "strict": False, "ignoreNotFound": False, "wait": wait, "timeoutMilliseconds": 300_000,
         })
         answer = json.loads(self.admin("n1", "POST", f"/v1/{verb}", body))
@@ -151,6 +155,47 @@ def growth(options, services):
             yield f"{LONG_RUN} changes, over a log snapshot", repeat(mesh, LONG_RUN, lambda n: mesh.change("apply", route(1, n + 1)))
 
 
+def exposed_host(mesh):
+    """The objects that `expose` writes for h0.example.com, with their Secrets."""
+    passwords = "kim:{SHA}PLzZCtxLGSqHpiWFC38jHK3fDrM=\n"
+    with open(f"{mesh.directory}/passwords", "w") as file:
+        file.write(passwords)
+    pem = subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=bench "
+                         "-addext subjectAltName=DNS:*.example.com".split(), check=True, capture_output=True, text=True).stdout
+    key, start, certificate = pem.partition("-----BEGIN CERTIFICATE")
+    printed = mesh.command("expose", "web:9000", "h0.example.com", "--acme", "https://127.0.0.1/", "--dry-run", "--http-port", "8080",
+                           "--https-port", "8443", "--passwords", file.name, "--allow-from", "127.0.0.0/8", "--rate-limit", "20/s",
+                           "--max-body", "10MB")
+    secrets = {"h0-example-com.passwords": {".htpasswd": passwords}, "h0-example-com-tls": {"tls.crt": start + certificate, "tls.key": key}}
+    return [text for text in printed.split("---\n") if "cert-manager.io" not in text] + [
+        json.dumps({**document("Secret", name), "stringData": data}) for name, data in secrets.items()]
+
+
+def path_route(name, paths, kind="RegularExpression"):
+    rules = [{"matches": [{"path": {"type": kind, "value": path}}], "backendRefs": [{"name": "web", "port": 9000}]} for path in paths]
+    return document("HTTPRoute", name, {"parentRefs": [{"name": "h0-example-com"}], "hostnames": ["h0.example.com"], "rules": rules},
+                    version="gateway.networking.k8s.io/v1")
+
+
+def guards(options, count):
+    surroundings = {
+        "guarded hosts": lambda host: [text.replace("h0-ex", f"h{n}-ex").replace("h0.ex", f"h{n}.ex") for n in range(1, count) for text in host],
+        "regular expressions": lambda _: [path_route(f"api{n}", [f"/api/{n + k}/[0-9]+" for k in range(10)]) for n in range(0, count, 10)],
+        "Services": lambda _: [document("Service", f"s{n}", {"selector": {"app": f"s{n}"}, "ports": [{"name": "http", "port": 80}]})
+                               for n in range(count)],
+    }
+    for name, objects in surroundings.items():
+        with MeasuredMesh(options.program, nodes=1) as mesh:
+            mesh.start()
+            mesh.run("web", 9000, ["sleep", "infinity"], node="n1")
+            host = exposed_host(mesh)
+            mesh.change("apply", *host, *objects(host))
+            eventually(mesh.is_idle, "the node is idle", 300)
+            yield f"HTTPRoute beside {name}", repeat(mesh, options.turns, lambda n: mesh.change("apply", path_route("one", [f"/{n}"], "PathPrefix")))
+            if name == "Services":
+                yield "services", repeat(mesh, options.turns, lambda _: mesh.admin("n1", "GET", "/v1/services"))
+
+
 class Client:
     """One connection to a gateway."""
 
@@ -187,23 +232,15 @@ class Failure(typing.NamedTuple):
         return self.began < gone and self.ended > killed and self.answer.endswith(("connection termination", "remote reset"))
 
 
-class Load(threading.Thread):
+def steady_load(mesh):
     """Asks all gateways in turn for the host whose route changes."""
+    def ask():
+        began = time.monotonic()
+        status, _, body = next(clients).get("steady.test")
+        return None if status == 200 else Failure(began, time.monotonic(), f"{status} {body}")
 
-    def __init__(self, mesh):
-        super().__init__(daemon=True)
-        self.clients = [Client(address) for address in mesh.addresses.values()]
-        self.requests = 0
-        self.failures = []
-        self.ended = threading.Event()
-
-    def run(self):
-        while not self.ended.wait(0.001):
-            began = time.monotonic()
-            status, _, body = self.clients[self.requests % len(self.clients)].get("steady.test")
-            if status != 200:
-                self.failures.append(Failure(began, time.monotonic(), f"{status} {body}"))
-            self.requests += 1
+    clients = itertools.cycle([Client(address) for address in mesh.addresses.values()])
+    return Load(ask, pause=0.001)
 
 
 def versioned_route(name, version):
@@ -211,14 +248,12 @@ def versioned_route(name, version):
         "headers": {"response": {"set": {"x-version": version}}}, "route": [{"destination": {"host": "origin"}}]}]})
 
 
-ORIGIN = """
-import http.server, os, pathlib, socketserver, sys
+ORIGIN = f"""
+import os, pathlib, sys
+sys.path.append({str(APPS)!r})
+from server import Server
 pathlib.Path(sys.argv[1] + ".pid").write_text(str(os.getpid()))
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    def do_GET(self):
-        self.wfile.write(b"HTTP/1.1 200 OK\\r\\ncontent-length: 0\\r\\n\\r\\n")
-socketserver.ThreadingTCPServer((sys.argv[1], 9000), Handler).serve_forever()
+Server((sys.argv[1], 9000)).wait()
 """
 
 
@@ -251,15 +286,13 @@ def served(options, nodes):
             "route removed": lambda: repeat(mesh, options.turns, lambda n: serve("delete", f"new{n}", "first")),
             "killed endpoint left out": lambda: kill_endpoints(mesh, kills),
         }.items():
-            load = Load(mesh)
-            load.start()
-            row = measure()
-            load.ended.set()
-            load.join()
-            errors = [failure for failure in load.failures if not any(failure.is_cut_off(*kill) for kill in kills)]
+            with steady_load(mesh) as load:
+                row = measure()
+            failures = list(filter(None, load.results))
+            errors = [failure for failure in failures if not any(failure.is_cut_off(*kill) for kill in kills)]
             for error in errors:
                 print(f"{name}: {error.answer}", file=sys.stderr)
-            yield name, {**row, "requests": load.requests, "errors": len(errors), "cut off": len(load.failures) - len(errors)}
+            yield name, {**row, "requests": len(load.results), "errors": len(errors), "cut off": len(failures) - len(errors)}
 
 
 def poll(condition):
@@ -300,15 +333,16 @@ def numbers(text):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", metavar="MESH_NODE")
-    parser.add_argument("--only", choices=["growth", "served"])
+    parser.add_argument("--only", choices=["growth", "guards", "served"])
     parser.add_argument("--services", type=numbers, default=[10, 1000, 3000, 10000], help="sizes of growth, each at least 5")
+    parser.add_argument("--count", type=numbers, default=[30, 300], help="sizes of guards")
     parser.add_argument("--nodes", type=numbers, default=[1, 10], help="sizes of served")
     parser.add_argument("--quick", action="store_true", help="10 turns of each change instead of 100, and no log snapshot")
     parser.add_argument("-o", "--output", choices=["table", "json"], default="table")
     options = parser.parse_args()
     options.turns = 10 if options.quick else 100
     rows = []
-    for measure, unit in [(growth, "services"), (served, "nodes")]:
+    for measure, unit in [(growth, "services"), (guards, "count"), (served, "nodes")]:
         for size in getattr(options, unit) if options.only in (None, measure.__name__) else []:
             for index, (name, row) in enumerate(measure(options, size)):
                 rows.append({unit: size, "change": name, **row})

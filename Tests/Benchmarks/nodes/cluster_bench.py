@@ -32,6 +32,7 @@ from datetime import datetime, timezone
 
 import harness_path  # noqa: F401
 from mesh import Mesh, UnixConnection, eventually
+from required_tools import require
 
 INSIDE = "MESH_BENCH_NAMESPACE"
 
@@ -517,8 +518,9 @@ def main():
     parser.add_argument("-o", "--output", choices=["table", "json"], default="table")
     options = parser.parse_args()
     options.program = os.path.abspath(options.program)
+    require("ip", "unshare")
     if INSIDE not in os.environ:
-        if os.geteuid() != 0 or not shutil.which("unshare"):
+        if os.geteuid() != 0:
             sys.exit("needs root, for a network namespace of its own: run it as root")
         os.execvpe("unshare", ["unshare", "--net", sys.executable, *sys.argv], {**os.environ, INSIDE: "1"})
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

@@ -14,7 +14,6 @@ import argparse
 import contextlib
 import itertools
 import os
-import shutil
 import signal
 import statistics
 import subprocess
@@ -27,6 +26,7 @@ import harness_path  # noqa: F401
 import namespaces
 from lost_host_lab import PORTS, LostHostLab
 from mesh import eventually
+from required_tools import require
 
 # The first port of each HAProxy, and the milliseconds between its health checks. Three failed checks take a server out.
 HAPROXIES = {"HAProxy": (7000, 1000), "HAProxy, tuned": (7100, 100)}
@@ -203,8 +203,8 @@ def main():
     parser.add_argument("--strain", default="", metavar="WORD", help="only the strain with this word")
     parser.add_argument("--trials", type=int, default=5)
     options = parser.parse_args()
-    missing = [name for name in ("haproxy", "etcd", "serf") if not shutil.which(name)]
-    if obstacle := namespaces.obstacle() or missing and f"missing: {', '.join(missing)}":
+    require("haproxy", "etcd", "serf")
+    if obstacle := namespaces.obstacle():
         sys.exit(f"error: {obstacle}")
     print(f"{subprocess.check_output([options.program, '--version'], text=True).strip()}, {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}")
     with namespaces.own_host():

@@ -17,6 +17,7 @@ from concurrent import futures
 import harness_path  # noqa: F401
 import needs
 from filter_site import HTTP_PORT, FilterMesh
+from required_tools import require
 
 # Those that the empty plug-in exports and a request without a body reaches.
 CALLBACKS = 7
@@ -83,6 +84,8 @@ def main():
     parser.add_argument("program", help="mesh-node")
     parser.add_argument("--stalls", action="store_true", help="how long a looping plug-in keeps other requests waiting")
     options = parser.parse_args()
+    if not options.stalls:
+        require("wrk")
     settings = {} if options.stalls else {"workers": 1, "nodes": 1, "accessLog": "off"}
     with FilterMesh(options.program, needs.wasm_compiler(), **settings) as site:
         site.start()

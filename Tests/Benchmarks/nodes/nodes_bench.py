@@ -26,18 +26,18 @@ import signal
 import statistics
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import harness_path  # noqa: F401
-from fleet import APPLICATION_PORT, AT_ONCE, FOUNDERS, WORKLOADS, Application, ApplicationServer, Fleet, Node, apply, wait_for_calls
+from fleet import APPLICATION_PORT, AT_ONCE, FOUNDERS, WORKLOADS, Fleet, Node, apply, wait_for_calls
 from namespaces import obstacle
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "Load"))
 from page import setting, version_of, write_block  # noqa: E402
+from server import Server
 
 INSIDE: str = "MESH_BENCH_NAMESPACE"
 # Longer than a node waits before it reports or saves a change.
@@ -258,7 +258,7 @@ def main() -> int:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    threading.Thread(target=ApplicationServer(("127.0.0.1", APPLICATION_PORT), Application).serve_forever, daemon=True).start()
+    Server(("127.0.0.1", APPLICATION_PORT), version="HTTP/1.0")
     measured_with, lines = setting(version_of(options.program)), ["| scenario | result |", "|---|---|"]
     print(f"Measured with {measured_with}, load {os.getloadavg()[0]:.1f} at the start.\n")
     print("\n".join(lines), flush=True)

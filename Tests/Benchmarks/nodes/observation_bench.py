@@ -17,6 +17,7 @@ import urllib.request
 
 import harness_path  # noqa: F401
 from mesh import Mesh, eventually
+from required_tools import require
 
 ORIGIN_PORT, METRICS_PORT = random.randint(20000, 30000), 15020
 CALLED, CALL_PAUSE = (1, 17, 289), 10
@@ -105,11 +106,10 @@ def measure(mesh, services, answers):
 
 
 async def main(program, mesh_load, services="1000"):
+    require("curl")
     services, answers = int(services), []
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    with Mesh(program, nodes=3, gateways=(), start_options=("--workers", "1")) as mesh:
-        file = pathlib.Path(mesh.cluster_file)
-        file.write_text(json.dumps({**json.loads(file.read_text()), "accessLog": "off"}))
+    with Mesh(program, nodes=3, gateways=(), start_options=("--workers", "1"), accessLog="off") as mesh:
         mesh.spawn("origin", [pathlib.Path(mesh_load).resolve(), "origin", "--listen", f"0.0.0.0:{ORIGIN_PORT}"])
         mesh.start()
         print(f"registering {services:,} workloads", file=sys.stderr)

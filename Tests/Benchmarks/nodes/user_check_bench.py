@@ -5,7 +5,6 @@ port of one checks the user, and the other has --any-user. Ratios are taken roun
 """
 
 import glob
-import json
 import pathlib
 import re
 import statistics
@@ -15,6 +14,7 @@ import sys
 import harness_path  # noqa: F401
 from capture_bench import LOADS, NGINX, SERVICE
 from mesh import Mesh, eventually
+from required_tools import require
 
 CLIENTS = {"checked": (), "open": ("--any-user",)}
 
@@ -36,9 +36,8 @@ def microseconds(pid, proxy, options):
 
 
 def main(program, rounds="30"):
-    with Mesh(program, nodes=1, gateways=(), start_options=["--workers", "1"]) as mesh:
-        file = pathlib.Path(mesh.cluster_file)
-        file.write_text(json.dumps(json.loads(file.read_text()) | {"hardened": True, "accessLog": "off"}))
+    require("curl", "nginx", "wrk")
+    with Mesh(program, nodes=1, gateways=(), start_options=["--workers", "1"], hardened=True, accessLog="off") as mesh:
         mesh.write_config("origin.yaml", SERVICE)
         mesh.start()
         pid = mesh.processes["n1"].pid

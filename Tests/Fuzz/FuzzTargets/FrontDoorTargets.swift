@@ -21,7 +21,7 @@ func fuzzDatagramCapsules(_ bytes: [UInt8]) {
   let payload = Array(bytes.prefix(UDPLimits.payloadBytes))
   promise(
     payloads([DatagramCapsules.header(forPayloadOf: payload.count), payload]) == [payload], "a datagram keeps its bounds")
-  var questions = OpenQuestions()
+  var questions = PendingDNSQueries()
   questions.asked(payload)
   promise(questions.answered(payload) == (payload.count >= 12), "only a DNS message is answered")
 }

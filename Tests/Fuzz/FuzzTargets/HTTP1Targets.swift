@@ -175,11 +175,11 @@ private func body(_ framing: BodyFraming, _ bytes: [UInt8], step: Int, isLenient
 
 /// Any bytes as a path: making it canonical twice is making it canonical once, and it is still a path.
 func fuzzPath(_ bytes: [UInt8]) {
-  let readings = PathReadings(of: [0x2F] + bytes)
+  let readings = PathVariants(of: [0x2F] + bytes)
   promise(readings.paths.allSatisfy { $0.first == 0x2F }, "every reading is a path")
   if readings.isComplete, let last = readings.paths.last {
     let known = Set(readings.paths + [[0x2F] + bytes])
-    promise(PathReadings(of: last).paths.allSatisfy(known.contains), "a reading of a reading is a reading")
+    promise(PathVariants(of: last).paths.allSatisfy(known.contains), "a reading of a reading is a reading")
   }
   for mode in [PathNormalization.base, .mergeSlashes, .decodeAndMergeSlashes] {
     let path = [0x2F] + bytes

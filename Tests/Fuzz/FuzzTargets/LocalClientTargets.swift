@@ -57,7 +57,7 @@ private let workloadAPI: (issuer: TokenIssuer, trusted: TrustedDomains) = fixtur
     for name in ["ca-key.pem", "ca-cert.pem"] { unlink("\(directory)/\(name)") }
     rmdir(directory)
   }
-  let authority = try NodeAuthority(
+  let authority = try NodeCA(
     directory: directory, trustDomain: "cluster.local", node: try NodeName("n1"), now: 1_800_000_000, lifetime: .seconds(3_600))
   let trust = try TrustBundle(trustDomain: "cluster.local", authorities: [authority.certificate], version: 1)
   return (

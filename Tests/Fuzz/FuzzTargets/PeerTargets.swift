@@ -3,6 +3,7 @@ import Membership
 import Networking
 import Primitives
 
+@testable import ActorCluster
 @testable import Cluster
 @testable import Transport
 
@@ -55,11 +56,11 @@ func fuzzRegistry(_ bytes: [UInt8]) {
   var effects: [Registry.Effect] = []
   let sign: Registry.Sign = { _ in [1] }
   registry.peersChanged([peer, third], at: .zero)
-  _ = try? registry.publish(node: NodeRow(certificates: [[1]]), sign: sign, at: .zero, into: &effects)
+  _ = try? registry.publish(node: NodeRegistryEntry(certificates: [[1]]), sign: sign, at: .zero, into: &effects)
   for (step, text) in bytes.messages.enumerated() {
     // A row by itself has no length that a mutation would have to keep right.
-    let row = (try? Row(payload: text)).map { _ in
-      RegistryMessage.rows([SignedRow(payload: text, signature: [1])], continuations: [])
+    let row = (try? RegistryEntry(payload: text)).map { _ in
+      RegistryMessage.rows([SignedEntry(payload: text, signature: [1])], continuations: [])
     }
     guard let message = (try? RegistryMessage(decoding: text)) ?? row else { continue }
     registry.handle(message, from: peer, verify: { _, _, _ in true }, at: time(step), into: &effects)
@@ -71,7 +72,7 @@ func fuzzRegistry(_ bytes: [UInt8]) {
     promise((try? RegistryMessage(decoding: message.encoded())) == message, "others can read what is passed on")
   }
   var restarted = Registry(owner: local, incarnation: 2, seed: 1, at: .zero)
-  restarted.restore(registry.keysOfOthers.compactMap(registry.signedRow), verify: { _, _, _ in true }, at: .zero)
+  restarted.restore(registry.keysOfOthers.compactMap(registry.signedEntry), verify: { _, _, _ in true }, at: .zero)
 }
 
 func fuzzProgress(_ bytes: [UInt8]) {
@@ -135,7 +136,7 @@ func fuzzCatchUp(_ bytes: [UInt8]) {
 }
 
 /// A leader and a follower of the sender take each message.
-func fuzzRollCall(_ bytes: [UInt8]) {
+func fuzzHealthPoll(_ bytes: [UInt8]) {
   var raft = Raft(
     local: local, cluster: ClusterTag(clusterName: "fuzz"), recovered: RecoveredState(),
     configuration: ClusterConfiguration(voters: [local]), seed: 1, now: .zero)
@@ -148,20 +149,20 @@ func fuzzRollCall(_ bytes: [UInt8]) {
   }
   let report = MemberReport(head: state.head, revisionServed: 0, sync: .zero, fault: nil)
   for status in [raft.status, following] {
-    let situation = RollCall.Situation(
+    let situation = HealthPoll.Situation(
       raft: status, state: state, recent: RecentEntries(after: state.head), report: report, live: [peer, third])
-    var core = RollCall(at: time(0))
-    var effects: [RollCall.Effect] = []
+    var core = HealthPoll(at: time(0))
+    var effects: [HealthPoll.Effect] = []
     for (step, text) in bytes.messages.enumerated() {
-      guard let message = try? RollCallMessage(decoding: text) else { continue }
-      promise((try? RollCallMessage(decoding: message.encoded())) == message, "a message that is written can be read")
-      for input in [.tick, .received(message, from: peer), RollCall.Input.tick] {
+      guard let message = try? HealthPollMessage(decoding: text) else { continue }
+      promise((try? HealthPollMessage(decoding: message.encoded())) == message, "a message that is written can be read")
+      for input in [.tick, .received(message, from: peer), HealthPoll.Input.tick] {
         core.handle(input, in: situation, at: time(step), into: &effects)
       }
       _ = core.health(in: situation, at: time(step))
     }
     for case .send(let message, _) in effects {
-      promise((try? RollCallMessage(decoding: message.encoded())) != nil, "what is passed on can be read")
+      promise((try? HealthPollMessage(decoding: message.encoded())) != nil, "what is passed on can be read")
     }
   }
 }

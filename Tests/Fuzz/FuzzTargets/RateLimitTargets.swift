@@ -6,7 +6,7 @@ func fuzzRateLimitResponse(_ bytes: [UInt8]) {
   guard var response = try? RateLimitResponse(parsing: bytes[...]) else { return }
   response.responseFields = []
   var filter = RateLimitFilter(domain: "d")
-  filter.addsStanding = true
+  filter.addsRateLimitHeaders = true
   let values: [[UInt8]]
   switch filter.verdict(on: response) {
   case .goesOn(let changes): values = changes.responseFields.map(\.value)

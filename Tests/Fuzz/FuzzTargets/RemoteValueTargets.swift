@@ -22,7 +22,7 @@ func fuzzRemoteValues(_ bytes: [UInt8]) {
     _ = received(ProposalReply.self, source)?.decoded
     _ = received(ConfigReply.self, source)?.findings.map { ($0.line + 1, "\($0)") }
     _ = received(SecretRequest.self, source)?.secrets.map { "\($0)" }
-    _ = received([BorrowedSecret].self, source).map { BorrowedSecret.file(of: $0) }
+    _ = received([FetchedSecret].self, source).map { FetchedSecret.file(of: $0) }
   }
 }
 
@@ -47,7 +47,7 @@ private func lend(_ source: DrawnValue) {
       note.budget = []
       ledgers.note(note, at: now)
     }
-    guard var ask = received(RateLimitAsk.self, source) else { continue }
+    guard var ask = received(QuotaRequest.self, source) else { continue }
     ask.budget = []
     if case .loan(let loan) = ledgers.lend(ask, to: step % 2, among: 2, at: now) {
       promise(sent(loan) == loan && sent(RateLimitNote(ask, loan)) != nil, "other nodes take the loan and the note of it")
@@ -77,7 +77,7 @@ private func explain(_ source: DrawnValue) {
   let requests = (0..<3).flatMap { _ in
     (received(PastRequestReport.self, source)?.requests ?? []) + (received(TapReport.self, source)?.requests ?? [])
   }
-  _ = RequestStory(requests.enumerated().map { SeenRequest($1, on: "n\($0 % 2)") }).text(of: "")
+  _ = RequestTree(requests.enumerated().map { SeenRequest($1, on: "n\($0 % 2)") }).text(of: "")
   guard let question = received(PastRequestQuestion.self, source) else { return }
   var store = PastRequestStore()
   for request in requests { store.add(request, workers: 1) }
@@ -114,7 +114,7 @@ private func breakdown(_ source: DrawnValue) -> [UInt8] {
   func number() -> UInt64 { (try? source.draw(UInt64.self)) ?? 0 }
   var facts = CallDetails(step: 0)
   for step in UInt64(1)...8 {
-    var way = CallWay()
+    var way = CallPath()
     (way.fromNode, way.toNode, way.replica) = ("n\(number() % 3)", "n\(number() % 3)", "\(number() % 3)")
     let call = CallSource(
       ServiceCall(parties[Int(number() % 3)], to: parties[Int(number() % 3)]), way, isReceived: number() % 4 == 1)

@@ -3,12 +3,13 @@ import Membership
 import Networking
 import Primitives
 
+@testable import ActorCluster
 @testable import Cluster
 @testable import KubernetesAPI
 
 func fuzzBorrowedSecrets(_ bytes: [UInt8]) {
-  guard let secrets = try? BorrowedSecret.all(inFile: bytes) else { return }
-  let again = try? BorrowedSecret.all(inFile: BorrowedSecret.file(of: secrets))
+  guard let secrets = try? FetchedSecret.all(inFile: bytes) else { return }
+  let again = try? FetchedSecret.all(inFile: FetchedSecret.file(of: secrets))
   promise(again == secrets, "borrowed Secrets are read back as they are written")
 }
 
@@ -27,13 +28,14 @@ func fuzzPairGossip(_ bytes: [UInt8]) {
   let (cluster, sender) = fixture { (try DNSLabel("fuzz"), try NodeName("n2")) }
   let receiver = GossipSeal(joinSecret: nil, cluster: cluster, life: 1)
   receiver.provenSender = fixture { try NodeName("n1") }
-  receiver.pairs = PairKeys(cluster: cluster, authority: .generate())
+  let pairs = PairKeys(cluster: cluster, authority: .generate())
+  receiver.pairCipher = pairs.cipher(for:)
   let command = ControlCommand.addTrustAnchor(node: sender, certificate: senderAuthority)
   var state = ControlState()
   let entry = LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(command.encoded()))
   _ = try? state.apply(entry)
-  receiver.pairs?.update(state.trust.anchors)
-  promise(receiver.pairs?.cipher(for: sender) != nil, "the fixture has a key of the sender")
+  pairs.update(state.trust.anchors)
+  promise(pairs.cipher(for: sender) != nil, "the fixture has a key of the sender")
   promise(receiver.open(bytes[...]) == nil, "what was not sealed is not opened")
 }
 

@@ -14,11 +14,11 @@ func fuzzSiteAdvertisement(_ bytes: [UInt8]) {
   channel.send(into: &output, at: .zero)
   guard let news = channel.news else { return }
   let record = SiteRecord(name: west, relation: .peer, trustDomain: "west.example")
-  var (rows, status) = (BorderRows(), LinkStatus())
+  var (rows, status) = (BorderEntries(), LinkStatus())
   status.isConnected = true
   rows.set(status, news: news, of: record)
   for (key, row) in rows.rows {
-    promise((try? BorderRow(decoding: row.bytes, at: key)) == row, "nodes read what the border writes")
+    promise((try? BorderEntry(decoding: row.bytes, at: key)) == row, "nodes read what the border writes")
   }
   let view = SiteView(
     record, [SiteView.Report(of: node, isLive: true, rows: Array(rows.rows.values))], after: nil, atMilliseconds: 0)
@@ -65,7 +65,7 @@ func fuzzSiteRecords(_ input: [UInt8]) {
   case 6:
     if let address = BorderAddress(text) { promise(BorderAddress(address.description) == address, "an address is read back") }
   default:
-    _ = try? BorderRow(decoding: bytes, at: .border)
-    _ = try? BorderRows(saved: bytes).saved(atMilliseconds: 0)
+    _ = try? BorderEntry(decoding: bytes, at: .border)
+    _ = try? BorderEntries(saved: bytes).saved(atMilliseconds: 0)
   }
 }

@@ -15,7 +15,7 @@ extension ProcessTests {
       let cluster = try HostedCluster(nodes: 1, haveGateways: true)
       let node = try await cluster.start("n1")
       try await eventually("the gateway to register") { () async -> Bool in
-        node.cluster.view.registry.workloads(live: []).contains { $0.row.isGateway }
+        node.cluster.view.registry.workloads(live: []).contains { $0.entry.isGateway }
       }
       let text = Self.gateway + ["api.example", "my-api.example"].map(Self.rule).joined()
       let change = ConfigChange(.apply([ConfigSource(name: "test.yaml", text: text)], isStrict: false), author: "test")

@@ -6,6 +6,7 @@ import Primitives
 import TestSupport
 import Testing
 
+@testable import ActorCluster
 @testable import Cluster
 
 extension ProcessTests {

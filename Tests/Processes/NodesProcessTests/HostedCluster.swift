@@ -56,7 +56,8 @@ final class HostedCluster {
     let label = try DNSLabel(service)
     let registration = WorkloadRegistration(
       name: label, namespace: try DNSLabel("default"), service: label, serviceAccount: label, labels: [],
-      address: node.node.address, port: WorkloadRow.Port(name: "http", servicePort: port, port: port, appProtocol: "http"),
+      address: node.node.address,
+      port: WorkloadRegistryEntry.Port(name: "http", servicePort: port, port: port, appProtocol: "http"),
       weight: 1, healthCheck: HealthCheck(), outboundPort: nil)
     let (events, sink) = AsyncStream.makeStream(of: WorkloadEvent.self)
     _ = try await node.workloads.register(registration) { sink.yield($0) }

@@ -36,10 +36,11 @@ extension ProcessTests {
       let label = try DNSLabel("details")
       let registration = WorkloadRegistration(
         name: label, namespace: try DNSLabel("default"), service: label, serviceAccount: label, labels: [],
-        address: node.node.address, port: WorkloadRow.Port(name: "http", servicePort: 9080, port: 9080, appProtocol: "http"),
+        address: node.node.address,
+        port: WorkloadRegistryEntry.Port(name: "http", servicePort: 9080, port: 9080, appProtocol: "http"),
         weight: 1, healthCheck: HealthCheck(), outboundPort: nil)
       func health() -> WorkloadHealth? {
-        node.cluster.view.registry.workloads(live: []).first { $0.row.name == label }?.row.health
+        node.cluster.view.registry.workloads(live: []).first { $0.entry.name == label }?.entry.health
       }
       for _ in 0..<2 {
         let registering = Task { try await node.workloads.register(registration) { _ in } }

@@ -6,7 +6,7 @@ import Testing
 
 extension ProcessTests {
   @Suite struct Workloads {
-    @Test func anApplicationThatEndsIsWithdrawnAndItsFailureIsTold() throws {
+    @Test func anApplicationThatEndsIsListedAsCrashedAndItsFailureIsTold() throws {
       let cluster = try TestCluster(nodes: 1)
       try cluster.initialize()
       try cluster.startAll()
@@ -19,8 +19,8 @@ extension ProcessTests {
       #expect(try cluster.get("/reviews/0", through: "n1").status == 503)
       try write("", to: marker)
       #expect(try failing.ended() == 1)
-      #expect(cluster.log("reviews-v1@n1").contains("ended (exit code 7); its workload is withdrawn"))
-      try eventually("reviews to be withdrawn") { try cluster.endpoints(of: "reviews", at: "n1").isEmpty }
+      #expect(cluster.log("reviews-v1@n1").contains("ended (exit code 7); its workload is listed as crashed"))
+      try eventually("reviews to be listed") { try cluster.endpoints(of: "reviews", at: "n1").map(\.health) == ["crashed"] }
       #expect(try cluster.get("/details/0", through: "n1").status == 200)
     }
 

@@ -72,14 +72,14 @@ struct TestWorker {
   /// A registry message with one workload under this node's signature, whoever is named as its owner.
   func row(_ workload: String, in namespace: String, of owner: NodeName, sequence: UInt64 = 1 << 20) async throws -> [UInt8] {
     let (label, namespace) = (try DNSLabel(workload), try DNSLabel(namespace))
-    let content = WorkloadRow(
+    let content = WorkloadRegistryEntry(
       name: label, namespace: namespace, service: label, serviceAccount: label, address: node.node.address, ports: [],
       health: .healthy)
-    let payload = Row(
+    let payload = RegistryEntry(
       key: .workload(owner, namespace: namespace, name: label),
-      version: RowVersion(incarnation: node.parts.incarnation, sequence: sequence), content: .workload(content)
+      version: EntryVersion(incarnation: node.parts.incarnation, sequence: sequence), content: .workload(content)
     ).payload()
-    let signed = SignedRow(payload: payload, signature: await node.identities.holdings.node.key.sign(payload))
+    let signed = SignedEntry(payload: payload, signature: await node.identities.holdings.node.key.sign(payload))
     return RegistryMessage.rows([signed], continuations: []).encoded()
   }
 

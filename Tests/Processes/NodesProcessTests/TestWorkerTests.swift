@@ -65,7 +65,7 @@ private struct Scene {
     #expect(try cluster.status("n3").consensus.leader == "n1")
     try await worker.node.configuration.reachDecided(deadline: .now + testTimeout)
     #expect(worker.control.rights == state.rights && worker.control.tokens == state.tokens)
-    #expect(worker.control.trust == state.trust && worker.control.postures.isEmpty)
+    #expect(worker.control.trust == state.trust && worker.control.desiredStates.isEmpty)
     try await fullMailbox()
     try await ownDrain()
     try commandsOnAWorkerNode()
@@ -129,8 +129,8 @@ private struct Scene {
       .freeAddresses(["details.default.svc.cluster.local"], epoch: epoch(.discovery)), .admitNode(newcomer),
       .admitNode(AdmittedNode(name: own, address: cluster.address("n1"), locality: "", canIssue: true)), .forgetNode(n3),
       .forgetNode(own), .createToken(token), .revokeToken(used.id),
-      .joinByToken(TokenJoin(token: used.id, node: newcomer, certificate: ownCA, at: 1)), .setPosture(n3, .draining),
-      .setPosture(own, .gone), .transferRole(.certificateAuthority, to: own),
+      .joinByToken(TokenJoin(token: used.id, node: newcomer, certificate: ownCA, at: 1)), .setDesiredState(n3, .draining),
+      .setDesiredState(own, .gone), .transferRole(.certificateAuthority, to: own),
       .addGossipKey(GossipKey(id: control.nextGossipKeyID, bytes: key)), .identify(try #require(control.identity)),
       .changeSecret(SecretChange(from: key, check: key, former: key)), .changeSettings(ClusterSettings([.voters: 7])),
       .changeRights(.harden(false)), .changeRights(.grant(own, WorkerGrant([WorkerGrant.Entry(namespace: bank)]))),
@@ -150,10 +150,10 @@ private struct Scene {
   }
 
   private func ownDrain() async throws {
-    try await worker.propose(.setPosture(worker.name, .draining), to: n1)
+    try await worker.propose(.setDesiredState(worker.name, .draining), to: n1)
     try await audited(#""event":"decided","action":"drain","name":"n2","from_node":"n2","reported_user":"mallory""#, on: n1)
-    try await worker.propose(.setPosture(worker.name, .leaving), to: n1)
-    let error = await TestWorker.error { try await worker.propose(.setPosture(worker.name, .active), to: n1) }
+    try await worker.propose(.setDesiredState(worker.name, .leaving), to: n1)
+    let error = await TestWorker.error { try await worker.propose(.setDesiredState(worker.name, .active), to: n1) }
     #expect(error?.code == .unauthorized)
   }
 
@@ -223,7 +223,7 @@ private struct Scene {
     func borrow(from domain: String, seconds: Int) async -> MeshError? {
       let budget = RateLimitMatch.budgetPrefix(ofDomain: domain) + "minute".utf8
       return await TestWorker.error {
-        _ = try await RateLimitActor.on(n1, using: system).lend(RateLimitAsk(budget: budget, limit: 100, seconds: seconds))
+        _ = try await RateLimitActor.on(n1, using: system).lend(QuotaRequest(budget: budget, limit: 100, seconds: seconds))
       }
     }
     #expect(await borrow(from: "shop", seconds: 60) == nil)
@@ -258,9 +258,9 @@ private struct Scene {
     }
   }
 
-  private func workload(_ name: String, in namespace: String) async throws -> WorkloadRow {
+  private func workload(_ name: String, in namespace: String) async throws -> WorkloadRegistryEntry {
     let label = try DNSLabel(name)
-    return WorkloadRow(
+    return WorkloadRegistryEntry(
       name: label, namespace: try DNSLabel(namespace), service: label, serviceAccount: label, address: cluster.address("n2"),
       ports: [], health: .healthy)
   }

@@ -9,7 +9,8 @@ import json
 import sys
 import threading
 from concurrent import futures
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from server import Server
 
 NAME, ALLOWED = "x-ext-authz", "allow"
 RESULT = "x-ext-authz-check-result"
@@ -93,27 +94,17 @@ def serve_grpc(address, port):
     threading.Event().wait()
 
 
-class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def do_GET(self):
-        is_allowed = self.headers.get(NAME) == ALLOWED
-        body = b"" if is_allowed else f"{self.path} takes {NAME}: {ALLOWED}".encode()
-        self.send_response(200 if is_allowed else 403)
-        self.send_header(RESULT, "allowed" if is_allowed else "denied")
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_):
-        pass
+def decide(request):
+    if request.headers.get(NAME) == ALLOWED:
+        return request.answer(200, "", [(RESULT, "allowed")])
+    request.answer(403, f"{request.path} takes {NAME}: {ALLOWED}", [(RESULT, "denied")])
 
 
 def main(kind, address, port):
     if kind == "grpc":
         serve_grpc(address, port)
     else:
-        ThreadingHTTPServer((address, int(port)), Handler).serve_forever()
+        Server((address, int(port)), decide).wait()
 
 
 if __name__ == "__main__":

@@ -11,8 +11,9 @@ import subprocess
 import sys
 import urllib.request
 from http.cookies import SimpleCookie
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlencode, urlsplit
+
+from server import Server
 
 ISSUER = "http://dex.auth.svc.cluster.local:9080/dex"
 KEY_FILE = "dex.key"
@@ -49,21 +50,14 @@ def oauth2_proxy(path, query, headers):
 
 
 def main(kind, address, port):
-    class Handler(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-
-        def do_GET(self):
-            target = urlsplit(self.path)
-            status, fields, body = (dex if kind == "dex" else oauth2_proxy)(target.path, dict(parse_qsl(target.query)), self.headers)
-            self.send_response(status)
-            for field in {**fields, "content-length": str(len(body))}.items():
-                self.send_header(*field)
-            self.end_headers()
-            self.wfile.write(body.encode())
+    def respond(request):
+        target = urlsplit(request.path)
+        status, fields, body = (dex if kind == "dex" else oauth2_proxy)(target.path, dict(parse_qsl(target.query)), request.headers)
+        request.answer(status, body, fields.items())
 
     if kind == "dex":
         openssl("genrsa", "-out", KEY_FILE, "2048")
-    ThreadingHTTPServer((address, int(port)), Handler).serve_forever()
+    Server((address, int(port)), respond).wait()
 
 
 if __name__ == "__main__":

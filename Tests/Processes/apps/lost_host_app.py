@@ -6,12 +6,10 @@ usage: lost_host_app.py serve NAME PORT       notes each call's id in NAME.serve
 
 import contextlib
 import http.client
-import http.server
 import itertools
 import json
 import os
 import socket
-import socketserver
 import sys
 import threading
 import time
@@ -20,6 +18,7 @@ import uuid
 from concurrent import futures
 
 import grpc
+from server import RawServer, Server
 
 WORK, PATIENCE, CALLS_A_SECOND, GETS_AT_ONCE, SESSIONS = 0.02, 60, 20, 10, 10
 
@@ -33,31 +32,16 @@ def serve(name, port):
             time.sleep(WORK)
         return name.encode()
 
-    class Requests(http.server.BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-
-        def do_GET(self):
-            self.wfile.write(b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%s" % (len(name), work(self.path[1:].encode())))
-
-        do_POST = do_GET
-
-    class Lines(socketserver.StreamRequestHandler):
-        def handle(self):
-            for line in self.rfile:
-                self.wfile.write(work(line.strip()))
-
-    class Server(socketserver.ThreadingTCPServer):
-        allow_reuse_address, request_queue_size = True, 1024
-
-        def handle_error(self, *_):
-            pass
+    def answer_lines(connection):
+        for line in connection.makefile("rb"):
+            connection.sendall(work(line.strip()))
 
     methods = {"Call": grpc.unary_unary_rpc_method_handler(lambda call, _: work(call))}
     server = grpc.server(futures.ThreadPoolExecutor(32), [grpc.method_handlers_generic_handler("lab.Lab", methods)])
     server.add_insecure_port(f"0.0.0.0:{port + 1}")
     server.start()
-    threading.Thread(target=Server(("", port + 2), Lines).serve_forever).start()
-    Server(("", port), Requests).serve_forever()
+    RawServer(("", port + 2), answer_lines)
+    Server(("", port), lambda request: request.answer(200, work(request.path[1:].encode())), "GET POST").wait()
 
 
 class Caller:

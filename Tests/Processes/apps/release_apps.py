@@ -12,14 +12,13 @@ import itertools
 import os
 import random
 import socket
-import socketserver
 import struct
 import sys
-import threading
 import time
 import urllib.request
 from concurrent import futures
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from server import RawServer, Request, Server
 
 NAME: bytes = os.environ.get("MESH_WORKLOAD", "").encode()
 DELAY_SECONDS: dict[str, float] = {"slow": 1.5, "hanging": 30, "sluggish": 0.3, "crawling": 8}
@@ -39,43 +38,34 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
         number, share = next(numbers), FAILING.get(manner, 0)
         return int(number * share) > int((number - 1) * share)
 
-    class Page(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-        disable_nagle_algorithm = True
-
-        def do_GET(self) -> None:
-            time.sleep(DELAY_SECONDS.get(manner, 0))
-            if manner == "cold" and first_call.setdefault("at", time.monotonic()) > time.monotonic() - 60:
-                time.sleep(1)
-            is_hit = fails()
-            status = INSTEAD.get(manner, 500) if is_hit else STATUS.get(manner, 200)
-            if manner == "uneven" and is_hit:
-                time.sleep(12)
-            if manner == "choosy" and self.headers["from"].startswith("batch"):
-                status = 401
-            if manner in ("asking", "misasking"):
-                # It has a fallback, so its callers notice nothing.
-                with contextlib.suppress(OSError):
-                    urllib.request.urlopen(f"http://stock:9080/{'wp-admin' if manner == 'misasking' else ''}", timeout=20).close()
-            self.send_response(404 if "wp-admin" in self.path else 301 if (manner, self.path) == ("tidied", "/rare") else status)
-            self.send_header("content-length", str(len(NAME) + (manner in ("truncated", "stalling"))))
-            self.end_headers()
-            self.wfile.write(NAME)
-            self.close_connection |= manner == "truncated"
-
-        def log_message(self, *_: object) -> None:
-            pass
+    def respond(request: Request) -> None:
+        time.sleep(DELAY_SECONDS.get(manner, 0))
+        if manner == "cold" and first_call.setdefault("at", time.monotonic()) > time.monotonic() - 60:
+            time.sleep(1)
+        is_hit = fails()
+        status = INSTEAD.get(manner, 500) if is_hit else STATUS.get(manner, 200)
+        if manner == "uneven" and is_hit:
+            time.sleep(12)
+        if manner == "choosy" and request.headers["from"].startswith("batch"):
+            status = 401
+        if manner in ("asking", "misasking"):
+            # It has a fallback, so its callers notice nothing.
+            with contextlib.suppress(OSError):
+                urllib.request.urlopen(f"http://stock:9080/{'wp-admin' if manner == 'misasking' else ''}", timeout=20).close()
+        status = 404 if "wp-admin" in request.path else 301 if (manner, request.path) == ("tidied", "/rare") else status
+        request.begin(status, [("content-length", len(NAME) + (manner in ("truncated", "stalling")))])
+        request.wfile.write(NAME)
+        request.close_connection |= manner == "truncated"
 
     while manner == "crashing":
         # As under a supervisor that restarts it. Few requests meet the end of a life.
-        with ThreadingHTTPServer((address, int(port)), Page) as server:
-            threading.Timer(4, server.shutdown).start()
-            server.serve_forever()
+        with Server((address, int(port)), respond):
+            time.sleep(4)
         time.sleep(4)
     if kind == "http":
-        ThreadingHTTPServer((address, int(port)), Page).serve_forever()
+        Server((address, int(port)), respond).wait()
 
-    def greet(client: socket.socket, *_: object) -> None:
+    def greet(client: socket.socket) -> None:
         if manner == "mute":
             return
         if manner != "resetting":
@@ -86,7 +76,7 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
         client.close()
 
     if kind == "tcp":
-        socketserver.ThreadingTCPServer((address, int(port)), greet).serve_forever()
+        RawServer((address, int(port)), greet).wait()
     import grpc
 
     def who(_request: bytes, context: grpc.ServicerContext) -> bytes:

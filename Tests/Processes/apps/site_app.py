@@ -1,45 +1,20 @@
 """A service that says where it runs and who has called, echoes bodies, and echoes bytes on the next port. usage: site_app.py NAME PORT"""
 
-import http.server
 import json
-import socketserver
 import sys
-import threading
+
+from server import RawServer, Server, echo
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-    wbufsize = -1
-
-    def answer(self, body):
-        self.send_response(500 if self.headers["x-fail-at"] == sys.argv[1] else 200)
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def do_GET(self):
-        if self.path.startswith("/bytes/"):
-            return self.answer(bytes(int(self.path.split("/")[2])))
-        self.answer(json.dumps({"at": sys.argv[1], **{name.lower(): value for name, value in self.headers.items()}}).encode())
-
-    def do_POST(self):
-        self.answer(self.rfile.read(int(self.headers["content-length"])))
-
-    def log_message(self, *_):
-        pass
+def respond(request):
+    if request.command == "POST":
+        body = request.body()
+    elif request.path.startswith("/bytes/"):
+        body = bytes(int(request.path.split("/")[2]))
+    else:
+        body = json.dumps({"at": sys.argv[1], **{name.lower(): value for name, value in request.headers.items()}})
+    request.answer(500 if request.headers["x-fail-at"] == sys.argv[1] else 200, body)
 
 
-class Echo(socketserver.BaseRequestHandler):
-    def handle(self):
-        while data := self.request.recv(65536):
-            self.request.sendall(data)
-
-
-class Server(socketserver.ThreadingTCPServer):
-    allow_reuse_address = daemon_threads = True
-    request_queue_size = 1024
-
-
-threading.Thread(target=Server(("", int(sys.argv[2]) + 1), Echo).serve_forever, daemon=True).start()
-Server(("", int(sys.argv[2])), Handler).serve_forever()
+RawServer(("", int(sys.argv[2]) + 1), echo)
+Server(("", int(sys.argv[2])), respond, "GET POST").wait()

@@ -8,15 +8,14 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import http.server
 import os
-import socket
-import socketserver
 import sys
 import threading
 import time
 import urllib.parse
 from collections.abc import Callable
+
+from server import RawServer, Request, Server, echo
 
 PROXY: str = urllib.parse.urlsplit(os.environ["http_proxy"]).netloc
 NEXT: dict[str, str] = {"shop": "cart", "cart": "rates"}
@@ -35,29 +34,19 @@ def ask(url: str, currency: str = "EUR", method: str = "GET") -> int | None:
 
 
 def serve(name: str, address: str, port: str) -> None:
-    class Page(http.server.BaseHTTPRequestHandler):
-        def do_GET(self) -> None:
-            currency = self.headers.get("x-currency", "")
-            # It has a fallback, so its caller notices no failure.
-            if name in NEXT:
-                ask(f"http://{NEXT[name]}/", currency)
-            self.send_response(400 if name == "rates" and not currency else 200)
-            self.end_headers()
-            for _ in range(STREAM_SECONDS.get(self.path, 0)):
-                self.wfile.write(b"data: news\n\n")
-                time.sleep(1)
+    def respond(request: Request) -> None:
+        currency = request.headers.get("x-currency", "")
+        # It has a fallback, so its caller notices no failure.
+        if name in NEXT:
+            ask(f"http://{NEXT[name]}/", currency)
+        request.begin(400 if name == "rates" and not currency else 200)
+        for _ in range(STREAM_SECONDS.get(request.path, 0)):
+            request.wfile.write(b"data: news\n\n")
+            time.sleep(1)
 
-        def do_POST(self) -> None:
-            self.do_GET()
-
-        def log_message(self, *_: object) -> None:
-            pass
-
-    def echo(client: socket.socket, *_: object) -> None:
-        while data := client.recv(100):
-            client.sendall(data)
-
-    socketserver.ThreadingTCPServer((address, int(port)), echo if name == "db" else Page).serve_forever()
+    place = address, int(port)
+    server = RawServer(place, echo) if name == "db" else Server(place, respond, "GET POST", "HTTP/1.0")
+    server.wait()
 
 
 def session() -> None:

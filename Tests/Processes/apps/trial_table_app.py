@@ -4,28 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import http.server
 import os
-import socketserver
 import sys
 import threading
 import time
 import urllib.parse
 
+from server import Server
+
 
 def serve(address: str, port: str, prefix: str) -> None:
-    class Handler(http.server.BaseHTTPRequestHandler):
-        protocol_version: str = "HTTP/1.1"
-
-        def do_GET(self) -> None:
-            self.send_response(200 if self.path.startswith(prefix) else 404)
-            self.send_header("content-length", "0")
-            self.end_headers()
-
-        def log_message(self, *_: object) -> None:
-            pass
-
-    socketserver.ThreadingTCPServer((address, int(port)), Handler).serve_forever()
+    Server((address, int(port)), lambda request: request.answer(200 if request.path.startswith(prefix) else 404)).wait()
 
 
 def get(url: str) -> None:

@@ -11,12 +11,12 @@ import functools
 import json
 import os
 import queue
-import socket
 import sys
 import threading
 import time
 from concurrent import futures
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from server import Server
 
 NAME = os.environ.get("MESH_WORKLOAD", "outside")
 ADS = "/envoy.service.discovery.v3.AggregatedDiscoveryService/"
@@ -73,39 +73,23 @@ RELEASED = threading.Event()
 ACTIONS = {"release": RELEASED.set, "call": call, "discover": discover, "variable": lambda name: os.environ[name]}
 
 
-class Echo(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def do_GET(self):
-        body = self.rfile.read(int(self.headers.get("content-length", 0)))
-        while self.headers["transfer-encoding"] and (chunk := self.rfile.read(int(self.rfile.readline(), 16) + 2)[:-2]):
-            body += chunk
-        if self.path == "/slow":
-            time.sleep(30)
-        if self.path == "/held":
-            print("holding", flush=True)
-            RELEASED.wait(60)
-        if self.path.startswith("/spans/") and b"marked" in body:
-            print(self.path, "marked", flush=True)
-        if self.path == "/do":
-            arguments = json.loads(body)
-            answer = ACTIONS[arguments.pop("action")](**arguments)
-        else:
-            headers = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
-            answer = {"name": NAME, "path": self.path, "headers": headers}
-        data = json.dumps(answer).encode()
-        self.send_response(503 if self.path == "/flaky" and self.headers["x-envoy-attempt-count"] != "3" else 200)
-        if self.path == "/cookie":
-            self.send_header("set-cookie", "application=1")
-        self.send_header("content-length", str(len(data)))
-        self.end_headers()
-        self.wfile.write(data)
-
-    do_POST = do_OPTIONS = do_GET
-
-    def log_message(self, *_):
-        pass
+def respond(request):
+    body = request.body()
+    if request.path == "/slow":
+        time.sleep(30)
+    if request.path == "/held":
+        print("holding", flush=True)
+        RELEASED.wait(60)
+    if request.path.startswith("/spans/") and b"marked" in body:
+        print(request.path, "marked", flush=True)
+    if request.path == "/do":
+        arguments = json.loads(body)
+        answer = ACTIONS[arguments.pop("action")](**arguments)
+    else:
+        headers = {name.lower(): ",".join(request.headers.get_all(name)) for name in request.headers}
+        answer = {"name": NAME, "path": request.path, "headers": headers}
+    status = 503 if request.path == "/flaky" and request.headers["x-envoy-attempt-count"] != "3" else 200
+    request.answer(status, json.dumps(answer), [("set-cookie", "application=1")] if request.path == "/cookie" else [])
 
 
 def serve_grpc(address, uses_xds):
@@ -128,8 +112,7 @@ def serve_grpc(address, uses_xds):
 def main(kind, address, port):
     if kind != "http":
         return serve_grpc(authority(address, port), kind == "grpc-xds")
-    ThreadingHTTPServer.address_family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    ThreadingHTTPServer((address, int(port)), Echo).serve_forever()
+    Server((address, int(port)), respond, "GET POST OPTIONS").wait()
 
 
 if __name__ == "__main__":

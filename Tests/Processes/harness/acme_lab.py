@@ -15,13 +15,12 @@ import subprocess
 import threading
 import urllib.parse
 from collections.abc import Callable
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from mesh import eventually
+from mesh import Mesh, eventually
 from paths import ROOT
-from replaceable import ReloadableMesh
+from server import Request, Server, tls_context
 
 ZONE: str = "door.test"
 # Every name of the zone leads here, and from here to the living gateways by turns.
@@ -79,13 +78,10 @@ class Balancer:
         self.listener.close()
 
 
-class Witness(ThreadingHTTPServer):
+class Witness(Server):
     """Stands before Pebble. It notes what succeeds, gives renewal windows, and lets a test act before an answer is passed on."""
 
     def __init__(self, folder: str) -> None:
-        super().__init__(("127.0.0.1", 14443), Passing)
-        self.context: ssl.SSLContext = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        self.context.load_cert_chain(f"{folder}/api.crt", f"{folder}/api.key")
         self.trust: ssl.SSLContext = ssl.create_default_context(cafile=f"{folder}/api.crt")
         # The first part of the path, the status and the payload.
         self.seen: list[tuple[str, int, dict[str, Any]]] = []
@@ -98,12 +94,12 @@ class Witness(ThreadingHTTPServer):
         self.instead: Callable[[str, dict[str, Any] | None], Answer | None] = lambda _step, _payload: None
         # Takes the step, the path, the request's payload and Pebble's answer.
         self.changed: Callable[[str, str, dict[str, Any] | None, Answer], Answer] = lambda _step, _path, _payload, answer: answer
-        threading.Thread(target=self.serve_forever, daemon=True).start()
+        super().__init__(("127.0.0.1", 14443), self.respond, "GET POST HEAD", "HTTP/1.0", tls_context(f"{folder}/api.crt", f"{folder}/api.key"))
 
-    def finish_request(self, request: Any, client_address: Any) -> None:
-        # Nodes are killed in the middle of requests.
-        with contextlib.suppress(OSError), self.context.wrap_socket(request, server_side=True) as secured:
-            super().finish_request(secured, client_address)
+    def respond(self, request: Request) -> None:
+        status, headers, content = self.answer(request.command, request.path, dict(request.headers), request.body())
+        kept = [(name, value) for name, value in headers if name.lower() not in ("content-length", "transfer-encoding", "connection")]
+        request.send(status, [*kept, ("Content-Length", len(content))], content)
 
     def orders(self, name: str) -> list[dict[str, Any]]:
         return [payload for step, _, payload in self.seen
@@ -138,31 +134,11 @@ class Witness(ThreadingHTTPServer):
         return self.changed(step, path, payload, (response.status, response.getheaders(), content))
 
 
-class Passing(BaseHTTPRequestHandler):
-    server: Witness
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-    def do_GET(self) -> None:
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        status, headers, content = self.server.answer(self.command, self.path, dict(self.headers), body)
-        self.send_response_only(status)
-        for name, value in headers:
-            if name.lower() not in ("content-length", "transfer-encoding", "connection"):
-                self.send_header(name, value)
-        self.send_header("Content-Length", str(len(content)))
-        self.end_headers()
-        self.wfile.write(content)
-
-    do_POST = do_HEAD = do_GET
-
-
-class Door(ReloadableMesh):
+class Door(Mesh):
     """Needs a network and mounts of its own: it takes ports 53, 80 and 443, and the host's resolver."""
 
     def __init__(self, program: str, nodes: int = 3) -> None:
-        super().__init__(program, nodes=nodes, gateways=("n1", "n2", "n3"), start_options=["--workers", "1"])
+        super().__init__(program, nodes=nodes, gateways=("n1", "n2", "n3"), start_options=["--workers", "1"], reloads=True)
         hook = self.write("hook", f"""#!/bin/sh
 tee -a {self.directory}/hook.log | python3 -c 'import json, sys
 r = json.load(sys.stdin)
@@ -170,26 +146,13 @@ print("server 127.0.0.1", "key hmac-sha256:acme " + r["config"]["secret"], "zone
 print("add" if r["action"] == "Present" else "del", r["resolvedFQDN"], "10 TXT", json.dumps(r["key"]), "\\nsend")' | knsupdate
 """)
         os.chmod(hook, 0o755)
-        settings = {"dnsHooks": {"knot": hook, "lexicon": f"{ROOT}/packaging/lexicon-hook"}, "keySetHosts": [PROVIDER, f"id.{ZONE}"]}
-        self.write("cluster.json", json.dumps({**json.loads(Path(self.cluster_file).read_text()), **settings}))
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
-                        "-subj", "/CN=pebble", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "api.key", "-out", "api.crt"],
-                       cwd=self.directory, check=True, capture_output=True)
-        self.witness: Witness = Witness(self.directory)
+        self.configure(dnsHooks={"knot": hook, "lexicon": f"{ROOT}/packaging/lexicon-hook"}, keySetHosts=[PROVIDER, f"id.{ZONE}"])
+        self.make_certificate("api", "/CN=pebble", "subjectAltName=IP:127.0.0.1", options=("-days", "2"))
+        self.witness: Witness = self.at_end.enter_context(Witness(self.directory))
         self.balancers: list[Balancer] = [Balancer(port, list(self.addresses.values())) for port in (80, 443)]
-        self.clients: ssl.SSLContext = ssl.create_default_context()
-
-    def __exit__(self, *details: Any) -> None:
-        self.witness.shutdown()
-        self.witness.server_close()
         for balancer in self.balancers:
-            balancer.close()
-        subprocess.run(["umount", "/etc/resolv.conf"], capture_output=True)
-        super().__exit__(*details)
-
-    def write(self, name: str, text: str) -> str:
-        Path(self.directory, name).write_text(text)
-        return f"{self.directory}/{name}"
+            self.at_end.callback(balancer.close)
+        self.clients: ssl.SSLContext = ssl.create_default_context()
 
     def start(self) -> None:
         zone = self.write("zone", f"$ORIGIN {ZONE}.\n$TTL 10\n@ SOA ns admin 1 60 60 600 10\n@ NS ns\nns A 127.0.0.1\n@ A {FRONT}\n"
@@ -202,15 +165,15 @@ key:\n  - id: acme\n    algorithm: hmac-sha256\n    secret: {TSIG}\n  - id: old\
 acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain: {ZONE}\n    file: {zone}\n    acl: acme
   - domain: {PUBLIC_ZONE}\n    file: {public}\n    acl: acme\n""")])
         subprocess.run(["mount", "--bind", self.write("resolv.conf", "nameserver 127.0.0.1\n"), "/etc/resolv.conf"], check=True)
+        self.at_end.callback(subprocess.run, ["umount", "/etc/resolv.conf"], capture_output=True)
         eventually(lambda: is_listening("127.0.0.1", 53), "Knot listens")
         self.start_pebble()
         super().start()
 
     def start_pebble(self, life: int = 7_776_000, needs_binding: bool = False, refused_nonces: int = 30) -> None:
         """A new Pebble knows no account of the one before, and has another root."""
-        if former := self.processes.get("pebble"):
-            former.kill()
-            former.wait()
+        if "pebble" in self.processes:
+            self.kill("pebble")
         settings = {"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:14001", "httpPort": 80, "tlsPort": 443,
                     "certificate": "api.crt", "privateKey": "api.key", "externalAccountBindingRequired": needs_binding,
                     "externalAccountMACKeys": {"door": BINDING}, "certificateValidityPeriod": life,
@@ -225,11 +188,6 @@ acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain:
         with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", 14001, context=self.witness.trust, timeout=30)) as pebble:
             pebble.request("GET", f"/roots/{number}")
             return pebble.getresponse().read().decode()
-
-    def outcome(self, *arguments: str, node: str = "n1") -> tuple[int, str]:
-        """The exit code and all output of a command."""
-        done = self.attempt(*arguments, node=node, stderr=subprocess.STDOUT)
-        return done.returncode, done.stdout
 
     def store(self, *objects: str) -> str:
         """Applies them without waiting: a gateway serves a name only once it has the certificate."""

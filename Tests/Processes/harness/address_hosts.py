@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import concurrent.futures
 import contextlib
+import functools
 import json
 import os
 import pathlib
 import re
 import signal
 import socket
-import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 
 import namespaces
 from chaos import ip
 from family_hosts import LINK_PORT, PATIENCE, Hosts, v4, v6
+from load import Load
 from mesh import eventually
 from paths import ROOT
 
@@ -67,13 +67,12 @@ class LinkHosts(Hosts):
         super().__init__(program, {f"n{i}": [v4(i), v6(i)] for i in range(1, count + 1)})
         self.addresses = {name: own[0] for name, own in self.hosts.items()}
         self.unplugged: set[str] = set()
+        self.at_end.callback(self.remove_hosts)
 
-    def __exit__(self, *failure: object) -> None:
+    def remove_hosts(self) -> None:
         for node in self.hosts:
             with contextlib.suppress(OSError, ValueError):
                 self.send(node, signal.SIGKILL)
-        super().__exit__(*failure)
-        for node in self.hosts:
             ip("link", "delete", f"port-{node}")
             ip("netns", "delete", node)
         ip("link", "delete", "bridge")
@@ -87,14 +86,14 @@ class LinkHosts(Hosts):
             self.start_node(node)
         self.await_ready(*nodes)
 
-    def write(self, text: str, node: str = "n1") -> str:
+    def put(self, text: str, node: str = "n1") -> str:
         said = self.said("apply", "--wait", "-f", "-", node=node, text=text)
         assert "revision" in said, said
         return said
 
     def send(self, node: str, number: int) -> None:
         """To the node's present process, which a reload replaces."""
-        process = int(pathlib.Path(self.directory, ".mesh", node, "node.lock").read_text().split()[0])
+        process = self.pid(node)
         if os.path.samefile(f"/proc/{process}/cwd", self.directory):
             os.kill(process, number)
 
@@ -160,7 +159,7 @@ class LinkHosts(Hosts):
         return next(condition for condition in status["conditions"] if condition["type"] == "Programmed")
 
 
-class Watch:
+class Watch(Load):
     """Calls both addresses every 20 ms while the block runs, and notes when two hosts have one."""
 
     def __init__(self, hosts: LinkHosts, call: Callable[[str], bool] = answers) -> None:
@@ -168,31 +167,27 @@ class Watch:
         self.answered: dict[str, list[float]] = {address: [time.monotonic()] for address in ADDRESSES}
         self.failures: int = 0
         self.doubled: list[float] = []
-        self.done = threading.Event()
-        self.thread = threading.Thread(target=self.run)
+        super().__init__(*(functools.partial(self.note, address) for address in ADDRESSES), pause=0.02, at_once=50)
+        self.looks = Load(self.look, pause=0.02)
 
-    def __enter__(self) -> Watch:
-        self.thread.start()
-        return self
+    def start(self) -> None:
+        super().start()
+        self.looks.start()
 
     def __exit__(self, *_failure: object) -> None:
         self.await_answers()
-        self.done.set()
-        self.thread.join()
+        self.end = time.monotonic()
+        self.looks.ended.set()
+        self.stop()
+        self.looks.stop()
 
     def await_answers(self) -> None:
         now = time.monotonic()
         with contextlib.suppress(TimeoutError):
             eventually(lambda: all(times[-1] > now for times in self.answered.values()), "answers", PATIENCE)
 
-    def run(self) -> None:
-        with concurrent.futures.ThreadPoolExecutor(100) as pool:
-            while not self.done.wait(0.02):
-                for address in ADDRESSES:
-                    pool.submit(self.note, address)
-                    if len(self.hosts.holders(address)) > 1:
-                        self.doubled.append(time.monotonic())
-            self.ended = time.monotonic()
+    def look(self) -> None:
+        self.doubled += [time.monotonic() for address in ADDRESSES if len(self.hosts.holders(address)) > 1]
 
     def note(self, address: str) -> None:
         if self.call(address):
@@ -201,5 +196,5 @@ class Watch:
             self.failures += 1
 
     def silence(self, address: str) -> float:
-        times = sorted([*self.answered[address], self.ended])
+        times = sorted([*self.answered[address], self.end])
         return max(later - earlier for earlier, later in zip(times, times[1:]))

@@ -9,11 +9,11 @@ import json
 import os
 import subprocess
 import tempfile
-import threading
 from collections.abc import Iterator
 from typing import Any
 
 import debian
+from load import Load
 from mesh import eventually
 from steady_load import GATEWAY_PORT
 
@@ -103,9 +103,8 @@ class BookinfoHosts(contextlib.ExitStack):
         self.hosts: list[Host] = []
         self.lost: list[Host] = []
         self.faults: list[str | None] = []
-        self.is_over = threading.Event()
-        self.client = threading.Thread(target=self.ask_for_pages, daemon=True)
-        self.callback(self.is_over.set)
+        self.client = Load(self.ask_for_page, pause=0.05)
+        self.callback(self.client.ended.set)
 
     def install(self) -> Host:
         disk = tempfile.mkdtemp(dir=self.folder)
@@ -144,13 +143,12 @@ class BookinfoHosts(contextlib.ExitStack):
 
         eventually(lambda: all(map(agrees, self.hosts)), "the three hosts vote", 120)
 
-    def ask_for_pages(self) -> None:
+    def ask_for_page(self) -> None:
         """Asks the gateways of the hosts in turn, also while they are away."""
-        while not self.is_over.wait(0.05):
-            # A request counts for the span of `serving` in which it began.
-            faults = self.faults
-            hosts = list(self.hosts)
-            faults.append(hosts[len(faults) % len(hosts)].page_fault())
+        # A request counts for the span of `serving` in which it began.
+        faults = self.faults
+        hosts = list(self.hosts)
+        faults.append(hosts[len(faults) % len(hosts)].page_fault())
 
     @contextlib.contextmanager
     def serving(self) -> Iterator[None]:

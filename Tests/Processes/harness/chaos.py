@@ -1,5 +1,7 @@
 """A cluster whose nodes have a network namespace each, the load on it while it is broken, and the verdict (test_chaos.py)."""
 
+import contextlib
+import functools
 import http.client
 import json
 import os
@@ -11,6 +13,7 @@ import time
 
 from chaos_clients import Clients, judge_history
 from chaos_faults import GRACE, drawn_faults, short_faults
+from load import Load
 from mesh import Mesh, UnixConnection, eventually
 from paths import APPS
 
@@ -124,37 +127,26 @@ class Operator:
             self.thread.join()
 
 
-class Traffic:
+class Traffic(Load):
     """Steady requests through each gateway."""
 
     def __init__(self, mesh, gateways, per_second):
-        self.mesh, self.done, self.pause = mesh, threading.Event(), 1 / per_second
-        self.total, self.failures, self.successes = 0, [], {name: [] for name in gateways}
-        self.threads = [threading.Thread(target=self.send, args=(name,)) for name in gateways]
-        for thread in self.threads:
-            thread.start()
+        super().__init__(*(functools.partial(self.send, name) for name in gateways), pause=1 / per_second)
+        self.mesh, self.failures, self.successes = mesh, [], {name: [] for name in gateways}
+        self.start()
 
     def send(self, gateway):
-        while not self.done.is_set():
-            began = time.monotonic()
-            self.total += 1
-            try:
-                connection = http.client.HTTPConnection(self.mesh.addresses[gateway], GATEWAY_PORT, timeout=5)
+        began = time.monotonic()
+        try:
+            with contextlib.closing(http.client.HTTPConnection(self.mesh.addresses[gateway], GATEWAY_PORT, timeout=5)) as connection:
                 connection.request("GET", "/", headers={"Host": "echo.test"})
-                status = connection.getresponse().status
-                connection.close()
-                if status == 200:
-                    self.successes[gateway].append(time.monotonic())
-                else:
-                    self.failures.append((gateway, began, time.monotonic(), str(status)))
-            except (OSError, http.client.HTTPException) as error:
-                self.failures.append((gateway, began, time.monotonic(), type(error).__name__))
-            time.sleep(max(0, self.pause - (time.monotonic() - began)))
-
-    def stop(self):
-        self.done.set()
-        for thread in self.threads:
-            thread.join()
+                outcome = str(connection.getresponse().status)
+        except (OSError, http.client.HTTPException) as error:
+            outcome = type(error).__name__
+        if outcome == "200":
+            self.successes[gateway].append(time.monotonic())
+        else:
+            self.failures.append((gateway, began, time.monotonic(), outcome))
 
 
 CONFIGURATION = f"""
@@ -185,7 +177,7 @@ spec:
 
 def judge(mesh, clients, traffic, operator, faults):
     problems, numbers = judge_history(mesh, clients)
-    if traffic.total == len(traffic.failures):
+    if len(traffic.results) == len(traffic.failures):
         problems.append("no request succeeded in the whole run")
     now = time.monotonic()
     for fault in (fault for fault in faults if fault.ends_processes):
@@ -200,7 +192,7 @@ def judge(mesh, clients, traffic, operator, faults):
     ]
     return problems, {
         "faults": len(faults), **numbers,
-        "requests": traffic.total, "requests_failed": len(traffic.failures), "requests_failed_unexplained": len(unexplained),
+        "requests": len(traffic.results), "requests_failed": len(traffic.failures), "requests_failed_unexplained": len(unexplained),
         "operator": operator.acts if operator else {},
         "failures": {why: sum(f[3] == why for f in traffic.failures) for why in sorted({f[3] for f in traffic.failures})},
     }

@@ -53,7 +53,7 @@ class Host(debian.DebianHost):
 
     def install(self):
         self.switch_on()
-        for source in (f"{self.site.directory}/mesh-node.deb", f"{self.site.directory}/shifted_clock.so", APPS / "chaos_app.py"):
+        for source in (f"{self.site.directory}/mesh-node.deb", f"{self.site.directory}/shifted_clock.so", APPS / "chaos_app.py", APPS / "server.py"):
             self.copy(source, f"/opt/{os.path.basename(source)}")
         self.write("/etc/systemd/system/mesh-node.service.d/clock.conf", CLOCK_DROP_IN)
         self.write("/etc/systemd/system/app.service", APPLICATION_UNIT)

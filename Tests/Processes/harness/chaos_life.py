@@ -18,12 +18,12 @@ import json
 import random
 import socket
 import sys
-import threading
 import time
 
 from chaos_clients import Clients, judge_history
 from chaos_cluster import LIFETIME, PATIENCE, SECRET, BrokenPromise, Cluster, route, wait_until_none
 from chaos_hosts import TCP_PORT, ChaosNetwork
+from load import Load
 
 HOUR = 3600
 YEAR = 365 * 24 * HOUR
@@ -260,19 +260,12 @@ class Life:
     @contextlib.contextmanager
     def no_failed_call(self, host):
         def call():
-            for other in itertools.cycle(self.cluster.members):
-                failures.extend(filter(None, (host.failure_of_call(other), other.failure_of_call(host))))
-                if is_over.wait(0.05):
-                    return
+            other = next(others)
+            failures.extend(filter(None, (host.failure_of_call(other), other.failure_of_call(host))))
 
-        failures, is_over = [], threading.Event()
-        caller = threading.Thread(target=call)
-        caller.start()
-        try:
+        failures, others = [], itertools.cycle(self.cluster.members)
+        with Load(call, pause=0.05):
             yield
-        finally:
-            is_over.set()
-            caller.join()
         if failures:
             raise BrokenPromise(f"{len(failures)} calls failed, the first: {failures[0]}")
 

@@ -10,7 +10,8 @@ import re
 import socket
 from collections.abc import Callable
 
-from diagnosis_lab import CHECKED, OUTSIDE, Authority, Scene, Steps, service
+from diagnosis_lab import CHECKED, DATABASE_PORT, OUTSIDE, Authority, Scene, Steps, service
+from diagnosis_postgresql import PostgreSQL
 from diagnosis_traffic import CLOSED, GAVE_UP, UNTRUSTED, Calls, answers, hangs, outcome, query, share, takes, until
 from fault_lab import TO_APP, route
 from objects import GATEWAY, GATEWAY_PORT, document
@@ -345,6 +346,68 @@ def own_fault_beside_a_flaky_dependency(scene: Scene) -> Steps:
     assert 500 in avatar.served
 
 
+@fault("^error: postgres is slow: .*connections have had no response", below=("booking",), nodes=2)
+def postgresql_holds_a_lock(scene: Scene) -> Steps:
+    database = PostgreSQL(scene, "n2")
+    scene.app("booking", "n1", *database.forward).manner = lambda _: 200 if database.answers("select count(*) from seats", 2) else 500
+    calls = scene.calls("booking", rate=0.5)
+    yield
+    database.begin("begin; lock table seats; select pg_sleep(3600)")
+    calls.expect(8, 500)
+
+
+@fault("^error: scores fails", "cannot see errors inside its TCP calls to cache", entry="scores")
+def tcp_dependency_answers_with_errors(scene: Scene) -> Steps:
+    def serve(_: str) -> int:
+        with inside("n1"), socket.create_connection((scene.lab.address, port), 60) as connection:
+            connection.sendall(b"?")
+            return 200 if connection.recv(1) == b"?" else 500
+
+    cache = scene.database("cache")
+    port = next(scene.lab.forward_ports)
+    scene.app("scores", "n1", "--forward", f"{port}=cache:{DATABASE_PORT}").manner = serve
+    calls = scene.calls("scores")
+    yield
+    cache.takes_over = lambda connection: (connection.recv(1), connection.sendall(b"-"))
+    calls.expect(20, 500)
+
+
+@fault("^error: shelf has no workload", entry="kiosk")
+def health_check_calls_a_stopped_dependency(scene: Scene) -> Steps:
+    scene.app("shelf", "n3")
+    kiosk = scene.app("kiosk", "n2", *CHECKED)
+    kiosk.manner = lambda _: scene.workloads["kiosk"].get("shelf")
+    calls = scene.calls("kiosk", rate=4)
+    yield
+    kiosk.health = kiosk.manner
+    scene.lab.stop("shelf")
+    calls.expect(60, 503)
+
+
+@fault("^error: ranker", "crashed", entry="feed")
+def dependency_keeps_crashing(scene: Scene) -> Steps:
+    scene.chain("feed", "ranker")
+    calls = scene.calls("feed")
+    yield
+    for _ in range(3):
+        calls.expect(10, 200)
+        scene.lab.kill("ranker")
+        calls.expect(20, 503)
+        scene.workloads["ranker"].start()
+
+
+@fault("^error: .*all 2 replicas of parser", wrong=f"{BLAMES_ABSENCE}|o workload stands", entry="parser")
+def all_replicas_are_ejected(scene: Scene) -> Steps:
+    apps = scene.replicas("parser", 2)
+    ejection = {"consecutive5xxErrors": 1, "maxEjectionPercent": 100, "baseEjectionTime": "10m"}
+    scene.add("DestinationRule", "parser", host="parser", trafficPolicy={"outlierDetection": ejection})
+    calls = scene.calls("parser")
+    yield
+    for app in apps:
+        app.manner = answers(500)
+    calls.expect(20, 503)
+
+
 @fault("^error: payments fails", "500", nodes=2)
 def two_independent_faults(scene: Scene) -> Steps:
     ads = scene.app("ads")
@@ -435,6 +498,27 @@ def no_free_local_port(scene: Scene) -> Steps:
 
 
 # Gateways
+
+
+@fault("^error: app fails", "404", "since revision", nodes=2)
+def route_hides_that_of_the_api(scene: Scene) -> Steps:
+    to_api = {"match": [{"uri": {"prefix": "/api"}}], "route": [{"destination": {"host": "api"}}]}
+    scene.app("app").manner = lambda path: 404 if path == "/api" else 200
+    scene.app("api")
+    scene.objects += [GATEWAY, route(to_api, TO_APP)]
+    scene.repeat(scene.lab.through_gateway, host=OUTSIDE)
+    calls = scene.repeat(lambda: scene.lab.through_gateway("/api"), rate=4, host=OUTSIDE)
+    yield
+    scene.lab.apply(route(TO_APP, to_api))
+    calls.expect(60, 404)
+
+
+@fault("^error: No route matches calls from clients", nodes=2)
+def users_lose_their_route(scene: Scene) -> Steps:
+    calls = visitors(scene)
+    yield
+    scene.lab.apply(route({"match": [{"uri": {"prefix": "/new"}}], **TO_APP}))
+    calls.expect(40, 404)
 
 
 @fault("handshake|certificate", "8443", wrong=f"{BLAMES_APPLICATION}|expired", nodes=2)

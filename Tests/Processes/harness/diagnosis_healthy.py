@@ -14,8 +14,10 @@ import sys
 import time
 from collections.abc import Callable
 
-from diagnosis_lab import Scene, Steps, Workload, service
+from diagnosis_lab import OUTSIDE, Scene, Steps, Workload, service
 from diagnosis_traffic import CLOSED, GAVE_UP, answers, outcome, query, share, takes, until
+from fault_lab import route
+from objects import GATEWAY
 
 SITUATIONS: dict[str, Callable[[Scene], Steps]] = {}
 # Opens its port late and closes it early.
@@ -62,6 +64,36 @@ def many_callers_get_401(scene: Scene) -> Steps:
     yield
     calls.go_on(45)
     calls.assert_only(200, 401)
+
+
+@situation
+def crawler_visits_a_gateway(scene: Scene) -> Steps:
+    scene.app("blog").manner = lambda path: 200 if path == "/posts" else 404
+    scene.objects += [GATEWAY, route({"match": [{"uri": {"prefix": "/posts"}}], "route": [{"destination": {"host": "blog"}}]})]
+    users = scene.repeat(lambda: scene.lab.through_gateway("/posts"), host=OUTSIDE)
+    yield
+    for path in "/posts/.env", "/wp-admin":
+        scene.begin(scene.repeat(lambda path=path: scene.lab.through_gateway(path), host=OUTSIDE))
+    users.go_on(45)
+    users.assert_only(200)
+
+
+@situation
+def one_way_connections_begin_to_linger(scene: Scene) -> Steps:
+    def ship() -> int:
+        with connect() as connection:
+            connection.sendall(b"a line\n")
+            time.sleep(linger)
+        return 200
+
+    linger = 0
+    scene.database("syslog").takes_over = lambda connection: (connection.makefile("rb").read(), connection.shutdown(socket.SHUT_RDWR))
+    connect = scene.connector("syslog")
+    calls = scene.repeat(ship)
+    yield
+    linger = 1
+    calls.go_on(45)
+    calls.assert_only(200)
 
 
 @situation

@@ -13,10 +13,11 @@ import threading
 import urllib.parse
 from collections.abc import Callable, Iterator
 
-from diagnosis_traffic import App, Calls, echo, outcome, until
+from diagnosis_traffic import App, Calls, outcome, until
 from fault_lab import FaultLab
 from mesh import COMMAND_SECONDS
 from objects import document
+from server import echo
 from site_network import inside, shell
 
 NETWORK: str = "192.0.2"
@@ -41,18 +42,10 @@ class DiagnosisLab(FaultLab):
     def __init__(self, program: str, nodes: int) -> None:
         super().__init__(program, nodes)
         self.addresses = {node: f"{NETWORK}.{node[1:]}" for node in self.addresses}
-        self.address = self.addresses["n1"]
         self.prefixes = {node: ["nsenter", f"--net=/run/netns/{node}"] for node in self.addresses}
         self.forward_ports: Iterator[int] = itertools.count(7000)
         self.wanted_looks: list[tuple[tuple[str, ...], concurrent.futures.Future[str]]] = []
         self.configure(nodes=[{"name": node, "address": address, "gateway": node == "n1"} for node, address in self.addresses.items()])
-        self.at_end.callback(self.stop_servers)
-
-    def stop_servers(self) -> None:
-        """All at once, since each takes up to half a second."""
-        with concurrent.futures.ThreadPoolExecutor(len(self.servers) + 1) as pool:
-            while self.servers:
-                pool.submit(self.servers.pop().stop)
 
     def start(self) -> None:
         for host in (OUTSIDE, *self.addresses):
@@ -236,7 +229,7 @@ class Scene:
 
     def begin(self, calls: Calls) -> None:
         with inside(calls.host):
-            threading.Thread(target=calls.run, daemon=True).start()
+            calls.start()
 
     def pass_calm_time(self) -> None:
         def is_calm(calls: Calls) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import collections
-import contextlib
 import dataclasses
 import http.client
 import itertools
@@ -13,7 +12,8 @@ import threading
 import time
 from collections.abc import Callable
 
-from fault_lab import Server
+from fault_lab import FaultyServer
+from load import HANGING_CALLS, Load
 from mesh import eventually
 
 # The results of a call besides a status. A good query of a database counts as 200.
@@ -43,7 +43,7 @@ def hangs(_: str) -> None:
     return None
 
 
-class App(Server):
+class App(FaultyServer):
     def __init__(self, name: str, host: str) -> None:
         self.name: str = name
         self.manner: Manner = answers(200)
@@ -54,7 +54,6 @@ class App(Server):
         # The statuses that it has given, without those of health checks.
         self.served: list[int | None] = []
         super().__init__((host, 0), lambda _: None)
-        self.port: int = self.server_address[1]
         self.takes_over = self.converse
 
     def converse(self, plain: socket.socket) -> None:
@@ -77,11 +76,6 @@ class App(Server):
         self.served.append(status)
         return status
 
-    def hang_up(self) -> None:
-        for client in list(self.clients):
-            with contextlib.suppress(OSError):
-                client.shutdown(socket.SHUT_RDWR)
-
 
 def outcome(call: Callable[[], int]) -> int:
     try:
@@ -92,11 +86,6 @@ def outcome(call: Callable[[], int]) -> int:
         return UNTRUSTED
     except (OSError, http.client.HTTPException):
         return CLOSED
-
-
-def echo(connection: socket.socket) -> None:
-    while data := connection.recv(1024):
-        connection.sendall(data)
 
 
 def query(connection: socket.socket) -> int:
@@ -110,7 +99,7 @@ class Result:
     seconds: float
 
 
-class Calls:
+class Calls(Load):
     """A call does not wait for the one before, so the number of calls is a scene's clock."""
 
     def __init__(self, call: Callable[[], int], rate: float, host: str) -> None:
@@ -118,24 +107,23 @@ class Calls:
         self.rate: float = rate
         self.host: str = host
         self.begun: int = 0
-        self.results: list[Result] = []
-        self.ended: threading.Event = threading.Event()
+        super().__init__(self.make_one, pause=1 / rate, at_once=HANGING_CALLS)
 
     def __str__(self) -> str:
         names = {GAVE_UP: "gave up", CLOSED: "closed", UNTRUSTED: "untrusted"}
         counts = collections.Counter(result.status for result in list(self.results))
         return ", ".join(f"{count} × {names.get(status, status)}" for status, count in counts.items())
 
-    def run(self) -> None:
-        while not self.ended.is_set():
-            self.begun += 1
-            threading.Thread(target=self.make_one, daemon=True).start()
-            self.ended.wait(1 / self.rate)
+    def start(self) -> None:
+        """The first call does not wait for a pause, which may be 20 s."""
+        threading.Thread(target=self._call, args=(self.make_one,), daemon=True).start()
+        super().start()
 
-    def make_one(self) -> None:
+    def make_one(self) -> Result:
+        self.begun += 1
         began = time.monotonic()
         status = outcome(self.call)
-        self.results.append(Result(status, time.monotonic() - began))
+        return Result(status, time.monotonic() - began)
 
     def expect(self, count: float, *statuses: int, slower_than: float = 0) -> None:
         """Waits for so many further results of this kind."""

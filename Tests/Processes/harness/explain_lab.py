@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import http.client
 import pathlib
 import pwd
@@ -18,11 +19,11 @@ import socketserver
 import struct
 import subprocess
 import threading
-import urllib.parse
 from collections.abc import Iterator
 
 import namespaces
 from mesh import Mesh, eventually
+from server import RawServer
 from site_network import inside
 
 NETWORK: str = "192.0.2"
@@ -58,18 +59,15 @@ class Call:
         return [*sender, *(f"--header={name}={value}" for name, value in self.headers), self.method, f"http://{self.host}:{self.port}{self.path}"]
 
 
-class Application(socketserver.StreamRequestHandler):
-    """Answers a request, or any other line, with its name."""
-
-    def handle(self) -> None:
-        name = self.server.name.encode()
-        with contextlib.suppress(OSError):
-            while (line := self.rfile.readline()).endswith(b" HTTP/1.1\r\n"):
-                while self.rfile.readline().strip():
-                    pass
-                self.wfile.write(b"HTTP/1.1 200 OK\r\nx-reached: %s\r\ncontent-length: 0\r\n\r\n" % name)
-            if line:
-                self.wfile.write(name + b"\n")
+def answer_with(name: bytes, connection: socket.socket) -> None:
+    """Answers a request, or any other line, with the name."""
+    lines = connection.makefile("rb")
+    while (line := lines.readline()).endswith(b" HTTP/1.1\r\n"):
+        while lines.readline().strip():
+            pass
+        connection.sendall(b"HTTP/1.1 200 OK\r\nx-reached: %s\r\ncontent-length: 0\r\n\r\n" % name)
+    if line:
+        connection.sendall(name + b"\n")
 
 
 class DatagramApplication(socketserver.DatagramRequestHandler):
@@ -87,11 +85,6 @@ class NameServer(socketserver.DatagramRequestHandler):
         record = struct.pack("!HHHIH", 0xC00C, 1, 1, 60, 4) + socket.inet_aton(ZONE[name]) if name in ZONE and kind == b"\0\1" else b""
         counts = struct.pack("!5H", 0x8180 if name in ZONE else 0x8183, 1, bool(record), 0, 0)
         self.wfile.write(head[:2] + counts + self.packet[12:self.rfile.tell()] + record)
-
-
-class StreamServer(socketserver.ThreadingTCPServer):
-    allow_reuse_address = daemon_threads = True
-    request_queue_size = 128
 
 
 @contextlib.contextmanager
@@ -128,24 +121,15 @@ def open_tunnel(connection: socket.socket, authority: str) -> tuple[int, str]:
 class ExplainLab(Mesh):
     def __init__(self, program: str) -> None:
         super().__init__(program, start_options=["--workers", "1"], network=NETWORK)
-        self.servers: list[socketserver.BaseServer] = []
+        self.prefixes = {node: ["nsenter", f"--net=/run/netns/{node}"] for node in self.addresses}
         # The name of what listens at an address and port.
         self.listening: dict[tuple[str, int], str] = {}
         self.asked_names: list[str] = []
         self.proxy: tuple[str, int] = ("", 0)
 
-    def __exit__(self, *error: object) -> None:
-        super().__exit__(*error)
-        for server in self.servers:
-            server.shutdown()
-            server.server_close()
-
-    def prefix(self, node: str) -> list[str]:
-        return ["nsenter", f"--net=/run/netns/{node}"]
-
     def open(self) -> None:
         self.make_hosts()
-        self.serve(socketserver.UDPServer((OUTSIDE, 53), NameServer), "names").asked = self.asked_names
+        self.serve_datagrams(socketserver.UDPServer((OUTSIDE, 53), NameServer), "names").asked = self.asked_names
         self.listen("outside", OUTSIDE, 9000)
         self.start()
         for service, version, node, port in APPLICATIONS:
@@ -155,11 +139,7 @@ class ExplainLab(Mesh):
         with inside("n1"):
             self.listen("default/web-v1", N1, WEB_PORT)
         self.run("web", WEB_PORT, None, "n1", ["--service-account", "web", "--capture", "host", "--user", WEB_USER])
-        path = pathlib.Path(self.directory, "proxy")
-        self.spawn("cli", [*self.prefix("n1"), *self.command_line("n1", "run", "--service", "cli", "--service-account", "cli"),
-                           "--", "sh", "-c", f'echo "$http_proxy" >{path}; exec sleep infinity'])
-        url = urllib.parse.urlsplit(eventually(lambda: path.exists() and path.read_text().strip(), "cli runs", 120))
-        self.proxy = (url.hostname, url.port)
+        self.proxy = self.run_caller("cli", "n1")
         for node in self.addresses:
             eventually(lambda node=node: sum(one["health"] == "healthy" and one.get("service") in ("api", "db", "mail", "guard", "web")
                                              for one in self.json("workloads", node=node)) > len(APPLICATIONS), "all are healthy", 120)
@@ -180,17 +160,18 @@ class ExplainLab(Mesh):
                 ip -n {node} address add {address}/24 dev eth0; ip -n {node} link set lo up; ip -n {node} link set eth0 up\n"""
         subprocess.run(["sh", "-ec", script], check=True)
 
-    def serve(self, server: socketserver.BaseServer, name: str) -> socketserver.BaseServer:
+    def serve_datagrams(self, server: socketserver.UDPServer, name: str) -> socketserver.UDPServer:
         server.name = name
-        self.servers.append(server)
+        self.at_end.enter_context(server)
+        self.at_end.callback(server.shutdown)
         threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
         return server
 
     def listen(self, name: str, address: str, port: int) -> None:
         for number in (port, port + 1):
-            self.serve(StreamServer((address, number), Application), name)
+            self.servers.append(RawServer((address, number), functools.partial(answer_with, name.encode())))
             self.listening[address, number] = name
-        self.serve(socketserver.UDPServer((address, port + 1), DatagramApplication), name)
+        self.serve_datagrams(socketserver.UDPServer((address, port + 1), DatagramApplication), name)
 
     def virtual_address(self, name: str) -> str | None:
         """As `web` resolves the name."""

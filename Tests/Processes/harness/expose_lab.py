@@ -7,7 +7,6 @@ import http.client
 import itertools
 import pathlib
 import ssl
-import subprocess
 from collections.abc import Iterable, Mapping
 
 import needs
@@ -46,18 +45,12 @@ class ExposeLab(GuardLab):
         self.apply(ISSUER, *self.secrets())
 
     def certificate(self, name: str) -> dict[str, str]:
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=door",
-                        "-addext", f"subjectAltName=DNS:{name}", "-keyout", "tls.key", "-out", "tls.crt"],
-                       cwd=self.directory, check=True, capture_output=True)
+        self.make_certificate("tls", "/CN=door", f"subjectAltName=DNS:{name}")
         return {file: pathlib.Path(self.directory, file).read_text() for file in ("tls.crt", "tls.key")}
 
     def secrets(self) -> list[dict]:
         names = ["wild", *(f"{name_of(host)}-tls" for host in (*HOSTS, "c.apps.test", "www.apps.test"))]
         return [{**made("Secret", f"{namespace}/{name}"), "stringData": self.tls} for namespace in ("default", "istio-system") for name in names]
-
-    def outcome(self, *arguments: str, stdin: str = "") -> tuple[int, str]:
-        done = self.attempt(*arguments, stdin=stdin, stderr=subprocess.STDOUT)
-        return done.returncode, done.stdout
 
     def expose(self, line: str) -> tuple[int, str]:
         ports = [] if "--remove" in line else ["--no-wait", "--http-port", str(ISTIO_PORT), "--https-port", str(SECURE_PORT)]

@@ -11,20 +11,12 @@ import needs
 from chaos import ip
 from mesh import Mesh, eventually
 from objects import GATEWAY, GATEWAY_PORT, document
+from paths import APPS
 
 METRICS_PORT, HEALTH_PORT, LINK_PORT, FIRST_OUTBOUND_PORT = 15020, 15021, 15010, 15100
 PATIENCE = 90
 
-ECHO = """
-import http.server, json, socket, socketserver, sys
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.send_response(200)
-        self.end_headers()
-        self.wfile.write(json.dumps({"at": sys.argv[1], **{k.lower(): v for k, v in self.headers.items()}}).encode())
-socketserver.TCPServer.address_family = socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET
-socketserver.ThreadingTCPServer((sys.argv[1], 9000), Handler).serve_forever()
-"""
+ECHO = f"{APPS}/address_app.py"
 
 
 def v4(host):
@@ -99,7 +91,7 @@ class Hosts(Mesh):
     def echo(self, node, address, *options):
         """A service that is named after its node, with a route at all gateways."""
         self.spawn(f"run-{node}", [*self.prefix(node), self.program, "run", "--service", node, "--port", "9000", "--health-path", "/",
-                                   *options, "--", sys.executable, "-c", ECHO, address])
+                                   *options, "--", sys.executable, ECHO, address])
         self.apply(GATEWAY, document("VirtualService", node, {
             "hosts": [f"{node}.test"], "gateways": ["edge"], "http": [{"route": [{"destination": {"host": node}}]}]}), node=node)
 

@@ -11,9 +11,7 @@ import pathlib
 import re
 import resource
 import shutil
-import signal
 import socket
-import socketserver
 import struct
 import subprocess
 import tempfile
@@ -21,8 +19,10 @@ import threading
 import urllib.parse
 from collections.abc import Callable, Iterator, Mapping
 
+from load import HANGING_CALLS, Load
 from mesh import Mesh, eventually
 from objects import GATEWAY, GATEWAY_PORT, document
+from server import RawServer
 
 APP_PORT: int = 9001
 OK: bytes = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok"
@@ -42,12 +42,10 @@ def route(*rules: dict) -> dict:
     return document("VirtualService", "app", {"hosts": ["*"], "gateways": ["edge"], "http": list(rules)})
 
 
-class Server(socketserver.ThreadingTCPServer):
+class FaultyServer(RawServer):
     """Does what `behaviour` says each time that a client has sent something."""
 
-    allow_reuse_address = True
-    daemon_threads = True
-    # With the default of 5, the kernel drops the SYNs of a burst, and `top` rightly reports connection timeouts.
+    # When it stops accepting, its queue fills as soon as that of a usual application.
     request_queue_size: int = 128
 
     def __init__(self, address: tuple[str, int], behaviour: Behaviour) -> None:
@@ -55,10 +53,9 @@ class Server(socketserver.ThreadingTCPServer):
         # Reads the connection itself.
         self.takes_over: Behaviour | None = None
         self.clients: set[socket.socket] = set()
-        super().__init__(address, None)
-        threading.Thread(target=self.serve_forever, daemon=True).start()
+        super().__init__(address, self.behave)
 
-    def finish_request(self, connection: socket.socket, _: object) -> None:
+    def behave(self, connection: socket.socket) -> None:
         self.clients.add(connection)
         with contextlib.suppress(OSError):
             if self.takes_over:
@@ -68,8 +65,10 @@ class Server(socketserver.ThreadingTCPServer):
         self.clients.discard(connection)
 
     def stop(self) -> None:
-        self.shutdown()
-        self.server_close()
+        super().stop()
+        self.hang_up()
+
+    def hang_up(self) -> None:
         for client in list(self.clients):
             with contextlib.suppress(OSError):
                 client.shutdown(socket.SHUT_RDWR)
@@ -91,50 +90,28 @@ class FaultLab(Mesh):
 
     def __init__(self, program: str, nodes: int) -> None:
         super().__init__(program, nodes=nodes, start_options=["--workers", "1"])
-        self.address: str = self.addresses["n1"]
         self.last: str = f"n{nodes}"
         self.asked: str = "n1"
-        self.prefixes: dict[str, list[str]] = {}
-        self.servers: list[Server] = []
-        self.ended: threading.Event = threading.Event()
+        self.load = Load(self.make_call, pause=0.2, at_once=HANGING_CALLS)
+        self.ended: threading.Event = self.load.ended
         self.call: Callable[[], object] = self.through_gateway
         self.passed: int = 0
-        self.at_end: contextlib.ExitStack = contextlib.ExitStack()
+        self.at_end.callback(lambda: self.kill(*self.processes))
+        self.at_end.callback(self.ended.set)
         self.configure(keySetHosts=[self.address], moduleHosts=[self.address])
 
-    def __exit__(self, *error: object) -> None:
-        self.ended.set()
-        self.at_end.close()
-        self.kill(*self.processes)
-        for server in self.servers:
-            server.stop()
-        super().__exit__(*error)
-
-    def configure(self, first_node: Mapping[str, object] = {}, **keys: object) -> None:
-        path = pathlib.Path(self.cluster_file)
-        file = {**json.loads(path.read_text()), **keys}
-        file["nodes"][0].update(first_node)
-        path.write_text(json.dumps(file))
-
-    def prefix(self, node: str) -> list[str]:
-        return self.prefixes.get(node, [])
-
-    def stop(self, name: str, by: signal.Signals = signal.SIGTERM) -> None:
-        self.processes[name].send_signal(by)
-        self.processes[name].wait()
-
-    def serve(self, port: int, behaviour: Behaviour | None = None, node: str = "n1") -> Server:
-        self.servers.append(Server((self.addresses[node], port), behaviour or answering(OK)))
+    def serve(self, port: int, behaviour: Behaviour | None = None, node: str = "n1") -> FaultyServer:
+        self.servers.append(FaultyServer((self.addresses[node], port), behaviour or answering(OK)))
         return self.servers[-1]
 
     def open(self) -> None:
         """Returns when calls pass."""
         self.start()
-        self.app: Server = self.serve(APP_PORT, node=self.last)
+        self.app: FaultyServer = self.serve(APP_PORT, node=self.last)
         self.run("app", APP_PORT, [], self.last)
         self.apply(GATEWAY, route(TO_APP))
         self.await_healthy("app")
-        threading.Thread(target=self.make_calls, daemon=True).start()
+        self.load.start()
         eventually(lambda: self.passed, "a call passes", 120)
 
     def await_good_time(self) -> None:
@@ -188,13 +165,9 @@ class FaultLab(Mesh):
 
     # Calls
 
-    def make_calls(self) -> None:
-        def one() -> None:
-            with contextlib.suppress(OSError, http.client.HTTPException):
-                self.passed += self.call() == 200
-
-        while not self.ended.wait(0.2):
-            threading.Thread(target=one, daemon=True).start()
+    def make_call(self) -> None:
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            self.passed += self.call() == 200
 
     def through_gateway(self, path: str = "/", headers: Mapping[str, str] = {}, timeout: float = 30) -> int:
         return self.get((self.address, GATEWAY_PORT), path, headers, timeout)

@@ -81,7 +81,7 @@ def dropping(match: str) -> Iterator[None]:
 # Applications
 
 
-@fault("service_failing", "app fails .*: it has answered 500 itself", "explain --latest app", nodes=2)
+@fault("service_failing", "app fails .*: it has answered 500", "explain --latest app", nodes=2)
 def application_answers_500(lab: FaultLab) -> Steps:
     with lab.behaving(with_status(500)):
         yield
@@ -155,7 +155,7 @@ def one_path_hangs_until_its_callers_give_up(lab: FaultLab) -> Steps:
     lab.call = lab.through_gateway
 
 
-@fault("service_failing", "api fails .*: it has answered gRPC status 14 itself", "explain --latest api")
+@fault("service_failing", "api fails .*: it has answered gRPC status 14", "explain --latest api")
 def application_is_unavailable_by_grpc(lab: FaultLab) -> Steps:
     from http2_peer import HTTP2Peer
 
@@ -188,7 +188,7 @@ def database_resets_connections(lab: FaultLab) -> Steps:
     database.behaviour = answering(OK)
 
 
-@fault("no_endpoint", "app has no healthy endpoint", "start a workload")
+@fault("no_endpoint", "app has no healthy endpoint", "why its health check fails")
 def application_dies(lab: FaultLab) -> Steps:
     lab.app.stop()
     yield
@@ -273,7 +273,7 @@ def route_names_a_wrong_port(lab: FaultLab) -> Steps:
         yield
 
 
-@fault("gateway_closed", "its Gateway default/edge does not exist", "apply that Gateway")
+@fault("gateway_closed", "the Gateway default/edge is not found", "apply that Gateway")
 def gateway_is_deleted(lab: FaultLab) -> Steps:
     lab.delete(GATEWAY)
     yield

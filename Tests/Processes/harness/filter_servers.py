@@ -3,82 +3,48 @@
 import base64
 import collections
 import hashlib
-import itertools
 import json
-import socketserver
-import threading
 import urllib.parse
 from concurrent import futures
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import grpc
 from envoy.service.ext_proc.v3 import external_processor_pb2 as messages
+from server import Request
+
+# The beginnings of the bodies that `echo` has received, by path.
+BODIES = collections.defaultdict(list)
 
 
-def serve(address, handler):
-    """Returns the port."""
-    server = ThreadingHTTPServer((address, 0), handler)
-    server.socket.listen(128)
-    server.handle_error = lambda *_: None  # Requests are cut on purpose.
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return server.server_address[1]
-
-
-class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def answer(self, status, body=b"", headers=()):
-        self.send_response(status)
-        for name, value in {"content-length": len(body), **dict(headers)}.items():
-            self.send_header(name, value)
-        self.end_headers()
-        if self.command != "HEAD":
-            self.wfile.write(body)
-
-    def log_message(self, *_):
-        pass
-
-
-class Echo(Handler):
+def echo(request: Request):
     """Answers with the request's body and trailers, and its head in `x-seen`. The first request to a path with `flaky` fails."""
-
-    bodies = collections.defaultdict(list)
-
-    def do_GET(self):
-        if self.headers["upgrade"]:
-            self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n")
-            self.wfile.write(self.rfile.readline())
-            self.close_connection = True
-            return
-        body = bytearray(self.rfile.read(int(self.headers.get("content-length", 0))))
-        while self.headers["transfer-encoding"]:
-            size = int(self.rfile.readline(), 16)
-            if not size:
-                body += b"".join(line.strip() for line in itertools.takewhile(bytes.strip, self.rfile))
-                break
-            body += self.rfile.read(size + 2)[:size]
-        if "never" in self.path:
-            self.close_connection = True
-            return self.rfile.read(1)
-        if "cut" in self.path:
-            self.close_connection = True
-            return self.answer(200, b"half", {"content-length": 8})
-        seen = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
-        self.bodies[self.path].append(bytes(body[:100]))
-        fails = "flaky" in self.path and len(self.bodies[self.path]) == 1
-        self.answer(503 if fails else 200, body, {"x-seen": json.dumps({**seen, ":path": self.path})})
-
-    do_POST = do_HEAD = do_GET
+    if request.headers["upgrade"]:
+        request.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n")
+        request.wfile.write(request.rfile.readline())
+        request.close_connection = True
+        return
+    if request.headers["transfer-encoding"]:
+        body = request.body() + "".join(request.trailers).encode()
+    else:
+        # A body that is cut has reached the application too.
+        body = request.rfile.read(int(request.headers.get("content-length", 0)))
+    if "never" in request.path:
+        request.close_connection = True
+        return request.rfile.read(1)
+    if "cut" in request.path:
+        request.close_connection = True
+        return request.begin(200, [("content-length", 8)], b"half")
+    seen = {name.lower(): ",".join(request.headers.get_all(name)) for name in request.headers}
+    BODIES[request.path].append(body[:100])
+    fails = "flaky" in request.path and len(BODIES[request.path]) == 1
+    request.answer(503 if fails else 200, body, [("x-seen", json.dumps({**seen, ":path": request.path}))])
 
 
-class ByteEcho(socketserver.StreamRequestHandler):
-    def handle(self):
-        self.wfile.write(b"hello ")
-        self.wfile.write(self.rfile.read())
+def greet(connection):
+    connection.sendall(b"hello ")
+    connection.sendall(connection.makefile("rb").read())
 
 
-class Origin(Handler):
+class Origin:
     """A file server, and under /v2 a registry that wants a token. Its repository `hosted` is busy at first, and redirects blobs."""
 
     files = {}
@@ -93,23 +59,27 @@ class Origin(Handler):
         cls.files.update({f"/v2/{repository}/blobs/{digest}": layer, f"/v2/{repository}/manifests/1": manifest})
         return hashlib.sha256(manifest).hexdigest()
 
-    def do_GET(self):
-        if self.path.startswith("/token?"):
-            return self.answer(200 if self.headers["authorization"] == f"Basic {self.credentials}" else 401, b'{"token": "t"}')
-        if self.path.startswith("/v2/") and self.headers["authorization"] != "Bearer t":
-            return self.answer(401, headers={"www-authenticate": f'Bearer realm="http://{self.headers["host"]}/token",service="r"'})
-        self.fetches[self.path] += 1
-        if self.path.startswith("/v2/hosted/manifests/") and self.fetches[self.path] == 1:
-            return self.answer(429, headers={"retry-after": self.date_time_string()})
-        path, _, signature = self.path.partition("?signature=")
+    @classmethod
+    def respond(cls, request):
+        if request.command == "POST":
+            return cls.trade_token(request)
+        if request.path.startswith("/token?"):
+            return request.answer(200 if request.headers["authorization"] == f"Basic {cls.credentials}" else 401, b'{"token": "t"}')
+        if request.path.startswith("/v2/") and request.headers["authorization"] != "Bearer t":
+            return request.answer(401, fields=[("www-authenticate", f'Bearer realm="http://{request.headers["host"]}/token",service="r"')])
+        cls.fetches[request.path] += 1
+        if request.path.startswith("/v2/hosted/manifests/") and cls.fetches[request.path] == 1:
+            return request.answer(429, fields=[("retry-after", request.date_time_string())])
+        path, _, signature = request.path.partition("?signature=")
         if path.startswith("/v2/hosted/blobs/") and not signature:
-            return self.answer(307, headers={"location": f"../blobs/{path.rsplit('/', 1)[1]}?signature={'s' * 5000}"})
-        self.answer(200 if path in self.files else 404, self.files.get(path, b""))
+            return request.answer(307, fields=[("location", f"../blobs/{path.rsplit('/', 1)[1]}?signature={'s' * 5000}")])
+        request.answer(200 if path in cls.files else 404, cls.files.get(path, b""))
 
-    def do_POST(self):
-        form = urllib.parse.parse_qs(self.rfile.read(int(self.headers["content-length"])).decode())
+    @staticmethod
+    def trade_token(request):
+        form = urllib.parse.parse_qs(request.body().decode())
         asked = [form.get(name) for name in ["grant_type", "refresh_token", "service", "scope"]]
-        self.answer(200 if asked == [["refresh_token"], ["a+b&c"], ["r"], ["repository:hosted:pull"]] else 401, b'{"access_token": "t"}')
+        request.answer(200 if asked == [["refresh_token"], ["a+b&c"], ["r"], ["repository:hosted:pull"]] else 401, b'{"access_token": "t"}')
 
 
 def process_in_duplex(first, requests, context):

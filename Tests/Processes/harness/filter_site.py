@@ -14,10 +14,10 @@ import urllib.parse
 import filter_servers as servers
 import needs
 import wasmtime
-from mesh import eventually
+from mesh import Mesh, eventually
 from objects import document
 from paths import APPS
-from replaceable import ReloadableMesh
+from server import RawServer, Server
 
 HTTP_PORT, TCP_PORT = 8080, 8081
 GATEWAY = "istio-ingressgateway"
@@ -42,17 +42,17 @@ def same(found, expected):
     assert found == expected, f"{found!r:.300} is not {expected!r:.300}"
 
 
-class FilterMesh(ReloadableMesh):
+class FilterMesh(Mesh):
     def __init__(self, program, clang, workers=2, nodes=2, **settings):
-        super().__init__(program, nodes=nodes, start_options=["--workers", str(workers), "--drain", "1s"])
+        super().__init__(program, nodes=nodes, start_options=["--workers", str(workers), "--drain", "1s"], reloads=True)
         self.clang, self.ports, self.front = clang, {}, self.addresses["n1"]
-        self.origin = f"{self.front}:{servers.serve(self.front, servers.Origin)}"
-        file = pathlib.Path(self.cluster_file)
-        file.write_text(json.dumps({
-            **json.loads(file.read_text()), "config": [], "moduleHosts": [self.front], "insecureRegistries": [self.origin],
-            "wasmtimeLibrary": glob.glob(f"{os.path.dirname(wasmtime.__file__)}/linux-*/_libwasmtime.so")[0], **settings,
-        }))
+        self.origin = f"{self.front}:{self.listen(self.front, servers.Origin.respond)}"
+        library = glob.glob(f"{os.path.dirname(wasmtime.__file__)}/linux-*/_libwasmtime.so")[0]
+        self.configure(**{"config": [], "moduleHosts": [self.front], "insecureRegistries": [self.origin], "wasmtimeLibrary": library, **settings})
         self.module = self.compile("plugin")
+
+    def listen(self, address, respond):
+        return self.at_end.enter_context(Server((address, 0), respond, "GET POST HEAD")).port
 
     def compile(self, name, *options, abi="0_2_1"):
         path = pathlib.Path(self.directory, f"{name}.wasm")
@@ -66,11 +66,11 @@ class FilterMesh(ReloadableMesh):
         back, proxy_file = self.addresses["n2"], pathlib.Path(self.directory, "proxy")
         self.grpc_server, grpc_port = servers.serve_grpc(back)
         for name, node, port, protocol, command in [
-            ("near", "n1", servers.serve(self.front, servers.Echo), "http", None),
-            ("far", "n2", servers.serve(back, servers.Echo), "http", None),
-            ("bytes", "n2", servers.serve(back, servers.ByteEcho), "tcp", None),
+            ("near", "n1", self.listen(self.front, servers.echo), "http", None),
+            ("far", "n2", self.listen(back, servers.echo), "http", None),
+            ("bytes", "n2", self.at_end.enter_context(RawServer((back, 0), servers.greet)).port, "tcp", None),
             ("processor", "n2", grpc_port, "grpc", None),
-            ("client", "n1", servers.serve(self.front, servers.Echo), "http", ["sh", "-c", "echo $http_proxy > proxy; exec sleep 3600"]),
+            ("client", "n1", self.listen(self.front, servers.echo), "http", ["sh", "-c", "echo $http_proxy > proxy; exec sleep 3600"]),
         ]:
             self.ports[name] = port
             self.run(name, port, command, node=node, options=["--protocol", protocol])

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import http.server
 import itertools
 import json
 import re
@@ -273,25 +272,6 @@ class Fleet:
 
     def deaths(self) -> int:
         return self.deaths_by_name().total()
-
-
-class Application(http.server.BaseHTTPRequestHandler):
-    """Stands behind all workloads."""
-
-    def do_GET(self) -> None:
-        self.send_response(200)
-        self.send_header("content-length", "0")
-        self.end_headers()
-
-    def log_message(self, *_: Any) -> None:
-        pass
-
-
-class ApplicationServer(http.server.ThreadingHTTPServer):
-    request_queue_size: int = 4096
-
-    def handle_error(self, *_: Any) -> None:
-        """Killed nodes reset their connections."""
 
 
 def wait_for_calls(fleet: Fleet, callers: list[Node]) -> None:

@@ -10,7 +10,6 @@ import os
 import socket
 import ssl
 import tempfile
-import threading
 import time
 import urllib.parse
 import uuid
@@ -18,8 +17,9 @@ import uuid
 import grpc
 import mesh as processes
 import yaml
-from gateway_backends import Backends, Certificates, Server, TCPEcho, fields
+from gateway_backends import Backends, Certificates, echo_tcp, fields
 from http2_peer import HTTP2Peer
+from server import RawServer
 
 CLASS, CONTROLLER = "istio", "istio.io/gateway-controller"
 # Of no node, and reachable by nobody (RFC 5737).
@@ -81,8 +81,7 @@ class Runner:
             path = f"{self.directory}/proxy-{namespace}"
             address = f"{self.network}.19"
             port = 9000 + len(self.proxies)
-            server = Server((address, port), TCPEcho)
-            threading.Thread(target=server.serve_forever, daemon=True).start()
+            self.mesh.servers.append(RawServer((address, port), lambda connection: echo_tcp(None, connection)))
             self.mesh.run(f"client{len(self.proxies)}", port, ["sh", "-c", f'echo "$http_proxy" > {path}; exec sleep 100000'], node="n1",
                           options=["--namespace", namespace, "--address", address, *self.client_options])
             processes.eventually(lambda: os.path.exists(path) and os.path.getsize(path) > 0, "a client has its outbound port")

@@ -1,7 +1,7 @@
 """What the Gateway API's suite has behind and beside its Gateways: certificates, and the echo applications of its Deployments."""
 
 import concurrent.futures
-import http.server
+import functools
 import json
 import re
 import socket
@@ -14,6 +14,7 @@ import time
 import urllib.parse
 
 from http2_peer import HTTP2Peer
+from server import RawServer, Server, tls_context
 
 INFRA = "gateway-conformance-infra"
 
@@ -154,44 +155,27 @@ def respond(pod, method, target, headers, protocol, tls=None):
     return status, [("Content-Type", "application/json"), *((name, ",".join(values)) for name, values in answer.items())], content
 
 
-class Echo(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    pod = None
-
-    def log_message(self, *_):
-        pass
-
-    def answer(self):
-        self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        tls = self.connection.facts() if isinstance(self.connection, ssl.SSLSocket) else None
-        try:
-            status, headers, body = respond(self.pod, self.command, self.path, self.headers.items(), self.request_version, tls)
-        except Reset:
-            self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            self.close_connection = True
-            return self.connection.close()
-        self.send_response(status)
-        for name, value in [*headers, ("Content-Length", str(len(body)))]:
-            self.send_header(name, value)
-        self.end_headers()
-        if self.command != "HEAD":
-            self.wfile.write(body)
-
-    do_GET = do_POST = do_PUT = do_DELETE = do_PATCH = do_HEAD = do_OPTIONS = answer
+def echo_http(pod, request):
+    request.body()
+    tls = request.connection.facts() if isinstance(request.connection, ssl.SSLSocket) else None
+    try:
+        status, headers, body = respond(pod, request.command, request.path, request.headers.items(), request.request_version, tls)
+    except Reset:
+        request.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        request.close_connection = True
+        return request.connection.close()
+    request.answer(status, body, headers)
 
 
-class H2CEcho(socketserver.BaseRequestHandler):
+def echo_h2c(pod, connection):
     """The same application for clients that know that it speaks HTTP/2, and for no others."""
-    pod = None
-
-    def handle(self):
-        peer = HTTP2Peer(self.request, is_client=False)
-        for stream, headers, _ in peer.messages():
-            asked = dict(headers)
-            others = [("Host" if name == ":authority" else name, value) for name, value in headers
-                      if name == ":authority" or not name.startswith(":")]
-            status, fields, body = respond(self.pod, asked[":method"], asked[":path"], others, "HTTP/2.0")
-            peer.send(stream, [(":status", str(status)), *fields], body)
+    peer = HTTP2Peer(connection, is_client=False)
+    for stream, headers, _ in peer.messages():
+        asked = dict(headers)
+        others = [("Host" if name == ":authority" else name, value) for name, value in headers
+                  if name == ":authority" or not name.startswith(":")]
+        status, fields, body = respond(pod, asked[":method"], asked[":path"], others, "HTTP/2.0")
+        peer.send(stream, [(":status", str(status)), *fields], body)
 
 
 class TLSConnection(ssl.SSLSocket):
@@ -204,36 +188,24 @@ class TLSConnection(ssl.SSLSocket):
                 "peerCertificates": [ssl.DER_cert_to_PEM_cert(certificate)] if certificate else []}
 
 
-class Server(socketserver.ThreadingMixIn, socketserver.TCPServer):
-    daemon_threads = True
-    allow_reuse_address = True
-    request_queue_size = 128
-
-    def handle_error(self, *_):
-        pass
-
-
 def seconds(text):
     number, unit = re.fullmatch(r"([0-9.]+)(ms|s|m)", text).groups()
     return float(number) * {"ms": 0.001, "s": 1, "m": 60}[unit]
 
 
-class TCPEcho(socketserver.BaseRequestHandler):
-    pod = None
-
-    def handle(self):
-        is_tls = isinstance(self.request, ssl.SSLSocket)
-        self.request.sendall(b"Gateway API Test TCP Server\n")
-        file = self.request.makefile("rb")
-        for line in file:
-            if line.strip() == b"PING":
-                self.request.sendall(b"PONG\n")
-            elif line.strip() == b"IS_TLS":
-                self.request.sendall(b"true\n" if is_tls else b"false\n")
-            elif line.strip() == b"TEST":
-                answer = {"namespace": self.pod.namespace, "pod": self.pod.name, "isTLS": is_tls,
-                          "tls": self.request.facts() if is_tls else None}
-                self.request.sendall(json.dumps(answer).encode() + b"\n")
+def echo_tcp(pod, connection):
+    is_tls = isinstance(connection, ssl.SSLSocket)
+    connection.sendall(b"Gateway API Test TCP Server\n")
+    file = connection.makefile("rb")
+    for line in file:
+        if line.strip() == b"PING":
+            connection.sendall(b"PONG\n")
+        elif line.strip() == b"IS_TLS":
+            connection.sendall(b"true\n" if is_tls else b"false\n")
+        elif line.strip() == b"TEST":
+            answer = {"namespace": pod.namespace, "pod": pod.name, "isTLS": is_tls,
+                      "tls": connection.facts() if is_tls else None}
+            connection.sendall(json.dumps(answer).encode() + b"\n")
 
 
 class UDPEcho(socketserver.BaseRequestHandler):
@@ -288,11 +260,11 @@ class Backends:
         self.next += 1
         self.pods[namespace, name] = pod
         if "echo-advanced" in container.get("image", ""):
-            self.serve(pod, 8080, Echo)
+            self.serve(pod, 8080, echo_http)
             self.serve_grpc(pod, 7070)
         elif "TCP_ECHO_SERVER" in environment:
-            self.serve(pod, 3000, TCPEcho)
-            self.serve(pod, 8443, TCPEcho, tls=True)
+            self.serve(pod, 3000, echo_tcp)
+            self.serve(pod, 8443, echo_tcp, tls=True)
         elif "GRPC_ECHO_SERVER" in environment:
             self.serve_grpc(pod, 3000)
             if "TLS_SERVER_CERT" in environment:
@@ -302,29 +274,24 @@ class Backends:
             threading.Thread(target=server.serve_forever, daemon=True).start()
             pod.servers.append(server)
         elif "echo" in container.get("image", ""):
-            self.serve(pod, 3000, Echo)
-            self.serve(pod, 3001, H2CEcho)
+            self.serve(pod, 3000, echo_http)
+            self.serve(pod, 3001, echo_h2c)
             if "TLS_SERVER_CERT" in environment:
-                self.serve(pod, 8443, Echo, tls=True)
+                self.serve(pod, 8443, echo_http, tls=True)
 
-    def serve(self, pod, port, handler, tls=False):
-        server = Server((pod.address, port), type("Handler", (handler,), {"pod": pod}), bind_and_activate=True)
-        if tls:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.sslsocket_class = TLSConnection
-            files = self.certificates
-            # A client's certificate is looked at where it shows one.
-            context.verify_mode = ssl.CERT_OPTIONAL
-            context.load_verify_locations(f"{files.directory}/{files.ca}.crt")
-            context.load_cert_chain(f"{files.directory}/{files.backend}.crt", f"{files.directory}/{files.backend}.key")
+    def serve(self, pod, port, echo, tls=False):
+        kind = functools.partial(Server, methods="GET POST PUT DELETE PATCH HEAD OPTIONS") if echo is echo_http else RawServer
+        pod.servers.append(kind((pod.address, port), functools.partial(echo, pod), tls=self.context() if tls else None))
 
-            def asked(connection, name, _):
-                connection.asked = name or ""
-
-            context.sni_callback = asked
-            server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        pod.servers.append(server)
+    def context(self):
+        files = self.certificates
+        context = tls_context(f"{files.directory}/{files.backend}.crt", f"{files.directory}/{files.backend}.key")
+        context.sslsocket_class = TLSConnection
+        # A client's certificate is looked at where it shows one.
+        context.verify_mode = ssl.CERT_OPTIONAL
+        context.load_verify_locations(f"{files.directory}/{files.ca}.crt")
+        context.sni_callback = lambda connection, name, _: setattr(connection, "asked", name or "")
+        return context
 
     def serve_grpc(self, pod, port, tls=False):
         import grpc
@@ -374,5 +341,3 @@ class Backends:
                                         "labels": {"kubernetes.io/service-name": service["metadata"]["name"]}},
                            "ports": ports, "endpoints": [{"addresses": [pod.address]} for pod in pods]})
         return result
-
-

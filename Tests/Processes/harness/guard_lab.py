@@ -5,20 +5,19 @@ from __future__ import annotations
 import base64
 import contextlib
 import dataclasses
+import functools
 import hashlib
 import http.client
 import json
 import os
 import signal
 import subprocess
-import threading
 from collections.abc import Iterator, Mapping, Sequence
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from kubernetes_tools import API
-from mesh import eventually
+from mesh import Mesh, eventually, has_ended
 from objects import document
-from replaceable import ReloadableMesh, has_ended
+from server import Request, Server
 
 ISTIO_PORT: int = 8080
 API_PORT: int = 8081
@@ -103,31 +102,19 @@ def for_team(hostname: str) -> dict:
     return {"name": "shop", "hostname": hostname, "allowedRoutes": {"namespaces": {"from": "Selector", "selector": selector}}}
 
 
-class Echo(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-    def parse_request(self) -> bool:
-        is_parsed = super().parse_request()
-        # The base class merges the slashes at the beginning.
-        self.path = self.requestline.split(" ")[1] if is_parsed else ""
-        return is_parsed
-
-    def do_GET(self) -> None:
-        if "upgrade" in self.headers:
-            self.wfile.write(b"HTTP/1.1 101 -\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n")
-            self.close_connection = True
-            with contextlib.suppress(ConnectionError):
-                while data := self.rfile.read1():
-                    self.wfile.write(data)
-            return
-        is_refused = self.server.name == "guard" and "x-pass" not in self.headers
-        fields = sorted([name.lower(), value] for name, value in self.headers.items())
-        body = b"refused" if is_refused else json.dumps({"application": self.server.name, "path": self.path, "headers": fields}).encode()
-        self.wfile.write(b"HTTP/1.1 %d -\r\ncontent-length: %d\r\n\r\n%s" % (403 if is_refused else 200, len(body), body))
+def respond(application: str, request: Request) -> None:
+    if "upgrade" in request.headers:
+        request.wfile.write(b"HTTP/1.1 101 -\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n")
+        request.close_connection = True
+        while data := request.rfile.read1():
+            request.wfile.write(data)
+        return
+    is_refused = application == "guard" and "x-pass" not in request.headers
+    fields = sorted([name.lower(), value] for name, value in request.headers.items())
+    # In `request.path`, the slashes at the beginning are merged.
+    path = request.requestline.split(" ")[1]
+    body = b"refused" if is_refused else json.dumps({"application": application, "path": path, "headers": fields}).encode()
+    request.send(403 if is_refused else 200, [("content-length", len(body))], body)
 
 
 @dataclasses.dataclass
@@ -146,28 +133,17 @@ class Response:
         return [value for other, value in self.echo["headers"] if other.replace("_", "-").replace(".", "-") == name]
 
 
-class GuardLab(ReloadableMesh):
+class GuardLab(Mesh):
     def __init__(self, program: str) -> None:
-        super().__init__(program, nodes=2, start_options=["--workers", "1"])
-        self.address: str = self.addresses["n1"]
-        self.servers: list[ThreadingHTTPServer] = []
+        super().__init__(program, nodes=2, start_options=["--workers", "1"], reloads=True)
         self.connections: dict[int, http.client.HTTPConnection] = {}
         self.marks: int = 0
         os.environ["SWIFT_BACKTRACE"] = "enable=no"
 
-    def __exit__(self, *error: object) -> None:
-        super().__exit__(*error)
-        for server in self.servers:
-            server.shutdown()
-            server.server_close()
-
     def open(self) -> None:
         self.start()
         for namespace, service, version, port in APPLICATIONS:
-            server = ThreadingHTTPServer((self.address, port), Echo)
-            server.name = service
-            self.servers.append(server)
-            threading.Thread(target=server.serve_forever, daemon=True).start()
+            self.servers.append(Server((self.address, port), functools.partial(respond, service)))
             self.spawn(f"run-{port}", self.command_line("n1", "run", "--service", service, "--version", version, "--port", str(port),
                                                         "--service-port", "80", "-n", namespace))
         self.command("kubeconfig", "--file", path := f"{self.directory}/shop.kubeconfig", "--namespace", "shop", "--user", "kim", "--role", "admin")

@@ -20,10 +20,9 @@ import ssl
 import subprocess
 from concurrent import futures
 
-from mesh import eventually
+from mesh import Mesh, eventually
 from objects import document
 from paths import APPS, ROOT
-from replaceable import ReloadableMesh
 
 DIRECT, ENVOY, MESH = WAYS = ("direct", "envoy", "mesh")
 SOURCES = APPS / "http2-peers"
@@ -155,16 +154,12 @@ def slow_lines(senders: list[Place], bytes_per_second: int):
         subprocess.run(["tc", "qdisc", "del", "dev", "lo", "root"])
 
 
-class Lab(ReloadableMesh):
+class Lab(Mesh):
     def __init__(self, program: str, **limits: int) -> None:
-        super().__init__(program, start_options=["--workers", "1"])
-        file = pathlib.Path(self.cluster_file)
-        file.write_text(json.dumps({**json.loads(file.read_text()), "limits": limits}))
+        super().__init__(program, start_options=["--workers", "1"], reloads=True, limits=limits)
         self.ports = itertools.count(9000)
-        self.certificate, self.key = f"{self.directory}/server.pem", f"{self.directory}/server.key"
         names = ",".join(f"IP:{address}" for address in self.addresses.values())
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=peer",
-                        "-addext", f"subjectAltName={names}", "-keyout", self.key, "-out", self.certificate], capture_output=True, check=True)
+        self.certificate, self.key = self.make_certificate("server", "/CN=peer", f"subjectAltName={names}")
         self.trust = ssl.create_default_context(cafile=self.certificate)
 
     def place(self, node: str) -> Place:

@@ -1,9 +1,7 @@
 """Three nodes with Bookinfo, and clients of their Kubernetes API."""
 
 import itertools
-import json
 import os
-from pathlib import Path
 
 from kubernetes_tools import API, Program, fetch
 from mesh import Mesh, eventually
@@ -30,12 +28,6 @@ class Cluster(Mesh):
 
     def kubectl(self, *options):
         return Program("kubectl-1.37", self.kubeconfig("--embed", *options))
-
-    def write(self, name, content):
-        path = Path(self.directory, name)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(content if isinstance(content, str) else json.dumps(content))
-        return str(path)
 
     def start_bookinfo(self):
         for port, (name, version, node) in enumerate(WORKLOADS, 9081):

@@ -7,35 +7,13 @@ import os
 import select
 import signal
 import socket
-import socketserver
 import subprocess
-import threading
-from collections.abc import Callable
 
-from mesh import eventually
-from replaceable import ReloadableMesh, has_ended
+from mesh import Mesh, eventually, has_ended
+from server import RawServer, echo
 
 DATABASE_PORT: int = 5432
 CHECK_PORT: int = 8008
-
-
-class RawServer(socketserver.ThreadingTCPServer):
-    allow_reuse_address = daemon_threads = True
-    block_on_close = False
-    request_queue_size = 1024
-
-    def __init__(self, address: tuple[str, int], serve: Callable[[socket.socket], None]) -> None:
-        super().__init__(address, socketserver.BaseRequestHandler)
-        self.serve: Callable[[socket.socket], None] = serve
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def finish_request(self, connection: socket.socket, _: object) -> None:
-        with contextlib.suppress(OSError):
-            self.serve(connection)
-
-    def stop(self) -> None:
-        self.shutdown()
-        self.server_close()
 
 
 class Session:
@@ -60,27 +38,24 @@ class Session:
         return bool(select.select([self.socket], [], [], 0)[0]) and self.read() == b""
 
 
-class LastingLab(ReloadableMesh):
+class LastingLab(Mesh):
     """The workload `client` of n1 has forwarded ports to services."""
 
     FORWARDS: dict[str, int] = {"pg": 15430, "db": 15431, "db-replicas": 15432, "web": 15433}
 
     def __init__(self, program: str, nodes: int = 2) -> None:
-        super().__init__(program, nodes=nodes, start_options=["--workers", "1"])
-        self.servers: list[RawServer] = []
+        super().__init__(program, nodes=nodes, start_options=["--workers", "1"], reloads=True)
         self.sessions: list[Session] = []
         self.replaced: list[int] = []
         self.primary: str = "n2"
+        self.at_end.callback(self.end_sessions)
 
-    def __exit__(self, *error: object) -> None:
+    def end_sessions(self) -> None:
         for session in self.sessions:
             session.socket.close()
         for pid in self.replaced:
             if not has_ended(pid):
                 os.kill(pid, signal.SIGKILL)
-        for server in self.servers:
-            server.stop()
-        super().__exit__(*error)
 
     def open(self) -> None:
         self.start()
@@ -88,16 +63,15 @@ class LastingLab(ReloadableMesh):
         self.spawn("client", self.command_line("n1", "run", "--service", "client", "--service-account", "client", *forwards))
 
     def run_database(self, node: str, *options: str) -> subprocess.Popen:
-        def echo(connection: socket.socket) -> None:
+        def greet(connection: socket.socket) -> None:
             connection.sendall(node.encode())
-            while data := connection.recv(65536):
-                connection.sendall(data)
+            echo(connection)
 
         def check(connection: socket.socket) -> None:
             is_passing = (b"/primary" in connection.recv(1000)) == (self.primary == node)
             connection.sendall(b"HTTP/1.1 %d -\r\ncontent-length: 0\r\n\r\n" % (200 if is_passing else 503))
 
-        self.servers += [RawServer((self.addresses[node], port), serve) for port, serve in ((DATABASE_PORT, echo), (CHECK_PORT, check))]
+        self.servers += [RawServer((self.addresses[node], port), serve) for port, serve in ((DATABASE_PORT, greet), (CHECK_PORT, check))]
         return self.run("pg", DATABASE_PORT, [], node, ["--protocol", "tcp", "--service-account", "pg", *options])
 
     def place(self, service: str) -> tuple[str, int]:

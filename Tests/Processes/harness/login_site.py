@@ -1,27 +1,23 @@
-"""Three gateways before one application, with a login for each host.
-
-usage: login_site.py ADDRESS PORT     the application, which answers with the request that it got
-"""
+"""Three gateways before one application, with a login for each host."""
 
 from __future__ import annotations
 
 import base64
 import concurrent.futures
 import json
-import os
-import pathlib
 import subprocess
 import sys
-import threading
 import time
 import urllib.parse
-from collections.abc import Callable, Iterable
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from collections.abc import Callable
 
 from login_provider import GROUPS, Answer, Browser, Provider
-from mesh import eventually
-from replaceable import ReloadableMesh
+from mesh import Mesh, eventually
+from paths import APPS
+from server import Request, Server
 
+APPLICATION: str = f"{APPS}/headers_app.py"
+JSON: tuple[str, str] = ("content-type", "application/json")
 PORT: int = 8080
 OIDC_HOSTS: tuple[str, ...] = ("shop", "other", "short", "groups", "claims", "api", "strict", "board", "twin")
 ROUTES: str = "route: [{destination: {host: web.default.svc.cluster.local}}]"
@@ -61,47 +57,33 @@ def base64url(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-class Quiet(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def log_message(self, *_: object) -> None:
-        pass
-
-    def answer(self, status: int, text: str, fields: Iterable[tuple[str, str]] = ()) -> None:
-        self.send_response(status)
-        for field in fields:
-            self.send_header(*field)
-        self.send_header("content-type", "application/json")
-        self.send_header("content-length", str(len(text.encode())))
-        self.end_headers()
-        self.wfile.write(text.encode())
-
-
-class Application(Quiet):
-    def do_GET(self) -> None:
-        seen = {name.lower(): value for name, value in self.headers.items()}
-        if "upgrade" in seen:
-            return self.answer(101, "", [("connection", "upgrade"), ("upgrade", seen["upgrade"])])
-        self.answer(200, json.dumps({"path": self.path, **seen}), json.loads(seen.get("x-answer-with", "{}")).items())
-
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers.get("content-length", 0)))
-        self.do_GET()
-
-
-class TokenRelay(ThreadingHTTPServer):
+class TokenRelay(Server):
     """Stands before the provider's token endpoint: it counts, shortens lifetimes, and can play a provider that errs."""
 
     def __init__(self, provider: Provider) -> None:
-        super().__init__((provider.address, 0), RelayedCall)
+        super().__init__((provider.address, 0), lambda request: request.answer(*self.relay(request), [JSON]), "POST")
         self.provider: Provider = provider
-        self.url: str = f"http://{provider.address}:{self.server_address[1]}/token"
+        self.url: str = f"http://{provider.address}:{self.port}/token"
         self.refreshes: int = 0
         # Of the tokens that a code is traded for. Those of a refresh outlast the test.
         self.seconds: int = 2
         self.claims: dict[str, object] = {}
         self.refusal: tuple[int, str] | None = None
-        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def relay(self, request: Request) -> tuple[int, str]:
+        form = request.body().decode()
+        is_refresh = urllib.parse.parse_qs(form)["grant_type"] == ["refresh_token"]
+        self.refreshes += is_refresh
+        if self.refusal:
+            return self.refusal
+        headers = {name: request.headers[name] for name in ("authorization", "content-type") if name in request.headers}
+        answer = Browser().request("POST", f"{self.provider.issuer}/token", headers, form)
+        if answer.status != 200 or is_refresh:
+            return answer.status, answer.body
+        tokens = {**json.loads(answer.body), "expires_in": self.seconds}
+        if self.claims:
+            tokens["id_token"] = self.signed(tokens["id_token"], self.claims)
+        return 200, json.dumps(tokens)
 
     def signed(self, token: str, claims: dict[str, object]) -> str:
         head, payload, _ = token.split(".")
@@ -110,40 +92,21 @@ class TokenRelay(ThreadingHTTPServer):
         return f"{text}.{base64url(subprocess.run(sign, input=text.encode(), capture_output=True, check=True).stdout)}"
 
 
-class RelayedCall(Quiet):
-    def do_POST(self) -> None:
-        relay = self.server
-        form = self.rfile.read(int(self.headers["content-length"])).decode()
-        is_refresh = urllib.parse.parse_qs(form)["grant_type"] == ["refresh_token"]
-        relay.refreshes += is_refresh
-        if relay.refusal:
-            return self.answer(*relay.refusal)
-        headers = {name: self.headers[name] for name in ("authorization", "content-type") if name in self.headers}
-        answer = Browser().request("POST", f"{relay.provider.issuer}/token", headers, form)
-        if answer.status != 200 or is_refresh:
-            return self.answer(answer.status, answer.body)
-        tokens = {**json.loads(answer.body), "expires_in": relay.seconds}
-        if relay.claims:
-            tokens["id_token"] = relay.signed(tokens["id_token"], relay.claims)
-        return self.answer(200, json.dumps(tokens))
-
-
-class LoginMesh(ReloadableMesh):
+class LoginMesh(Mesh):
     def __init__(self, program: str) -> None:
-        super().__init__(program, nodes=3, gateways=("n1", "n2", "n3"), start_options=["--workers", "2"])
+        super().__init__(program, nodes=3, gateways=("n1", "n2", "n3"), start_options=["--workers", "2"], reloads=True)
         self.network: str = self.addresses["n1"].rsplit(".", 1)[0]
         self.gateways: list[str] = list(self.addresses.values())
         callbacks = [url(host, "/oauth2/callback") for host in OIDC_HOSTS] + [f"http://{self.network}.200:4180/oauth2/callback"]
         callbacks.append("https://auth.corp.test:8443/back")
         self.provider: Provider = Provider(f"{self.network}.200", callbacks)
-        file = json.loads(pathlib.Path(self.cluster_file).read_text())
-        pathlib.Path(self.cluster_file).write_text(json.dumps({**file, "keySetHosts": [self.provider.address]}))
+        self.configure(keySetHosts=[self.provider.address])
 
     def open(self) -> None:
         """With the provider running."""
-        self.relay: TokenRelay = TokenRelay(self.provider)
+        self.relay: TokenRelay = self.at_end.enter_context(TokenRelay(self.provider))
         self.start()
-        self.run("web", 9001, [sys.executable, os.path.abspath(__file__), self.addresses["n1"], "9001"], node="n1")
+        self.run("web", 9001, [sys.executable, APPLICATION, self.addresses["n1"], "9001"], node="n1")
         self.apply(self.configuration())
         for gateway in self.gateways:
             eventually(lambda gateway=gateway: self.status("open", gateway) == 200, "the application answers", 60)
@@ -202,8 +165,3 @@ class LoginMesh(ReloadableMesh):
 
     def logs(self) -> str:
         return super().logs() + self.provider.logs()
-
-
-if __name__ == "__main__":
-    ThreadingHTTPServer.request_queue_size = 128
-    ThreadingHTTPServer((sys.argv[1], int(sys.argv[2])), Application).serve_forever()

@@ -55,13 +55,13 @@ class LostHostLab(Mesh):
         self.folder = pathlib.Path(self.directory)
         self.environment = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
         self.switch.start()
+        self.at_end.callback(self.power_off)
         for node in self.addresses:
             self.boot(node)
 
-    def __exit__(self, *error):
+    def power_off(self):
         for name in self.processes:
             self.signal(name, signal.SIGKILL)
-        super().__exit__(*error)
         self.switch.is_over = True
         self.switch.join()
         for device in self.devices:

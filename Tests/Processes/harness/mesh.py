@@ -1,10 +1,12 @@
 """A cluster of mesh-node processes on loopback addresses of its own, for tests with real clients."""
 
 import contextlib
+import ctypes
 import fnmatch
 import http.client
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -13,6 +15,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import urllib.parse
 
 from objects import stream
 
@@ -21,6 +24,7 @@ METRICS_PORT = 15020
 COMMAND_SECONDS = 300
 # By default a change gives up after 10 s, which a busy machine can need.
 PATIENT = ("--timeout", "2m")
+PR_SET_CHILD_SUBREAPER = 36
 
 
 class UnixConnection(http.client.HTTPConnection):
@@ -35,16 +39,29 @@ class UnixConnection(http.client.HTTPConnection):
 
 
 class Mesh:
-    """Starts nodes and workloads, and ends exactly those processes."""
+    """Starts nodes and workloads, and ends exactly those processes. A subclass adds a scenario, and leaves the tear-down to this class."""
 
-    def __init__(self, program, nodes=2, gateways=("n1",), start_options=(), network=None):
-        """`network` is the first three numbers of the nodes' addresses, where those are not loopback."""
+    def __init__(self, program, nodes=2, gateways=("n1",), start_options=(), network=None, reloads=False, **settings):
+        """`network` is the first three numbers of the nodes' addresses, where those are not loopback.
+
+        With `reloads`, the processes that reloads start are ended too. `settings` are keys of the cluster file.
+        """
         self.program = os.path.abspath(program)
         self.directory = tempfile.mkdtemp(prefix="mesh-processes-")
         network = network or f"127.{random.randint(16, 250)}.{random.randint(0, 254)}"
         self.addresses = {f"n{i}": f"{network}.{i}" for i in range(1, nodes + 1)}
         self.processes = {}
         self.start_options = list(start_options)
+        # What stands before each command of a node, to run it somewhere else.
+        self.prefixes = {}
+        # The block ends with `at_end`. Then the processes end, and then these servers stop.
+        self.servers = []
+        self.at_end = contextlib.ExitStack()
+        self.at_end.callback(self._tear_down)
+        if reloads:
+            # Successors become children of this process, as they do of systemd.
+            ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+            self.at_end.callback(self._kill_successors)
         os.mkdir(f"{self.directory}/seed")
         file = {
             "cluster": "clients",
@@ -57,8 +74,12 @@ class Mesh:
                 for name, address in self.addresses.items()
             ],
         }
-        with open(self.cluster_file, "w") as out:
-            json.dump(file, out)
+        self.write("cluster.json", file | settings)
+
+    @property
+    def address(self):
+        """The address of n1, which has the gateway by default."""
+        return self.addresses["n1"]
 
     @property
     def cluster_file(self):
@@ -68,8 +89,17 @@ class Mesh:
         return self
 
     def __exit__(self, _kind=None, error=None, _traceback=None):
-        if isinstance(error, Exception):
-            print(self.logs())
+        with self.at_end:
+            if isinstance(error, Exception):
+                print(self.logs())
+
+    def _kill_successors(self):
+        for node in self.addresses:
+            with contextlib.suppress(OSError, ValueError):
+                if not has_ended(pid := self.pid(node)):
+                    os.kill(pid, signal.SIGKILL)
+
+    def _tear_down(self):
         for process in reversed(list(self.processes.values())):
             if process.poll() is None:
                 process.send_signal(signal.SIGTERM)
@@ -80,11 +110,43 @@ class Mesh:
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
+        for server in self.servers:
+            server.stop()
         shutil.rmtree(self.directory, ignore_errors=True)
 
+    def write(self, name, content):
+        """Writes text, or anything else as JSON, into the cluster's folder. Returns the path."""
+        path = pathlib.Path(self.directory, name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(content if isinstance(content, str) else json.dumps(content))
+        return str(path)
+
     def write_config(self, name, text):
-        with open(f"{self.directory}/seed/{name}", "w") as out:
-            out.write(text)
+        self.write(f"seed/{name}", text)
+
+    @contextlib.contextmanager
+    def editing(self):
+        file = json.loads(pathlib.Path(self.cluster_file).read_text())
+        yield file
+        self.write("cluster.json", file)
+
+    def configure(self, first_node=(), **settings):
+        with self.editing() as file:
+            file.update(settings)
+            file["nodes"][0].update(first_node)
+
+    def move(self, node, address, **fields):
+        with self.editing() as file:
+            next(entry for entry in file["nodes"] if entry["name"] == node).update(address=address, **fields)
+        self.addresses[node] = address
+
+    def make_certificate(self, name, subject, *extensions, options=()):
+        """Writes NAME.crt and NAME.key, and returns their paths. `options` are those of `openssl req`."""
+        certificate, key = f"{self.directory}/{name}.crt", f"{self.directory}/{name}.key"
+        added = [word for extension in extensions for word in ("-addext", extension)]
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", subject,
+                        "-out", certificate, "-keyout", key, *options, *added], cwd=self.directory, check=True, capture_output=True)
+        return certificate, key
 
     def spawn(self, name, arguments, **options):
         log = open(f"{self.directory}/{name}.log", "ab")
@@ -110,6 +172,11 @@ class Mesh:
         if check and done.returncode != 0:
             raise RuntimeError(f"mesh-node {' '.join(arguments)}: {done.stdout}{done.stderr or ''}")
         return done.stdout
+
+    def outcome(self, *arguments, **options):
+        """The exit code and all output of a command."""
+        done = self.attempt(*arguments, stderr=subprocess.STDOUT, **options)
+        return done.returncode, done.stdout
 
     def json(self, *arguments, **options):
         return json.loads(self.command(*arguments, "-o", "json", **options))
@@ -147,6 +214,14 @@ class Mesh:
         lines = [line for line in self.metrics(node).splitlines() if line.startswith((name + " ", name + "{"))]
         return sum(float(line.split()[-1]) for line in lines if has_labels(line))
 
+    def pid(self, node):
+        """The node's present process, which a reload replaces."""
+        return int(pathlib.Path(self.directory, ".mesh", node, "node.lock").read_text())
+
+    def stop(self, name, by=signal.SIGTERM, seconds=COMMAND_SECONDS):
+        self.processes[name].send_signal(by)
+        self.processes[name].wait(seconds)
+
     def kill(self, *names):
         """Ends nodes or workloads by SIGKILL, all at once."""
         for name in names:
@@ -160,12 +235,10 @@ class Mesh:
         eventually(lambda: self.is_ready(node), f"{node} is ready", 120)
 
     def prefix(self, node):
-        """What stands before each command of a node, to run it somewhere else."""
-        return []
+        return self.prefixes.get(node, [])
 
-    def start_node(self, name):
-        arguments = [self.program, "start", "--config", self.cluster_file, "--node", name, *self.start_options]
-        return self.spawn(name, [*self.prefix(name), *arguments])
+    def start_node(self, name, *options):
+        return self.spawn(name, [*self.prefix(name), *self.command_line(name, "start", *self.start_options, *options)])
 
     def start(self):
         self.command("init")
@@ -187,6 +260,14 @@ class Mesh:
             [*self.prefix(node), self.program, "run", "--config", self.cluster_file, "--node", node, "--service", service, "--port", str(port),
              *options, *(["--", *command] if command else [])],
         )
+
+    def run_caller(self, service, node, *options, name=None):
+        """Starts an idle workload with a service account of the same name, and returns the address and port of its outbound proxy."""
+        path = pathlib.Path(self.directory, f"{name or service}.proxy")
+        line = self.command_line(node, "run", "--service", service, "--service-account", service, *options)
+        self.spawn(name or service, [*self.prefix(node), *line, "--", "sh", "-c", f'echo "$http_proxy" >{path}; exec sleep infinity'])
+        url = urllib.parse.urlsplit(eventually(lambda: path.exists() and path.read_text().strip(), f"{service} runs", 120))
+        return url.hostname, url.port
 
     def resident_bytes(self, node):
         with open(f"/proc/{self.processes[node].pid}/status") as status:
@@ -210,6 +291,13 @@ class Mesh:
 
     def logs(self):
         return "".join(self.log(name, 20 if name in self.addresses else 8) for name in self.processes)
+
+
+def has_ended(child):
+    try:
+        return os.waitid(os.P_PID, child, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+    except ChildProcessError:
+        return True
 
 
 def eventually(condition, what, seconds=30):

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import dataclasses
 import hashlib
 import hmac
 import json
 import secrets
-import ssl
 import subprocess
-import threading
 import time
 import urllib.parse
-from http.server import ThreadingHTTPServer
 from typing import Any
 
-from login_site import Quiet, base64url
+from login_site import JSON, base64url
+from server import Request, Server, tls_context
 
 CLIENT_ID: str = "door"
 CLIENT_SECRET: str = "a secret of the client, long enough for HS256"
@@ -63,31 +60,20 @@ PROFILES: dict[str, Profile] = {
 }
 
 
-class MockProvider(ThreadingHTTPServer):
+class MockProvider(Server):
     """Serves by HTTPS, with the certificate FOLDER/provider.crt. `user` is who is logged in at it."""
 
     def __init__(self, profile: Profile, address: str, folder: str, site: str) -> None:
-        super().__init__((address, 0), ProviderCall)
+        super().__init__((address, 0), self.respond, "GET POST", tls=tls_context(f"{folder}/provider.crt", f"{folder}/provider.key"))
         self.profile, self.site, self.key_file = profile, site, f"{folder}/provider.key"
-        self.origin: str = f"https://{address}:{self.server_address[1]}"
+        self.origin: str = f"https://{address}:{self.port}"
         self.issuer: str = self.origin + profile.issuer_path
-        self.context: ssl.SSLContext = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        self.context.load_cert_chain(f"{folder}/provider.crt", self.key_file)
         self.user: str | None = "ann"
         self.grants: dict[str, dict[str, Any]] = {}
         self.refreshes: int = 0
         self.seconds: int = 3600
         # Stands in for the answer of the token endpoint.
         self.refusal: tuple[int, dict[str, str]] | None = None
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def __exit__(self, *_: object) -> None:
-        self.shutdown()
-        self.server_close()
-
-    def finish_request(self, request: Any, client_address: Any) -> None:
-        with contextlib.suppress(OSError), self.context.wrap_socket(request, server_side=True) as secured:
-            super().finish_request(secured, client_address)
 
     def configuration(self) -> dict[str, Any]:
         names = ["authorization", "token", "userinfo"] + ["end_session"] * self.profile.has_logout
@@ -143,30 +129,24 @@ class MockProvider(ThreadingHTTPServer):
             tokens["refresh_token"] = self.grant(grant)
         return 200, tokens
 
-
-class ProviderCall(Quiet):
-    server: MockProvider
-
-    def do_GET(self) -> None:
-        provider, parts = self.server, urllib.parse.urlsplit(self.path)
+    def respond(self, request: Request) -> None:
+        parts = urllib.parse.urlsplit(request.path)
         query = dict(urllib.parse.parse_qsl(parts.query))
-        if parts.path == provider.profile.issuer_path.rstrip("/") + "/.well-known/openid-configuration":
-            self.answer(200, json.dumps(provider.configuration()))
+        if request.command == "POST":
+            status, content = self.tokens(dict(urllib.parse.parse_qsl(request.body().decode())), request.headers.get("authorization", ""))
+            request.answer(status, json.dumps(content), [JSON])
+        elif parts.path == self.profile.issuer_path.rstrip("/") + "/.well-known/openid-configuration":
+            request.answer(200, json.dumps(self.configuration()), [JSON])
         elif parts.path == "/common/v2.0/.well-known/openid-configuration":
-            self.answer(200, json.dumps({**provider.configuration(), "issuer": provider.origin + "/{tenantid}/v2.0"}))
+            request.answer(200, json.dumps({**self.configuration(), "issuer": self.origin + "/{tenantid}/v2.0"}), [JSON])
         elif parts.path == "/keys":
-            self.answer(200, json.dumps(provider.keys()))
+            request.answer(200, json.dumps(self.keys()), [JSON])
         elif parts.path == "/authorization":
-            self.answer(302, "", [("location", provider.authorize(query))])
-        elif parts.path == "/userinfo" and (grant := provider.grants.get(self.headers["authorization"].removeprefix("Bearer "))):
-            self.answer(200, json.dumps(provider.claims(grant["user"])))
-        elif parts.path == "/end_session" and query.get("post_logout_redirect_uri") == f"{provider.site}/" and "id_token_hint" in query:
-            provider.user = None
-            self.answer(302, "", [("location", query["post_logout_redirect_uri"])])
+            request.answer(302, "", [("location", self.authorize(query))])
+        elif parts.path == "/userinfo" and (grant := self.grants.get(request.headers["authorization"].removeprefix("Bearer "))):
+            request.answer(200, json.dumps(self.claims(grant["user"])), [JSON])
+        elif parts.path == "/end_session" and query.get("post_logout_redirect_uri") == f"{self.site}/" and "id_token_hint" in query:
+            self.user = None
+            request.answer(302, "", [("location", query["post_logout_redirect_uri"])])
         else:
-            self.answer(404, "{}")
-
-    def do_POST(self) -> None:
-        form = dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["content-length"])).decode()))
-        status, content = self.server.tokens(form, self.headers.get("authorization", ""))
-        self.answer(status, json.dumps(content))
+            request.answer(404, "{}", [JSON])

@@ -1,50 +1,18 @@
 """A cluster whose nodes are started through links, so that each can be given another program."""
 
 import contextlib
-import ctypes
-import json
 import os
-import pathlib
 import signal
 import socket
 import sys
 
-from mesh import Mesh, eventually
+from mesh import Mesh, eventually, has_ended
 from steady_load import APPLICATION, ROUTES
 
-PR_SET_CHILD_SUBREAPER = 36
 
-
-class ReloadableMesh(Mesh):
-    """Also ends the processes that reloads have started."""
-
+class ReplaceableMesh(Mesh):
     def __init__(self, program, **options):
-        super().__init__(program, **options)
-        # Successors become children of this process, as they do of systemd.
-        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-
-    def __exit__(self, *error):
-        for node in self.addresses:
-            with contextlib.suppress(OSError):
-                if not has_ended(pid := self.pid(node)):
-                    os.kill(pid, signal.SIGKILL)
-        super().__exit__(*error)
-
-    def pid(self, node):
-        with open(f"{self.directory}/.mesh/{node}/node.lock") as lock:
-            return int(lock.read())
-
-    def move(self, node, address, **fields):
-        path = pathlib.Path(self.cluster_file)
-        file = json.loads(path.read_text())
-        next(entry for entry in file["nodes"] if entry["name"] == node).update(address=address, **fields)
-        path.write_text(json.dumps(file))
-        self.addresses[node] = address
-
-
-class ReplaceableMesh(ReloadableMesh):
-    def __init__(self, program, **options):
-        super().__init__(program, **options)
+        super().__init__(program, reloads=True, **options)
         self.write_config("routes.yaml", ROUTES)
         for node in self.addresses:
             self.install(node, self.program)
@@ -80,10 +48,3 @@ def has_ipv6():
     with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
         return True
     return False
-
-
-def has_ended(child):
-    try:
-        return os.waitid(os.P_PID, child, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
-    except ChildProcessError:
-        return True

@@ -1,7 +1,6 @@
 """Sites of real nodes on the networks of site_network.py, their applications, and clients that never retry."""
 
 import collections
-import concurrent.futures
 import contextlib
 import http.client
 import itertools
@@ -9,16 +8,14 @@ import json
 import pathlib
 import socket
 import sys
-import threading
 import time
 import types
-import urllib.parse
 
 import needs
-from mesh import eventually
+from load import Load
+from mesh import Mesh, eventually
 from objects import document
 from paths import APPS
-from replaceable import ReloadableMesh
 from site_network import PRIVATE, Internet, Network, inside
 
 APPLICATION = str(APPS / "site_app.py")
@@ -41,11 +38,11 @@ def allow(service, *sources):
         "selector": {"matchLabels": {"app": service}}, "rules": [{"from": [{"source": source} for source in sources]}]})
 
 
-class SiteMesh(ReloadableMesh):
+class SiteMesh(Mesh):
     """Its nodes are n1, n2, … in every site."""
 
     def __init__(self, program, internet, name, nodes=1, listening=(), dialling=(), delay=0.02, **settings):
-        super().__init__(program, nodes=nodes, gateways=(), start_options=("--workers", "1"), network=PRIVATE)
+        super().__init__(program, nodes=nodes, gateways=(), start_options=("--workers", "1"), network=PRIVATE, reloads=True)
         self.name, self.network = name, Network(internet, name, nodes, delay)
         with self.editing() as file:
             file.update({"cluster": name, "trustDomain": f"{name}.example", "config": [], **settings})
@@ -54,12 +51,6 @@ class SiteMesh(ReloadableMesh):
                 self.network.forward(number, BORDER_PORT)
             for number in dialling:
                 file["nodes"][number - 1]["border"] = True
-
-    @contextlib.contextmanager
-    def editing(self):
-        file = json.loads(pathlib.Path(self.cluster_file).read_text())
-        yield file
-        pathlib.Path(self.cluster_file).write_text(json.dumps(file))
 
     def host(self, node):
         return self.network.host(int(node[1:]))
@@ -107,10 +98,7 @@ class SiteMesh(ReloadableMesh):
         return process
 
     def client(self, node="n1", account="client"):
-        path = pathlib.Path(self.directory, f"proxy-{account}-{node}")
-        self.spawn(f"{account}-{node}", [*self.prefix(node), self.program, "run", "--config", self.cluster_file, "--node", node, "--service", account,
-                                         "--service-account", account, "--", "sh", "-c", f'echo "$http_proxy" >{path}; exec sleep infinity'])
-        return Client(self.host(node), urllib.parse.urlsplit(eventually(lambda: path.exists() and path.read_text().strip(), "the client runs", 60)))
+        return Client(self.host(node), self.run_caller(account, node, name=f"{account}-{node}"))
 
     def received_bytes(self, node):
         with inside(self.host(node)):
@@ -138,7 +126,7 @@ def laboratory(program, loss=0, **common):
 
 class Client:
     def __init__(self, host, proxy):
-        self.host, self.proxy = host, (proxy.hostname, proxy.port)
+        self.host, self.proxy = host, proxy
 
     def connect(self):
         with inside(self.host):
@@ -183,49 +171,30 @@ def await_end(connection):
 Call = collections.namedtuple("Call", "began seconds status body")
 
 
-class Load:
+class SiteLoad(Load):
     """Calls at a fixed rate, however long each takes. Asserts at the end of the block that none has failed."""
 
     def __init__(self, client, host, rate=50, body=None):
-        self.calls, self.is_over = [], threading.Event()
+        def call():
+            began, answer = time.monotonic(), client.call(host, body)
+            return Call(began, time.monotonic() - began, *answer)
+
+        super().__init__(call, pause=1 / rate, at_once=512)
         # The time in which an application died. A call that was under way then may end with a reset.
         self.may_be_reset = None
-        self.thread = threading.Thread(target=self.run, args=(lambda: client.call(host, body), rate), daemon=True)
 
-    def run(self, call, rate):
-        def timed():
-            began, answer = time.monotonic(), call()
-            self.calls.append(Call(began, time.monotonic() - began, *answer))
-
-        with concurrent.futures.ThreadPoolExecutor(512) as pool:
-            while not self.is_over.wait(1 / rate):
-                pool.submit(timed)
-
-    def go_on(self, count=20):
-        since = time.monotonic()
-        eventually(lambda: sum(call.began > since for call in self.calls) >= count, "more calls", 120)
-
-    def __enter__(self):
-        self.thread.start()
-        self.go_on(5)
-        return self
-
-    def stop(self):
-        self.is_over.set()
-        self.thread.join()
+    def start(self):
+        super().start()
+        self.advance(5)
 
     def __exit__(self, kind, *_):
         if kind is None:
-            self.go_on()
+            self.advance(20)
         self.stop()
-        failed = collections.Counter((call.status, call.body) for call in self.calls if call.status != 200 and not self.is_lost(call))
-        assert kind or not failed, f"of {len(self.calls)} calls: {failed}"
+        failed = collections.Counter((call.status, call.body) for call in self.results if call.status != 200 and not self.is_lost(call))
+        assert kind or not failed, f"of {len(self.results)} calls: {failed}"
 
     def is_lost(self, call):
         if not self.may_be_reset or not call.body.endswith((b"remote reset", b"connection termination")):
             return False
         return call.began <= self.may_be_reset[1] and call.began + call.seconds >= self.may_be_reset[0]
-
-    @property
-    def slowest(self):
-        return max(call.seconds for call in self.calls)

@@ -1,14 +1,13 @@
 """Clients that never retry, for tests of upgrades: gateway → front → back, with relay_app.py as both services."""
 
 import collections
-import concurrent.futures
 import contextlib
+import functools
 import http.client
 import os
-import threading
 import time
 
-from mesh import eventually
+from load import Load
 from paths import APPS
 
 APPLICATION = f"{APPS}/relay_app.py"
@@ -53,47 +52,24 @@ def answers(gateway):
         return failure_of_request(connection) is None
 
 
-class Load:
-    """Asserts that no request fails while the block runs. Half of the clients keep their connections."""
+@contextlib.contextmanager
+def no_request_fails(gateway):
+    """Four clients call while the block runs. Two of them keep their connections."""
+    def call(connection, keeps_alive):
+        failure = failure_of_request(connection)
+        if not keeps_alive:
+            connection.close()
+        return failure and f"{time.strftime('%T')} {failure}"
 
-    CLIENTS = 4
-
-    def __init__(self, gateway):
-        self.gateway = gateway
-        self.durations, self.failures = [], []
-        self.is_over = threading.Event()
-        self.threads = [threading.Thread(target=self.client, args=(index % 2,), daemon=True) for index in range(self.CLIENTS)]
-
-    def client(self, keeps_alive):
-        with contextlib.closing(connect(self.gateway)) as connection:
-            while not self.is_over.wait(0.005):
-                began = time.monotonic()
-                if failure := failure_of_request(connection):
-                    self.failures.append(f"{time.strftime('%T')} {failure}")
-                self.durations.append(time.monotonic() - began)
-                if not keeps_alive:
-                    connection.close()
-
-    def advance(self, requests=40):
-        goal = len(self.durations) + requests
-        eventually(lambda: len(self.durations) >= goal, "requests are answered", 120)
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        self.advance()
-        return self
-
-    def __exit__(self, error, *_):
-        try:
-            if not error:
-                self.advance()
-        finally:
-            self.is_over.set()
-        for thread in self.threads:
-            thread.join()
-        print(f"       {len(self.durations)} requests, {len(self.failures)} failed, the slowest took {max(self.durations):.2f} s")
-        assert error or not self.failures, collections.Counter(self.failures).most_common(8)
+    with contextlib.ExitStack() as stack:
+        clients = [functools.partial(call, stack.enter_context(contextlib.closing(connect(gateway))), index % 2) for index in range(4)]
+        with Load(*clients, pause=0.005) as load:
+            load.advance(40)
+            yield load
+            load.advance(40)
+    failures = list(filter(None, load.results))
+    print(f"       {len(load.results)} requests, {len(failures)} failed, the slowest took {load.slowest:.2f} s")
+    assert not failures, collections.Counter(failures).most_common(8)
 
 
 @contextlib.contextmanager
@@ -110,19 +86,8 @@ def unfinished_request(gateway):
 
 def observed_during_reloads(mesh, nodes, observe):
     """Calls `observe` again and again while the nodes are reloaded in turn. Returns how often it gave each result."""
-    def repeat():
-        while not is_over.wait(0.005):
-            seen.append(observe())
-
-    seen, is_over = [], threading.Event()
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        observer = pool.submit(repeat)
-        try:
-            for node in nodes:
-                mesh.command("reload", "--drain", "5s", node=node, timeout=200)
-                goal = len(seen) + 20
-                eventually(lambda: len(seen) >= goal or observer.done(), "calls after the reload", 120)
-        finally:
-            is_over.set()
-        observer.result()
-    return collections.Counter(seen)
+    with Load(observe, pause=0.005) as load:
+        for node in nodes:
+            mesh.command("reload", "--drain", "5s", node=node, timeout=200)
+            load.advance(20)
+    return collections.Counter(load.results)

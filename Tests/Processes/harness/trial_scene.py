@@ -63,10 +63,7 @@ class Scene(Mesh):
 
     def file(self, text: str) -> str:
         self.files += 1
-        path = f"{self.directory}/change-{self.files}.yaml"
-        with open(path, "w") as out:
-            out.write(text)
-        return path
+        return self.write(f"change-{self.files}.yaml", text)
 
     def try_out(self, text: str, *options: str, node: str = "n1") -> subprocess.Popen:
         """Starts `apply -o json`; `outcome` waits for it."""

@@ -5,14 +5,13 @@ import glob
 import http.client
 import json
 import os
-import pathlib
 import sys
 import time
 import urllib.parse
 
 import wasmtime
+from mesh import Mesh
 from paths import APPS
-from replaceable import ReloadableMesh
 
 ONE_THREAD = ["--envoy=envoy", "--envoy=--concurrency", "--envoy=1", "--envoy=--file-flush-interval-msec", "--envoy=200"]
 SIDECAR = ["--xds", "envoy", *ONE_THREAD]
@@ -39,13 +38,12 @@ def becomes(read, wanted, what="", seconds=30):
         time.sleep(0.1)
 
 
-class XDSMesh(ReloadableMesh):
+class XDSMesh(Mesh):
     def __init__(self, program, nodes):
-        super().__init__(program, nodes=nodes, start_options=["--workers", "1"])
+        super().__init__(program, nodes=nodes, start_options=["--workers", "1"], reloads=True)
         self.places = {}
-        file = pathlib.Path(self.cluster_file)
         [library] = glob.glob(f"{os.path.dirname(wasmtime.__file__)}/linux-*/_libwasmtime.so")
-        file.write_text(json.dumps({**json.loads(file.read_text()), "wasmtimeLibrary": library}))
+        self.configure(wasmtimeLibrary=library)
         self.socket = f"{self.directory}/.mesh/n1.xds.sock"
 
     def workload(self, service, node, *options, version="v1", kind="http", command=None, address=None):

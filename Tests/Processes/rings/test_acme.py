@@ -285,7 +285,7 @@ def test_expose_says_what_is_wrong(door):
                                    (["web", "a.test.."], 2, "not a host name"), (["web", "a_b.test"], 2, "not a host name"),
                                    (["wep", "a.test"], 1, "there is no service 'wep'"),
                                    (["web", "a.test", "--acme", "http://127.0.0.1/"], 2, "https URL"),
-                                   (["web", "a.test", "--port", "8080", "--issuer", "none"], 1, "there is no issuer 'none'")]:
+                                   (["web", "a.test", "--port", "8080", "--issuer", "other"], 1, "there is no issuer 'other'")]:
         found, output = door.outcome("expose", *arguments)
         assert (found, words in output) == (code, True), output
     printed = door.command("expose", "web", "a.test", "--port", "8080", "--acme", DIRECTORY, "--acme-ca", "api.crt", "--dry-run")

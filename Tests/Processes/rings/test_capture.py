@@ -356,7 +356,8 @@ def test_names_hold_in_search_domains_and_outlive_their_workloads(lab):
     absent = {"name": "www", "namespace": "default", "address": virtual[0]}
     eventually(lambda: absent in lab.n1.json("mesh-node services absent -o json"), "www has no workloads")
     assert address() == virtual and web_tries(lab, "www:9900").returncode != 0
-    eventually(lambda: "www.default" in lab.n1.text("mesh-node top --once"), "the call is counted under the service's name")
+    eventually(lambda: any((edge["destinationNamespace"], edge["destination"]) == ("default", "www")
+                           for edge in lab.n1.json("mesh-node top -o json")["edges"]), "the call is counted under the service's name")
     lab.n1.run("mesh-node services forget www")
     eventually(lambda: address() == [OUTSIDE], "the site's name counts again")
     lab.n1.run(f"echo nameserver {OUTSIDE} >/etc/resolv.conf")

@@ -1,6 +1,8 @@
 """The dashboard in a real browser, on a mesh of three nodes with Bookinfo and a little traffic. Also what it and the commands show of faults."""
 
 import base64
+import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -8,7 +10,6 @@ import re
 import socket
 import ssl
 import sys
-import threading
 import urllib.request
 
 import needs
@@ -16,6 +17,7 @@ import pytest
 from browser import Browser, find
 from fault_lab import APP_PORT, TO_APP, FaultLab, with_status
 from fault_lab import route as edge_routes
+from load import Load
 from mesh import Mesh, eventually
 from objects import document
 from udp_routes import ECHO, ask, gateway, route
@@ -88,21 +90,10 @@ def start(mesh, bookinfo):
                 options=["--service", service, "--version", version, "--service-port", "9080"])
 
 
-class Traffic(threading.Thread):
-    """Opens the page a few times a second, whatever the answer is."""
-
-    def __init__(self, url):
-        super().__init__(daemon=True)
-        self.url, self.ended, self.good = url, threading.Event(), 0
-
-    def run(self):
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        while not self.ended.wait(0.1):
-            try:
-                with opener.open(self.url, timeout=5) as answer:
-                    self.good += answer.status == 200
-            except OSError:
-                pass
+def open_page(mesh):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with contextlib.suppress(OSError, http.client.HTTPException), opener.open(f"http://{mesh.address}:8080/productpage", timeout=5) as answer:
+        return answer.status
 
 
 def address(mesh, node="n1"):
@@ -123,11 +114,9 @@ def chromium(own_network):
 def mesh(chromium, mesh_node):
     with Mesh(mesh_node, nodes=3) as mesh:
         start(mesh, os.path.join(os.path.dirname(mesh_node), "BookinfoDemo"))
-        traffic = Traffic(f"http://{mesh.addresses['n1']}:8080/productpage")
-        traffic.start()
-        eventually(lambda: traffic.good > 20, "Bookinfo answers", 120)
-        yield mesh
-        traffic.ended.set()
+        with Load(lambda: open_page(mesh), pause=0.1) as load:
+            eventually(lambda: load.results.count(200) > 20, "Bookinfo answers", 120)
+            yield mesh
 
 
 @pytest.fixture
@@ -373,7 +362,7 @@ def test_the_pages_show_the_faulty_replica_routes_links_and_tls(faulty, browser)
     eventually(lambda: [row[0] for row in rows(browser, "Requests by route") if int(row[2])] == ["VirtualService default/app http[0]"],
                "the route with retries", 120)
     show(browser, "nodes")
-    (link, network, attempts, failures), = rows(browser, "Links between nodes")
+    (link, network, attempts, failures), = rows(browser, "Traffic between nodes")
     assert (link, network) == ("n1 → n2", "no problem found") and 0 < int(failures) < int(attempts)
 
 

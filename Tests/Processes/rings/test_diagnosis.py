@@ -90,7 +90,7 @@ def mesh_of(name: str) -> str:
 @pytest.fixture(scope="module")
 def meshes(request, mesh_node):
     needs.skip_if(namespaces.bridge_obstacle())
-    needs.programs("nft", "openssl")
+    needs.programs("nft", "openssl", "unpacked-postgres", "unpacked-psql")
     groups = {}
     for name in [item.callspec.params["name"] for item in request.session.items if item.path == request.path]:
         groups.setdefault(mesh_of(name), []).append(name)

@@ -4,20 +4,17 @@ The servers outside the mesh, and their name server, are on addresses of a netwo
 """
 
 import base64
-import contextlib
 import select
 import socket
-import socketserver
 import ssl
 import subprocess
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import needs
 import pytest
 from mesh import Mesh, eventually
 from objects import document, mesh_config, stream
+from server import RawServer, Server
 
 OUTSIDE, OTHER, NAME_SERVER = "198.51.100.1", "198.51.100.2", "198.51.100.53"
 NAMES = ["news.test", "api.pay.test", "*.cloud.test"]
@@ -25,56 +22,36 @@ HTTP, HTTPS = {"number": 80, "name": "http", "protocol": "HTTP"}, {"number": 443
 REFUSED = "refused"
 
 
-class Origin(BaseHTTPRequestHandler):
+def respond(request):
     """Answers with the address and port that were called, the server name of TLS, and a header that routes may add."""
-
-    def do_GET(self):
-        address, port = self.connection.getsockname()
-        body = " ".join(filter(None, [f"{address}:{port}", getattr(self.connection, "asked", None), self.headers["x-through"]])).encode()
-        self.send_response(200)
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def do_CONNECT(self):
-        with socket.create_connection((OUTSIDE, 443)) as server:
-            self.send_response(200)
-            self.end_headers()
-            other = {server: self.connection, self.connection: server}
-            while data := (ready := select.select(list(other), [], [])[0][0]).recv(65536):
-                other[ready].sendall(data)
-
-    def log_message(self, *_):
-        pass
+    if request.command == "CONNECT":
+        return open_tunnel(request)
+    address, port = request.connection.getsockname()
+    request.answer(200, " ".join(filter(None, [f"{address}:{port}", getattr(request.connection, "asked", None), request.headers["x-through"]])))
 
 
-class Greeter(socketserver.BaseRequestHandler):
-    def handle(self):
-        self.request.sendall(b"hello")
+def open_tunnel(request):
+    with socket.create_connection((OUTSIDE, 443)) as server:
+        request.begin(200)
+        other = {server: request.connection, request.connection: server}
+        while data := (ready := select.select(list(other), [], [])[0][0]).recv(65536):
+            other[ready].sendall(data)
 
 
 class EgressMesh(Mesh):
-    def serve(self, stack):
-        self.certificate, self.key = f"{self.directory}/tls.crt", f"{self.directory}/tls.key"
-        subprocess.run(
-            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=outside",
-             "-addext", "subjectAltName=" + ",".join(f"DNS:{name}" for name in NAMES), "-out", self.certificate, "-keyout", self.key],
-            check=True, capture_output=True,
-        )
-        servers = [socketserver.ThreadingTCPServer((OUTSIDE, 5432), Greeter)]
+    def serve(self):
+        self.certificate, self.key = self.make_certificate("tls", "/CN=outside", "subjectAltName=" + ",".join(f"DNS:{name}" for name in NAMES))
+        self.servers.append(RawServer((OUTSIDE, 5432), lambda connection: connection.sendall(b"hello")))
         self.bare = f"{self.directory}/bare.crt"
         subprocess.run(["openssl", "req", "-x509", "-key", self.key, "-subj", "/CN=bare.test", "-out", self.bare], check=True)
         for address, port in [(OUTSIDE, 80), (OUTSIDE, 443), (OUTSIDE, 8443), (OTHER, 80), (OTHER, 443), (OTHER, 3128), (OTHER, 8443)]:
-            servers.append(server := ThreadingHTTPServer((address, port), Origin))
+            context = None
             if port in (443, 8443):
                 context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=self.certificate)
                 context.load_cert_chain(self.bare if (address, port) == (OTHER, 8443) else self.certificate, self.key)
                 context.verify_mode = ssl.CERT_REQUIRED if port == 8443 else ssl.CERT_NONE
                 context.sni_callback = lambda connection, name, _: setattr(connection, "asked", name)
-                server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-        for server in servers:
-            threading.Thread(target=stack.enter_context(server).serve_forever, args=[0.05], daemon=True).start()
-            stack.callback(server.shutdown)
+            self.servers.append(Server((address, port), respond, "GET CONNECT", "HTTP/1.0", context))
 
     def client(self, options, *command):
         done = subprocess.run(
@@ -104,13 +81,12 @@ def site(mesh_node, own_host):
     needs.programs("dnsmasq", "curl", "nft", "openssl")
     for address in ["192.0.2.1", "192.0.2.2", OUTSIDE, OTHER, NAME_SERVER]:
         subprocess.run(["ip", "address", "add", address, "dev", "lo"], check=True)
-    with contextlib.ExitStack() as stack:
-        site = stack.enter_context(EgressMesh(mesh_node, network="192.0.2", gateways=()))
+    with EgressMesh(mesh_node, network="192.0.2", gateways=()) as site:
         Path(site.directory, "resolv.conf").write_text(f"nameserver {NAME_SERVER}\n")
         subprocess.run(["mount", "--bind", f"{site.directory}/resolv.conf", "/etc/resolv.conf"], check=True)
         site.spawn("dnsmasq", ["dnsmasq", "--no-daemon", "--conf-file=", "--no-resolv", "--bind-interfaces", "--local=/#/",
                                f"--listen-address={NAME_SERVER}", f"--address=/test/{OUTSIDE}"])
-        site.serve(stack)
+        site.serve()
         site.write_config("mesh.json", stream(mesh_config("outboundTrafficPolicy: {mode: REGISTRY_ONLY}")))
         site.start()
         yield site

@@ -2,7 +2,6 @@
 
 import contextlib
 import http.client
-import http.server
 import queue
 import socket
 import subprocess
@@ -13,6 +12,7 @@ import needs
 import pytest
 from mesh import Mesh, eventually
 from objects import document
+from server import Server
 
 PORT = 8080
 TEXT = "".join(f"line {number} of a long page\n" for number in range(8000)).encode()
@@ -70,99 +70,79 @@ spec:
 """
 
 
-class Application(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
+class Application:
+    """The last two parts of a path are the method that answers, and its argument."""
+
     # Lets a held response go on.
     release = threading.Event()
     # The parts of a paced response; an empty one ends it.
     parts = queue.Queue()
 
-    def log_message(self, *_):
-        pass
+    def __init__(self, request):
+        self.request = request
+
+    def respond(self):
+        self.request.body()
+        *_, what, argument = self.request.path.split("/")
+        getattr(self, what)(argument)
 
     def begin(self, status, kind="text/html", length=None, **fields):
-        self.send_response(status)
         fields |= {"content-length": length} if length is not None else {"transfer-encoding": "chunked"}
-        for name, value in ({"content-type": kind} | fields).items():
-            if value is not None:
-                self.send_header(name.replace("_", "-"), value)
-        self.end_headers()
-
-    def chunk(self, data):
-        self.wfile.write(b"%x\r\n%s\r\n" % (len(data), data))
-
-    def do_GET(self):
-        self.rfile.read(int(self.headers.get("content-length") or 0))
-        *_, what, argument = self.path.split("/")
-        with contextlib.suppress(OSError):
-            getattr(self, what)(argument)
-
-    do_HEAD = do_POST = do_GET
+        self.request.begin(status, [(name.replace("_", "-"), value) for name, value in ({"content-type": kind} | fields).items() if value is not None])
 
     def status(self, number):
-        body = f"the application's own answer to {self.command}".encode()
+        body = f"the application's own answer to {self.request.command}".encode()
         self.begin(int(number), length=len(body), etag='"a"', www_authenticate="Basic", retry_after="7")
-        self.wfile.write(b"" if self.command == "HEAD" else body)
+        self.request.wfile.write(b"" if self.request.command == "HEAD" else body)
 
     def hold(self, _):
         self.release.wait(600)
 
     def text(self, kind):
-        if self.headers.get("if-none-match", "").removeprefix("W/") == '"v1"':
+        if self.request.headers.get("if-none-match", "").removeprefix("W/") == '"v1"':
             return self.begin(304, kind=None, length=0, etag='"v1"')
         self.begin(200, {"html": "text/html", "png": "image/png"}.get(kind), len(TEXT), etag='"v1"', accept_ranges="bytes")
-        self.wfile.write(TEXT)
+        self.request.wfile.write(TEXT)
 
     def stream(self, number):
         self.begin(int(number))
-        self.chunk(b"first part")
+        self.request.chunk(b"first part")
         self.release.wait(600)
-        self.chunk(b"")
+        self.request.chunk(b"")
 
     def paced(self, _):
-        self.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.begin(200)
         while part := self.parts.get(timeout=600):
-            self.chunk(part)
-        self.chunk(b"")
+            self.request.chunk(part)
+        self.request.chunk(b"")
 
     def cut(self, number):
         self.begin(int(number))
-        self.chunk(TEXT[:1000])
-        self.close_connection = True
+        self.request.chunk(TEXT[:1000])
+        self.request.close_connection = True
 
 
-class Server(http.server.ThreadingHTTPServer):
-    request_queue_size = 1024
-
-    def handle_error(self, request, client_address):
-        """A node resets the connections whose responses it drops."""
-
-
-class ErrorPageMesh(Mesh):
-    def curl(self, path, *options):
-        """Status, headers and body; the status is 0 where curl fails."""
-        done = subprocess.run(["curl", "-si", "-m", "60", *options, f"http://{self.addresses['n1']}:{PORT}{path}"], capture_output=True)
-        head, _, body = done.stdout.partition(b"\r\n\r\n")
-        lines = head.decode().splitlines()
-        fields = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines[1:])}
-        return 0 if done.returncode else int(lines[0].split()[1]), fields, body
+def curl(site, path, *options):
+    """Status, headers and body; the status is 0 where curl fails."""
+    done = subprocess.run(["curl", "-si", "-m", "60", *options, f"http://{site.address}:{PORT}{path}"], capture_output=True)
+    head, _, body = done.stdout.partition(b"\r\n\r\n")
+    lines = head.decode().splitlines()
+    fields = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines[1:])}
+    return 0 if done.returncode else int(lines[0].split()[1]), fields, body
 
 
 @pytest.fixture(scope="module")
 def site(mesh_node):
     needs.programs("curl")
-    with ErrorPageMesh(mesh_node) as site, Server((site.addresses["n2"], 9000), Application) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with Mesh(mesh_node) as site, Server((site.addresses["n2"], 9000), lambda request: Application(request).respond(), "GET HEAD POST"):
         site.start()
         options = ["--address", site.addresses["n2"]]
         site.run("app", 9000, ["sleep", "3600"], options=options)
         site.run("down", 9001, ["sleep", "3600"], options=[*options, "--health-exec", "true"])
         site.apply(OBJECTS)
-        eventually(lambda: site.curl("/app/status/200")[0] == 200 and site.curl("/down")[0] == 503, "the routes are served", 120)
+        eventually(lambda: curl(site, "/app/status/200")[0] == 200 and curl(site, "/down")[0] == 503, "the routes are served", 120)
         yield site
         Application.release.set()
-        server.shutdown()
 
 
 @pytest.fixture(params=["--http1.1", "--http2-prior-knowledge"])
@@ -172,32 +152,32 @@ def version(request):
 
 @pytest.mark.parametrize(("path", "status"), [("/empty", 503), ("/down", 503), ("/hold/hold/", 504), ("/nowhere", 404)])
 def test_the_meshs_own_errors_get_the_page(site, version, path, status):
-    found, fields, body = site.curl(path, version, "--compressed", "-H", "x-name: <b>")
+    found, fields, body = curl(site, path, version, "--compressed", "-H", "x-name: <b>")
     assert (found, fields["content-type"]) == (status, "text/html")
     assert body.decode() == f'<p style="width:100%">Sorry: {status} &#60;b&#62;</p>'
 
 
 def test_an_applications_own_503_passes_untouched(site, version):
-    assert site.curl("/app/status/503", version)[::2] == (503, b"the application's own answer to GET")
+    assert curl(site, "/app/status/503", version)[::2] == (503, b"the application's own answer to GET")
 
 
 def test_a_page_keeps_the_fields_that_are_not_about_the_body(site, version):
-    status, fields, body = site.curl("/app/status/401", version)
+    status, fields, body = curl(site, "/app/status/401", version)
     assert (status, body, fields["www-authenticate"], fields["retry-after"], fields["x-page"]) == (401, b"replaced", "Basic", "7", "yes")
     assert "etag" not in fields and fields["content-type"] == "text/plain"
-    status, fields, body = site.curl("/app/status/401", version, "--head")
+    status, fields, body = curl(site, "/app/status/401", version, "--head")
     assert (status, fields["content-length"], body) == (401, "8", b"")
 
 
 @pytest.mark.parametrize("path", ["/app/stream/500", "/app/cut/500"])
 def test_a_page_does_not_depend_on_the_end_of_the_body_that_it_replaces(site, version, path):
-    assert site.curl(path, version)[::2] == (500, b"replaced")
+    assert curl(site, path, version)[::2] == (500, b"replaced")
 
 
 def test_the_most_specific_policy_holds_and_metrics_see_the_original_status(site):
-    assert site.curl("/own/status/500")[::2] == (200, b"of the rule")
-    assert site.curl("/own/status/401")[2].startswith(b"the application's")
-    assert b"Sorry" not in site.curl("/empty", "-H", "host: bare.test")[2]
+    assert curl(site, "/own/status/500")[::2] == (200, b"of the rule")
+    assert curl(site, "/own/status/401")[2].startswith(b"the application's")
+    assert b"Sorry" not in curl(site, "/empty", "-H", "host: bare.test")[2]
     assert 'mesh_response_overrides_total{policy="default/own"} 1' in site.metrics()
     assert "for 500, sent as 200" in site.command("explain", "--gateway", str(PORT), "GET", "http://shop.test/own/a")
 
@@ -214,12 +194,12 @@ def page_of_the_route(**response):
 ])
 def test_values_are_escaped_for_the_type_that_is_sent(site, change, kind, filled):
     with site.applied(page_of_the_route(body={"inline": "%REQ(a)%"}, header={change: [{"name": "content-type", "value": kind}]})):
-        assert site.curl("/app/status/418", "-H", 'a: <"', "-H", "x-type: image/svg+xml")[2] == filled
+        assert curl(site, "/app/status/418", "-H", 'a: <"', "-H", "x-type: image/svg+xml")[2] == filled
 
 
 def test_a_filled_page_is_no_longer_than_a_written_one(site):
     with site.applied(page_of_the_route(contentType="text/html", body={"inline": "%REQ(a)%" * 128 + "end"})):
-        body = site.curl("/app/status/418", "-H", "a: " + '"' * 20_000)[2]
+        body = curl(site, "/app/status/418", "-H", "a: " + '"' * 20_000)[2]
     assert 1_000_000 < len(body) <= 1 << 20 and body.endswith(b"&#34;end")
 
 
@@ -233,19 +213,19 @@ def test_a_local_reply_is_escaped_for_the_type_that_its_route_sets(site):
     rule = {"matches": [{"path": {"value": "/typed"}}], "filters": [change], "backendRefs": [{"name": "empty", "port": 80}]}
     route = document("HTTPRoute", "typed", {"parentRefs": [{"name": "door"}], "rules": [rule]}, version="gateway.networking.k8s.io/v1")
     with site.applied(route, document("EnvoyFilter", "replies", {"configPatches": [patch]}, namespace="istio-system")):
-        bodies = [site.curl(path, "-H", "host: bare.test", "-H", "a: <")[2] for path in ("/typed", "/empty")]
+        bodies = [curl(site, path, "-H", "host: bare.test", "-H", "a: <")[2] for path in ("/typed", "/empty")]
     assert bodies == [b"&#60;", b"<"]
 
 
 def test_grpc_is_left_alone(site):
-    _, fields, body = site.curl("/empty", "--http2-prior-knowledge", "-H", "content-type: application/grpc", "-d", "")
+    _, fields, body = curl(site, "/empty", "--http2-prior-knowledge", "-H", "content-type: application/grpc", "-d", "")
     assert (fields["grpc-status"], body) == ("14", b"")
 
 
 def test_a_redirect_fetches_the_page_once(site, version):
-    status, fields, body = site.curl("/app/status/410", version, "-d", "a=b")
+    status, fields, body = curl(site, "/app/status/410", version, "-d", "a=b")
     assert (status, body) == (302, b"the application's own answer to GET") and "location" not in fields
-    assert site.curl("/app/status/409", version)[0] == 409
+    assert curl(site, "/app/status/409", version)[0] == 409
 
 
 def test_a_connection_goes_on_after_pages_and_redirects(site):
@@ -281,7 +261,7 @@ def test_a_page_that_is_deleted_shows_in_metrics_and_explain_until_it_is_back(si
 
     site.command("delete", "--wait", "configmap", "sorry")
     try:
-        assert told() == (True, True) and b"Sorry" not in site.curl("/empty")[2]
+        assert told() == (True, True) and b"Sorry" not in curl(site, "/empty")[2]
     finally:
         site.apply(OBJECTS)
     assert told() == (False, False) and 'mesh_response_policy_working{policy="default/door"} 1' in site.metrics()
@@ -289,14 +269,14 @@ def test_a_page_that_is_deleted_shows_in_metrics_and_explain_until_it_is_back(si
 
 def test_a_library_that_is_missing_is_reported(mesh_node):
     needs.programs("curl")
-    with ErrorPageMesh(mesh_node, nodes=1) as site:
+    with Mesh(mesh_node, nodes=1) as site:
         # The loader stops at a file that is no library.
         open(f"{site.directory}/libbrotlienc.so.1", "w").close()
         site.prefix = lambda _node: ["env", f"LD_LIBRARY_PATH={site.directory}"]
         site.start()
         site.apply(OBJECTS)
         for accepted, coding in (("br", None), ("br, gzip", "gzip"), ("identity", None)):
-            _, fields, body = site.curl("/nowhere", "--compressed", "-H", f"accept-encoding: {accepted}")
+            _, fields, body = curl(site, "/nowhere", "--compressed", "-H", f"accept-encoding: {accepted}")
             assert fields.get("content-encoding") == coding and b"Sorry" in body
         lines = site.metrics().splitlines()
         assert {'mesh_compression_available{coding="br"} 0', 'mesh_compression_available{coding="gzip"} 1',
@@ -308,18 +288,18 @@ def test_a_library_that_is_missing_is_reported(mesh_node):
 @pytest.mark.parametrize(("accepted", "coding"), [("gzip", "gzip"), ("gzip, br", "br"), ("gzip, br, zstd", "zstd"), ("zstd;q=0, gzip", "gzip"),
                                                   ("zstd;q=0.5, br", "br"), ("gzip;q=0", None)])
 def test_each_coding_returns_the_same_bytes(site, version, accepted, coding):
-    _, fields, body = site.curl("/app/text/html", version, "--compressed", "-H", f"accept-encoding: {accepted}")
+    _, fields, body = curl(site, "/app/text/html", version, "--compressed", "-H", f"accept-encoding: {accepted}")
     assert (fields.get("content-encoding"), fields["vary"]) == (coding, "Accept-Encoding") and body == TEXT
     assert (fields["etag"], "accept-ranges" in fields) == (('W/"v1"', False) if coding else ('"v1"', True))
 
 
 @pytest.mark.parametrize("kind", ["png", "none"])
 def test_only_text_is_compressed(site, kind):
-    assert "content-encoding" not in site.curl(f"/app/text/{kind}", "--compressed")[1]
+    assert "content-encoding" not in curl(site, f"/app/text/{kind}", "--compressed")[1]
 
 
 def test_revalidation_gives_304(site):
-    status, fields, _ = site.curl("/app/text/html", "--compressed", "-H", 'if-none-match: W/"v1"')
+    status, fields, _ = curl(site, "/app/text/html", "--compressed", "-H", 'if-none-match: W/"v1"')
     assert (status, fields["etag"], fields["vary"]) == (304, 'W/"v1"', "Accept-Encoding")
 
 
@@ -345,7 +325,7 @@ def test_a_streamed_part_does_not_wait_for_the_next(site, version, coding, pytes
 
 
 def test_a_cut_body_never_looks_complete(site, version):
-    assert site.curl("/app/cut/200", version, "--compressed")[0] == 0
+    assert curl(site, "/app/cut/200", version, "--compressed")[0] == 0
 
 
 def test_stalled_clients_keep_encoders_within_their_budget(site, pytestconfig):
@@ -359,4 +339,4 @@ def test_stalled_clients_keep_encoders_within_their_budget(site, pytestconfig):
         print(f"\n{compressed} of {count} are compressed; the node has {site.resident_bytes('n1') >> 20} MiB")
         assert 0 < compressed <= 64 / 2
         assert f'mesh_responses_not_compressed_total{{reason="memory"}} {count - compressed}' in site.metrics()
-    eventually(lambda: "content-encoding" in site.curl("/app/text/html", "--compressed")[1], "the memory is free again")
+    eventually(lambda: "content-encoding" in curl(site, "/app/text/html", "--compressed")[1], "the memory is free again")

@@ -31,9 +31,9 @@ def door(mesh_node, own_host):
     with Door(mesh_node) as door:
         door.start()
         for service, port in [("web", 9001), ("files", 9002)]:
-            door.run(service, port, [sys.executable, login_site.__file__, door.addresses["n2"], str(port)])
+            door.run(service, port, [sys.executable, login_site.APPLICATION, door.addresses["n2"], str(port)])
         for address, port in [("127.0.0.1", 8000), (NAS, 80)]:
-            door.spawn(address, [sys.executable, login_site.__file__, address, str(port)])
+            door.spawn(address, [sys.executable, login_site.APPLICATION, address, str(port)])
             eventually(lambda address=address, port=port: is_listening(address, port), "the server listens", 60)
         door.write("users.txt", "kim:" + subprocess.check_output(["openssl", "passwd", "-6", "secret"], text=True))
         door.store(door.issuer("pebble", "[{http01: {}}]"))
@@ -139,7 +139,7 @@ def test_it_says_leads_to_only_of_a_host_that_works(door):
 
     def fails(words, *arguments):
         code, said = door.outcome("expose", *arguments)
-        assert code == 1 and words in said and "leads to" not in said, said
+        assert code == 1 and words in said and "leads to" not in said and "-tls is not found" not in said, said
         return said
 
     fails("the gateway of n1 cannot call 127.0.0.1:8009", "127.0.0.1:8009", host, "--passwords", "users.txt")
@@ -147,7 +147,7 @@ def test_it_says_leads_to_only_of_a_host_that_works(door):
     door.apply(closed)
     said = fails("the gateway of n3 cannot call web", "web", host)
     assert "the gateway of n2 cannot call web" in said, said
-    door.command(*re.search(r"mesh-node (allow .*)", said)[1].split())
+    door.command(*re.search(r"mesh-node (policy allow .*)", said)[1].split())
     assert f"https://{host} leads to web\n" in door.command("expose", "web", host)
     door.command("delete", "authorizationpolicy/allow-web")
     door.delete(closed)

@@ -85,19 +85,18 @@ class Reader(BookinfoHosts):
         self.await_voters()
         self.asked = list(self.hosts)
 
-    def ask_for_pages(self):
-        while not self.is_over.wait(0.05):
-            with self.is_asking:
-                host = self.asked[sum(self.answers.values()) % len(self.asked)]
-                try:
-                    with contextlib.closing(http.client.HTTPConnection(host.address, 8080, timeout=60)) as connection:
-                        connection.request("GET", "/productpage")
-                        response = connection.getresponse()
-                        page = response.read().decode()
-                    is_page = response.status == 200 and "The Comedy of Errors" in page
-                    self.answers[("incomplete" if "unavailable" in page else "whole") if is_page else f"{response.status} {page[:100]}"] += 1
-                except (OSError, http.client.HTTPException) as error:
-                    self.answers[f"{host.name}: {error!r}"] += 1
+    def ask_for_page(self):
+        with self.is_asking:
+            host = self.asked[sum(self.answers.values()) % len(self.asked)]
+            try:
+                with contextlib.closing(http.client.HTTPConnection(host.address, 8080, timeout=60)) as connection:
+                    connection.request("GET", "/productpage")
+                    response = connection.getresponse()
+                    page = response.read().decode()
+                is_page = response.status == 200 and "The Comedy of Errors" in page
+                self.answers[("incomplete" if "unavailable" in page else "whole") if is_page else f"{response.status} {page[:100]}"] += 1
+            except (OSError, http.client.HTTPException) as error:
+                self.answers[f"{host.name}: {error!r}"] += 1
 
     def logs(self):
         demos = [host.run("journalctl -n 12 -u terminal; mesh-node members", check=False).stdout for host in self.hosts if host.is_plugged]
@@ -149,8 +148,7 @@ def test_the_page_is_served_while_a_host_is_switched_off(reader, turn):
 
 
 def test_the_clean_up_leaves_no_object(reader):
-    reader.is_over.set()
-    reader.client.join()
+    reader.client.stop()
     for host in reader.hosts:
         host.run("systemctl stop terminal; ! pgrep BookinfoDemo")
     reader.host("n1").run(f"mesh-node apply --wait -f {HOME}/bookinfo/examples/reviews-90-10.yaml")

@@ -18,7 +18,7 @@ import pytest
 needs.xds_packages()
 
 import grpc
-from filter_servers import Echo, Origin
+from filter_servers import BODIES, Origin
 from filter_site import GATEWAY, HTTP_PORT, PLACES, TCP_PORT, FilterMesh, lua, populated_site, resource, same
 from mesh import eventually
 from steady_load import observed_during_reloads
@@ -132,7 +132,7 @@ def test_a_plugin_refuses_by_token(site):
     for on, path in PLACES:
         with site.applied(site.plugin("token", on, phase="AUTHN")):
             same(site.ask(f"{path}/refused", b"body")[:2], (401, b"refused"))
-            same(Echo.bodies[f"{path}/refused"], [])
+            same(BODIES[f"{path}/refused"], [])
             answer = site.ask(path, x_token="secret")
             same((answer.status, answer.seen.get("x-token")), (200, None))
 
@@ -154,9 +154,9 @@ def test_changed_bodies_are_framed_anew(site):
 def test_retries_and_mirrors_pass_each_filter_once(site):
     with site.applied(site.plugin("append", GATEWAY), site.plugin("wrap", "near"), site.plugin("append", "client")):
         same(site.ask("/near/flaky", b"a").seen["x-plugins"], "append,wrap")
-        same(Echo.bodies["/near/flaky"], [b"<a>>"] * 2)
+        same(BODIES["/near/flaky"], [b"<a>>"] * 2)
         site.ask("/mirrored", b"a")
-        eventually(lambda: sorted(Echo.bodies["/mirrored"]) == [b"<a>>", b"a>>"], "the mirror has its copy")
+        eventually(lambda: sorted(BODIES["/mirrored"]) == [b"<a>>", b"a>>"], "the mirror has its copy")
 
 
 def test_a_changed_path_is_normalised_and_routed(site):
@@ -197,7 +197,7 @@ def test_ticks_queues_shared_data_properties_and_metrics(site):
         same(seen["x-properties"], f"GET,default,spiffe://cluster.local/ns/istio-system/sa/{GATEWAY}-service-account,mine")
         same((seen["x-environment"], seen["x-statuses"]), ("A=b", "6282"))
         values = {line.split("{")[0]: float(line.split()[-1]) for line in site.metrics("n2").splitlines() if line.startswith("plugin_")}
-        count = len(Echo.bodies["/far/host"])
+        count = len(BODIES["/far/host"])
         same((values["plugin_requests"], values["plugin_sizes_sum"]), (count, 7 * count))
         eventually(lambda: "request logged" in site.log("n2"), "the plug-in's line is logged")
 

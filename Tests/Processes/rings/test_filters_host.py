@@ -19,7 +19,7 @@ import pytest
 needs.xds_packages()
 
 import grpc
-from filter_servers import Echo
+from filter_servers import BODIES
 from filter_site import GATEWAY, HTTP_PORT, lua, populated_site, resource, same
 from mesh import eventually
 from objects import stream
@@ -196,7 +196,7 @@ def is_closed_for(site, path, connection):
     try:
         site.ask(path, over=connection, x_word="forbidden")
     except (ConnectionError, ssl.SSLError):
-        return not Echo.bodies["/" + path.split("/", 3)[-1] if "://" in path else path]
+        return not BODIES["/" + path.split("/", 3)[-1] if "://" in path else path]
     return False
 
 

@@ -20,9 +20,8 @@ needs.xds_packages()
 
 import lua_envoy
 from filter_site import GATEWAY, PLACES, lua, populated_site, resource, same
-from mesh import eventually
+from mesh import eventually, has_ended
 from paths import APPS
-from replaceable import has_ended
 
 ENDLESS_MATCH = "string.find(string.rep('a', 1e5), '.-.-.-.-b')"
 

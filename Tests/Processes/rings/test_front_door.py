@@ -12,7 +12,6 @@ import os
 import pathlib
 import ssl
 import subprocess
-import threading
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -21,6 +20,7 @@ import needs
 import pytest
 from acme_lab import is_listening
 from bookinfo_hosts import NETWORK, BookinfoHosts, Host
+from load import HANGING_CALLS, Load
 from login_provider import Browser, Provider
 from mesh import eventually
 from paths import ROOT
@@ -102,7 +102,7 @@ class Door(BookinfoHosts):
         return f"{super().logs()}\n{peers}"
 
 
-class Visitor:
+class Visitor(Load):
     """Opens the page twenty times a second while the block runs, each time on a new connection."""
 
     def __init__(self, browser: Browser) -> None:
@@ -110,21 +110,11 @@ class Visitor:
         self.served: list[float] = []
         # Anything but a page, an answer that the service is away, or a broken connection.
         self.surprises: list[object] = []
-        self.done = threading.Event()
-        self.thread = threading.Thread(target=self.run)
-
-    def __enter__(self) -> Visitor:
-        self.thread.start()
-        return self
+        super().__init__(self.visit, pause=0.05, at_once=HANGING_CALLS)
 
     def __exit__(self, *_: object) -> None:
-        self.done.set()
-        self.thread.join()
-
-    def run(self) -> None:
-        while not self.done.wait(0.05):
-            # A call that was under way at a dead host ends only with its timeout.
-            threading.Thread(target=self.visit, daemon=True).start()
+        # A call that was under way at a dead host ends only with its timeout.
+        self.ended.set()
 
     def visit(self) -> None:
         with contextlib.suppress(OSError, http.client.HTTPException):

@@ -3,7 +3,6 @@
 import contextlib
 import http.client
 import json
-import os
 import signal
 import socket
 import ssl
@@ -19,38 +18,10 @@ ISTIO, API = "apiVersion: networking.istio.io/v1", "apiVersion: gateway.networki
 EGRESS = "istio-egressgateway.istio-system.svc.cluster.local"
 
 
-class GatewayMesh(Mesh):
-    """n1 has the default gateway and, by the cluster file, an egress gateway. The applications are on n2."""
-
-    def __init__(self, program):
-        super().__init__(program)
-        network = self.addresses["n1"].rpartition(".")[0]
-        self.egress, self.inner, self.outside = (f"{network}.{last}" for last in (11, 12, 13))
-        with open(self.cluster_file) as file:
-            cluster = json.load(file)
-        cluster["nodes"][0]["gateways"] = [{"name": "istio-egressgateway", "addresses": [self.egress], "ports": ["80:8080", "443:8443"]}]
-        with open(self.cluster_file, "w") as file:
-            json.dump(cluster, file)
-
-    def add_client(self, name):
-        """Returns the address of the workload's outbound port."""
-        path = f"{self.directory}/{name}.proxy"
-        self.spawn(name, [self.program, "run", "--config", self.cluster_file, "--node", "n2", "--service", name, "--service-account", name,
-                          "--", "sh", "-c", f'echo "$http_proxy" >{path}.new; mv {path}.new {path}; exec sleep 600'])
-        eventually(lambda: os.path.exists(path), f"{name} runs")
-        with open(path) as file:
-            host, _, port = file.read().strip().removeprefix("http://").rstrip("/").rpartition(":")
-        return host, int(port)
-
-    def certify(self, name):
-        """Replaces live.crt and live.key, and returns the certificate."""
-        subprocess.run(
-            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "30",
-             "-subj", f"/CN={name}", "-keyout", "live.key", "-out", "live.crt"],
-            cwd=self.directory, check=True, capture_output=True,
-        )
-        with open(f"{self.directory}/live.crt") as file:
-            return ssl.PEM_cert_to_DER_cert(file.read())
+def certify(site, name):
+    """Replaces live.crt and live.key, and returns the certificate."""
+    with open(site.make_certificate("live", f"/CN={name}", options=("-days", "30"))[0]) as file:
+        return ssl.PEM_cert_to_DER_cert(file.read())
 
 
 def get(address, target, host=None):
@@ -70,11 +41,14 @@ def served(address, target, host=None):
 
 @pytest.fixture(scope="module")
 def site(mesh_node):
-    with GatewayMesh(mesh_node) as site:
+    """n1 has the default gateway and, by the cluster file, an egress gateway. The applications are on n2."""
+    with Mesh(mesh_node) as site:
+        site.egress, site.inner, site.outside = (f"{site.address.rpartition('.')[0]}.{last}" for last in (11, 12, 13))
+        site.configure({"gateways": [{"name": "istio-egressgateway", "addresses": [site.egress], "ports": ["80:8080", "443:8443"]}]})
         site.start()
         site.spawn("outside", [sys.executable, ORIGINS, "echo", site.outside, "9100"])
         site.run("web", 9001, [sys.executable, ORIGINS, "echo", site.addresses["n2"], "9001"])
-        site.client, site.stranger = site.add_client("client"), site.add_client("stranger")
+        site.client, site.stranger = site.run_caller("client", "n2"), site.run_caller("stranger", "n2")
         served(site.client, "http://web:9001/head")
         yield site
 
@@ -209,7 +183,7 @@ def test_renewed_certificate_files_are_served(site):
             with context.wrap_socket(plain, server_hostname="files.test") as secure:
                 return secure.getpeercert(binary_form=True)
 
-    first = site.certify("first")
+    first = certify(site, "first")
     site.apply(f"""
 {ISTIO}
 kind: Gateway
@@ -222,7 +196,7 @@ spec:
     tls: {{mode: SIMPLE, serverCertificate: {site.directory}/live.crt, privateKey: {site.directory}/live.key}}
 """)
     assert shown() == first
-    second = site.certify("second")
+    second = certify(site, "second")
     eventually(lambda: shown() == second, "the renewed certificate is shown")
 
 
@@ -231,11 +205,7 @@ def issue(site, name, identity=None, authority=None):
     leaf = ["-CA", f"{authority}.crt", "-CAkey", f"{authority}.key", "-addext", "basicConstraints=critical,CA:FALSE",
             "-addext", "keyUsage=critical,digitalSignature", "-addext", "extendedKeyUsage=serverAuth,clientAuth",
             "-addext", f"subjectAltName=URI:spiffe://cluster.local/ns/{identity}"]
-    subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", f"/O={name}",
-         "-keyout", f"{name}.key", "-out", f"{name}.crt", *(leaf if authority else ["-addext", "keyUsage=critical,keyCertSign"])],
-        cwd=site.directory, check=True, capture_output=True,
-    )
+    site.make_certificate(name, f"/O={name}", options=["-days", "2", *(leaf if authority else ["-addext", "keyUsage=critical,keyCertSign"])])
 
 
 def body_by_http2(tls):
@@ -402,7 +372,7 @@ spec: {{parentRefs: [{{name: {name}}}], hostnames: [{name}.test], rules: [{{back
 
     site.processes["n2"].send_signal(signal.SIGTERM)
     site.processes["n2"].wait(30)
-    eventually(lambda: "internal-istio" not in site.command("gateway", "list") and get(public, "/head", "external.test")[0] == 500, "n1 knows that n2 has stopped")
+    eventually(lambda: "internal-istio" not in site.command("gateway", "list") and get(public, "/head", "external.test")[0] == 503, "n1 knows that n2 has stopped")
     assert get(public, "/head", "internal.test")[0] == 404
     site.start_node("n2")
     served(inner, "/head", "internal.test")

@@ -51,10 +51,6 @@ OBJECTS = "".join([
 
 
 class Site(Mesh):
-    def __init__(self, program):
-        super().__init__(program, nodes=1, start_options=["--workers", "1"])
-        self.address = self.addresses["n1"]
-
     def get(self, host):
         with contextlib.closing(http.client.HTTPConnection(self.address, WEB, timeout=30)) as connection:
             connection.request("GET", "/", headers={"host": host})
@@ -83,7 +79,7 @@ class Site(Mesh):
 
 @pytest.fixture(scope="module")
 def site(mesh_node):
-    with Site(mesh_node) as site:
+    with Site(mesh_node, nodes=1, start_options=["--workers", "1"]) as site:
         site.start()
         options = ["--address", site.address]
         site.run("web", 9080, [sys.executable, "-m", "http.server", "-b", site.address, "9080"], node="n1", options=options)

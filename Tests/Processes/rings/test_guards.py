@@ -1,7 +1,6 @@
 """Access controls where two features meet. test_guard_properties.py draws further combinations."""
 
 import contextlib
-import json
 import os
 import pathlib
 import re
@@ -273,8 +272,7 @@ def test_a_teams_scripts_share_a_limit_of_memory(mesh_node):
         pytest.skip("this machine has so much memory that a team's scripts cannot reach their share")
     shop = routes("shop/cart", ["shop.test"], ["default/door"], to("cart", "shop"))
     with GuardLab(mesh_node) as lab:
-        file = pathlib.Path(lab.cluster_file)
-        file.write_text(json.dumps(json.loads(file.read_text()) | {"scriptNamespaces": ["shop"]}))
+        lab.configure(scriptNamespaces=["shop"])
         lab.open()
         with lab.applied(DOOR, at_door("default/a", to("site")), shop, hog("default/own"), *(hog(f"shop/hog-{number}") for number in range(count))):
             assert lab.get(ISTIO_PORT, "shop.test", "/").echo is None
@@ -400,8 +398,7 @@ def test_a_stream_ends_with_its_tls_server(lab):
         return made("Gateway", f"default/{name}", {"selector": AT_GATEWAY["matchLabels"], "servers": [server]})
 
     needs.programs("openssl")
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=door",
-                    "-addext", "subjectAltName=DNS:a.test,DNS:b.test", "-keyout", "tls.key", "-out", "tls.crt"], cwd=lab.directory, check=True, capture_output=True)
+    lab.make_certificate("tls", "/CN=door", "subjectAltName=DNS:a.test,DNS:b.test")
     secret = {**made("Secret", "istio-system/own"), "stringData": {name: pathlib.Path(lab.directory, name).read_text() for name in ("tls.crt", "tls.key")}}
     way = {"port": 8443, "tls": ssl.create_default_context(cafile=f"{lab.directory}/tls.crt")}
     with lab.applied(secret, door("b"), routes("default/both", ["a.test", "b.test"], ["a", "b"], to("site"))):

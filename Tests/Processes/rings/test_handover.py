@@ -4,13 +4,13 @@ import os
 import re
 import subprocess
 import sys
-import threading
 from pathlib import Path
 
 import login_site
 import needs
 import pytest
 from acme_lab import DIRECTORY, ZONE, Door, is_listening
+from load import Load
 from mesh import eventually
 from pages import is_shown
 from paths import ROOT
@@ -50,7 +50,7 @@ def test_the_page_moves_a_site_without_a_failed_request(door):
         temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         door.write("nginx.conf", NGINX.format(folder=folder, address=address, temporary=temporary, secure=secure))
 
-    door.spawn("application", [sys.executable, login_site.__file__, "127.0.0.1", "8000"])
+    door.spawn("application", [sys.executable, login_site.APPLICATION, "127.0.0.1", "8000"])
     configure("")
     nginx = door.spawn("nginx", ["bin/nginx", "-g", "daemon off;"])
     eventually(lambda: is_listening(address, 80) and is_listening("127.0.0.1", 8000), "nginx and the application listen", 60)
@@ -65,20 +65,16 @@ def test_the_page_moves_a_site_without_a_failed_request(door):
     assert code == 1 and f"another program holds {address}:80" in said and "mesh-node node reload" in said, said
     door.command("expose", "--remove", HOST)
 
-    servers, failures, is_over = [], [], threading.Event()
+    servers, failures = [], []
 
     def visit():
-        while not is_over.wait(0.02):
-            try:
-                reply = door.ask(f"https://{HOST}/")
-                (servers if reply.status == 200 else failures).append(reply.headers["server"])
-            except OSError as error:
-                failures.append(error)
+        try:
+            reply = door.ask(f"https://{HOST}/")
+            (servers if reply.status == 200 else failures).append(reply.headers["server"])
+        except OSError as error:
+            failures.append(error)
 
-    visitors = [threading.Thread(target=visit) for _ in range(3)]
-    for visitor in visitors:
-        visitor.start()
-    try:
+    with Load(visit, visit, visit, pause=0.02):
         for script, shown in re.findall(r"^```bash\n(.*?)^```\n(?:\n```text\n(.*?)^```)?", PAGE, re.MULTILINE | re.DOTALL):
             for written, here in [("shop.example", HOST), ("shop-example", "shop-door-test"), ("/etc/", f"{folder}/"),
                                   ("--acme letsencrypt", f"--acme {DIRECTORY} --acme-ca api.crt")]:
@@ -87,10 +83,6 @@ def test_the_page_moves_a_site_without_a_failed_request(door):
             assert not shown or is_shown(said, shown), said
         count = len(servers)
         eventually(lambda: len(servers) > count + 20, "the site is served")
-    finally:
-        is_over.set()
-        for visitor in visitors:
-            visitor.join()
     print(f"\n{len(servers)} requests, {len(failures)} failed")
     assert not failures and servers[0].startswith("nginx") and not servers[-1].startswith("nginx")
     assert nginx.wait(30) == 0 and door.shown(HOST, "n1") not in (None, old)

@@ -26,7 +26,7 @@ def mesh(mesh_node, own_host):
         mesh.echo("a1", v6(1), "--forward", "7000=a2:9000")
         mesh.echo("a2", v6(2))
         mesh.echo("a3", "::1", "--address", "::1")
-        mesh.spawn("outside", [sys.executable, "-c", ECHO, v6(OUTSIDE)])
+        mesh.spawn("outside", [sys.executable, ECHO, v6(OUTSIDE)])
         shows(lambda: through(v6(1), "a2"), AT_A2)
         yield mesh
 

@@ -30,8 +30,8 @@ def cluster(mesh_node):
     needs.xds_packages()
     with Cluster(mesh_node) as cluster:
         # A WasmPlugin is refused where no Wasmtime is installed.
-        file, wasmtime = Path(cluster.cluster_file), Path(importlib.util.find_spec("wasmtime").origin).parent
-        file.write_text(json.dumps({**json.loads(file.read_text()), "wasmtimeLibrary": str(next(wasmtime.glob("linux-*/_libwasmtime.so")))}))
+        wasmtime = Path(importlib.util.find_spec("wasmtime").origin).parent
+        cluster.configure(wasmtimeLibrary=str(next(wasmtime.glob("linux-*/_libwasmtime.so"))))
         cluster.start()
         cluster.start_bookinfo()
         yield cluster
@@ -101,7 +101,9 @@ def test_watches_follow_workloads(cluster):
     watch = cluster.api().watch("/api/v1/namespaces/default/services", "fieldSelector=metadata.name=brief")
     process = cluster.run("brief", 9098, ["sleep", "600"])
     assert next(watch)["type"] == "ADDED"
+    eventually(lambda: any(one["name"] == "brief" and one.get("address") for one in cluster.json("services")), "it has an address")
     process.terminate()
+    eventually(lambda: cluster.attempt("services", "forget", "brief").returncode == 0, "it is forgotten")
     assert any(event["type"] == "DELETED" for event in watch)
 
 

@@ -28,7 +28,7 @@ def give_addresses_to(node, hosts):
     # After a drain, one node alone votes for a moment.
     eventually(lambda: all(sorted(json.loads(hosts.said("status", "-o", "json", node=one))["consensus"]["voters"]) == list(NODES) for one in NODES),
                "the three nodes vote", PATIENCE)
-    hosts.write(ADVERTISEMENT.replace("[n1, n2]", f"[{node}]"))
+    hosts.put(ADVERTISEMENT.replace("[n1, n2]", f"[{node}]"))
     hosts.settle(node)
     hosts.said("delete", "l2advertisement", "door", "-n", "metallb-system", node="n1")
     assert set(hosts.settle(*NODES).values()) == {node}
@@ -55,7 +55,7 @@ def test_the_task_page(hosts):
     for command, shown in re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", console, re.MULTILINE):
         line = command.replace("mesh-node", hosts.program)
         shows(lambda line=line, shown=shown: is_shown(said := hosts.on("n1", "env", "no_proxy=*", "sh", "-c", line), shown) or said)
-    hosts.write(PING)
+    hosts.put(PING)
 
 
 @step
@@ -170,7 +170,7 @@ def test_a_holder_that_is_cut_off_from_its_endpoints_gives_way(hosts, timed):
 @pytest.mark.parametrize("address", [v4(101), v6(101)])
 def test_the_address_of_a_stranger_is_not_taken(hosts, address):
     add_address(address, "bridge")
-    hosts.write(DOOR.split("---")[1].replace("name: door", "name: other").replace(f'{{value: {FIRST}}}, {{value: "{SECOND}"}}', f'{{value: "{address}"}}'))
+    hosts.put(DOOR.split("---")[1].replace("name: door", "name: other").replace(f'{{value: {FIRST}}}, {{value: "{SECOND}"}}', f'{{value: "{address}"}}'))
     shows(lambda: hosts.programmed("n1", "other"), "a stranger answers for it (02:00:00:00:00:99)")
     assert hosts.programmed("n1", "other")["reason"] == "AddressNotUsable" and hosts.holders(address) == []
     ip("address", "delete", f"{address}/{64 if ':' in address else 24}", "dev", "bridge")
@@ -200,7 +200,7 @@ def test_a_worker_node_needs_a_grant_and_every_node_its_capabilities(hosts):
 
 @step
 def test_an_advertisement_chooses_the_nodes(hosts):
-    hosts.write(ADVERTISEMENT)
+    hosts.put(ADVERTISEMENT)
     hosts.settle("n1", "n2")
     shows(lambda: hosts.holdings("n1")[FIRST]["obstacles"], "n3: no L2Advertisement")
     hosts.said("delete", "l2advertisement", "door", "-n", "metallb-system", node="n1")

@@ -53,7 +53,7 @@ def cluster(program, name):
     count, gateways = CLUSTERS[name]
     with LinkHosts(program, count) as hosts:
         hosts.found(list(hosts.hosts), gateways, voters=3 if "n1" in gateways else 1)
-        hosts.write(f"{DOOR}---{PING}")
+        hosts.put(f"{DOOR}---{PING}")
         hosts.settle(*gateways)
         if "n1" not in gateways:
             hosts.end("n1")

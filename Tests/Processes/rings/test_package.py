@@ -8,7 +8,8 @@ import subprocess
 import pytest
 from mesh import eventually
 from package_hosts import NETWORK, ask, refusal, show, with_packages
-from steady_load import APPLICATION, ROUTES, Load, answers, unfinished_request
+from paths import APPS
+from steady_load import APPLICATION, ROUTES, answers, no_request_fails, unfinished_request
 
 pytestmark = pytest.mark.step
 
@@ -41,6 +42,7 @@ def hosts(mesh_node, debian_image, own_host):
             if host is not hosts[1]:
                 host.run(f"ip address add {NETWORK_6}:{number}/64 dev eth0 nodad")
             host.copy(APPLICATION, "/opt/app.py")
+            host.copy(APPS / "server.py", "/opt/server.py")
         yield hosts
 
 
@@ -155,10 +157,10 @@ def test_run_services(hosts):
 
 
 def test_upgrade_under_load(hosts):
-    with Load(GATEWAY) as load:
+    with no_request_fails(GATEWAY) as load:
         with unfinished_request(GATEWAY):
             for host in hosts:
-                load.advance()
+                load.advance(40)
                 before = show(host, "MainPID")
                 host.run("apt-get install -y --no-install-recommends /opt/2.deb")
                 assert show(host, "MainPID") != before and show(host, "NRestarts") == "0"
@@ -171,7 +173,7 @@ def test_upgrade_under_load(hosts):
 def test_reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing(hosts):
     host = hosts[1]
     stored = show(host, "NFileDescriptorStore")
-    with Load(GATEWAY):
+    with no_request_fails(GATEWAY):
         host.run("systemctl reload mesh-node; systemctl reload mesh-node")
         before = show(host, "MainPID")
         host.run("cp /etc/mesh/cluster.json /tmp; echo '}' >>/etc/mesh/cluster.json")
@@ -191,13 +193,13 @@ def test_a_killed_node_refuses_no_call(hosts):
         settle(hosts)
         kill(host)
         # Requests that a process has accepted end with it, so the load begins now.
-        with Load(GATEWAY):
+        with no_request_fails(GATEWAY):
             settle(hosts)
 
 
 def test_restart_under_load(hosts):
     for host in hosts:
-        with Load(GATEWAY):
+        with no_request_fails(GATEWAY):
             host.run("systemctl restart mesh-node")
             settle(hosts)
 
@@ -207,7 +209,7 @@ def test_a_slow_restart_under_load(hosts):
     # Longer than other nodes wait for a host that is silent.
     host.write("/run/systemd/system/mesh-node.service.d/slow.conf", "[Service]\nExecStartPre=sleep 3\n")
     host.run("systemctl daemon-reload")
-    with Load(GATEWAY):
+    with no_request_fails(GATEWAY):
         host.run("systemctl restart mesh-node")
         settle(hosts)
     host.run("rm -r /run/systemd/system/mesh-node.service.d; systemctl daemon-reload")

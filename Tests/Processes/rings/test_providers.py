@@ -37,7 +37,7 @@ def door(mesh_node, own_host):
         needs.conda_programs("gitea")
     with Door(mesh_node) as door:
         door.start()
-        door.run("web", 9001, [sys.executable, login_site.__file__, door.addresses["n2"], "9001"])
+        door.run("web", 9001, [sys.executable, login_site.APPLICATION, door.addresses["n2"], "9001"])
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=provider", "-keyout", "provider.key",
                         "-addext", f"subjectAltName=DNS:id.{ZONE}", "-out", "provider.crt"], cwd=door.directory, check=True, capture_output=True)
         authority = {"ca.crt": Path(door.directory, "provider.crt").read_text()}

@@ -42,7 +42,7 @@ def test_the_code_takes_the_defaults_that_the_help_names(mesh_node):
     named = help_pages.defaults(mesh_node, help_pages.commands_of(mesh_node))
     fallbacks, wrong = list(tree.fallbacks(ROOT)), []
     for path, option, value in fallbacks:
-        own = set(re.findall(r'Command(?: = \.init)?\(\s*"([a-z-]+)"', path.read_text()))
+        own = set(re.findall(r'Command\(\s*"([a-z-]+)"', path.read_text()))
         rows = [(command, in_seconds(default)) for _, command, default in named if default.startswith(f"--{option} ")]
         allowed = {default for command, default in rows if own.intersection(command.split())} or {default for _, default in rows}
         # A command whose own default differs still looks other objects up in the default namespace.

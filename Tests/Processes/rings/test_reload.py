@@ -21,9 +21,9 @@ import sys
 
 import needs
 import pytest
-from mesh import eventually
-from replaceable import ReplaceableMesh, has_ended, has_ipv6
-from steady_load import Load, answers, connect, failure_of_request, observed_during_reloads, unfinished_request
+from mesh import eventually, has_ended
+from replaceable import ReplaceableMesh, has_ipv6
+from steady_load import answers, connect, failure_of_request, no_request_fails, observed_during_reloads, unfinished_request
 
 
 @pytest.fixture
@@ -140,11 +140,11 @@ def test_the_kubernetes_api_refuses_no_connection_and_loses_no_object(mesh):
 
 def test_reloads_fail_no_request_and_keep_open_connections(mesh):
     gateway = mesh.addresses["n1"]
-    with Load(gateway) as load:
+    with no_request_fails(gateway) as load:
         replaced = []
         with unfinished_request(gateway):
             for node in ("n1", "n2", "n1", "n2"):
-                load.advance()
+                load.advance(40)
                 replaced.append(mesh.pid(node))
                 assert mesh.json("reload", node=node)["process"] == mesh.pid(node) != replaced[-1]
             assert not has_ended(replaced[0]) and not has_ended(replaced[1])
@@ -206,7 +206,7 @@ def test_the_drain_time_ends_the_old_process(mesh):
 def test_a_bad_cluster_file_or_program_changes_nothing(mesh):
     path, pid = pathlib.Path(mesh.cluster_file), mesh.pid("n1")
     good = json.loads(path.read_text())
-    with Load(mesh.addresses["n1"]):
+    with no_request_fails(mesh.addresses["n1"]):
         mistakes = {"no group": {"adminGroup": "no-such"}, "needs a restart": {"ports": {"mesh": 16008}}, "cannot write": {"accessLog": "a/b"}}
         for reason, change in mistakes.items():
             path.write_text(json.dumps(good | change))
@@ -224,7 +224,7 @@ def test_a_program_that_dies_after_the_handover_is_rolled_back(mesh):
     # It says that it is prepared, and ends at the first descriptor.
     program.write_text(f"#!{sys.executable}\nimport os, select\nos.write(0, bytes([1]))\nselect.select([0], [], [])\n")
     program.chmod(0o755)
-    with Load(mesh.addresses["n1"]):
+    with no_request_fails(mesh.addresses["n1"]):
         mesh.install("n1", program)
         assert "runs the previous one again" in refusal(mesh, "reload")
         mesh.install("n1", mesh.program)
@@ -236,7 +236,7 @@ def test_a_full_disk_refuses_the_reload_and_allows_a_start(mesh):
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
 
     pid = mesh.pid("n1")
-    with Load(mesh.addresses["n1"]):
+    with no_request_fails(mesh.addresses["n1"]):
         limit_files(pid, 0)
         assert re.search("runs as before.*make room", refusal(mesh, "reload"))
         assert mesh.json("status")["node"] == "n1" and mesh.pid("n1") == pid
@@ -259,10 +259,10 @@ def test_the_old_process_serves_while_no_program_starts(mesh):
         f"#!{sys.executable}\nimport os, pathlib, select\npathlib.Path({str(path)!r}).write_text({spoiled!r})\n"
         "os.write(0, bytes([1]))\nselect.select([0], [], [])\n")
     program.chmod(0o755)
-    with Load(mesh.addresses["n1"]) as load:
+    with no_request_fails(mesh.addresses["n1"]) as load:
         mesh.install("n1", program)
         assert re.search("serves its last configuration.*no group", refusal(mesh, "reload"))
-        load.advance()
+        load.advance(40)
         with contextlib.closing(http.client.HTTPConnection(mesh.addresses["n1"], 15021)) as health:
             health.request("GET", "/healthz/ready")
             assert health.getresponse().status == 503
@@ -279,7 +279,7 @@ def test_a_workload_that_does_not_return_is_dropped(mesh):
         mesh.json("reload", node="n2")
     finally:
         front.kill()
-    eventually(lambda: "front" not in [service["name"] for service in mesh.json("services")], "n1 forgets the workload", 60)
+    eventually(lambda: "front" not in [workload.get("service") for workload in mesh.json("workloads")], "n1 forgets the workload", 60)
     assert is_closed(mesh.addresses["n2"], 15100), "its outbound port is still open"
 
 
@@ -290,7 +290,7 @@ def test_a_private_network_outlasts_a_reload(without_front):
     mesh = without_front
     mesh.run_front("n2", ["--capture", "private"])
     eventually(lambda: answers(mesh.addresses["n1"]), "the gateway answers", 60)
-    with Load(mesh.addresses["n1"]):
+    with no_request_fails(mesh.addresses["n1"]):
         replaced = mesh.json("reload", node="n2")["previousProcess"]
         eventually(lambda: has_ended(replaced), "the replaced process ends", 60)
 
@@ -316,7 +316,7 @@ def test_a_node_with_ipv6_is_checked_and_reloaded(stopped):
     assert failed_checks(mesh) == ""
     assert f"n1 at {second} accepts" in mesh.command("check", node="n2")
     url, names = kubernetes_client(mesh, "n1")
-    with Load("::1"), Load(second):
+    with no_request_fails("::1"), no_request_fails(second):
         mesh.json("reload")
     assert url == "https://[::1]:15023"
     eventually(lambda: names("::1") == names(second) == "entrance", "the API answers at both addresses")

@@ -3,50 +3,25 @@
 import concurrent.futures
 import contextlib
 import http.client
-import http.server
 import json
 import pathlib
-import socketserver
 import ssl
 import subprocess
 import sys
-import threading
 
 import needs
 import pytest
 from mesh import eventually
 from objects import document, stream
 from replaceable import ReplaceableMesh
-from steady_load import Load, answers
+from server import Server
+from steady_load import answers, no_request_fails
 
 pytestmark = pytest.mark.step
 # An address of the test's network namespace that is neither loopback nor a node's: only the kernel knows that it is local.
 OWN = "192.0.2.77"
 PORT, TLS_PORT, TCP_PORTS = 8081, 8443, {"shop": 8091, "bank": 8092}
 USES = ("socket", "loopback", "own", "file", "script", "tcp")
-
-
-class Hello(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def do_GET(self):
-        self.send_response(200)
-        self.send_header("content-length", "0")
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
-
-
-@contextlib.contextmanager
-def serving(server):
-    server.daemon_threads = True
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    try:
-        yield server
-    finally:
-        server.shutdown()
-        server.server_close()
 
 
 def entry(use, namespace, address, port, protocol="HTTP"):
@@ -58,18 +33,16 @@ def entry(use, namespace, address, port, protocol="HTTP"):
 class HardeningMesh(ReplaceableMesh):
     """`shop` gets leave for all that it uses, and `bank` for nothing. Their endpoints are the same, so that pools could be shared."""
 
-    def prepare(self, stack):
+    def prepare(self):
         self.files = pathlib.Path(self.directory, "files")
-        self.port = stack.enter_context(serving(socketserver.ThreadingTCPServer(("", 0), Hello))).server_address[1]
+        self.port = self.at_end.enter_context(Server(("", 0))).port
         for namespace in ("shop", "bank"):
             (folder := self.files / namespace).mkdir(parents=True)
-            stack.enter_context(serving(socketserver.ThreadingUnixStreamServer(str(folder / "s"), Hello)))
+            self.servers.append(Server(str(folder / "s")))
             request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -keyout key -out cert"
             subprocess.run(request.split(), cwd=folder, check=True, capture_output=True)
-        file = json.loads(pathlib.Path(self.cluster_file).read_text())
         roots = [f"{self.files}/shop"]
-        file |= {"fileRoots": roots, "socketRoots": roots, "scriptNamespaces": ["shop"], "localEndpointNamespaces": ["shop"]}
-        pathlib.Path(self.cluster_file).write_text(json.dumps(file))
+        self.configure(fileRoots=roots, socketRoots=roots, scriptNamespaces=["shop"], localEndpointNamespaces=["shop"])
 
     def objects(self, namespace):
         folder = self.files / namespace
@@ -100,7 +73,7 @@ class HardeningMesh(ReplaceableMesh):
             document("TrafficExtension", "script", script, namespace),
         ]
 
-    def outcome(self, *arguments, node="n2", **options):
+    def ended(self, *arguments, node="n2", **options):
         """With all that the command says as its `stdout`."""
         return self.attempt(*arguments, node=node, stderr=subprocess.STDOUT, **options)
 
@@ -130,7 +103,7 @@ class HardeningMesh(ReplaceableMesh):
         eventually(lambda: all(map(sees_all, self.addresses)), "four healthy workloads", 60)
 
     def report(self):
-        done = self.outcome("harden", "-o", "json")
+        done = self.ended("harden", "-o", "json")
         return done.returncode, json.loads(done.stdout)
 
 
@@ -139,10 +112,9 @@ def site(mesh_node, own_network):
     needs.skip_if(own_network)
     needs.luajit()
     subprocess.run(["ip", "address", "add", f"{OWN}/32", "dev", "lo"], check=True)
-    with contextlib.ExitStack() as stack:
-        stack.callback(subprocess.run, ["ip", "address", "del", f"{OWN}/32", "dev", "lo"])
-        site = stack.enter_context(HardeningMesh(mesh_node, nodes=2))
-        site.prepare(stack)
+    with HardeningMesh(mesh_node, nodes=2) as site:
+        site.at_end.callback(subprocess.run, ["ip", "address", "del", f"{OWN}/32", "dev", "lo"])
+        site.prepare()
         site.start()
         site.run_front("n1")
         site.run_back("n2")
@@ -162,12 +134,12 @@ def test_harden_shows_what_would_stop(site):
     assert (code, report["hardened"], set(stopped)) == (79, False, entries | {"Gateway bank/uses", "TrafficExtension bank/script"})
     assert stopped["ServiceEntry bank/socket"]["remedy"] == f'"socketRoots": ["{site.files}/bank/s"]'
     assert stopped["ServiceEntry bank/own"]["nodes"] == ["n1", "n2"]
-    assert "the cluster is not hardened" in site.outcome("check").stdout
+    assert "the cluster is not hardened" in site.ended("check").stdout
 
 
 def test_a_stopped_node_keeps_the_cluster_open(site):
     site.stop_node("n2")
-    done = site.outcome("harden", "--yes", node="n1")
+    done = site.ended("harden", "--yes", node="n1")
     assert done.returncode == 1 and "nothing was changed" in done.stdout and "n2 " in done.stdout, done.stdout
     site.start_node("n2")
     site.await_workloads()
@@ -175,9 +147,9 @@ def test_a_stopped_node_keeps_the_cluster_open(site):
 
 
 def test_hardening_fails_no_request_and_stops_what_it_said(site):
-    with Load(site.addresses["n1"]), concurrent.futures.ThreadPoolExecutor() as pool:
+    with no_request_fails(site.addresses["n1"]), concurrent.futures.ThreadPoolExecutor() as pool:
         assert site.working("bank") == set(USES)
-        hardening = pool.submit(site.outcome, "harden", "--yes")
+        hardening = pool.submit(site.ended, "harden", "--yes")
         while not hardening.done():
             assert site.working("shop") == set(USES)
         assert hardening.result().returncode == 0, hardening.result().stdout
@@ -187,16 +159,16 @@ def test_hardening_fails_no_request_and_stops_what_it_said(site):
 
 def test_apply_names_the_missing_right_and_is_audited(site):
     new = stream(entry("new", "bank", "127.0.0.1", site.port))
-    done = site.outcome("apply", "--wait", "-f", "-", stdin=new)
+    done = site.ended("apply", "--wait", "-f", "-", stdin=new)
     assert done.returncode == 1 and '"localEndpointNamespaces": ["bank"]' in done.stdout, done.stdout
     logs = list(pathlib.Path(site.directory).glob(".mesh/*/mesh-audit.log"))
     eventually(lambda: any("apply ServiceEntry bank/new" in log.read_text() for log in logs), "the refusal is audited")
-    tried = site.outcome("apply", "--trial", "2m", "--trial-nodes", "n1", "-f", "-", stdin=new)
+    tried = site.ended("apply", "--trial", "2m", "--trial-nodes", "n1", "-f", "-", stdin=new)
     assert tried.returncode == 1 and '"localEndpointNamespaces": ["bank"]' in tried.stdout, tried.stdout
     # Stored objects can be applied unchanged.
     site.apply(*site.objects("bank"), node="n2")
-    assert "[MESH0040] (ServiceEntry bank/" in site.outcome("analyze", "-A").stdout
-    assert "/dev/null/not-in-fileRoots" not in site.outcome("status").stdout
+    assert "[MESH0040] (ServiceEntry bank/" in site.ended("analyze", "-A").stdout
+    assert "/dev/null/not-in-fileRoots" not in site.ended("status").stdout
 
 
 def test_a_link_does_not_lead_out_of_a_root(site):
@@ -212,5 +184,5 @@ def test_a_node_starts_hardened_and_undo_opens_it(site):
     eventually(lambda: site.works("own", "shop"), "the gateway is back", 60)
     assert site.working("bank") == set()
     site.await_workloads()
-    eventually(lambda: site.outcome("harden", "--undo").returncode == 0, "the cluster is opened")
+    eventually(lambda: site.ended("harden", "--undo").returncode == 0, "the cluster is opened")
     eventually(lambda: site.working("shop") == site.working("bank") == set(USES), "all uses work again")

@@ -2,7 +2,6 @@
 
 import base64
 import contextlib
-import http.server
 import json
 import os
 import re
@@ -10,7 +9,6 @@ import select
 import signal
 import socket
 import subprocess
-import threading
 from pathlib import Path
 
 import needs
@@ -19,6 +17,7 @@ from kubernetes_cluster import Cluster
 from kubernetes_tools import API, Program, fetch, route, routes, service
 from mesh import eventually
 from objects import document
+from server import Server
 
 ISTIO = "networking.istio.io/v1"
 DOOR_PORT = 8081
@@ -190,10 +189,9 @@ def test_a_teams_objects_do_not_make_a_node_call_its_own_host(cluster, own_netwo
     team(cluster, "calling")
     heard = []
 
-    class Recorder(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            heard.append(self.path)
-            self.send_error(404)
+    def record(request):
+        heard.append(request.path)
+        request.send_error(404)
 
     def callers(namespace, port):
         place = f"192.0.2.78:{port}/{namespace}"
@@ -210,15 +208,13 @@ def test_a_teams_objects_do_not_make_a_node_call_its_own_host(cluster, own_netwo
         return any(re.search(f"{subject}.*an address of a node", Path(cluster.directory, f"{node}.log").read_text()) for node in cluster.addresses)
 
     subprocess.run(["ip", "address", "replace", "192.0.2.78/32", "dev", "lo"], check=True)
-    with http.server.ThreadingHTTPServer(("192.0.2.78", 0), Recorder) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with Server(("192.0.2.78", 0), record, version="HTTP/1.0") as server:
         door = guarded_door("calling/calling.test", "staff/staff.test")
-        with cluster.applied(door, *callers("calling", server.server_port), *callers("staff", server.server_port)):
+        with cluster.applied(door, *callers("calling", server.port), *callers("staff", server.port)):
             eventually(lambda: {"/staff/keys", "/staff/.well-known/openid-configuration"} <= set(heard), "other namespaces call the host")
             assert not [path for path in heard if "calling" in path]
             for subject in ("key set", "SecurityPolicy calling", "Issuer calling"):
                 eventually(lambda subject=subject: is_refused(subject), f"the call of the {subject} is refused")
-        server.shutdown()
     subprocess.run(["ip", "address", "del", "192.0.2.78/32", "dev", "lo"], check=True)
 
 

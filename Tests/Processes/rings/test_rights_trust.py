@@ -47,7 +47,7 @@ class Cluster(Mesh):
         network = self.addresses["n1"].removesuffix(".1")
         self.workers = {"w1": f"{network}.11", "w2": f"{network}.12"}
 
-    def address(self, node):
+    def address_of(self, node):
         return (self.addresses | self.workers)[node]
 
     def at(self, node):
@@ -63,24 +63,22 @@ class Cluster(Mesh):
 
     def start_worker(self, node, *options):
         Path(self.directory, node).mkdir(exist_ok=True)
-        self.spawn(node, [self.program, "start", *self.at(node), *self.start_options, *options])
+        self.start_node(node, *options)
 
     def workload(self, node, namespace, name, *command):
         return [self.program, "run", *self.at(node), "-n", namespace, "--service", name, "--service-account", name, *command]
 
     def serve(self, node, namespace, name, port):
-        server = [sys.executable, "-m", "http.server", str(port), "--bind", self.address(node), "--directory", f"{self.directory}/seed"]
+        server = [sys.executable, "-m", "http.server", str(port), "--bind", self.address_of(node), "--directory", f"{self.directory}/seed"]
         self.spawn(name, self.workload(node, namespace, name, "--port", str(port), "--", *server))
 
     def caller(self, node, namespace, name):
         """Returns a function that calls a URL through the workload's outbound port, and gives the status."""
-        told = Path(self.directory, f"{name}.proxy")
-        self.spawn(name, self.workload(node, namespace, name, "--", "sh", "-c", f"echo $http_proxy >{told}; exec sleep 1000"))
-        proxy = eventually(lambda: told.exists() and told.read_text().strip(), f"{name} runs")
+        address, port = self.run_caller(name, node, "-n", namespace)
 
         def call(url, **headers):
             request = urllib.request.Request(url, headers=headers)
-            request.set_proxy(proxy.removeprefix("http://"), "http")
+            request.set_proxy(f"{address}:{port}", "http")
             try:
                 with urllib.request.urlopen(request, timeout=60) as response:
                     return response.status
@@ -97,12 +95,8 @@ class Cluster(Mesh):
 
     def certificate(self, name, *extensions, signer=None):
         """The paths of a new certificate and its key."""
-        paths = f"{self.directory}/{name}.crt", f"{self.directory}/{name}.key"
         signed = ["-CA", signer[0], "-CAkey", signer[1]] if signer else []
-        added = [word for extension in extensions for word in ("-addext", extension)]
-        subprocess.run(["openssl", "req", "-x509", "-config", "/dev/null", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", f"/CN={name}", "-out", paths[0], "-keyout", paths[1], *signed, *added], check=True, capture_output=True)
-        return paths
+        return self.make_certificate(name, f"/CN={name}", *extensions, options=["-config", "/dev/null", *signed])
 
     def signed_by(self, node, uri):
         return self.certificate(f"by-{node}", f"subjectAltName=URI:{uri}", "keyUsage=digitalSignature", "extendedKeyUsage=serverAuth,clientAuth",
@@ -117,7 +111,7 @@ class Cluster(Mesh):
         return ssl.PEM_cert_to_DER_cert(certificate)
 
     def borrowed(self, node):
-        """The values of each Secret in the file that `BorrowedSecret.file(of:)` writes."""
+        """The values of each Secret in the file that `FetchedSecret.file(of:)` writes."""
         file = io.BytesIO((self.pki(node) / "borrowed-secrets").read_bytes()[1:])
 
         def count():
@@ -137,7 +131,7 @@ class Cluster(Mesh):
         context.set_alpn_protocols(protocols)
         if identity:
             context.load_cert_chain(*identity)
-        return context.wrap_socket(socket.create_connection((self.address(node), port), timeout=10), server_hostname=name)
+        return context.wrap_socket(socket.create_connection((self.address_of(node), port), timeout=10), server_hostname=name)
 
     def edge(self):
         """The certificate that w1's gateway shows; None unless a request through it succeeds."""

@@ -32,28 +32,20 @@ def as_user(user):
 
 class Host(Mesh):
     def __init__(self, program):
-        super().__init__(program, nodes=1, gateways=())
-        self.address = self.addresses["n1"]
+        super().__init__(program, nodes=1, gateways=(), reloads=True, viewerGroup=VIEWERS)
+        self.prefixes = {"n1": as_user(NODE)}
         # The build's folder may be closed to other users.
         self.program = shutil.copy(program, self.directory)
-        self.change_file(viewerGroup=VIEWERS)
         os.mkdir(f"{self.directory}/.mesh")
         for path in (self.directory, f"{self.directory}/.mesh", f"{self.directory}/seed", self.cluster_file):
             os.chown(path, NODE, NODE)
             os.chmod(path, 0o755)
-
-    def change_file(self, **keys):
-        file = pathlib.Path(self.cluster_file)
-        file.write_text(json.dumps(json.loads(file.read_text()) | keys))
 
     def ask(self, user, *arguments, **options):
         """The exit code and all that the command says."""
         command = [*as_user(user), self.program, *arguments]
         done = subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=60, **options)
         return done.returncode, done.stdout + done.stderr
-
-    def prefix(self, _node):
-        return as_user(NODE)
 
     def launch(self, user, service, *options):
         self.spawn(service, [*as_user(user), self.program, "run", "--service", service, *options])
@@ -95,12 +87,7 @@ def host(mesh_node, own_network):
     with Host(mesh_node) as host:
         assert host.ask(NODE, "init")[0] == 0
         host.restart("n1")
-        try:
-            yield host
-        finally:
-            # After a reload, the node is no child of the test.
-            with contextlib.suppress(OSError, ValueError):
-                os.kill(int(pathlib.Path(f"{host.directory}/.mesh/n1/node.lock").read_text()), 15)
+        yield host
 
 
 def test_a_refusal_has_the_command_that_grants(host):
@@ -231,6 +218,6 @@ def test_a_reload_keeps_the_check_and_applies_the_grants(host):
     host.command("reload")
     assert " 200 " in host.call(WEB, host.web) and " 403 " in host.call(OTHER, host.web)
     assert "withdrawn" in host.ask(WEB, "withdraw", "web-v1")[1]
-    host.change_file(workloadUsers=[])
+    host.configure(workloadUsers=[])
     host.command("reload")
     assert host.processes["web"].wait(30) == 1 and "needs a grant" in host.said("web")

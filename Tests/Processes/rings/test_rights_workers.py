@@ -40,14 +40,7 @@ class WorkerMesh(Mesh):
         number = len(os.listdir(self.directory)) + 10
         self.folders[node], self.addresses[node] = f"{self.directory}/host-{number}", f"{self.network}.{number}"
         os.mkdir(self.folders[node])
-        self.resume(node, "--token", token, "--address", self.addresses[node])
-
-    def resume(self, node, *options):
-        self.spawn(node, self.command_line(node, "start", *self.start_options, *options))
-
-    def stop(self, node):
-        self.processes[node].terminate()
-        self.processes[node].wait()
+        self.start_node(node, "--token", token, "--address", self.addresses[node])
 
     def follows(self, node, leader):
         def is_following():
@@ -127,9 +120,9 @@ def test_workers_keep_their_traffic_without_control_nodes_and_over_a_restart(sit
     eventually(lambda: site.has_audited("w1", '"action":"make join tokens"', f'"uid":{os.getuid()}'), "w1 audits the user")
     for node in ("w1", "w2"):
         site.stop(node)
-        site.resume(node)
+        site.start_node(node)
     eventually(site.call, "w2 calls w1 after both have restarted")
-    site.resume("n1")
+    site.start_node("n1")
     for node in ("w1", "w2"):
         site.follows(node, "n1")
 
@@ -161,7 +154,7 @@ def test_a_worker_returns_when_no_control_node_that_it_knew_is_left(site):
     site.processes["n1"].wait()
     site.follows("n2", "n2")
     site.do("n2", "forget", "--force", "n1")
-    site.resume("w1")
+    site.start_node("w1")
     site.follows("w1", "n2")
     eventually(site.call, "w2 calls w1 again", 60)
     assert site.get("w1", "status")["consensus"]["voters"] == ["n2"]

@@ -10,8 +10,8 @@ import pytest
 from install_hosts import InstallHosts
 from mesh import eventually
 from package_hosts import ask, show
-from paths import ROOT
-from steady_load import APPLICATION, GATEWAY_PORT, ROUTES, Load, answers, unfinished_request
+from paths import APPS, ROOT
+from steady_load import APPLICATION, GATEWAY_PORT, ROUTES, answers, no_request_fails, unfinished_request
 
 pytestmark = pytest.mark.step
 UNIT = "[Service]\nUser=nobody\nExecStart=/usr/bin/python3 /opt/app.py 0.0.0.0 {}\n"
@@ -23,6 +23,7 @@ def lab(mesh_node, debian_image, own_host):
     with InstallHosts(mesh_node) as lab:
         for host in (lab.add(with_rpm=True), lab.add(with_rpm=True)):
             host.copy(APPLICATION, "/opt/app.py")
+            host.copy(APPS / "server.py", "/opt/server.py")
             for version in "12":
                 host.copy(lab.folder / version / "mesh-node.rpm", f"/opt/{version}.rpm")
         yield lab
@@ -85,9 +86,9 @@ def test_check_says_what_to_do_about_selinux(lab):
 
 def test_upgrade_under_load(lab):
     gateway = lab.hosts[0].address
-    with Load(gateway) as load, unfinished_request(gateway):
+    with no_request_fails(gateway) as load, unfinished_request(gateway):
         for host in lab.hosts:
-            load.advance()
+            load.advance(40)
             before = show(host, "MainPID")
             host.run("echo '# mine' >>/etc/default/mesh-node; rpm --upgrade /opt/2.rpm; grep mine /etc/default/mesh-node")
             assert show(host, "MainPID") != before and (show(host, "NRestarts"), show(host, "UnitFileState")) == ("0", "enabled")

@@ -11,7 +11,7 @@ import ssl
 import pytest
 from mesh import eventually
 from objects import document, mesh_config
-from site_lab import BORDER_PORT, PORTS, STRICT, Load, allow, await_end, export, laboratory, shared
+from site_lab import BORDER_PORT, PORTS, STRICT, SiteLoad, allow, await_end, export, laboratory, shared
 from site_network import inside
 
 step = pytest.mark.step
@@ -43,7 +43,7 @@ def test_a_running_cluster_takes_a_trust_domain_without_a_failed_call(lab):
     east.apply(allow("private", {"principals": ["cluster.local/ns/default/sa/client"]}),
                document("DestinationRule", "private", {"host": "private", "trafficPolicy": {"connectionPool": {"http": {"maxRequestsPerConnection": 1}}}}))
     assert "mesh-node site domain east.example" in east.refusal("site", "invite", "west")
-    with Load(lab.in_east, "private", body=b"once"):
+    with SiteLoad(lab.in_east, "private", body=b"once"):
         east.command("site", "domain", "east.example", timeout=300)
     assert "URI=spiffe://east.example/ns/default/sa/client" in answer(lab.in_east, "private")["x-forwarded-client-cert"]
     east.kill("n3")
@@ -188,7 +188,7 @@ def test_calls_go_to_the_nearest_site_that_is_healthy(lab):
     own = east.serve("reviews", "n2")
     east.apply(mesh_config({"serviceSettings": [{"settings": {"clusterLocal": False}, "hosts": ["reviews.default.svc.cluster.local"]}]}))
     assert {lab.in_east.place(host) for host in ["reviews", shared("reviews")] * 10} == {"east"}
-    with Load(lab.in_east, shared("reviews"), body=b"once"), Load(lab.in_east, "reviews", rate=10):
+    with SiteLoad(lab.in_east, shared("reviews"), body=b"once"), SiteLoad(lab.in_east, "reviews", rate=10):
         own.terminate()
         own.wait()
     assert {lab.in_east.place(host) for host in ["reviews", shared("reviews")] * 5} == {"west"}
@@ -198,7 +198,7 @@ def test_calls_go_to_the_nearest_site_that_is_healthy(lab):
 @step
 def test_a_silent_site_is_passed_over_and_named(lab):
     east, west = lab.east, lab.west
-    with Load(lab.in_east, shared("reviews"), rate=20):
+    with SiteLoad(lab.in_east, shared("reviews"), rate=20):
         west.network.is_cut = True
         east.await_borders(west, 0)
         assert lab.in_east.place(shared("reviews")) == "far"
@@ -217,7 +217,7 @@ def test_a_silent_site_is_passed_over_and_named(lab):
 @pytest.mark.parametrize("border", ["n1", "n2"])
 @pytest.mark.parametrize(("ending", "body"), [(signal.SIGKILL, None), (signal.SIGTERM, b"once")], ids=["killed", "stopped"])
 def test_one_of_two_borders_ends(lab, border, ending, body):
-    with Load(lab.in_east, shared("stock"), 20, body), Load(lab.in_west, shared("orders"), 20, body):
+    with SiteLoad(lab.in_east, shared("stock"), 20, body), SiteLoad(lab.in_west, shared("orders"), 20, body):
         lab.east.processes[border].send_signal(ending)
         lab.east.processes[border].wait()
         lab.east.restart(border)
@@ -242,7 +242,7 @@ def test_calls_move_off_a_drained_border(lab, border):
 @pytest.mark.parametrize("border", [1, 2])
 def test_a_connection_begins_as_the_line_of_one_border_goes_silent(lab, border):
     newcomer = lab.east.client(f"n{border}", "newcomer")
-    with Load(lab.east.client(f"n{border}", "steady"), shared("stock")):
+    with SiteLoad(lab.east.client(f"n{border}", "steady"), shared("stock")):
         lab.east.network.cut_addresses.add(border)
         assert newcomer.place(shared("stock")) == "west"
         lab.east.network.cut_addresses.clear()
@@ -252,7 +252,7 @@ def test_a_connection_begins_as_the_line_of_one_border_goes_silent(lab, border):
 @step
 def test_the_only_border_is_reloaded(lab):
     west = lab.west
-    with Load(lab.in_east, shared("stock"), 20, b"once"), Load(lab.in_west, shared("orders"), 20, b"once"):
+    with SiteLoad(lab.in_east, shared("stock"), 20, b"once"), SiteLoad(lab.in_west, shared("orders"), 20, b"once"):
         west.command("reload", timeout=120)
         west.processes["n1"].wait()
 

@@ -19,9 +19,8 @@ import time
 from concurrent import futures
 
 import pytest
-from mesh import eventually
-from replaceable import has_ended
-from site_lab import BORDER_PORT, PORTS, STRICT, Load, allow, await_end, export, laboratory, shared
+from mesh import eventually, has_ended
+from site_lab import BORDER_PORT, PORTS, STRICT, SiteLoad, allow, await_end, export, laboratory, shared
 from site_network import inside, shell
 
 LIFE = 20
@@ -77,9 +76,9 @@ def test_a_request_takes_one_round_trip(lab, report):
     with inside(lab.west.host("n3")):
         line = statistics.median(seconds(lambda: socket.create_connection((lab.east.network.public(1), BORDER_PORT)).close()) for _ in range(30))
     for client, target in ((lab.in_east, "west"), (lab.in_west, "east")):
-        with Load(client, shared(target), rate=10) as load:
-            load.go_on(150)
-        report(f"a request to {target}, p50, beyond the round trip of {line * 1000:.1f} ms", (statistics.median(call.seconds for call in load.calls) - line) * 1000, 5, "ms")
+        with SiteLoad(client, shared(target), rate=10) as load:
+            load.advance(150)
+        report(f"a request to {target}, p50, beyond the round trip of {line * 1000:.1f} ms", (statistics.median(call.seconds for call in load.results) - line) * 1000, 5, "ms")
 
 
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
@@ -90,7 +89,7 @@ def test_all_local_workloads_stop(lab, ending):
             return probe.connect_ex(("127.0.0.1", PORTS["reviews"])) == errno.ECONNREFUSED
 
     try:
-        with Load(lab.in_east, shared("reviews")) as load:
+        with SiteLoad(lab.in_east, shared("reviews")) as load:
             if ending == "stopped":
                 stop(lab.east, "run-reviews-n3")
             else:
@@ -98,7 +97,7 @@ def test_all_local_workloads_stop(lab, ending):
                 lab.east.kill("run-reviews-n3")
                 eventually(is_gone, "the application has ended", 60)
                 load.may_be_reset = (began, time.monotonic())
-            load.go_on(100)
+            load.advance(100)
         assert lab.in_east.place(shared("reviews")) == "west"
     finally:
         lab.east.serve("reviews", "n3")
@@ -106,13 +105,13 @@ def test_all_local_workloads_stop(lab, ending):
 
 @pytest.mark.parametrize("fault", ["is killed", "loses its line"])
 def test_one_of_two_borders_fails(lab, fault, report):
-    with Load(lab.in_east, shared("west"), 25) as there, Load(lab.in_west, shared("east"), 25) as back:
+    with SiteLoad(lab.in_east, shared("west"), 25) as there, SiteLoad(lab.in_west, shared("east"), 25) as back:
         for site, number in [(lab.east, 1), (lab.east, 2)] + [(lab.west, 1), (lab.west, 2)] * (fault == "is killed"):
             site.kill(f"n{number}") if fault == "is killed" else site.network.cut_addresses.add(number)
             time.sleep(6)
             site.restart(f"n{number}") if fault == "is killed" else site.network.cut_addresses.clear()
             settle(lab)
-    report(f"one of two borders {fault}: the slowest of {len(there.calls + back.calls)} GETs", max(there.slowest, back.slowest), 4)
+    report(f"one of two borders {fault}: the slowest of {len(there.results + back.results)} GETs", max(there.slowest, back.slowest), 4)
 
 
 @pytest.mark.parametrize("border", [1, 2])
@@ -145,7 +144,7 @@ def test_no_post_fails_while_each_border_is_replaced(lab, change, timed):
     borders = list(itertools.product((lab.east, lab.west), ("n1", "n2")))
     for site, node in borders:
         site.serve(change, node)
-    with Load(lab.in_east, shared("west"), 200, b"once") as there, Load(lab.in_west, shared("east"), 200, b"once") as back:
+    with SiteLoad(lab.in_east, shared("west"), 200, b"once") as there, SiteLoad(lab.in_west, shared("east"), 200, b"once") as back:
         for site, node in borders * turns:
             pid = site.pid(node)
             os.kill(pid, signal.SIGTERM) if change == "stopped" else site.command("reload", node=node, timeout=120)
@@ -153,11 +152,11 @@ def test_no_post_fails_while_each_border_is_replaced(lab, change, timed):
             if change == "stopped":
                 site.restart(node)
             settle(lab)
-    print(f"\n| each border is {change} {turns} times | none of {len(there.calls + back.calls)} POSTs fails | none |", flush=True)
+    print(f"\n| each border is {change} {turns} times | none of {len(there.results + back.results)} POSTs fails | none |", flush=True)
 
 
 def test_a_cut_of_three_certificate_lives(lab, report):
-    with Load(lab.in_east, shared("reviews"), 5), Load(lab.in_west, shared("reviews"), 5):
+    with SiteLoad(lab.in_east, shared("reviews"), 5), SiteLoad(lab.in_west, shared("reviews"), 5):
         lab.west.network.is_cut, end = True, time.monotonic() + 3 * LIFE
         for site in (lab.east, lab.west):
             for node in ("n1", "n2"):
@@ -249,13 +248,13 @@ def test_chaos(lab, request):
     faults = {"kill": ending(signal.SIGKILL), "stop": ending(signal.SIGTERM), "freeze": ending(signal.SIGSTOP), "cut a border": cut_border, "cut": cut,
               "reload": lambda site, node: site.command("reload", node=node, timeout=120), "replace a workload": replace_workload,
               "rotate": lambda site, node: site.command("rotate-join-secret", node=node, timeout=120)}
-    crossing = [Load(lab.in_east, shared("west"), 10).__enter__(), Load(lab.in_west, shared("east"), 10).__enter__()]
-    forbidden = Load(stranger, shared("east"), 2).__enter__()
+    crossing = [SiteLoad(lab.in_east, shared("west"), 10).__enter__(), SiteLoad(lab.in_west, shared("east"), 10).__enter__()]
+    forbidden = SiteLoad(stranger, shared("east"), 2).__enter__()
     try:
-        with Load(lab.in_east, shared("reviews"), 5) as first, Load(lab.in_west, shared("reviews"), 5) as second:
+        with SiteLoad(lab.in_east, shared("reviews"), 5) as first, SiteLoad(lab.in_west, shared("reviews"), 5) as second:
             while time.monotonic() < end:
                 name, site, node = chance.choice(sorted(faults)), chance.choice([lab.east, lab.west]), chance.choice(["n1", "n2"])
-                failed = sum(call.status != 200 for load in (*crossing, first, second) for call in load.calls)
+                failed = sum(call.status != 200 for load in (*crossing, first, second) for call in load.results)
                 print(f"{time.monotonic():.1f} {failed} calls have failed; {name}: {site.name} {node}", flush=True)
                 faults[name](site, node)
                 done[name] += 1
@@ -264,11 +263,11 @@ def test_chaos(lab, request):
     finally:
         for load in (*crossing, forbidden):
             load.stop()
-    calls = [call for load in crossing for call in load.calls if not any(call.began < over and call.began + call.seconds > began for began, over in cuts)]
-    print(f"{dict(done)}; {len(first.calls + second.calls)} calls with failover; {len(calls)} between the sites outside cuts, "
-          f"the slowest {max(call.seconds for call in calls):.1f} s; {len(forbidden.calls)} forbidden ones")
+    calls = [call for load in crossing for call in load.results if not any(call.began < over and call.began + call.seconds > began for began, over in cuts)]
+    print(f"{dict(done)}; {len(first.results + second.results)} calls with failover; {len(calls)} between the sites outside cuts, "
+          f"the slowest {max(call.seconds for call in calls):.1f} s; {len(forbidden.results)} forbidden ones")
     assert not [call for call in calls if call.status != 200]
-    assert not [call for call in forbidden.calls if call.status == 200]
+    assert not [call for call in forbidden.results if call.status == 200]
 
 
 def test_removal(lab, report):

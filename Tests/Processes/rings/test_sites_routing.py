@@ -8,7 +8,6 @@ import re
 import shutil
 import subprocess
 import sys
-import urllib.parse
 
 import needs
 import pytest
@@ -94,7 +93,7 @@ def test_the_short_name_fails_over_when_the_local_workload_fails(lab, apply, by_
           rule("hello", [{"name": subset, "labels": {"app": "hello"}}], outlierDetection=EJECTING, tls={"mode": "ISTIO_MUTUAL"},
                connectionPool={"http": {"maxRequestsPerConnection": 10}}),
           route("hello", ["mesh", "door"], host="hello", subset=subset))
-    client = Client(lab.east.host("n1"), urllib.parse.urlsplit("//10.0.0.1:8080")) if by_gateway else lab.client
+    client = Client(lab.east.host("n1"), ("10.0.0.1", 8080)) if by_gateway else lab.client
     found = places(client, "hello.default.svc.cluster.local", fails="east/n1")
     assert (found[500], found["west/n1"] + found["west/n2"]) == (2, 22)
 

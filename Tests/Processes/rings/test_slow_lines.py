@@ -19,7 +19,7 @@ import needs
 import pytest
 from mesh import eventually
 from objects import document
-from site_lab import PORTS, Load, await_end, export, laboratory, shared
+from site_lab import PORTS, SiteLoad, await_end, export, laboratory, shared
 from site_network import inside, shell
 
 SLOW = 250_000
@@ -241,7 +241,7 @@ def test_a_promotion_cuts_no_call_of_another_site(lab):
     lab.client.reaches(shared("shop"), "east")
     east.command("rollout", "start", "shop", "--to", "v2")
     stream = lab.client.tunnel(shared("shop"))
-    with Load(lab.client, shared("shop"), 50, b"once"):
+    with SiteLoad(lab.client, shared("shop"), 50, b"once"):
         east.serve("shop", "n1", ("--version", "v2"))
         east.command("rollout", "promote", "shop")
         eventually(lambda: b'"east/n1"' in lab.client.call(shared("shop"))[1], "west calls the new version", 60)

@@ -73,17 +73,6 @@ spec: {mtls: {mode: STRICT}}
 
 
 class UDPMesh(Mesh):
-    def __init__(self, program):
-        super().__init__(program, start_options=["--workers", "2"])
-        self.address = self.addresses["n1"]
-        # The processes that reloads have started.
-        self.successors = []
-
-    def __exit__(self, *error):
-        for process in self.successors:
-            os.kill(process, signal.SIGKILL)
-        super().__exit__(*error)
-
     def prefix(self, node):
         return ["prlimit", f"--nofile={DESCRIPTORS}"]
 
@@ -124,11 +113,10 @@ def question(number):
 @pytest.fixture(scope="module")
 def site(mesh_node):
     needs.programs("knotd", "dig")
-    with UDPMesh(mesh_node) as site:
+    with UDPMesh(mesh_node, start_options=["--workers", "2"], reloads=True) as site:
         site.start()
-        for name, text in (("knot.conf", KNOT.format(folder=site.directory, address=site.addresses["n2"])), ("zone", ZONE)):
-            with open(f"{site.directory}/{name}", "w") as file:
-                file.write(text)
+        site.write("knot.conf", KNOT.format(folder=site.directory, address=site.addresses["n2"]))
+        site.write("zone", ZONE)
         site.run("dns", 5353, ["knotd", "-c", f"{site.directory}/knot.conf"], options=["--address", site.addresses["n2"]])
         site.run_echo("near", "n1")
         site.run_echo("far", "n2")
@@ -297,6 +285,6 @@ def test_reload_loses_no_question(site, node):
         assert ask(steady) == b"far"
         while reloading.poll() is None:
             assert site.ask(53, question(1), seconds=30)
-        site.successors.append(json.load(reloading.stdout)["process"])
+        assert json.load(reloading.stdout)["process"]
         eventually(lambda: site.processes[node].poll() is not None, "open flows do not keep the replaced process", 60)
         assert ask(steady) == b"far" and site.dig() == "192.0.2.80"

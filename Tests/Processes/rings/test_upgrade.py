@@ -2,14 +2,13 @@
 
 import contextlib
 import json
-import pathlib
 import shutil
 import subprocess
 
 import pytest
 from mesh import Mesh, eventually
 from replaceable import ReplaceableMesh
-from steady_load import ROUTES, Load, answers
+from steady_load import ROUTES, answers, no_request_fails
 
 NODES = ("n1", "n2", "n3")
 
@@ -48,7 +47,7 @@ def test_a_node_is_upgraded(mesh_node, mesh, node):
     mesh.install(node, mesh_node)
     with contextlib.ExitStack() as loads:
         for gateway in NODES:
-            loads.enter_context(Load(mesh.addresses[gateway]))
+            loads.enter_context(no_request_fails(mesh.addresses[gateway]))
         mesh.json("reload", node=node)
         settle(mesh)
         change_through_each_node(mesh)
@@ -59,7 +58,7 @@ def test_the_upgraded_cluster_is_hardened(mesh_node, mesh):
     """The workloads are still those that the old program has started."""
     with contextlib.ExitStack() as loads:
         for address in mesh.addresses.values():
-            loads.enter_context(Load(address))
+            loads.enter_context(no_request_fails(address))
         for options in ((), ("--yes",)):
             done = harden(mesh_node, mesh, *options)
             assert done.returncode == 0, done.stdout + done.stderr
@@ -104,8 +103,7 @@ def test_the_data_and_the_backup_of_a_lone_node_open(mesh_node, last_release):
             mesh.kill("n1")
             if is_restored:
                 shutil.rmtree(f"{mesh.directory}/.mesh/n1")
-                file = pathlib.Path(mesh.cluster_file)
-                file.write_text(json.dumps(json.loads(file.read_text()) | {"cluster": "restored"}))
+                mesh.configure(cluster="restored")
                 assert not mesh.json("restore", "old.backup").get("unopenedSecrets")
             mesh.start_node("n1")
             eventually(lambda: mesh.is_ready("n1"), "the node is ready", 120)

@@ -1,18 +1,16 @@
 """Two versions among 20 nodes, which is more than keep links to all."""
 
 import contextlib
-import threading
 
 import pytest
-from fleet import APPLICATION_PORT, Application, ApplicationServer, Fleet, apply, wait_for_calls
+from fleet import APPLICATION_PORT, Fleet, apply, wait_for_calls
+from server import Server
 
 
 @pytest.fixture
 def fleet(last_release):
-    with ApplicationServer(("127.0.0.1", APPLICATION_PORT), Application) as server, contextlib.closing(Fleet(last_release, 900)) as fleet:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with Server(("127.0.0.1", APPLICATION_PORT), version="HTTP/1.0"), contextlib.closing(Fleet(last_release, 900)) as fleet:
         yield fleet
-        server.shutdown()
 
 
 def settle(fleet, started):

@@ -8,7 +8,6 @@ from __future__ import annotations
 import calendar
 import concurrent.futures
 import contextlib
-import json
 import pathlib
 import shutil
 import subprocess
@@ -22,7 +21,7 @@ import pytest
 from machines import Machines
 from mesh import Mesh, eventually
 from objects import document
-from steady_load import APPLICATION, ROUTES, Load, answers
+from steady_load import APPLICATION, ROUTES, answers, no_request_fails
 
 NODES: tuple[str, ...] = ("n1", "n2", "n3", "n4")
 # These two join by tokens, so their cluster files admit nobody.
@@ -36,9 +35,7 @@ class Lab(Mesh):
     def __init__(self, program: str, nodes: int, lifetime: int = 86400) -> None:
         super().__init__(program, nodes=nodes, gateways=NODES, start_options=("--workers", "1"))
         self.root: pathlib.Path = pathlib.Path(self.directory)
-        file = json.loads((self.root / "cluster.json").read_text())
-        file.update(certificates={"workloadSeconds": lifetime, "nodeSeconds": lifetime}, accessLog="off")
-        (self.root / "cluster.json").write_text(json.dumps(file))
+        self.configure(certificates={"workloadSeconds": lifetime, "nodeSeconds": lifetime}, accessLog="off")
         self.write_config("routes.yaml", ROUTES)
         self.machines: Machines = Machines(self)
 
@@ -46,9 +43,8 @@ class Lab(Mesh):
         file = f"{self.folder(node)}/cluster.json"
         return [self.program, *arguments, "--config", file, "--node", node]
 
-    def start_node(self, name: str, *options: str) -> subprocess.Popen:
-        disk = self.machines.with_faulty_disk(name)
-        return self.spawn(name, disk + self.command_line(name, "start", *self.start_options, *options))
+    def prefix(self, node: str) -> list[str]:
+        return self.machines.with_faulty_disk(node)
 
     def join(self, node: str, *terms: str) -> None:
         self.folder(node).mkdir()
@@ -65,10 +61,6 @@ class Lab(Mesh):
     def serve(self, node: str) -> None:
         run = self.command_line(node, "run", "--service", "front", "--port", "9001")
         self.spawn("front", [*run, "--", sys.executable, APPLICATION, self.addresses[node], "9001"])
-
-    def stop(self, name: str) -> None:
-        self.processes[name].terminate()
-        self.processes[name].wait(120)
 
     def await_calls(self, *gateways: str) -> None:
         eventually(lambda: all(answers(self.addresses[node]) for node in gateways), f"{gateways} carry calls", 120)
@@ -95,7 +87,7 @@ def voters_off(lab: Lab) -> Iterator[None]:
     lab.kill("n1", "n2")
     yield
     # The remaining hosts reboot, and stay off for longer than their certificates last.
-    lab.stop("front")
+    lab.stop("front", seconds=120)
     end = lab.last_end("n3", "n4")
     lab.kill("n3", "n4")
     await_clock(end)
@@ -133,9 +125,9 @@ def outlive(program: str, outage: Callable, minutes: float) -> None:
         lab.start()
         lab.serve("n3")
         lab.await_calls("n4")
-        with outage(lab), Load(lab.addresses["n4"]) as load:
+        with outage(lab), no_request_fails(lab.addresses["n4"]) as load:
             await_clock(max(lab.last_end("n3", "n4") + 3, time.time() + 60 * minutes))
-            load.advance()
+            load.advance(40)
             assert lab.is_ready("n3") and lab.is_ready("n4")
         eventually(has_holder_signed, "the holder of the role signs again", 120)
 
@@ -214,7 +206,7 @@ def with_worker(mesh_node):
 @pytest.mark.parametrize("files, content", [("local.db", b"rot" * 2000), ("pki/node-key.pem pki/workload*-key.pem pki/ca-cert.pem", b"")], ids=["db", "keys"])
 def test_a_node_repairs_what_it_can_get_again(with_worker, node, files, content):
     lab = with_worker
-    lab.stop(node)
+    lab.stop(node, seconds=120)
     paths = [path for pattern in files.split() for path in lab.data(node).glob(pattern)]
     for path in paths:
         path.write_bytes(content)

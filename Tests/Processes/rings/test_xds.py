@@ -12,7 +12,6 @@ import socket
 import ssl
 import subprocess
 import sys
-import threading
 
 import needs
 import pytest
@@ -23,9 +22,11 @@ import token_cases
 import xds_apps
 import xds_cases as cases
 import yaml
+from load import Load
+from mesh import has_ended
 from objects import document, mesh_config
 from paths import APPS
-from replaceable import has_ended, has_ipv6
+from replaceable import has_ipv6
 from steady_load import observed_during_reloads
 from xds_mesh import ONE_THREAD, SIDECAR, XDSMesh, becomes, request
 
@@ -484,15 +485,11 @@ def test_no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
         names = [json.loads(body)["name"] if status == 200 else f"{status} {body}" for status, _, body in answers]
         return {name.removeprefix("web-").removeprefix("echo-") for name in (*names, *call(mesh, "echo"))}
 
-    def load():
-        while not stop.wait(0.005):
-            seen.append(versions())
-
-    proxy, stop, seen = mesh.proxy("sidecar"), threading.Event(), []
-    with mesh.applied(*routes("v1")), concurrent.futures.ThreadPoolExecutor() as pool:
+    proxy = mesh.proxy("sidecar")
+    with mesh.applied(*routes("v1")):
         becomes(versions, {"v1"})
-        running = pool.submit(load)
-        try:
+        with Load(versions, pause=0.005) as load:
+            seen = load.results
             for end, version in ((subprocess.Popen.kill, "v2"), (subprocess.Popen.terminate, "v3")):
                 end(mesh.processes["n1"])
                 mesh.processes["n1"].wait()
@@ -505,9 +502,6 @@ def test_no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
             mesh.command("reload", timeout=200)
             mesh.apply(*routes("v1"))
             becomes(versions, {"v1"}, "a change after the reload", 120)
-        finally:
-            stop.set()
-            running.result()
     assert set().union(*seen) <= {"v1", "v2", "v3"}, collections.Counter(name for names in seen for name in names)
 
 
@@ -531,22 +525,15 @@ def test_no_call_fails_while_the_holder_of_each_role_dies(mesh):
                  request((mesh.envoy_gateway, 8080), "/", {"host": "web.default.svc.cluster.local", "user": user})]
         return (*(json.loads(body)["name"] if status == 200 else status for status, _, body in found), *call(mesh, "echo", metadata={"user": user}))
 
-    def load(stop):
-        seen = collections.Counter()
-        while not stop.wait(0.005):
-            seen[answers()] += 1
-        return seen
-
     proxy = mesh.proxy("sidecar")
     # The clients' own node is among the victims. What they call is on a node that lives.
     for role, victim, version in (("configuration", "n1", "v1"), ("configuration", "n2", "v3"), ("certificate-authority", "n3", "v1"),
                                   ("discovery", "n2", "v3")):
-        witness, stop, expected = "n3" if victim == "n1" else "n1", threading.Event(), (f"web-{version}",) * 2 + (f"echo-{version}",)
-        with mesh.applied(*routes(version, "nobody")), concurrent.futures.ThreadPoolExecutor() as pool:
+        witness, expected = "n3" if victim == "n1" else "n1", (f"web-{version}",) * 2 + (f"echo-{version}",)
+        with mesh.applied(*routes(version, "nobody")):
             becomes(lambda: answers("nobody"), (403, 403, "PERMISSION_DENIED"))
             becomes(answers, expected, seconds=120)
-            running = pool.submit(load, stop)
-            try:
+            with Load(answers, pause=0.005) as load:
                 becomes(lambda: (transfer(role, victim), holder(role, witness)), (victim, victim), role)
                 os.kill(pid := mesh.pid(victim), signal.SIGKILL)
                 becomes(lambda: has_ended(pid), True, f"{victim} ends")
@@ -558,9 +545,7 @@ def test_no_call_fails_while_the_holder_of_each_role_dies(mesh):
                 becomes(lambda: mesh.is_ready(victim), True, "the node is ready", 120)
                 becomes(lambda: answers(role), (403, 403, "PERMISSION_DENIED"), f"a change after the death of {victim}", 120)
                 mesh.await_workloads(but=["edge-v1", "leaving-v1"])
-            finally:
-                stop.set()
-            assert set(running.result()) == {expected}, (role, victim, running.result())
+            assert set(load.results) == {expected}, (role, victim, collections.Counter(load.results))
 
 
 def test_an_envoy_gateway_denies_requests_that_need_a_network_plugin(mesh):

@@ -16,7 +16,7 @@ extension MembershipCluster {
     { payload in signature(of: payload, key: certificate(of: name)) }
   }
 
-  public static func verify(_ signed: SignedRow, owner: NodeName, certificates: [[UInt8]]) -> Bool {
+  public static func verify(_ signed: SignedEntry, owner: NodeName, certificates: [[UInt8]]) -> Bool {
     certificates == [certificate(of: owner)]
       && signed.signature == signature(of: signed.payload, key: certificate(of: owner))
   }
@@ -25,7 +25,7 @@ extension MembershipCluster {
     let name = nodes[index].name
     change(index) { registry, now, effects in
       try registry.publish(
-        node: NodeRow(certificates: [Self.certificate(of: name)]), sign: Self.sign(as: name), at: now, into: &effects)
+        node: NodeRegistryEntry(certificates: [Self.certificate(of: name)]), sign: Self.sign(as: name), at: now, into: &effects)
     }
   }
 
@@ -34,7 +34,7 @@ extension MembershipCluster {
     let name = nodes[index].name
     change(index) { registry, now, effects in
       let label = try DNSLabel(workload)
-      let row = WorkloadRow(
+      let row = WorkloadRegistryEntry(
         name: label, namespace: try DNSLabel("default"), service: label, serviceAccount: label, address: "10.1.0.1",
         ports: [.init(name: "http", port: 9080, appProtocol: "http")], health: health)
       try registry.publish(workload: row, sign: Self.sign(as: name), at: now, into: &effects)
@@ -79,7 +79,7 @@ extension MembershipCluster {
     carryOut(effects, of: index)
   }
 
-  private mutating func saw(_ changes: [RowChange], by index: Int) {
+  private mutating func saw(_ changes: [RegistryChange], by index: Int) {
     let now = now
     meter?.saw(changes, by: index, at: now)
   }

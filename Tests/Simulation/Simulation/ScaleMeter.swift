@@ -6,7 +6,7 @@ struct ScaleMeter {
   /// What everybody is to learn.
   enum News: Hashable {
     case member(NodeName, MemberState)
-    case row(RowKey, RowVersion)
+    case row(RegistryKey, EntryVersion)
   }
 
   private(set) var datagrams = 0
@@ -41,7 +41,7 @@ struct ScaleMeter {
     if delays[index] == nil { delays[index] = now - since }
   }
 
-  mutating func saw(_ changes: [RowChange], by index: Int, at now: Instant) {
+  mutating func saw(_ changes: [RegistryChange], by index: Int, at now: Instant) {
     guard case .row(let key, let version)? = news, delays[index] == nil else { return }
     if changes.contains(where: { $0.new?.key == key && $0.new.map { $0.version >= version } == true }) {
       delays[index] = now - since

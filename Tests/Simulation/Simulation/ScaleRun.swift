@@ -63,8 +63,8 @@ public struct ScaleRun {
     let health: WorkloadHealth = generator.chance(0.5) ? .healthy : .starting
     cluster.publish(index, "w", health: health)
     guard let label = try? DNSLabel("w"), let space = try? DNSLabel("default") else { return nil }
-    let key = RowKey.workload(cluster.nodes[index].name, namespace: space, name: label)
-    return cluster.nodes[index].registry.row(key).map { .row(key, $0.version) }
+    let key = RegistryKey.workload(cluster.nodes[index].name, namespace: space, name: label)
+    return cluster.nodes[index].registry.entry(key).map { .row(key, $0.version) }
   }
 
   private mutating func observe(_ news: ScaleMeter.News?, within limit: Duration, besides index: Int) -> Spread {

@@ -6,6 +6,7 @@ public enum Programs {
   public static var bookinfo: String { directory + "/BookinfoDemo" }
   public static var rolling: String { directory + "/rolling" }
   public static var counter: String { directory + "/counter" }
+  public static var rooms: String { directory + "/rooms" }
 
   private static let directory: String = {
     var buffer = [UInt8](repeating: 0, count: 4_096)

@@ -148,6 +148,6 @@ import Testing
   }
 
   @Test func `dates are HTTP dates`() {
-    #expect(httpDate(784_111_777) == "Sun, 06 Nov 1994 08:49:37 GMT")
+    #expect(UTCTime.httpDate(seconds: 784_111_777) == "Sun, 06 Nov 1994 08:49:37 GMT")
   }
 }

@@ -14,14 +14,14 @@ private func unit(_ id: String, _ listeners: String..., change: (inout Program) 
 
 /// On the host h2, 192.0.2.12, in a mesh with 192.0.2.11.
 private func adopt(
-  _ programs: Program..., site: [String: String] = [:], wish: (inout AdoptionWishes) -> Void = { _ in },
+  _ programs: Program..., site: [String: String] = [:], wish: (inout AdoptionOptions) -> Void = { _ in },
   change: (inout HostSurvey) -> Void = { _ in }
 ) throws -> AdoptionPlan {
   var survey = HostSurvey(hostname: "h2.shop.lan", node: "h2", nodeAddress: .v4(0xC000_020C))
   survey.meshAddresses = [.v4(0xC000_020B), survey.nodeAddress]
   survey.programs = programs
   change(&survey)
-  var wishes = AdoptionWishes()
+  var wishes = AdoptionOptions()
   wish(&wishes)
   return try AdoptionPlanner(survey, wishes) { site[$0].flatMap { IPAddress($0) }.map { [$0] } ?? [] }.plan()
 }
@@ -192,7 +192,7 @@ extension AdoptionPlan {
 
   @Test func `wishes that cannot be met are refused`() throws {
     let (web, api) = (try unit("web.service", "0.0.0.0:80"), try unit("api.service", "0.0.0.0:81"))
-    let wishes: [(words: String, wish: (inout AdoptionWishes) -> Void)] = [
+    let wishes: [(words: String, wish: (inout AdoptionOptions) -> Void)] = [
       ("did you mean 'web'", { $0.except = ["wep"] }), ("no name of a service", { $0.names = ["web": "My.Web"] }),
       ("both be 'a'", { $0.names = ["web": "a", "api": "a"] }),
     ]

@@ -18,7 +18,7 @@ struct DrawnCommands {
     guard let id = ClusterID(bytes: [UInt8](repeating: 1, count: ClusterID.byteCount)), let address = ServiceAddress(host: 1)
     else { throw ByteError.malformed }
     let allocation = AddressAllocation(host: text(ControlLimits.keyFieldBytesMax), address: address)
-    let mark = SecretMark(check: bytes(SecretMark.checkBytes))
+    let mark = SecretFingerprint(check: bytes(SecretFingerprint.checkBytes))
     let secret = SecretChange(from: mark.check, check: mark.check, former: bytes(ControlLimits.formerSecretBytesMax))
     let certificate = bytes(ControlLimits.certificateBytesMax)
     let others: [ControlCommand] = [
@@ -34,7 +34,7 @@ struct DrawnCommands {
       .createToken(token()),
       .revokeToken(JoinTokenID(.max)),
       .joinByToken(TokenJoin(token: JoinTokenID(1), node: admitted(), certificate: certificate, at: 1)),
-      .setPosture(node, .active),
+      .setDesiredState(node, .active),
       .transferRole(.discovery, to: node),
       .addGossipKey(GossipKey(id: UInt8(size(2)), bytes: bytes(GossipKey.byteCount))),
       .identify(ClusterIdentity(id: id, secret: mark)),

@@ -5,13 +5,13 @@ import Testing
 @testable import Cluster
 
 @Suite struct UpdateBatchingTests {
-  private func row(of owner: String = "n2", _ health: WorkloadHealth?) throws -> Row {
+  private func row(of owner: String = "n2", _ health: WorkloadHealth?) throws -> RegistryEntry {
     let name = try DNSLabel("web")
-    let key = RowKey.workload(try NodeName(owner), namespace: name, name: name)
-    guard let health else { return Row(key: key, version: .zero, content: .tombstone(deletedAtMilliseconds: 1)) }
-    let workload = WorkloadRow(
+    let key = RegistryKey.workload(try NodeName(owner), namespace: name, name: name)
+    guard let health else { return RegistryEntry(key: key, version: .zero, content: .tombstone(deletedAtMilliseconds: 1)) }
+    let workload = WorkloadRegistryEntry(
       name: name, namespace: name, service: name, serviceAccount: name, address: "127.0.0.1", ports: [], health: health)
-    return Row(key: key, version: .zero, content: .workload(workload))
+    return RegistryEntry(key: key, version: .zero, content: .workload(workload))
   }
 
   private func member(_ state: MemberState, host: String = "127.0.0.2") throws -> Member {

@@ -77,7 +77,7 @@ struct LargeClusterTests {
   @Test func `voters, holders of roles and drained nodes stay`() throws {
     var bench = try bench(nodes: 9)
     _ = try bench.apply(grant(.discovery, "n7", 1))
-    _ = try bench.apply(.setPosture(name("n8"), .draining))
+    _ = try bench.apply(.setDesiredState(name("n8"), .draining))
     var leader = Leader(control: bench.state)
     #expect(leader.due(at: 0, live: 5, voters: [1, 2, 6]).isEmpty)
     #expect(leader.due(at: 60, live: 5, voters: [1, 2, 6]) == ["n9"])

@@ -32,7 +32,7 @@ private struct Scene {
 enum Controlled: CaseIterable {
   case releases, trials, certificates, logins, sites
 
-  private static let reach = ObjectReach(confinement: { HostConfinement() }, nodes: { AddressRule.Nodes() })
+  private static let reach = EgressAllowlist(confinement: { HostConfinement() }, nodes: { AddressRule.Nodes() })
 
   fileprivate func scene(on cluster: FakeCluster) throws -> Scene {
     switch self {
@@ -179,18 +179,18 @@ final class Counter: Sendable {
   @Test func `the controller of addresses writes its row again after a failure, and gives up its place when it leaves`()
     async throws
   {
-    let (cluster, addresses, loop, attempts) = (try FakeCluster(), MovingAddresses(), try EventLoop(name: "test"), Counter())
+    let (cluster, addresses, loop, attempts) = (try FakeCluster(), GatewayVIPs(), try EventLoop(name: "test"), Counter())
     try loop.start()
     defer { loop.stop() }
-    let (rows, sink) = AsyncStream.makeStream(of: [AddressStance].self)
-    let surroundings = AddressController.Surroundings(
+    let (rows, sink) = AsyncStream.makeStream(of: [VIPClaim].self)
+    let surroundings = VIPController.Surroundings(
       hook: nil, reasonNotReady: { nil },
       publish: { stances in
         guard attempts.increase() > 1 else { return false }
         sink.yield(stances)
         return true
       }, askWorkers: { $0() }, tell: { _ in }, acquired: { _, _, _ in })
-    let controller = AddressController(cluster: cluster, addresses: addresses, loop: loop, in: surroundings)
+    let controller = VIPController(cluster: cluster, addresses: addresses, loop: loop, in: surroundings)
     // No interface has a subnet for this address, so the host is left as it is.
     let address = try #require(IPAddress("203.0.113.77"))
     let listener = ProxyListener(.gateway(port: 80), on: .ip(address, port: 80))

@@ -44,7 +44,9 @@ import Transport
     let bodies = Mutex<[[UInt8]?]>([])
     let old = FloatingClaims.body(since: 7)
     try cluster.apply(Self.ranges("10.0.0.0/24"))
-    try cluster.inherit([(RowKey(owner: cluster.local.name, kind: .floatingAddress, namespace: "", name: "10.0.0.100"), old)])
+    try cluster.inherit([
+      (RegistryKey(owner: cluster.local.name, kind: .floatingAddress, namespace: "", name: "10.0.0.100"), old)
+    ])
     let controller = FloatingAddressController(cluster: cluster) {
       ["10.0.0.100"]
     } publish: { changes in

@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct PathReadingTests {
   private func readings(_ path: String) -> Set<String> {
-    Set(PathReadings(of: Array(path.utf8)).paths.map { String(decoding: $0, as: UTF8.self) })
+    Set(PathVariants(of: Array(path.utf8)).paths.map { String(decoding: $0, as: UTF8.self) })
   }
 
   @Test(arguments: ["/", "/a/b.c", "/caf%C3%A9", "/a%20b", "/.well-known/a", "/a..b", "/50%"])
@@ -20,7 +20,7 @@ import Testing
   }
 
   @Test func `a path with very many readings is given up`() {
-    let readings = PathReadings(of: Array(("/%" + String(repeating: "25", count: 200) + "2f").utf8))
+    let readings = PathVariants(of: Array(("/%" + String(repeating: "25", count: 200) + "2f").utf8))
     #expect(!readings.isComplete && readings.climbs && readings.paths.count == 64)
   }
 }

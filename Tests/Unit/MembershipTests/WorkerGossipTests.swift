@@ -98,10 +98,10 @@ import Testing
     var effects: [Registry.Effect] = []
     let sign = MembershipCluster.sign(as: worker)
     try own.publish(
-      node: NodeRow(certificates: [MembershipCluster.certificate(of: worker)]), sign: sign, at: .zero, into: &effects)
+      node: NodeRegistryEntry(certificates: [MembershipCluster.certificate(of: worker)]), sign: sign, at: .zero, into: &effects)
     for (namespace, account) in [("shop", "cart"), ("shop", "till"), ("bank", "cart")] {
       let name = try DNSLabel(account)
-      let row = WorkloadRow(
+      let row = WorkloadRegistryEntry(
         name: name, namespace: try DNSLabel(namespace), service: name, serviceAccount: name, address: "10.0.0.1", ports: [],
         health: .healthy)
       try own.publish(workload: row, sign: sign, at: .zero, into: &effects)
@@ -115,7 +115,7 @@ import Testing
       _ = other.classify(NodeClasses(controlNodes: [other.owner], workerNodes: workers))
       let changed = (other.keysChanged(since: mark) ?? []).sorted().compactMap { other.workload($0, live: []) }
       #expect(changed == other.workloads(live: []))
-      return changed.map { "\($0.row.namespace)/\($0.row.name) \($0.row.address)" }
+      return changed.map { "\($0.entry.namespace)/\($0.entry.name) \($0.entry.address)" }
     }
     #expect(shown(["shop/cart"]) == ["shop/cart 10.0.0.7"])
     #expect(shown(["shop"]) == ["shop/cart 10.0.0.7", "shop/till 10.0.0.7"])

@@ -13,10 +13,10 @@ import Testing
     let (local, other, name) = (try NodeName("n1"), try NodeName("n2"), try DNSLabel("edge"))
     var remote = Registry(owner: other, incarnation: 1, seed: 1, at: .zero)
     remote.peersChanged([local], at: .zero)
-    var node = NodeRow(certificates: [[1]])
+    var node = NodeRegistryEntry(certificates: [[1]])
     node.authorities = AuthorityUse()
     node.unreachableFrom = isBehindNAT ? [local] : []
-    let gateway = WorkloadRow(
+    let gateway = WorkloadRegistryEntry(
       name: name, namespace: name, service: name, serviceAccount: name, address: "10.0.0.2", ports: [], health: .healthy,
       isGateway: true)
     var effects: [Registry.Effect] = []

@@ -37,7 +37,7 @@ import Testing
       }
       return Self.names(paths.map { "`\($0)`" }.joined()).filter { $0.first?.isLowercase == true }
     }
-    var callsKept: Bool { cells[1].contains("kept") }
+    var callsKept: Bool { cells[1].contains("not enforced") }
   }
 
   /// The kinds of each section of the page. WorkloadGroups act through `run --group`, which WorkloadProbeTests shows.
@@ -78,7 +78,7 @@ import Testing
         row.cells[0].hasPrefix(field.kind) && !row.cells[0].contains("`")
           || !Row.names(row.cells[0] + row.cells[1]).isDisjoint(with: field.names + [field.kind])
       }
-      #expect(isCalledKept, "\(field.text) is reported, and docs/reference/fields.md does not call it kept")
+      #expect(isCalledKept, "\(field.text) is reported, and docs/reference/fields.md does not say 'not enforced'")
     }
     for exemption in exempt where !outcomes.contains(where: { isCovered($0.key, by: exemption) && $0.value == .silent }) {
       Issue.record("docs/reference/fields.md lists \(exemption) as without an effect, and the scenes do not show that")

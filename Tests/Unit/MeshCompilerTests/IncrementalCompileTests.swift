@@ -34,12 +34,41 @@ import Testing
       compiler.put(workload)
     }
 
+    /// The clusters of undeclared ports that the full compilations have made so far.
+    private var undeclared: [ClusterInput] = []
+
     func full(_ settings: MeshSettings) -> (snapshot: MeshSnapshot, findings: [Finding]) {
+      var compiler = fresh(settings)
+      return compiler.compile(revision: revision, registryVersion: 1)
+    }
+
+    /// A cluster of an undeclared port outlives its route, for as long as a client could be routed to it.
+    mutating func fullWithEarlierPorts(_ settings: MeshSettings) -> (snapshot: MeshSnapshot, findings: [Finding]) {
+      var compiler = fresh(settings)
+      var result = compiler.compile(revision: revision, registryVersion: 1)
+      let unrouted = undeclared.filter { compiler.pool.byKey[$0.key] == nil }
+      for old in unrouted {
+        guard let service = compiler.pool.catalog.index(of: old.key.service),
+          compiler.pool.catalog.entries[service].service.hasOtherPorts
+        else { continue }
+        _ = compiler.pool.add(.init(key: old.key, rule: old.rule, client: old.client, service: service))
+      }
+      if !unrouted.isEmpty {
+        compiler.routes = CompiledRoutes()
+        result = compiler.compile(revision: revision, registryVersion: 1)
+      }
+      undeclared = compiler.pool.inputs.compactMap(\.self).filter { input in
+        !input.key.isUDP && !input.entry.service.routedPorts.contains { $0.number == input.key.port }
+      }
+      return result
+    }
+
+    private func fresh(_ settings: MeshSettings) -> SnapshotCompiler {
       var compiler = SnapshotCompiler(settings: settings)
       compiler.use(allocated: allocated)
       compiler.replace(objects: objects.values.sorted { $0.key < $1.key })
       compiler.replace(workloads: workloads.values.sorted { $0.key < $1.key })
-      return compiler.compile(revision: revision, registryVersion: 1)
+      return compiler
     }
   }
 
@@ -162,14 +191,16 @@ import Testing
     for step in 0..<50 {
       var changes = ""
       for _ in 0...(objects.random.below(4) == 0 ? 2 : 0) { changes += try change(&state, &compiler, &objects) }
-      if let host = last?.hostsAwaitingAddress.min(), state.allocated[host] == nil, objects.random.below(3) == 0 {
-        let address = "240.240.0.\(state.allocated.count + 1)"
+      if let host = last?.hostsAwaitingAddress.min(by: { $0.reversed().lexicographicallyPrecedes($1.reversed()) }),
+        state.allocated[host] == nil, objects.random.below(3) == 0
+      {
+        let address = "240.240.0.\(step + 1)"
         state.allocated[host] = address
         compiler.use(allocated: [host: address])
         changes += "\(host) at \(address)"
       }
       let (snapshot, findings) = compiler.compile(revision: state.revision, registryVersion: 1)
-      let expected = state.full(settings)
+      let expected = state.fullWithEarlierPorts(settings)
       let (lines, wanted) = (Rendering(snapshot).lines, Rendering(expected.snapshot).lines)
       if lines != wanted || Set(findings) != Set(expected.findings) {
         let other = lines.filter { !wanted.contains($0) } + ["but"] + wanted.filter { !lines.contains($0) }
@@ -179,6 +210,48 @@ import Testing
       if let last { checkChanges(from: last, to: snapshot) }
       call(snapshot, &objects.random)
       last = snapshot
+    }
+  }
+
+  @Test func `a gateway compiles only the changed HTTPRoute, and all of them when their backend changes`() throws {
+    let settings = try Fixture.settings()
+    var compiler = SnapshotCompiler(settings: settings)
+    var state = State()
+    func object(_ kind: String, _ name: String, _ spec: String) -> String {
+      "{apiVersion: gateway.networking.k8s.io/v1, kind: \(kind), metadata: {name: \(name)}, spec: {\(spec)}}"
+    }
+    func route(_ name: String, _ path: String) -> String {
+      let rule = "{matches: [{path: {value: \(path)}}], backendRefs: [{name: web, port: 80}]}"
+      return object("HTTPRoute", name, "parentRefs: [{name: door}], rules: [\(rule)]")
+    }
+    func queries(after text: String) throws -> Int {
+      try state.put(text, &compiler)
+      let snapshot = compiler.compile(revision: state.revision, registryVersion: 1).snapshot
+      #expect(Rendering(snapshot).lines == Rendering(state.full(settings).snapshot).lines, "\(text)")
+      return compiler.work.destinationQueries
+    }
+    let labels = GatewayDefinition.nodeDefault.publishedLabels
+    state.put(try Fixture.workload(nil, namespace: "istio-system", labels: labels, isGateway: true), &compiler)
+    try state.put(
+      object("Gateway", "door", "gatewayClassName: istio, listeners: [{name: http, port: 8080, protocol: HTTP}]"), &compiler)
+    for number in 0..<5 { try state.put(route("r\(number)", "/\(number)"), &compiler) }
+    for port in [80, 81, 80] { _ = try queries(after: Fixture.object("Service", "web", spec: "ports: [{port: \(port)}]")) }
+    #expect(try queries(after: route("r2", "/longer")) == 1)
+    #expect(try queries(after: route("new", "/1")) == 1)
+    #expect(try queries(after: Fixture.object("DestinationRule", "web", spec: "host: web")) >= 6)
+  }
+
+  @Test func `the clusters of a deleted Service go before its address does`() throws {
+    let host = "db.default.svc.cluster.local"
+    let service = Fixture.changeSet("{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {ports: [{port: 5432}]}}")
+      .objects
+    var compiler = SnapshotCompiler(settings: try Fixture.settings())
+    compiler.replace(workloads: [try Fixture.workload("client")])
+    compiler.use(allocated: [host: "240.240.0.1"])
+    for objects in [service, []] {
+      compiler.replace(objects: objects.map { StoredObject($0, created: 1) })
+      let clusters = compiler.compile(revision: 1, registryVersion: 1).snapshot.clusters
+      #expect(clusters.count { $0.name == "outbound|5432||\(host)" } == objects.count)
     }
   }
 

@@ -46,7 +46,12 @@ import Testing
     input.guardFacts = LiveGuardFacts(try settings(), created: stored(text).map { ($0.key, $0.created) })
     input.add(ConfigSource(name: "", bytes: Array(DrawnRoutes.object("Service", "run", "b", "ports: [{port: 80}]").utf8)))
     input.add(ConfigSource(name: "test.yaml", bytes: Array(text.utf8)))
-    return Analyzer.all.filter { $0.scope == .configuration }.flatMap { $0.findings(in: input) }
+    for (number, workload) in try Self.workloads().enumerated() {
+      let labels = YAMLNode.map(workload.labels.map { ($0.key, .text($0.value)) })
+      input.addPod("pod-\(number)", in: workload.namespace, .map([("metadata", .map([("labels", labels)]))]), source: "")
+    }
+    let others = ["routes.Destinations", "sidecar.SelectorAnalyzer"]
+    return Analyzer.all.filter { $0.scope == .configuration || others.contains($0.name) }.flatMap { $0.findings(in: input) }
   }
 
   private func stored(_ text: String) -> [StoredObject] {
@@ -264,7 +269,7 @@ import Testing
   @Test func `a label is checked only against the routes that need its namespace`() throws {
     let state = stored(DrawnRoutes.mesh(DrawnRoutes.selectors) + Self.scattered)
     let plan = Plan(applying: Fixture.changeSet(DrawnRoutes.hiding("target")), to: state, settings: try settings())
-    #expect(try BrokenRoutes(plan.changes, before: ConfigurationIndex(state), settings()).routes.map(\.name) == ["all"])
+    #expect(try BrokenReferences(plan.changes, before: ConfigurationIndex(state), settings()).routes.map(\.name) == ["all"])
   }
 
   @Test func `the hosts that selectors hide are listed with their namespaces`() throws {

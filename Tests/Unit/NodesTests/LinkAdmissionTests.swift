@@ -13,7 +13,7 @@ import Transport
     let known = ControlCommand.addTrustAnchor(node: try NodeName("n1"), certificate: [1])
     _ = try state.apply(LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(known.encoded())))
     if let gone {
-      let command = ControlCommand.setPosture(try NodeName(gone), .gone)
+      let command = ControlCommand.setDesiredState(try NodeName(gone), .gone)
       _ = try state.apply(LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(command.encoded())))
     }
     let admission = LinkAdmission(listed: [try NodeName("n1"), try NodeName("n2")], control: state)

@@ -26,12 +26,12 @@ func service(_ name: String, workloads: Int = 1) throws -> ExportedService {
     SiteRecord(name: try DNSLabel(name), relation: relation, trustDomain: "\(name).example")
   }
 
-  private func names(in rows: BorderRows, of site: String) -> Set<String> {
+  private func names(in rows: BorderEntries, of site: String) -> Set<String> {
     Set(rows.rows.compactMap { if $0.site == site, case .service(let service) = $1 { service.name } else { nil } })
   }
 
   @Test func `an export beyond the limits is named, and displaces none that comes before it`() throws {
-    let old = try (0..<NewsLimits.site.services).map { try service("old-\($0)") }
+    let old = try (0..<AdvertisementLimits.site.services).map { try service("old-\($0)") }
     var full = news(old)
     #expect(
       try full.export(old + [service("a")], within: .site) == ["shop/a is not exported: the limit is 500 services in 512 KiB"])
@@ -52,17 +52,17 @@ func service(_ name: String, workloads: Int = 1) throws -> ExportedService {
   }
 
   @Test func `a large service takes several rows, and comes out whole`() throws {
-    var rows = BorderRows()
+    var rows = BorderEntries()
     let (large, west) = (try service("large", workloads: 3000), try site("west"))
     rows.set(LinkStatus(), news: news([large]), of: west)
     #expect(rows.rows.count > 3 && rows.rows.values.allSatisfy { $0.bytes.count < 16_000 })
     let report = SiteView.Report(
-      of: try NodeName("n1"), isLive: true, rows: Array(try BorderRows(saved: rows.saved(atMilliseconds: 1)).rows.values))
+      of: try NodeName("n1"), isLive: true, rows: Array(try BorderEntries(saved: rows.saved(atMilliseconds: 1)).rows.values))
     #expect(Set(SiteView(west, [report], after: nil, atMilliseconds: 0).services.flatMap(\.workloads)) == Set(large.workloads))
   }
 
   @Test func `a site that finds the border full is named, and imported once there is room`() throws {
-    var rows = BorderRows()
+    var rows = BorderEntries()
     let (many, late) = (news(try (0..<500).map { try service("s\($0)") }), try site("c"))
     for name in ["a", "b", "c"] { rows.set(LinkStatus(), news: many, of: try site(name)) }
     #expect(["a", "b", "c"].map { names(in: rows, of: $0).count } == [500, 500, 0])
@@ -73,7 +73,7 @@ func service(_ name: String, workloads: Int = 1) throws -> ExportedService {
   }
 
   @Test func `of a guest only the invited services count, whatever it tells`() throws {
-    var (rows, guest) = (BorderRows(), try site("anna", .guest))
+    var (rows, guest) = (BorderEntries(), try site("anna", .guest))
     guest.guestExports = ["shop/draft"]
     rows.set(LinkStatus(), news: news([try service("draft"), try service("payments")]), of: guest)
     #expect(names(in: rows, of: "anna") == ["draft"])

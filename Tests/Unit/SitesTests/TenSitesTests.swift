@@ -13,7 +13,7 @@ private struct TenSites {
     let record: SiteRecord
     var compiler: SnapshotCompiler
     var news = SiteAdvertisement()
-    var rows = BorderRows()
+    var rows = BorderEntries()
   }
 
   /// One end of a line.

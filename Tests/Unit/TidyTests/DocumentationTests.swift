@@ -174,7 +174,7 @@ import Testing
     let text = files.map { $0.lines.joined(separator: "\n") }.joined(separator: "\n")
     return (
       // The list of commands is none of the list.
-      Set(text.matches(of: /(?:Command|Command = \.init|Alias)\(\s*"([a-z-]+)"/).map(\.output.1)).union(["help"]),
+      Set(text.matches(of: /(?:Command|Alias)\(\s*(?:name: )?"([a-z-]+)"/).map(\.output.1)).union(["help"]),
       Set(text.matches(of: /\.(?:value|flag)\(\s*"([a-z-]+)"/).map(\.output.1))
     )
   }()

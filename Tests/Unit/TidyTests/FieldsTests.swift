@@ -44,7 +44,7 @@ import Testing
     for (title, names) in Self.kept {
       let section = try #require(sections.first { $0.hasPrefix("\(title)\n") }, "no section \(title)")
       let rows = section.split(separator: "\n").filter { $0.hasPrefix("|") }
-      let keptRows = rows.filter { $0.split(separator: "|").dropFirst().first?.contains("kept") == true }
+      let keptRows = rows.filter { $0.split(separator: "|").dropFirst().first?.contains("not enforced") == true }
       for name in names {
         #expect(
           keptRows.contains { $0.contains("\(name)`") || $0.contains("`\(name)") }, "\(title) does not say that \(name) is kept"

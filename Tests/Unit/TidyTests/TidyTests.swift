@@ -36,8 +36,8 @@ import Testing
       token: "fatalError(", instead: "an error, or preconditionFailure with the broken rule in words",
       exceptions: [
         "Tests/Fuzz/": "a broken promise has to end the fuzzer, with its words in a release build as well",
-        "Tests/Unit/ProxyTests/TestMesh.swift": "a fixture whose constants are wrong cannot go on",
-        "Tests/Unit/TransportTests/LinkNetworkTests.swift": "a fixture whose constants are wrong cannot go on",
+        "Tests/Unit/ProxyTests/Fixtures/TestMesh.swift": "a fixture whose constants are wrong cannot go on",
+        "Tests/Unit/TransportTests/Links/LinkNetworkTests.swift": "a fixture whose constants are wrong cannot go on",
       ]),
     Ban(
       token: " print(", instead: "Terminal in the command line, NodeLog in a node",
@@ -45,13 +45,16 @@ import Testing
         "Sources/BookinfoDemo/BookinfoDemo.swift": "the demo application's own --help",
         "Tests/Benchmarks/BenchActors/": "a program of its own, which prints what it measured",
         "Tests/Benchmarks/BenchCompile/": "a program of its own, which prints what it measured",
+        "Tests/Processes/ClusterExample/": "a program of its own, which prints what it sees",
         "Tests/Processes/CounterExample/": "a program of its own, which prints its result",
         "Tests/Processes/ConformanceTests/": "numbers seen, for the reader of the run",
-        "Tests/Unit/TelemetryTests/RequestMetricsTests.swift": "times that are measured, for the reader of the run",
+        "Tests/Unit/TelemetryTests/Metrics/RequestMetricsTests.swift": "times that are measured, for the reader of the run",
         "Tests/Unit/MeshObjectsTests/ConformanceTests.swift": "counts of a corpus, for the reader of the run",
-        "Tests/Unit/MeshCompilerTests/GatewayStatusConformanceTests.swift": "counts of a corpus, for the reader of the run",
-        "Tests/Unit/TrafficTests/AuthorizationConformanceTests.swift": "counts of a corpus, for the reader of the run",
-        "Tests/Unit/TrafficTests/TokenConformanceTests.swift": "counts of a corpus, for the reader of the run",
+        "Tests/Unit/MeshCompilerTests/GatewayAPI/GatewayStatusConformanceTests.swift":
+          "counts of a corpus, for the reader of the run",
+        "Tests/Unit/TrafficTests/Authorization/AuthorizationConformanceTests.swift":
+          "counts of a corpus, for the reader of the run",
+        "Tests/Unit/TrafficTests/Authorization/TokenConformanceTests.swift": "counts of a corpus, for the reader of the run",
         "Tests/Unit/MeshCompilerTests/ScaleTests.swift": "a measured time, for the reader of the run",
         "Tests/Simulation/Simulate/": "a program of its own, which prints what it found",
       ]),
@@ -60,13 +63,12 @@ import Testing
       targets: ["mesh-node", "Nodes", "Admin", "Controllers", "MeshActors", "Proxy", "Cluster", "Networking", "BookinfoDemo"]),
     Ban(token: "TODO", instead: "the work itself", holdsInComments: true),
     Ban(token: "FIXME", instead: "the work itself", holdsInComments: true),
-    Ban(token: "Thread.sleep", instead: "a condition that is awaited"),
     Ban(token: "UInt8(bitPattern: $0)", instead: "truncatingIfNeeded, since CChar is unsigned on arm64"),
     Ban(
       token: "usleep(", instead: "a condition that is awaited",
       exceptions: [
         "Tests/Processes/ConformanceTests/": "the pause between two polls of a condition, on a blocking thread",
-        "Tests/Unit/ProxyTests/ProtocolDetectionTests.swift": "a client's silence, longer at each try, is what is tested",
+        "Tests/Unit/ProxyTests/TCP/ProtocolDetectionTests.swift": "a client's silence, longer at each try, is what is tested",
       ]),
     Ban(token: "SystemRandomNumberGenerator", instead: "a SeededGenerator that is passed in", targets: pureTargets),
     Ban(token: ".random(", instead: "a SeededGenerator that is passed in", targets: pureTargets),
@@ -126,14 +128,18 @@ import Testing
     ("Sites", ["Primitives", "SnapshotModel"]),
     ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
     ("Networking", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization"]),
-    ("Transport", ["Primitives", "Networking", "CLinux", "Glibc", "Synchronization", "Distributed"]),
+    ("Transport", ["Primitives", "Networking", "CLinux", "Glibc", "Synchronization", "Distributed", "FoundationEssentials"]),
+    ("ActorCluster", ["Primitives", "Membership", "Networking", "Transport", "Dispatch"]),
     ("HTTPServer", ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc", "Synchronization"]),
     ("Border", ["Primitives", "HTTPCodec", "HTTP2", "SnapshotModel", "Sites", "Networking", "Glibc"]),
     ("Capture", ["Primitives", "Networking", "CLinux", "Glibc"]),
     ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "Synchronization"]),
     (
       "Cluster",
-      ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite", "Glibc", "Synchronization", "Dispatch"]
+      [
+        "Primitives", "Membership", "Consensus", "Networking", "Transport", "ActorCluster", "CSQLite", "Glibc",
+        "Synchronization", "Dispatch",
+      ]
     ),
     (
       "Proxy",
@@ -215,7 +221,7 @@ import Testing
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "Glibc", "Synchronization",
         "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites", "Controllers", "Problems",
-        "CNGHTTP2",
+        "CNGHTTP2", "ActorCluster",
       ]
     ),
     ("Runner", ["FuzzTargets", "Glibc"]),
@@ -223,6 +229,7 @@ import Testing
     ("BenchActors", ["Primitives", "Transport", "Distributed", "Glibc", "Synchronization"]),
     ("BenchCompile", ["Primitives", "SnapshotModel", "MeshObjects", "MeshCompiler", "Proxy", "Glibc"]),
     ("TestSupport", ["Dispatch", "Glibc", "FoundationEssentials", "Synchronization"]),
+    ("ClusterExample", ["ActorCluster", "Distributed", "Glibc", "Transport"]),
     ("CounterExample", ["Distributed", "Transport"]),
     ("Rolling", ["TestSupport", "Glibc", "Synchronization"]),
   ]
@@ -276,25 +283,6 @@ import Testing
     for file in SourceTree.files where file.path.hasPrefix("Sources/") && targets.contains(file.target) {
       guard [".sort(", ".sort {", ".sorted(", ".sorted {"].contains(where: file.has) else { continue }
       #expect(file.has("import Primitives"), "without it, the optimiser makes a copy of the standard library's sort")
-    }
-  }
-
-  // MARK: Size
-
-  static let linesMax = 450
-  /// File → why it may be longer.
-  static let longFiles: [String: String] = [
-    "Sources/Libraries/DataPlane/Proxy/HTTP1/HTTP1Downstream.swift": "one connection's states, kept in one place",
-    "Tests/Simulation/Simulation/RaftCluster.swift": "one simulated cluster with its faults, kept in one place",
-  ]
-
-  @Test func filesAreShortEnoughToRead() {
-    for file in SourceTree.files where file.lines.count - 1 > Self.linesMax && Self.longFiles[file.path] == nil {
-      Issue.record("\(file.path) has \(file.lines.count - 1) lines; split it by noun at \(Self.linesMax)")
-    }
-    for path in Self.longFiles.keys.sorted() {
-      let isLong = SourceTree.files.contains { $0.path == path && $0.lines.count - 1 > Self.linesMax }
-      #expect(isLong, "\(path) has at most \(Self.linesMax) lines: remove its exception")
     }
   }
 

@@ -1,4 +1,3 @@
-import Glibc
 import Testing
 
 /// Declarations that nothing in Sources uses. Found by words, so a name that something else has as well hides one.
@@ -25,6 +24,8 @@ import Testing
   /// Name → why it stays.
   static let exceptions: [String: String] = [
     "watchTermination": "for users of the library Transport",
+    "makeActor": "for users of the library Transport",
+    "memberUpdates": "for users of the library ActorCluster",
     "unwatchTermination": "for users of the library Transport",
   ]
 
@@ -60,11 +61,8 @@ import Testing
     var counts: [Substring: Int] = [:]
     let separators = String(decoding: (1...127).filter { !isPartOfName($0) }, as: UTF8.self)
     for file in files {
-      var text = Array(file.code.map(\.text).joined(separator: " ").utf8CString)
-      text.withUnsafeMutableBufferPointer { characters in
-        var rest = characters.baseAddress
-        while let word = strtok_r(nil, separators, &rest) { counts[Substring(String(cString: word)), default: 0] += 1 }
-      }
+      let text = Array(file.code.map(\.text).joined(separator: " ").utf8)
+      for word in pieces(of: text, between: separators) where !word.isEmpty { counts[word, default: 0] += 1 }
     }
     return counts
   }

@@ -10,8 +10,8 @@ import Testing
 
   /// The files that open connections for calls, each with the file that admits those calls first.
   static let callers = [
-    "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange+Connecting.swift":
-      "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange+Workload.swift",
+    "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange.swift":
+      "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange.swift",
     "Sources/Libraries/DataPlane/Proxy/Upstream/ServiceCalls/ClusterCall.swift":
       "Sources/Libraries/DataPlane/Proxy/Upstream/ServiceCalls/ClusterCall.swift",
     "Sources/Libraries/DataPlane/Proxy/TCP/TCPForwarding.swift":

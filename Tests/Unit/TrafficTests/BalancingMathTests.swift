@@ -39,15 +39,15 @@ import Testing
 
   // MARK: Maglev, NSDI 2016
 
-  private func keys(_ count: Int) -> [UInt64] { (1...UInt64(count)).map { StableHash.mix($0) } }
+  private func keys(_ count: Int) -> [UInt64] { (1...UInt64(count)).map { splitMix64($0) } }
   private func ones(_ count: Int) -> [UInt32] { Array(repeating: 1, count: count) }
 
   /// The paper's pseudocode (3.4), with whole permutations.
   private func twin(_ keys: [UInt64], size: Int) -> [UInt32] {
     let order = keys.indices.sorted { keys[$0] < keys[$1] }
     let permutations = keys.map { key in
-      let offset = Int(StableHash.mix(key) % UInt64(size))
-      let skip = Int(StableHash.mix(key ^ 0x6D61_676C_6576) % UInt64(size - 1)) + 1
+      let offset = Int(splitMix64(key) % UInt64(size))
+      let skip = Int(splitMix64(key ^ 0x6D61_676C_6576) % UInt64(size - 1)) + 1
       return (0..<size).map { (offset + $0 * skip) % size }
     }
     var next = keys.map { _ in 0 }

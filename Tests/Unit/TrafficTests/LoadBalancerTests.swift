@@ -17,7 +17,7 @@ private func picks(
   }
 }
 
-private func ticket(_ balancer: LoadBalancer, _ index: Int, now: Instant = start) -> HostTicket? {
+private func ticket(_ balancer: LoadBalancer, _ index: Int, now: Instant = start) -> PickResult? {
   var random = SeededGenerator(seed: 1)
   for _ in 0..<1000 {
     if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: now, random: &random), ticket.index == index {

@@ -10,7 +10,7 @@ private let start = Instant.seconds(1000)
 /// A balancer of `count` endpoints with a ticket for each.
 private struct Bench {
   let balancer: LoadBalancer
-  var tickets: [HostTicket] = []
+  var tickets: [PickResult] = []
 
   init(_ count: Int, _ policy: OutlierPolicy) {
     balancer = LoadBalancer(cluster((1...UInt64(count)).map { endpoint($0) }, .roundRobin, outliers: policy), now: start)

@@ -24,7 +24,7 @@ private struct Pair {
   }
 }
 
-private func ticket(_ balancer: LoadBalancer, _ index: Int) -> HostTicket? {
+private func ticket(_ balancer: LoadBalancer, _ index: Int) -> PickResult? {
   var random = SeededGenerator(seed: 1)
   for _ in 0..<1000 {
     if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: start, random: &random), ticket.index == index {

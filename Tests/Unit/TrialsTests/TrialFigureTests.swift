@@ -46,7 +46,7 @@ import Testing
           others.append(.init(pair: pair, tally: step(share: 0.9, failing: failing)))
         }
         comparison.observe(trialNodes: own, others: others)
-        if comparison.failures(on: "", doubted: Judge.takeBackDoubt) != nil { return 10 * (number + 1) }
+        if comparison.failures(on: "", doubted: Tally.clearEvidence) != nil { return 10 * (number + 1) }
       }
       return nil
     }

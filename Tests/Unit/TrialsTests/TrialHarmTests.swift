@@ -78,7 +78,7 @@ import Testing
     var bench = try TrialBench()
     try bench.begin()
     _ = try bench.run { $0.count(50, on: [0]) }
-    let error = StandingError(text: "rates fails", since: since, upstream: ["default/\(service)"])
+    let error = ActiveError(text: "rates fails", since: since, upstream: ["default/\(service)"])
     #expect((bench.judge?.objection(among: [error], since: 55_000) != nil) == stops)
   }
 
@@ -94,7 +94,7 @@ import Testing
       _ = try bench.rule()
     }
     #expect(try bench.rule().decision == .promote)
-    let error = StandingError(text: "rates fails", since: 60_000, upstream: ["default/web"])
+    let error = ActiveError(text: "rates fails", since: 60_000, upstream: ["default/web"])
     let ruling = try #require(bench.judge?.objection(among: [error], since: 55_000))
     #expect(ruling.decision == after.1 && ruling.reason.hasSuffix(error.text))
     #expect(bench.judge?.objection(among: [], since: 55_000) == nil)

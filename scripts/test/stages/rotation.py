@@ -33,7 +33,7 @@ GROUPS: tuple[Group, ...] = (
     Group("debian-13", ("build_debian_13",)),
     Group("debian-testing", ("build_debian_testing",)),
     # Alone: on a starved machine, `top` rightly finds other faults than those that the ring has made.
-    Group("diagnosis", ("diagnosis",), lanes=6),
+    Group("diagnosis", ("diagnosis",), lanes=6, tools=("unpacked-postgres", "unpacked-psql")),
     Group("docker-26", ("compose",), ("--docker=26",), lanes=2),
     Group("engines", ("engines",)),
     Group("envoy-policies", ("xds_authorization",)),

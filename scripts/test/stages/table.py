@@ -29,8 +29,8 @@ PROGRAM = ".build/release/mesh-node"
 INSTALL_NOTHING = ("env", "MESH_INSTALL_NOTHING=1")
 # Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
 CONFIGURATION_TARGETS = ["MeshObjects", "MeshCompiler", "SnapshotModel", "KubernetesAPI", "EnvoyAPI", "Tidy"]
-PROTOCOL_TARGETS = ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "JOSE", "ACME", "Filter", "Traffic", "Membership", "Consensus",
-                    "Trials", "Sites"]
+PROTOCOL_TARGETS = ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "JOSE", "ACME", "Traffic", "Membership", "Consensus",
+                    "Inspection", "Trials", "Sites", "Border"]
 CONFIGURATION, PROTOCOLS = (rf"^({'|'.join(targets)})Tests\." for targets in (CONFIGURATION_TARGETS, PROTOCOL_TARGETS))
 SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus|Trials)Tests\."
                r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation|ReleaseSimulation|TrialFigure)Tests/")
@@ -124,6 +124,7 @@ LONG = [
     ring("first-minutes", "demo", "failover", "stopping", "command_line"),
     ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
     ring("acme"),
+    ring("configuration"),
     ring("capture"),
     Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("dashboard"),

@@ -28,17 +28,17 @@ public struct HTTP2Code: RawRepresentable, Hashable, Sendable, CustomStringConve
   public var description: String { Self.names.indices.contains(Int(rawValue)) ? Self.names[Int(rawValue)] : "\(rawValue)" }
 }
 
-/// Why a connection ended by our decision: the code its GOAWAY carries, and the token that counters and logs show.
+/// Why this side closed a connection: the GOAWAY code, and the label for counters and logs.
 public struct HTTP2Error: Error, Hashable, Sendable, CustomStringConvertible {
   public let code: HTTP2Code
   public let reason: Reason
 
   public enum Reason: String, Hashable, Sendable, CaseIterable {
-    /// Frames, HPACK or flow control against RFC 9113; `code` says which.
+    /// The peer violated RFC 9113 in framing, HPACK or flow control. `code` has the specific error.
     case protocolViolation = "http2_protocol_violation"
     /// More streams reset rapidly by a client, or through its fault, than the budget allows (CVE-2023-44487, CVE-2025-8671).
     case tooManyResets = "http2_too_many_resets"
-    /// PING, SETTINGS, PRIORITY, WINDOW_UPDATE, CONTINUATION, empty or unknown frames without work (CVE-2019-9511 to 9518).
+    /// A flood of PING, SETTINGS, PRIORITY, WINDOW_UPDATE, CONTINUATION, empty or unknown frames (CVE-2019-9511 to 9518).
     case tooManyControlFrames = "http2_too_many_control_frames"
     /// A header section in too many CONTINUATION frames (CVE-2024-28182).
     case tooManyContinuations = "http2_too_many_continuations"
@@ -64,7 +64,7 @@ public enum HTTP2Cause: Hashable, Sendable {
   case resetByPeer(HTTP2Code)
   /// The peer sent GOAWAY, and did not finish the stream.
   case goAwayOfPeer(HTTP2Code)
-  /// The peer broke a rule on this stream.
+  /// This side reset the stream because the peer violated the protocol on it.
   case ownReset(HTTP2Code)
   case ownGoAway(HTTP2Error)
   /// This side dropped the connection, since a PING had no answer in time.
@@ -84,8 +84,8 @@ public struct HTTP2StreamEnd: Hashable, Sendable {
   public let code: HTTP2Code
   /// The peer did not look at the request: it is safe to send elsewhere, whatever its method (RFC 9113 8.7).
   public let isNotProcessed: Bool
-  /// The error in the peer's message, or in ours for it.
+  /// The error in the peer's message, or in our message to the peer.
   public var refusal: MessageError?
-  /// Nil for a proper end, and for a connection that ended without a word.
+  /// Nil if the stream ended normally, or if the connection closed without giving a reason.
   public var cause: HTTP2Cause?
 }

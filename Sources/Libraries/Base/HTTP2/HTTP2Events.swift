@@ -7,18 +7,18 @@ import HTTPCodec
 /// `responseArrived` (client), `dataArrived`s, one `messageEnded` unless the stream broke, one `streamClosed`. After
 /// `streamClosed`, and after a `reset` of ours, no event comes for the stream and it must not be used any more.
 public protocol HTTP2Events: AnyObject {
-  /// A request's head is in `stream.request`, canonical. `ends`: it has no body (`messageEnded` does not follow).
+  /// Called when the normalised request head is in `stream.request`. If `ends`, no body or `messageEnded` follows.
   func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session)
   /// A request that is to be answered with `error.status` without being forwarded; `stream.request` is incomplete.
   func requestRefused(_ stream: HTTP2Stream, error: MessageError, on session: HTTP2Session)
   /// A response's head is in `stream.response`. Interim ones (`isInterim`) come before the final one. `ends`: it has no
   /// body and no trailers (`messageEnded` does not follow).
   func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session)
-  /// Body bytes, valid during the call. Each byte has to be given back by `consumed` once it was passed on.
+  /// Delivers body bytes, valid only during the call. Call `consumed` after forwarding them to reopen the window.
   func dataArrived(_ bytes: UnsafeBufferPointer<UInt8>, _ stream: HTTP2Stream, on session: HTTP2Session)
   /// The peer's message is complete; `trailers`, if any, are valid during the call.
   func messageEnded(_ stream: HTTP2Stream, hasTrailers: Bool, on session: HTTP2Session)
-  /// The stream is gone. Told before a complete message, it means the message was cut.
+  /// The stream has closed. If its message is not yet complete, the message was truncated.
   func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd, on session: HTTP2Session)
   /// A writer that was told to pause may write again.
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session)

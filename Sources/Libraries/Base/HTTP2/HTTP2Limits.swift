@@ -8,36 +8,36 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var streamsBeforeSettings: UInt32 = 100
   /// Bytes of body a peer may send on a stream before we took any of them. Bounds memory per stream.
   public var streamWindow: Int32 = 256 * 1024
-  /// The most bytes to which `WindowGrowth` widens that window. 2 MiB fill a line of 1 Gbit/s with a round trip of 8 ms.
+  /// The limit to which `WindowGrowth` may grow `streamWindow`. 2 MiB saturates 1 Gbit per second at an 8 ms RTT.
   var grownStreamWindow: Int32 = 0
   /// Bytes of body a peer may send on all streams together. Bounds memory per connection.
   public var connectionWindow: Int32 = 1024 * 1024
   /// The usual largest frame payload, bytes: the minimum of RFC 9113, so that no frame holds others up for long.
   public static let frameBytes: Int = FrameHead.payloadBytesMax
-  /// The largest payload that a peer may send (SETTINGS_MAX_FRAME_SIZE), and that we send in a DATA frame if it allows that too.
-  /// A proxy passes each frame on with a system call.
+  /// The largest payload that we accept (SETTINGS_MAX_FRAME_SIZE), and that we send in a DATA frame if the peer allows it. Each
+  /// forwarded frame costs the proxy a system call.
   public var longFrameBytes: Int = frameBytes
-  /// Decoded header section: bytes (name + value + 32 each, RFC 9113 6.5.2), fields, trailer bytes. Over it 431.
+  /// Limits on decoded header bytes (RFC 9113 6.5.2: name + value + 32), header count and trailer bytes. Excess gets 431.
   public var message = MessageLimits()
-  /// Bytes of a header section that we send, uncompressed. It was bounded when it came in, and by what configuration adds.
+  /// The most uncompressed header bytes that we send. Received and configured headers already have their own limits.
   public var sentHeadBytes = 1024 * 1024
-  /// Small CONTINUATION frames of one header section, and the whole frames that it may fill after its first. 60 KiB fit into four
-  /// frames; more are an attack (CVE-2024-28182).
+  /// Limits both the number of small CONTINUATION frames in a header section and its size in full frames after the first. 60 KiB
+  /// fit into four frames; more are an attack (CVE-2024-28182).
   public var continuations = 8
-  /// Rapid resets, and resets by a client's fault, in a burst (as in Envoy); and per second after that. A stream that ends
-  /// properly earns one, so a client that resets less than half of its streams never meets this limit.
+  /// The burst (as in Envoy) and per-second budget for rapid resets and resets caused by client errors. Each completed stream
+  /// earns one more, so a client that resets less than half of its streams never hits the limit.
   public var resetBurst = 500
   public var resetsPerSecond = 33
-  /// A client's reset is rapid if it comes this soon after the request, and before the response. Later ones are bounded by
-  /// `concurrentStreams`, and deadlines bring them in any number.
+  /// A client's reset is rapid if it comes this soon after the request, and before the response. Later resets are bounded by
+  /// `concurrentStreams`, and client deadlines can cause any number of them.
   public static let rapidResetTime: Duration = .milliseconds(100)
   /// After so many broken streams a client should use another connection. Servers count resets against the connection, which
   /// many callers share; Netty allows 200 in half a minute.
   public var brokenStreams: Int = 100
   /// Streams that are refused without counting as resets, while the peer has not yet seen our limit. Envoy opens 1,024 at once.
   public var refusalsBeforeSettings: Int = 1024
-  /// Frames without work (see `tooManyControlFrames`) in a burst, and per second after that. Each request and each DATA
-  /// frame we send earns ten, as they justify WINDOW_UPDATE, PRIORITY and RST_STREAM frames.
+  /// The burst and per-second budget for control frames (see `tooManyControlFrames`). Each request and each DATA frame we send
+  /// earns ten more, as they justify WINDOW_UPDATE, PRIORITY and RST_STREAM frames.
   public var controlFrameBurst = 1000
   public var controlFramesPerSecond = 100
   /// PING and SETTINGS acknowledgements waiting to be written: more only wait when the peer does not read.
@@ -46,19 +46,19 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var settings = 32
   /// Bytes of body a stream buffers for a peer that does not read; the writer pauses above it.
   public var streamSendBuffer = 64 * 1024
-  /// The same for all streams of a connection together.
+  /// The most body bytes buffered across all streams of a connection before writers pause.
   public var connectionSendBuffer = 1024 * 1024
   /// After an early response, the rest of the request is read and dropped until the user resets the stream. Otherwise the stream
   /// is reset at once (RFC 9113 8.1), at which httpx and Java's client hang, and curl 7.88 drops the response.
   public var swallowsUnwantedBodies: Bool = false
-  /// Large responses wait for the small ones. Otherwise all streams take turns.
+  /// Whether small responses take priority over large ones. Otherwise streams are served round-robin.
   public var sharesBandwidth: Bool = false
-  /// Keeps the unacknowledged data within a `FlightWindow`. For a connection that relays carry, whose buffers TCP does not see.
+  /// Limits unacknowledged data with a `FlightWindow`. Meant for relayed connections, as TCP cannot see a relay's buffers.
   public var limitsFlight: Bool = false
 
   public init() {}
 
-  /// For the proxy's clients. Java's client fails beyond the limit of streams, and gRPC's waits; Envoy allows as many.
+  /// Limits for downstream clients, with Envoy's stream limit. Beyond it, Java's client fails and gRPC's waits.
   public static let downstream: HTTP2Limits = {
     var limits = HTTP2Limits()
     limits.concurrentStreams = 1024
@@ -80,15 +80,14 @@ public struct HTTP2Limits: Hashable, Sendable {
     limits.streamsBeforeSettings = 1024
     limits.grownStreamWindow = 2 * 1024 * 1024
     limits.connectionWindow = 16 * 1024 * 1024
-    // With the streams that are open by then, a node stays below the burst, whatever its clients cancel.
+    // Keeps a node below its peer's `resetBurst`, even if its clients also cancel every stream that is still open.
     limits.brokenStreams = 900
     limits.resetBurst = 2000
     limits.resetsPerSecond = 1000
     limits.controlFrameBurst = 10_000
     limits.controlFramesPerSecond = 1000
     limits.connectionSendBuffer = 8 * 1024 * 1024
-    // What a node took from its client, and what it added to it, has to fit: a head of HTTP/1 counts 32 bytes more for each
-    // field here.
+    // Leave room for the client's headers plus those the node adds. Each header also counts 32 extra bytes here.
     limits.message.fields += 28
     limits.message.headBytes += 128 * 32 + 12 * 1024
     limits.continuations += 1

@@ -29,7 +29,7 @@ extension HTTP2Session {
     return max(0, Int(min(peer.concurrentStreams, max(limits.concurrentStreams, Self.streamsWithoutLimit))) - streams.count)
   }
 
-  /// What a client takes for the peer's limit when it names none. All may be cancelled at once, and nghttp2 allows 1,000 resets.
+  /// The stream limit assumed if the peer sets none. All may be cancelled at once, and nghttp2 allows 1,000 resets.
   private static let streamsWithoutLimit: UInt32 = 800
 
   /// The peer's limit of streams, or the one that is assumed until its settings arrive.
@@ -38,7 +38,7 @@ extension HTTP2Session {
   /// The peer takes no more body bytes for now, on any stream.
   public var isWindowClosed: Bool { sendWindow <= 0 }
 
-  /// See `HTTP2Limits.brokenStreams`.
+  /// Whether so many streams were reset that new requests should use another connection (`HTTP2Limits.brokenStreams`).
   public var isWorn: Bool { brokenStreams >= limits.brokenStreams }
 
   /// The peer takes extended CONNECT (RFC 8441), so requests with `wantsUpgrade` can be sent.
@@ -83,7 +83,7 @@ extension HTTP2Session {
     }
   }
 
-  /// Queues body bytes, which wait for the head if that comes later. All of them are taken.
+  /// Queues all the given body bytes. If the headers have not been sent yet, the body waits for them.
   ///
   /// - Returns: false when the writer should pause until `canWrite`.
   @discardableResult
@@ -113,7 +113,7 @@ extension HTTP2Session {
     if detach(stream) { queueReset(of: stream, code) }
   }
 
-  /// Breaks a message off that is not whole. What the peer has room for now still goes out before the reset; otherwise as `reset`.
+  /// Aborts an incomplete message like `reset`, but first sends the buffered data that fits the peer's window.
   public func cut(_ stream: HTTP2Stream, _ code: HTTP2Code) {
     if detach(stream) { cutStreams.append((stream.id, code)) }
   }
@@ -126,7 +126,7 @@ extension HTTP2Session {
     return true
   }
 
-  /// Gives `count` delivered body bytes back: the peer may send as many more on the stream.
+  /// Returns `count` delivered body bytes to the stream's flow-control window.
   public func consumed(_ stream: HTTP2Stream, _ count: Int) {
     guard canAct(stream), count > 0 else { return }
     let given = min(count, stream.state.unconsumed)
@@ -137,7 +137,7 @@ extension HTTP2Session {
     releaseWindow(of: stream, given)
   }
 
-  /// Asks for a sign of life; `pongReceived` brings the payload back.
+  /// Sends a PING. Its acknowledgement calls `pongReceived` with the same payload.
   public func ping(_ payload: UInt64) {
     if failure == nil, payload != Ping.shutdown { queue.add(ping: payload) }
   }

@@ -58,7 +58,7 @@ extension HTTP2Session {
     try peerStreams.take(head)
     guard isNew else { return streams[head.stream] }
     guard shutdown != .final else { return nil }
-    // Only the answers to streams that were reset can make the queue this long.
+    // The queue can only grow this long from responses to streams that the peer has reset.
     guard queue.count <= limits.connectionSendBuffer + streams.count * limits.message.headBytes else {
       throw .flood(.tooManyAcknowledgements)
     }
@@ -73,7 +73,7 @@ extension HTTP2Session {
     return nil
   }
 
-  /// Whether the user wants the rest of the peer's message.
+  /// Whether the session's owner still wants the rest of the peer's message.
   @inline(__always) private func isListening(to stream: HTTP2Stream) -> Bool {
     !stream.state.isDetached && stream.state.refusal == nil && stream.state.resetCode == nil && !stream.state.isSwallowing
   }
@@ -96,7 +96,7 @@ extension HTTP2Session {
     if isListening(to: stream) { try endMessage(of: stream, hasTrailers: false) } else { peerEnded(stream) }
   }
 
-  /// Judges a whole DATA frame by its head, before any of its body is passed on.
+  /// Validates a DATA frame by its frame header, before any of its body is delivered.
   @inline(__always) private func admitData(_ head: FrameHead, on stream: HTTP2Stream?) throws(HTTP2Error) {
     try require(wasOpened(head.stream))
     if role == .server { try peerStreams.take(head) }

@@ -1,9 +1,9 @@
 import HTTPCodec
 import Primitives
 
-// The frames that steer the connection. Those that carry messages are in HTTP2Session+Messages.swift.
+// Handles connection control frames. HEADERS and DATA frames are handled in HTTP2Session+Messages.swift.
 extension HTTP2Session {
-  /// Takes what the connection delivered, all of it.
+  /// Processes all the bytes that were read from the connection.
   ///
   /// - Throws: `HTTP2Error` when the connection has to end: `send` then yields the GOAWAY, and `isFinished` is true after it.
   public func receive(_ input: UnsafeBufferPointer<UInt8>, now: Instant) throws(HTTP2Error) {
@@ -88,7 +88,7 @@ extension HTTP2Session {
     guard controlFrames.take(at: now) else { throw .flood(.tooManyControlFrames) }
   }
 
-  /// A client has opened all streams itself, so it needs no budget for their resets.
+  /// Charges a reset to the flood budget. Clients skip this, because they opened every stream themselves.
   func chargeReset() throws(HTTP2Error) {
     guard role == .client || resets.take(at: now) else { throw .flood(.tooManyResets) }
   }

@@ -1,8 +1,8 @@
 import Primitives
 
-// What waits in the session, turned into bytes for the connection.
+// Serialises the session's pending frames and data.
 extension HTTP2Session {
-  /// The least body for a DATA frame, however few bytes `send` is asked for.
+  /// The minimum payload size that a DATA frame is allowed, however small the limit passed to `send` is.
   private static let dataBytesMin: Int = 1024
 
   /// Something waits to be sent.
@@ -43,7 +43,7 @@ extension HTTP2Session {
     queue.move(to: &output)
     lastSentStream = lastStream
     guard !ending.isEmpty else { return }
-    // Events may queue further frames, which have not left yet.
+    // Take the count first, because callbacks may queue further frames that have not been sent yet.
     let count = ending.count
     for index in 0..<count {
       let (id, isReset) = ending[index]
@@ -53,8 +53,8 @@ extension HTTP2Session {
     ending.removeFirst(count)
   }
 
-  /// A frame is longer than usual only within its stream's share of this write, and shorter on a slow line, where it would hold the
-  /// other streams up.
+  /// Frames exceed the usual size only within the stream's share of this write. On a slow link they are shorter, so that they do
+  /// not block other streams.
   private func dataBytesMax(after written: Int, of limit: Int) -> Int {
     let usual = min(max(limit, Self.dataBytesMin), FrameHead.payloadBytesMax)
     guard bufferedBytes > usual, !limits.limitsFlight else { return usual }
@@ -117,7 +117,7 @@ extension HTTP2Session {
     ending.append((stream.id, true))
   }
 
-  /// A response that is complete before its request: the rest of the request is not wanted (RFC 9113 8.1). Tunnels go on.
+  /// If the response ends before the request does, abandons the rest of the request (RFC 9113 8.1), except in tunnels.
   private func endSent(_ stream: HTTP2Stream) {
     stream.state.isEndSent = true
     if stream.state.hasEnded { return close(stream, code: .noError) }
@@ -125,7 +125,7 @@ extension HTTP2Session {
     if limits.swallowsUnwantedBodies { keepSwallowing(stream) } else { queueReset(of: stream, .noError) }
   }
 
-  /// Resets the cut streams, once nothing more of them can be sent; false when there are none.
+  /// Resets the streams aborted with `cut` once they can send no more data. Returns false if there are none.
   private func resetCutStreams() -> Bool {
     guard !cutStreams.isEmpty else { return false }
     for (id, code) in exchange(&cutStreams, with: []) {
@@ -134,7 +134,7 @@ extension HTTP2Session {
     return true
   }
 
-  /// A client keeps its queued requests back, so that they can be sent elsewhere.
+  /// A client does not send its queued requests, so that they can be retried on another connection.
   private func sendLastGoAway(_ code: HTTP2Code, into output: inout [UInt8]) {
     lastGoAwayIsWritten = true
     if role == .client { queue = FrameQueue() }

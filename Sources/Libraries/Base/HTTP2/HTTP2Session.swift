@@ -19,62 +19,62 @@ public final class HTTP2Session {
     static let flight: UInt64 = 0x666C_6967_6874_0000
   }
 
-  /// The frames without work that each request and each DATA frame of ours justifies.
+  /// The number of control frames that the peer is allowed for each request and each DATA frame we send.
   static let controlFramesPerWork: Double = 10
 
   public let role: HTTP2Role
   public let limits: HTTP2Limits
-  /// The receiver of events, held until `connectionLost`. A weak reference would slow every count of the receiver's references.
+  /// The delegate, retained until `connectionLost`. A weak reference would slow down all its retains and releases.
   public var events: (any HTTP2Events)?
-  /// Why the session ended by its own decision or for the peer's errors; nil while it is well.
+  /// The error with which this side ended the session, or nil while the session is healthy.
   public internal(set) var failure: HTTP2Error?
   /// The peer sent GOAWAY, or we did: no new streams.
   public var isDraining: Bool { shutdown != .none || peerGoAway != nil }
   /// Body bytes of all streams that wait to be framed.
   public internal(set) var bufferedBytes: Int = 0
-  /// The connection's window opens as the users of its streams consume, and not as bytes are taken off the wire: bounds what a
-  /// connection may bring, at the price that readers who stand still hold up the others.
+  /// Replenishes the connection window when data is consumed instead of when it is read from the socket. This bounds the data
+  /// buffered per connection, but a stalled reader blocks other streams.
   public var withholdsConnectionWindow: Bool = false
 
   let allowsExtendedConnect: Bool
   var now: Instant = Instant.zero
-  /// Inside `receive` or `send`, whose events must not call either again.
+  /// True while `receive` or `send` runs. Their callbacks must not re-enter either function.
   var isBusy: Bool = false
   private(set) var isLost: Bool = false
-  var streams: StreamTable = .init()
+  var streams = StreamTable()
   /// The last stream that was opened, by either side.
   var lastStream: Int32 = 0
   var shutdown: Shutdown = .none
 
-  // Receiving.
+  // State for receiving frames.
   var reader: FrameReader
   var messages: MessageReader
   var peer: PeerSettings
-  var peerStreams: PeerStreams = .init()
+  var peerStreams = PeerStreams()
   /// The peer has not processed the streams above `lastStream`.
   var peerGoAway: (lastStream: Int32, code: HTTP2Code)?
-  var window: ReceiveWindow = .init()
+  var window = ReceiveWindow()
   var settingsAreAcknowledged: Bool = false
-  /// From our settings to their acknowledgement.
+  /// The time from sending our SETTINGS to receiving their acknowledgement.
   var roundTrip: Duration = .zero
   var refusedStreams: Int = 0
   var brokenStreams: Int = 0
   var resets: FloodBudget
   var controlFrames: FloodBudget
 
-  // Sending.
-  var queue: FrameQueue = .init()
+  // State for sending frames.
+  var queue = FrameQueue()
   var settingsSentAt: Instant?
   /// The streams whose last frame, or whose reset, is in `queue`. They stay open until it has left, so that a peer which does
   /// not read cannot make the queue grow.
   var ending: [(id: Int32, isReset: Bool)] = []
   /// Streams to be reset after what was written on them.
   var cutStreams: [(id: Int32, code: HTTP2Code)] = []
-  var turns: SendTurns = .init()
+  var turns = WriteScheduler()
   var sendWindow: Int = ReceiveWindow.initialSize
   /// Used only with `HTTP2Limits.limitsFlight`.
-  var flight: FlightWindow = .init()
-  /// The last stream that was open when the queue last left the session. For a client, its request has left.
+  var flight = FlightWindow()
+  /// The newest stream at the time the queue was last flushed. On a client, its request has been sent.
   var lastSentStream: Int32 = 0
   var lastGoAwayIsWritten: Bool = false
 
@@ -112,7 +112,7 @@ public final class HTTP2Session {
     if increment > 0 { queue.add(windowUpdate: increment, stream: 0) }
   }
 
-  /// For an owner that may be dropped without `connectionLost`: it is the receiver of events, and held, during `body` only.
+  /// Sets and retains the delegate during `body` only, for owners that may be freed without `connectionLost`.
   package func telling(_ receiver: any HTTP2Events, _ body: () -> Void) {
     events = receiver
     body()
@@ -145,7 +145,7 @@ public final class HTTP2Session {
     events = nil
   }
 
-  /// At the end of `receive` and `send`.
+  /// Cleans up at the end of each call to `receive` or `send`.
   func endWork() {
     isBusy = false
     if isLost { connectionLost() }
@@ -193,7 +193,7 @@ public final class HTTP2Session {
 
   var connectionWindowSize: Int { max(Int(limits.connectionWindow), ReceiveWindow.initialSize) }
 
-  /// Until the peer has seen our settings, it may go by the protocol's default.
+  /// Returns the stream's receive window. Until the peer acknowledges our SETTINGS, it may use the protocol's default.
   func windowSize(of stream: HTTP2Stream) -> Int {
     max(announcedWindowSize(of: stream), settingsAreAcknowledged ? 0 : ReceiveWindow.initialSize)
   }
@@ -205,7 +205,7 @@ public final class HTTP2Session {
   }
 
   func releaseWindow(of stream: HTTP2Stream, _ count: Int) {
-    // nginx has forgotten a stream once it has the response, and fails its next request at a frame of that stream.
+    // Send no WINDOW_UPDATE after the response: nginx has forgotten the stream, and would fail its next request.
     let isAnswered = role == .server && stream.state.sendEnds && stream.pending == 0 && !stream.isTunnel
     let size = announcedWindowSize(of: stream)
     guard !stream.state.hasEnded, stream.state.resetCode == nil, !isAnswered,
@@ -217,7 +217,7 @@ public final class HTTP2Session {
     if increment > 0 { queue.add(windowUpdate: increment, stream: stream.id) }
   }
 
-  /// Lets a client go on with an unwanted body. One that has sent all of it gets no frame, for nginx's sake.
+  /// Reopens the window for a discarded request body, unless the body is complete: a late frame breaks nginx.
   func keepSwallowing(_ stream: HTTP2Stream) {
     stream.state.isSwallowing = true
     stream.state.movedAt = now
@@ -226,7 +226,7 @@ public final class HTTP2Session {
     queue.add(windowUpdate: increment, stream: stream.id)
   }
 
-  /// Opens the connection's window by the bytes of a stream that keep it closed.
+  /// Returns this stream's withheld bytes to the connection window.
   @inline(__always) func giveBack(_ stream: HTTP2Stream) {
     if stream.state.withheld > 0 { releaseConnectionWindow(exchange(&stream.state.withheld, with: 0)) }
   }

@@ -1,12 +1,12 @@
 import Networking
 import Primitives
 
-/// Which addresses may be connected to. It judges the very address that is connected to next, so that no name leads elsewhere.
+/// Restricts the addresses that may be dialled. It checks the resolved address, so DNS cannot bypass it.
 public struct AddressRule: Sendable {
   /// The hosts of a cluster.
   package struct Nodes: Sendable {
     package var addresses: Set<IPAddress> = []
-    /// Places on them that serve the public anyway.
+    /// The socket addresses on the cluster's hosts that are publicly exposed anyway.
     package var publicPorts: Set<SocketAddress> = []
 
     package init() {}
@@ -14,11 +14,11 @@ public struct AddressRule: Sendable {
 
   private var refused: [Refused]
   private let exceptions: Set<String>
-  private var nodes: Nodes = .init()
+  private var nodes = Nodes()
 
   private typealias Refused = (block: AddressBlock, name: String)
 
-  /// Every address: for those that the node's own people have written.
+  /// Allows every address. Meant for URLs that the node's operators have configured.
   public static let anywhere = AddressRule(refused: [], exceptions: [])
 
   private init(refused: [Refused], exceptions: Set<String>) {
@@ -26,7 +26,7 @@ public struct AddressRule: Sendable {
     self.exceptions = exceptions
   }
 
-  /// No `InwardAddress`, and none of these nodes.
+  /// Refuses every `InwardAddress` and the addresses of these nodes.
   ///
   /// - Parameter exceptions: hosts, as URLs name them, that may be wherever they are.
   package static func outward(exceptions: Set<String> = [], avoiding nodes: Nodes = Nodes()) -> AddressRule {
@@ -35,7 +35,7 @@ public struct AddressRule: Sendable {
     return rule
   }
 
-  /// The same without private networks: for URLs that a server outside has named.
+  /// This rule with private networks refused too, for URLs supplied by an external server.
   package var withoutPrivateNetworks: AddressRule {
     let blocks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].compactMap { AddressBlock($0) }
     var rule: AddressRule = self
@@ -43,7 +43,7 @@ public struct AddressRule: Sendable {
     return rule
   }
 
-  /// Why an address is refused to a URL's host; nil when it is not.
+  /// Returns the reason why `host` may not be dialled at this address, or nil if it is allowed.
   ///
   /// - Parameter port: of a web server; nil for any other.
   public func refusal(of address: IPAddress, port: UInt16? = nil, for host: String) -> String? {

@@ -1,7 +1,9 @@
 import Networking
 import Primitives
 
-/// One request to one server, on an event loop: its addresses in turn until one takes the connection, then TLS, request, answer.
+typealias ClientOutcome = Promise<Result<HTTPClient.Response, HTTPClientError>>
+
+/// One request on an event loop. It tries the server's addresses in order, then does the TLS handshake and the exchange.
 final class ClientCall: EventHandler {
   private let loop: EventLoop
   private let url: HTTPURL
@@ -13,7 +15,7 @@ final class ClientCall: EventHandler {
   private let deadline: ClientDeadline
   private let outcome: ClientOutcome
   private var exchange: any ClientExchange
-  /// The request itself, while `exchange` asks the proxy for a tunnel.
+  /// Holds the actual request while `exchange` sends CONNECT to the forward proxy.
   private var tunnelled: (any ClientExchange)?
   private var allowance: Int
   private var output: [UInt8] = []
@@ -65,7 +67,7 @@ final class ClientCall: EventHandler {
         connect(to: allowed)
       }
     }
-    // Behind a proxy, the names of other networks often have no address, or their lookups no answer.
+    // Behind a proxy, DNS lookups of external names often fail or hang, so limit the wait.
     connectTimer = loop.schedule(after: ClientLimits.lookUpBesideProxy) { self.turn(to: proxy, [], lookUp) }
     resolve(url, lookUp) { [self] in turn(to: proxy, $0, lookUp) }
   }
@@ -94,7 +96,7 @@ final class ClientCall: EventHandler {
     connectNext("the name has no address, or no name server answers")
   }
 
-  /// Whether the caller waits no longer.
+  /// Whether the caller has stopped waiting for the response.
   private var isOver: Bool {
     if outcome.isSettled { release() }
     return outcome.isSettled
@@ -113,7 +115,7 @@ final class ClientCall: EventHandler {
       connection.registration = try loop.register(connection.socket.descriptor, self)
     } catch { return connectNext(error.description) }
     guard !addresses.isEmpty else { return }
-    // One that does not answer must not take the time of all (as Go's dialer shares it out).
+    // Split the remaining time among the addresses, as Go's dialer does, so that a dead one cannot use it all.
     let share = (deadline.instant - loop.now) / (addresses.count + 1)
     connectTimer = loop.schedule(after: share) { self.connectNext("connect to \(place): no answer") }
   }
@@ -148,7 +150,7 @@ final class ClientCall: EventHandler {
       switch output.withUnsafeBytes({ connection.write(UnsafeRawBufferPointer(rebasing: $0[written...])) }) {
       case .bytes(let count): written += count
       case .wouldBlock: return
-      // A server that takes no more may have said why: the reader finds out.
+      // Ignore the write error: the server may already have sent an error response, which the read path handles.
       case .endOfStream, .failed: written = output.count
       }
     }
@@ -173,7 +175,7 @@ final class ClientCall: EventHandler {
           write(connection)
         case .endOfStream: return settle(.success(try exchange.finish()))
         case .failed(let code):
-          // Python's servers end such a body without closing TLS.
+          // Python's servers end a close-delimited body without a TLS close_notify.
           if rules.cutsBody, let answer = try? exchange.finish() { return settle(.success(answer)) }
           return fail(connection.session?.failure?.description ?? SystemError.text(code))
         }
@@ -201,19 +203,19 @@ final class ClientCall: EventHandler {
     settle(.failure(HTTPClientError(url, "through the proxy \(proxy.url.authority): \(reason)")))
   }
 
-  private func settle(_ answer: ClientOutcome.Answer) {
+  private func settle(_ answer: Result<HTTPClient.Response, HTTPClientError>) {
     release()
     outcome.settle(answer)
   }
 
-  /// Lets go of everything that keeps this alive.
+  /// Drops all references that keep this call alive.
   func release() {
     end()
     if let timer { loop.cancel(timer) }
     timer = nil
   }
 
-  /// Ends the connection there is.
+  /// Closes the current connection, if any.
   private func end() {
     if let connectTimer { loop.cancel(connectTimer) }
     connectTimer = nil
@@ -238,7 +240,7 @@ final class ClientConnection {
     self.socket = socket
   }
 
-  /// Goes on with the handshake; true when there is nothing left of it to do.
+  /// Continues the TLS handshake. Returns true once it is complete or if none is needed.
   func secure(_ context: TLSContext?, for host: String, verifiesName: Bool) throws(TLSError) -> Bool {
     guard let context, !isSecured else { return true }
     if session == nil {

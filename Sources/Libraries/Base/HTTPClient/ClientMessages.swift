@@ -7,7 +7,7 @@ extension HTTPClient {
   public struct Request: Sendable {
     public var url: HTTPURL
     public var method: String
-    /// In order. `host`, `content-length` and `connection` are the client's own.
+    /// The headers in order. The client sets `host`, `content-length` and `connection` itself.
     public var headers: [HTTPField]
     public var body: [UInt8]
 
@@ -35,7 +35,7 @@ extension HTTPClient {
 
   public enum Version: Sendable {
     case http11
-    /// Over TLS the server has to agree; without, it has to know (RFC 9113 3.3).
+    /// Negotiated by ALPN over TLS, and used with prior knowledge in plaintext (RFC 9113 3.3).
     case http2
 
     var name: String { self == .http2 ? "h2" : "http/1.1" }
@@ -45,14 +45,14 @@ extension HTTPClient {
   public struct Rules: Sendable {
     /// Bytes of the answer's body.
     public var bodyBytesMax = 1 << 20
-    /// A longer body ends there, and one without a length may be cut; otherwise both are errors.
+    /// Truncates a body at the limit, and accepts an aborted body of unknown length. Otherwise both are errors.
     public var cutsBody = false
-    /// Redirects that are followed, for GET and HEAD; with 0, they are answers like others.
+    /// The maximum number of redirects to follow for GET and HEAD. With 0, a redirect is returned as the response.
     public var redirectsMax = 0
     public var version = Version.http11
-    /// The authorities that are trusted for servers of `https`.
+    /// The CAs that are trusted for `https` servers.
     public var trust = TLSTrust.system
-    /// Where redirects lead is judged as well.
+    /// The addresses that may be dialled. This also applies to redirect targets.
     public var addresses = AddressRule.anywhere
 
     public init(bodyBytesMax: Int = 1 << 20) { self.bodyBytesMax = bodyBytesMax }
@@ -60,7 +60,7 @@ extension HTTPClient {
 }
 
 extension HTTPClient.Request {
-  /// The same question at the place that a redirect names; nil when the answer is none.
+  /// Returns this request for the redirect's location, or nil if the response is not a redirect.
   func redirected(by response: HTTPClient.Response) throws(HTTPClientError) -> Self? {
     guard [301, 302, 303, 307, 308].contains(response.status), method == "GET" || method == "HEAD" else { return nil }
     guard let location = response.header("location") else {
@@ -70,12 +70,12 @@ extension HTTPClient.Request {
     do throws(NameError) { next.url = try url.redirected(to: location) } catch {
       throw HTTPClientError(url, "redirects to what is not followed: \(error)")
     }
-    // Credentials are for the server that they were given for.
+    // Do not send credentials to another origin.
     if !next.url.hasOrigin(of: url) { next.headers.removeAll { $0.name != "accept" && $0.name != "user-agent" } }
     return next
   }
 
-  /// The bytes of HTTP/1.1, or nil when a part holds what could split the message.
+  /// The request in HTTP 1.1 wire format, or nil if it contains bytes that would allow request splitting.
   var serialized: [UInt8]? {
     let parts = url.target.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
     var request = HTTPRequest(
@@ -87,9 +87,9 @@ extension HTTPClient.Request {
   }
 }
 
-/// Why there is no answer.
+/// The reason why a request got no response.
 public struct HTTPClientError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// Without the server.
+  /// The error text without the server's name.
   public let reason: String
   public let description: String
   public let cause: Cause

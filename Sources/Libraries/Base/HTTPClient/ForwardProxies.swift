@@ -26,7 +26,7 @@ public struct ForwardProxies: Sendable {
   private var secure: ForwardProxy?
   private var plain: ForwardProxy?
   private var exceptions: [String] = []
-  /// A sentence for each variable that is ignored.
+  /// A warning for each proxy environment variable that is ignored.
   public private(set) var problems: [String] = []
 
   /// No proxy.
@@ -38,14 +38,14 @@ public struct ForwardProxies: Sendable {
     let proxies = written.map { $0.text.flatMap(ForwardProxy.init) }
     secure = proxies[0]
     plain = proxies[1]
-    // The text may hold a password.
+    // Leave the variable's value out of the message, because it may contain a password.
     for (variable, proxy) in zip(written, proxies) where variable.text != nil && proxy == nil {
       problems.append("\(variable.name) is ignored; write it as http://[USER:PASSWORD@]HOST:PORT")
     }
     exceptions = (value("NO_PROXY") ?? "").lowercased().split { $0 == "," || $0.isWhitespace }.map(String.init)
   }
 
-  /// nil: the server is asked directly.
+  /// Returns the proxy for this URL, or nil to connect directly.
   func proxy(for url: HTTPURL) -> ForwardProxy? {
     let address = url.isAddress ? IPAddress(url.host)?.unmapped.bytes : nil
     let isExempt = (["localhost", "127.0.0.0/8", "::1"] + exceptions).contains { Self.matches($0, url, address) }
@@ -55,7 +55,7 @@ public struct ForwardProxies: Sendable {
   private static func matches(_ entry: String, _ url: HTTPURL, _ address: [UInt8]?) -> Bool {
     if entry == "*" { return true }
     if let block = AddressBlock(entry) { return address.map(block.contains) ?? false }
-    // An entry with another port keeps it, and so matches no host.
+    // Strip only a matching port, so that an entry with a different port matches no host.
     let host = entry.hasSuffix(":\(url.port)") ? String(entry.dropLast(":\(url.port)".count)) : entry
     if let address { return AddressForm.parse(AddressForm.unbracketed(host)) == address }
     let domain = host.hasPrefix("*.") ? String(host.dropFirst()) : host

@@ -1,17 +1,17 @@
 import HTTPCodec
 import Primitives
 
-/// One request and its answer as the bytes of one connection: no socket, no clock.
+/// Encodes one request and parses its response, without using a socket or a clock.
 package protocol ClientExchange {
   /// Appends what can be sent now.
   mutating func send(into output: inout [UInt8])
   /// The answer, once it is whole; nil while more is needed.
   mutating func receive(_ bytes: UnsafeBufferPointer<UInt8>, now: Instant) throws(ExchangeError) -> HTTPClient.Response?
-  /// The answer that ends with its connection.
+  /// Returns the response whose body is delimited by the end of the connection.
   mutating func finish() throws(ExchangeError) -> HTTPClient.Response
 }
 
-/// Why bytes are no acceptable answer.
+/// The reason why the received bytes are not a valid response.
 package struct ExchangeError: Error, Hashable, Sendable {
   package let reason: String
   init(_ reason: String) { self.reason = reason }
@@ -29,7 +29,7 @@ package struct HTTP1Exchange: ClientExchange {
   private var buffer: [UInt8] = []
   private var body: [UInt8] = []
 
-  /// Nil when a part of the request holds what could split the message.
+  /// Returns nil if the request contains bytes that would allow request splitting.
   package init?(_ request: HTTPClient.Request, _ rules: HTTPClient.Rules) {
     guard let bytes = request.serialized else { return nil }
     self.request = bytes
@@ -84,7 +84,7 @@ package struct HTTP1Exchange: ClientExchange {
     return response
   }
 
-  /// Takes what there is of the body; true when it is complete, or as long as it may be.
+  /// Reads the available body bytes. Returns true when the body is complete or has reached its limit.
   private mutating func readBody() throws(MessageError) -> Bool {
     guard var decoder else { return false }
     defer { self.decoder = decoder }

@@ -11,7 +11,7 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
   private var response = HTTPClient.Response(status: 0, headers: [])
   private var outcome: Result<HTTPClient.Response, ExchangeError>?
 
-  /// Nil when a part of the request holds what could split the message.
+  /// Returns nil if the request contains bytes that would allow request splitting.
   package init?(_ request: HTTPClient.Request, _ rules: HTTPClient.Rules) {
     bodyBytesMax = rules.bodyBytesMax
     cutsBody = rules.cutsBody
@@ -32,7 +32,7 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
     collect()
   }
 
-  /// Frames of the library's own are collected at once: it may end the connection by them.
+  /// Collects the frames that the session generates itself at once, because they may end the connection.
   private func collect() { session.telling(self) { session.send(into: &output, upTo: .max) } }
 
   package func send(into output: inout [UInt8]) {

@@ -2,7 +2,7 @@ import HTTPCodec
 import Networking
 import Primitives
 
-/// Asks servers outside the mesh for what a node itself needs: health, SPIFFE bundles, key sets, and whatever else it calls.
+/// The HTTP client for a node's own requests outside the mesh, such as health checks, SPIFFE bundles and JWKS.
 ///
 /// A server of `https` has to prove the URL's host with a certificate of a trusted authority, by TLS 1.2 or later. Each request has a
 /// connection of its own: they are seconds or minutes apart.
@@ -52,7 +52,7 @@ public struct HTTPClient: Sendable {
     var context: TLSContext?
     if request.url.isSecure {
       do throws(TLSError) {
-        // Made anew each time: it may hold all of the system's authorities, and these may have changed.
+        // Create a new context each time, because it may contain the system's CAs, which can change.
         context = try .client(identity: nil, trust: rules.trust, protocols: [rules.version.name], minimum: .tls12)
       } catch { throw HTTPClientError(request.url, error.description) }
     }
@@ -66,7 +66,7 @@ public struct HTTPClient: Sendable {
         loop.post { [lookUp] in call.value.start(lookUp) }
       }
     } onCancel: {
-      // At once, and not by the loop: it may have ended.
+      // Fail the request here instead of on the event loop, which may have stopped.
       outcome.settle(.failure(HTTPClientError(request.url, "given up")))
       loop.post { call.value.release() }
     }
@@ -74,7 +74,7 @@ public struct HTTPClient: Sendable {
   }
 }
 
-/// When an exchange has to be over, and how long that was when it began.
+/// The deadline of a request, and its original timeout.
 struct ClientDeadline {
   let instant: Instant
   let limit: Duration

@@ -45,7 +45,7 @@ struct AuthorityParts {
         number = number * 10 + Int(bytes[i] - ASCII.zero)
       }
       guard let port = UInt16(exactly: number), port > 0 else { throw MessageError(.malformedHost) }
-      // One way to write a port: what policies compare is what is forwarded.
+      // A leading zero is not canonical: policies must compare the same port text that is forwarded.
       if bytes[end + 1] == ASCII.zero { canonical = false }
       self.port = port
     } else {

@@ -31,7 +31,7 @@ public struct BodyDecoder: Sendable {
   public var isLenient = false
   private var line: [UInt8] = []
   private var trailerScanner = HeadScanner()
-  /// Trailers after the end of a chunked body, without the names that have no place there.
+  /// The trailers of a chunked body, with the fields that are forbidden in trailers removed.
   public private(set) var trailers: HeaderBlock?
 
   public init(_ framing: BodyFraming, limits: MessageLimits = MessageLimits()) {
@@ -48,7 +48,7 @@ public struct BodyDecoder: Sendable {
     if case .complete = state { true } else { false }
   }
 
-  /// The meaning of the connection's end here: the end of an until-close body, or an error.
+  /// Handles EOF, which completes a close-delimited body. Throws if the body is truncated.
   public mutating func finish() throws(MessageError) {
     switch state {
     case .complete: return

@@ -16,7 +16,7 @@ enum ByteClass {
 
   @inline(__always) static func has(_ byte: UInt8, _ set: UInt8) -> Bool { table[Int(byte)] & set != 0 }
 
-  /// The sets each byte belongs to. A literal, so that looking up needs no start-up check and counts no reference.
+  /// The classes of each byte value. As a literal, the table needs no lazy initialisation or reference counting.
   static let table: InlineArray<256, UInt8> = [
     0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0,
     0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
@@ -61,7 +61,7 @@ enum ByteClass {
 public enum Bytes {
   public static func equal(_ a: Span<UInt8>, _ b: Span<UInt8>) -> Bool { equal(a, b, ignoring: 0) }
 
-  /// Eight bytes at a time; the last eight overlap those before.
+  /// Compares eight bytes at a time. The final word may overlap the previous one.
   ///
   /// - Parameter bits: in which the bytes may differ.
   @inline(__always) static func equal(_ a: Span<UInt8>, _ b: Span<UInt8>, ignoring bits: UInt8) -> Bool {
@@ -139,7 +139,7 @@ extension Span<UInt8> {
   private static var ones: UInt64 { 0x0101_0101_0101_0101 }
   private static var highs: UInt64 { 0x8080_8080_8080_8080 }
 
-  /// Marks the lowest byte of `word` that is below `limit` (at most 128); marks above it may be wrong.
+  /// Flags the lowest byte of `word` that is below `limit` (at most 128). Higher bytes may be flagged falsely.
   @inline(__always) private static func marks(_ word: UInt64, below limit: UInt8) -> UInt64 {
     (word &- ones &* UInt64(limit)) & ~word & highs
   }
@@ -149,7 +149,7 @@ extension Span<UInt8> {
     marks(word, below: 0x20) | marks(word ^ (ones &* 0x7F), below: 1)
   }
 
-  /// The first index from `start` on of a byte below `limit`; else the count. Eight bytes a step.
+  /// Returns the index of the first byte below `limit` from `start`, or `count`. Scans eight bytes at a time.
   @inline(__always) func first(below limit: UInt8, from start: Int) -> Int {
     var at = start
     while at <= count &- 8 {
@@ -161,7 +161,7 @@ extension Span<UInt8> {
     return at
   }
 
-  /// The first index from `start` on of a colon, a blank or a byte below it; else the count.
+  /// Returns the index of the first colon or byte up to 0x20 (space) from `start`, or `count` if there is none.
   @inline(__always) func firstColonOrBlank(from start: Int) -> Int {
     var at = start
     while at <= count &- 8 {

@@ -14,10 +14,10 @@ extension HeaderBlock {
     var value = value
     if field.value != .valid {
       guard field.value == .padded else { throw MessageError(.malformedFieldValue) }
-      value = value.extracting(CheckedField.trimmedRange(of: value))
+      value = value.extracting(value.indices.trimmingBlanks(in: value))
     }
     try Self.checkConnectionSpecific(field.known, value)
-    // Browsers send every cookie apart: all of them are one field, which the bytes of the head bound.
+    // Browsers send each cookie separately. They count as one header, bounded only by the size of the head.
     guard fields.count < limits.fields || field.known == .cookie && mayContain(.cookie) else {
       throw MessageError(.tooManyFields, status: 431)
     }
@@ -30,7 +30,7 @@ extension HeaderBlock {
         hash: field.hash, mark: field.isNeverIndexed ? .neverIndexed : .plain))
   }
 
-  /// RFC 9113 8.2.2: what concerns one HTTP/1 connection makes an HTTP/2 message malformed.
+  /// RFC 9113 8.2.2: connection-specific headers make the message malformed.
   @inline(__always) private static func checkConnectionSpecific(_ known: KnownHeader, _ value: Span<UInt8>) throws(MessageError)
   {
     switch known {

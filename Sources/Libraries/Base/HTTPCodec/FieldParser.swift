@@ -46,7 +46,7 @@ extension HeaderBlock {
     return hash
   }
 
-  /// Reads the framing fields of RFC 9112 6, more strictly: both, repeated or odd ones are an error, never a choice.
+  /// Determines the framing more strictly than RFC 9112 6: conflicting, repeated or unusual framing headers are errors.
   func framing() throws(MessageError) -> BodyFraming {
     guard mayContain(.contentLength) || mayContain(.transferEncoding) else { return .none }
     var length: UInt64?
@@ -127,45 +127,28 @@ extension HeaderBlock {
     return options
   }
 
-  /// An `Upgrade` to another HTTP or to TLS: its requests would pass unchecked. A server may leave any
-  /// `Upgrade` unheeded (RFC 9110 7.8), and that is what becomes of these.
-  var upgradesHTTP: Bool {
-    let span = bytes.span
-    for field in fields where field.known == .upgrade && !field.isRemoved {
-      var protocols = ListElements(field.value)
-      while let element = protocols.next(in: span) {
-        if Bytes.isHTTPOrTLS(span.extracting(element)) { return true }
-      }
-    }
-    return false
-  }
+  /// Whether `Upgrade` names another HTTP version or TLS, whose requests would bypass all checks. Such upgrades are ignored, as
+  /// RFC 9110 7.8 allows.
+  var upgradesHTTP: Bool { hasUpgrade(where: Bytes.isHTTPOrTLS) }
 
-  /// Whether every protocol of an answer's `Upgrade` is one that this request's named: a server must not switch to another
-  /// (RFC 9110 7.8).
+  /// Whether this request offered every protocol in the response's `Upgrade`, as RFC 9110 7.8 requires.
   public func asksForUpgrade(of answer: HeaderBlock) -> Bool {
-    let ours = bytes.span
-    let theirs = answer.bytes.span
-    for field in answer.fields where field.known == .upgrade && !field.isRemoved {
-      var switched = ListElements(field.value)
-      while let name = switched.next(in: theirs) {
-        if !namesUpgrade(theirs.extracting(name), ours) { return false }
-      }
-    }
-    return true
+    !answer.hasUpgrade { switched in !hasUpgrade { Bytes.equalIgnoringCase($0, switched) } }
   }
 
-  private func namesUpgrade(_ wanted: Span<UInt8>, _ text: Span<UInt8>) -> Bool {
+  private func hasUpgrade(where matches: (Span<UInt8>) -> Bool) -> Bool {
+    let text = bytes.span
     for field in fields where field.known == .upgrade && !field.isRemoved {
       var names = ListElements(field.value)
       while let name = names.next(in: text) {
-        if Bytes.equalIgnoringCase(text.extracting(name), wanted) { return true }
+        if matches(text.extracting(name)) { return true }
       }
     }
     return false
   }
 
-  /// Removes what concerns one connection only (RFC 9110 7.6.1): first every name the `Connection` field nominates,
-  /// then the known ones. To be called before the proxy's own fields are added, so a client cannot take those away.
+  /// Removes hop-by-hop headers (RFC 9110 7.6.1): first those listed in `Connection`, then the standard ones. Call it before
+  /// adding the proxy's own headers, so that a client cannot have those removed.
   ///
   /// - Parameter keepingUpgrade: leaves `Upgrade` in place for a switch of protocols; the caller adds `Connection`.
   public mutating func removeHopByHop(keepingUpgrade: Bool = false) {

@@ -20,7 +20,7 @@ extension RequestHead {
     return setAuthority(new.headers.copy(new.authority))
   }
 
-  /// Announces a body of this length; nil: of unknown length.
+  /// Sets the framing for a body of this length, or of unknown length if nil.
   public mutating func reframe(length: UInt64?) {
     if length != 0 || framing != .none || headers.contains(.contentLength) { headers.announce(length) }
     framing = length.map { $0 == 0 ? .none : .length($0) } ?? .chunked
@@ -33,21 +33,21 @@ extension ResponseHead {
     reason = headers.append(Array(StatusReason.phrase(new).utf8).span)
   }
 
-  /// The reason phrase as a field's value can carry it.
+  /// The reason phrase without surrounding whitespace, so that it is a valid header value.
   public var reasonPhrase: [UInt8] { headers.copy(reason.trimmingBlanks(in: headers.bytes.span)) }
 
-  /// No change when the bytes cannot stand in a status line.
+  /// Replaces the reason phrase, unless the new one is invalid in a status line.
   public mutating func rewrite(reasonPhrase new: [UInt8]) {
     if HeaderBlock.isFieldValue(new.span) { reason = headers.append(new.span) }
   }
 
-  /// Announces a body of this length; nil: of unknown length.
+  /// Sets the framing for a body of this length, or of unknown length if nil.
   public mutating func reframe(length: UInt64?) {
     headers.announce(length)
     framing = length.map { .length($0) } ?? .chunked
   }
 
-  /// For a status that has no body.
+  /// Marks the response as having no body, for status codes that allow none.
   public mutating func removeBody() {
     if framing != .none { headers.announce(nil) }
     framing = .none

@@ -24,7 +24,7 @@ struct HeadScanner: Sendable {
       self.lines = lines
     }
     while scanned < available {
-      // Line ends are what this looks at; the parser refuses other control bytes.
+      // Scan only for line endings. The parser rejects other control bytes later.
       scanned = bytes.first(below: 0x0E, from: scanned)
       if scanned > limits.headBytes {
         throw lines == 0 ? MessageError(.startLineTooLong, status: 414) : MessageError(.headTooLarge, status: 431)
@@ -32,7 +32,7 @@ struct HeadScanner: Sendable {
       guard scanned < available else { return nil }
       switch bytes[scanned] {
       case ASCII.carriageReturn:
-        // A line end cut in two is looked at again when its second half is there.
+        // If the CRLF is split across reads, scan it again once the LF has arrived.
         guard scanned + 1 < available else { return nil }
         guard bytes[scanned + 1] == ASCII.newline else { throw MessageError(.bareCarriageReturnOrLineFeed) }
         scanned += 2

@@ -25,7 +25,7 @@ public struct HeaderField: Hashable, Sendable {
     self.mark = mark
   }
 
-  /// Removed fields keep their place; nothing reads or writes them.
+  /// Whether the header was removed. It stays in the array, but lookups and serialisation skip it.
   @inlinable public var isRemoved: Bool { mark == .removed }
 
   public var name: Range<Int> { Int(lineStart)..<(Int(lineStart) + Int(nameLength)) }
@@ -38,9 +38,9 @@ public struct HeaderField: Hashable, Sendable {
 /// the message lives, so a range stays valid. Removing marks; setting removes and adds.
 public struct HeaderBlock: Sendable {
   public internal(set) var bytes: [UInt8] = []
-  /// Grows by `append` only, which notes what is known of the field.
+  /// Add entries only through `append`, which also tracks the known header names.
   public internal(set) var fields: [HeaderField] = []
-  /// The known names that were ever appended: a quick no for the many that most messages do not have.
+  /// The known headers that were ever appended, so that lookups of absent ones return quickly.
   @usableFromInline var appended = KnownHeaders()
 
   public init() {}
@@ -62,13 +62,13 @@ public struct HeaderBlock: Sendable {
     appended.insert(field.known)
   }
 
-  /// False: no such field is here. True: one is, or was removed.
+  /// Returns false if the header is certainly absent, and true if it is present or was removed.
   @inlinable @inline(__always) func mayContain(_ known: KnownHeader) -> Bool { appended.contains(known) }
-  /// False when none of these fields was ever there: known without looking at one.
+  /// Returns false if none of these headers was ever added. It does not scan the headers.
   @inlinable @inline(__always) public func mayContain(anyOf known: KnownHeaders) -> Bool { appended.intersects(known) }
 
-  /// The names were written as an HTTP/1 peer wrote them, and the framing fields of the proxy get their usual capitals, too.
-  /// Kept as the bit of the field that carries spellings, which costs other messages nothing.
+  /// Whether the names have their original case restored, so the proxy capitalises its framing headers too. This reuses the
+  /// `headerCase` bit, so other messages pay nothing.
   var isRespelled: Bool { appended.contains(.headerCase) }
   mutating func noteRespelled() { appended.insert(.headerCase) }
 
@@ -77,7 +77,7 @@ public struct HeaderBlock: Sendable {
     mayContain(known) ? Self.firstValue(known, in: fields) : nil
   }
 
-  /// Apart from the block, so that a caller counts no reference to its bytes.
+  /// Takes the fields instead of the block, so that callers avoid retaining the block's bytes.
   @usableFromInline static func firstValue(_ known: KnownHeader, in fields: [HeaderField]) -> Range<Int>? {
     for field in fields where field.known == known && !field.isRemoved { return field.value }
     return nil
@@ -104,7 +104,7 @@ public struct HeaderBlock: Sendable {
     return list
   }
 
-  /// The same for any name.
+  /// Returns all non-empty values of the named header as one comma-separated list.
   public func joined(_ name: HeaderName) -> [UInt8] {
     var list: [UInt8] = []
     let span = bytes.span
@@ -153,7 +153,7 @@ public struct HeaderBlock: Sendable {
     for i in fields.indices where names.contains(fields[i].known) { fields[i].mark = .removed }
   }
 
-  /// Removes every field for which `condition` holds; it sees the lower-cased hash-free name bytes as sent.
+  /// Removes every header for which `condition` returns true.
   public mutating func removeAll(where condition: (HeaderField, Span<UInt8>) -> Bool) {
     let text = bytes
     let span = text.span
@@ -173,7 +173,7 @@ public struct HeaderBlock: Sendable {
     return true
   }
 
-  /// Makes a field of the line that stands between `start` and the end of the bytes.
+  /// Records the line from `start` to the end of the buffer as a header.
   @inline(__always) private mutating func noteLine(from start: Int, _ name: HeaderName) {
     append(
       HeaderField(
@@ -181,7 +181,7 @@ public struct HeaderBlock: Sendable {
         known: name.known, hash: name.hash))
   }
 
-  /// Appends a field that was made ready before.
+  /// Appends a pre-serialised header.
   public mutating func add(_ line: HeaderLine) {
     let start = bytes.count
     bytes.append(atMost: line.bytes.count) { $0.write(line.bytes.span) }
@@ -191,7 +191,7 @@ public struct HeaderBlock: Sendable {
         known: line.known, hash: line.hash))
   }
 
-  /// Replaces all values of a field by one that was made ready before.
+  /// Replaces all values of a header with a pre-serialised one.
   public mutating func set(_ line: HeaderLine) {
     remove(line.known)
     add(line)
@@ -219,7 +219,7 @@ public struct HeaderBlock: Sendable {
     generate(name, atMost: ByteCursor.decimalBytesMax) { $0.write(decimal: number) }
   }
 
-  /// Replaces all values of a field by a number or an id of the proxy's own. The value is not checked: never write input here.
+  /// Sets a header to a number or id that the proxy generates. The value is not validated, so never pass user input.
   public mutating func generate(_ name: HeaderName, atMost limit: Int, _ value: (inout ByteCursor) -> Void) {
     if name.known == .other || mayContain(name.known) { remove(name) }
     let start = bytes.count
@@ -253,7 +253,7 @@ public struct HeaderBlock: Sendable {
   /// Appends all fields that were not removed, then the empty line. Neighbouring received lines are copied as one run.
   public func write(into output: inout [UInt8]) { output.append(atMost: writtenBytesMax) { write(to: &$0) } }
 
-  /// No two lines overlap.
+  /// An upper bound on the serialised size, which holds because header lines never overlap.
   var writtenBytesMax: Int { bytes.count + 2 }
 
   @inline(__always) func write(to output: inout ByteCursor) {
@@ -271,7 +271,7 @@ public struct HeaderBlock: Sendable {
     output.write("\r\n")
   }
 
-  /// Appends raw bytes that are no field (a canonical path, say) and says where they are.
+  /// Appends non-header bytes, such as a normalised path, to the buffer and returns their range.
   mutating func append(_ raw: Span<UInt8>) -> Range<Int> {
     let start = bytes.count
     bytes.append(raw)

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Field names that framing, routing or the proxy itself look at, so that finding them compares one byte.
+/// Well-known header names used by framing, routing or the proxy. Matching one compares a single byte.
 public enum KnownHeader: UInt8, Hashable, Sendable, CaseIterable {
   case other = 0
   case host, contentLength, transferEncoding, connection, keepAlive, proxyConnection, expect, upgrade, te, trailer
@@ -97,7 +97,7 @@ extension KnownHeader {
 
 /// A lower-case field name made ready for lookups: its bytes, hash and known id.
 public struct HeaderName: Hashable, Sendable {
-  /// The name with colon and blank: how a line of it begins.
+  /// The name followed by a colon and a space, as it is serialised.
   let prefix: [UInt8]
   public let hash: UInt32
   public let known: KnownHeader
@@ -127,7 +127,7 @@ public struct HeaderName: Hashable, Sendable {
     return hash
   }
 
-  /// The same for a name that a peer has sent; nil unless it is a token that fits a `HeaderField`.
+  /// Hashes a header name received from a peer. Returns nil unless it is a token that fits a `HeaderField`.
   @inline(__always) static func hash(ofToken name: Span<UInt8>, allowsUppercase: Bool) -> UInt32? {
     guard !name.isEmpty, name.count <= Int(UInt16.max) else { return nil }
     var hash = hashSeed
@@ -145,7 +145,7 @@ public struct HeaderName: Hashable, Sendable {
   }
 }
 
-/// A known field with a fixed value, made ready so that adding it is one copy.
+/// A well-known header with a fixed value, pre-serialised so that adding it takes one copy.
 public struct HeaderLine: Hashable, Sendable {
   let known: KnownHeader
   let hash: UInt32
@@ -195,7 +195,7 @@ struct KnownHeaderTable: Sendable {
     var length: UInt8 = 0
   }
   private var slots = [Slot](repeating: Slot(), count: 256)
-  /// The names, each at 64 times its raw value.
+  /// The bytes of all well-known names. Each starts at offset `64 * rawValue`.
   private var names: [UInt8]
 
   private init() {
@@ -209,7 +209,7 @@ struct KnownHeaderTable: Sendable {
     }
   }
 
-  /// The same in upper and lower case.
+  /// Returns the name's slot, ignoring case.
   ///
   /// - Parameter name: not empty.
   @inline(__always) private static func place(of name: Span<UInt8>) -> Int {
@@ -219,7 +219,7 @@ struct KnownHeaderTable: Sendable {
     return (name.count &* 29 &+ Int(last) &* 7 &+ Int(middle) &* 3 &+ Int(first)) & 255
   }
 
-  /// A name that is found is a token without an underscore, so it needs no further check.
+  /// Looks up a well-known header name. A match is a valid token without underscores, so it needs no validation.
   ///
   /// - Parameter bits: 0, or 0x20 to ignore case. Known names are letters, digits and hyphens, so with 0x20 the name must have no
   ///   control byte.

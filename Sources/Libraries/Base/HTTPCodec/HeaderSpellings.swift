@@ -19,12 +19,12 @@ public enum HeaderSpellings {
 }
 
 extension HeaderBlock {
-  /// Removes the field in every spelling. The fields that frame a message stay.
+  /// Removes the header and its variants in case or punctuation, such as `X_User`. Framing headers are kept.
   public mutating func removeSpellings(of name: [UInt8]) {
     removeAll { field, sent in HeaderSpellings.areSame(sent, name) && !field.known.isFraming }
   }
 
-  /// Removes the fields that an application may take for this one, but neither itself nor a field that the proxy knows.
+  /// Removes headers that an application could confuse with `name`, except `name` itself and known headers.
   public mutating func removeOtherSpellings(of name: [UInt8]) {
     removeAll { field, sent in
       field.known == .other && HeaderSpellings.areSame(sent, name) && !Bytes.equalIgnoringCase(sent, lowercased: name.span)

@@ -6,7 +6,7 @@ public struct MessageLimits: Hashable, Sendable {
   public var fields = 100
   /// Bytes of one chunk-size line with its extensions: extensions carry nothing we use, and feed slow attacks.
   public var chunkLineBytes = 256
-  /// Bytes of one chunk: 2^31−1, so the size never reaches the sign bit of any reader behind us.
+  /// The maximum chunk size, 2^31−1, so that it cannot overflow a signed integer in the next hop's parser.
   public var chunkBytes: UInt64 = 0x7FFF_FFFF
 
   public init() {}

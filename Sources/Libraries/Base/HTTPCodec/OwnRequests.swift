@@ -1,5 +1,5 @@
 extension RequestHead {
-  /// The head of a request of our own. Nil when a part of it could not stand in a request.
+  /// Builds the head of a request that the proxy originates. Returns nil if any part is invalid.
   ///
   /// - Parameters:
   ///   - target: path and query, or `*`.
@@ -9,7 +9,7 @@ extension RequestHead {
     _ method: [UInt8], _ target: [UInt8], authority: [UInt8], _ fields: [(name: [UInt8], value: [UInt8])], bodyBytes: Int?
   ) {
     self.init()
-    // What was taken from a client is within the limits for clients; with our own fields it may be more.
+    // A client's headers fit the client limits, but may exceed them once the proxy adds its own.
     var options = RequestParser.Options()
     options.limits.fields *= 4
     options.limits.headBytes *= 4

@@ -34,7 +34,7 @@ public enum PathNormalization: Hashable, Sendable {
     return text
   }
 
-  /// True when no byte needs a second look; the common case, decided in one pass.
+  /// Returns true if the path needs no normalisation. This common case takes one pass.
   private static func isCanonical(_ path: Span<UInt8>, merging: Bool) -> Bool {
     var previous: UInt8 = 0
     for i in path.indices {
@@ -49,8 +49,8 @@ public enum PathNormalization: Hashable, Sendable {
   private static func recode(_ path: Span<UInt8>, decodingSlashes: Bool) throws(MessageError) -> [UInt8] {
     var text: [UInt8] = []
     text.reserveCapacity(path.count)
-    // Where a `%` stands that begins no escape. A digit behind it is not decoded: `%%341` must not become `%41`, which whoever
-    // decodes next would take for `A`.
+    // The position of a `%` that starts no escape. Digits after it stay encoded: `%%341` must not become `%41`, which the next
+    // decoder would read as `A`.
     var strayPercent = -3
     var at = 0
     while at < path.count {
@@ -82,7 +82,7 @@ public enum PathNormalization: Hashable, Sendable {
     return text
   }
 
-  /// Whether a byte, written behind a stray `%` and at most one other, could be read as part of an escape.
+  /// Whether this byte, placed one or two bytes after a stray `%`, could be read as part of a percent-escape.
   private static func completesEscape(_ byte: UInt8, _ text: [UInt8], _ strayPercent: Int) -> Bool {
     ASCII.hexValue(byte) != nil && text[(strayPercent + 1)...].allSatisfy { ASCII.hexValue($0) != nil }
   }

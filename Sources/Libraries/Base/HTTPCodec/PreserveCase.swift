@@ -1,10 +1,10 @@
 import Primitives
 
-// Field names as HTTP/1 wrote them, for a hop whose protocol carries them in lower case (RFC 9113 8.2.1). They mean the same;
-// some old applications read one spelling only.
+// Preserves the case of header names across a hop that lower-cases them (RFC 9113 8.2.1), because some old applications accept
+// only one spelling.
 extension HeaderBlock {
-  /// The names that were written with capital letters, with commas between: each once, as it came first. A removed field's
-  /// name is among them, since what takes its place is that field to its reader.
+  /// Returns the header names that contain capitals, comma-separated, each in its first spelling. Removed headers are included,
+  /// since their replacements need the same spelling.
   ///
   /// - Parameter limit: bytes of the whole list; names that would exceed it are left out.
   public func spellings(limit: Int) -> [UInt8] {
@@ -19,8 +19,8 @@ extension HeaderBlock {
     return list
   }
 
-  /// Writes the names of fields as `list` does, which `spellings` made elsewhere. What names no field here, or is no name, has
-  /// no effect: nothing but the case of letters ever changes.
+  /// Restores the case of header names from a list made by `spellings`. Unknown or invalid entries are ignored, so only letter
+  /// case can change.
   public mutating func respell(_ list: Span<UInt8>) {
     if !list.isEmpty { noteRespelled() }
     var elements = ListElements(list.indices)
@@ -65,7 +65,7 @@ extension HeaderBlock {
 }
 
 extension RequestHead {
-  /// As for fields; the authority becomes the `Host` field that it was, the first of all (RFC 9110 7.2).
+  /// Restores the case of header names, and turns the authority back into a leading `Host` header (RFC 9110 7.2).
   public mutating func respell(_ list: Span<UInt8>) {
     if !headers.contains(.host), !list.isEmpty, let host = Self.hostName, headers.add(host, headers.copy(authority)) {
       headers.fields.insert(headers.fields.removeLast(), at: 0)

@@ -25,7 +25,7 @@ public struct RequestFields: Sendable {
     size = DecodedSize()
   }
 
-  /// Begins a head with the fields of a header block.
+  /// Decodes an HPACK header block into a new request head.
   public mutating func decode(
     _ block: Span<UInt8>, with decoder: inout HPACKDecoder, into head: inout RequestHead
   ) throws(HPACKError) -> SectionRefusal? {
@@ -150,9 +150,9 @@ public struct RequestFields: Sendable {
     try parser.setAuthority(authority, from: &head, isHostField: false)
   }
 
-  /// The scheme in lower case; what the client claims decides nothing that concerns security.
+  /// Stores the scheme in lower case. The client controls it, so no security decision depends on it.
   private func settleScheme(_ head: inout RequestHead, _ scheme: Range<Int>) throws(MessageError) {
-    // No second reference to the bytes may outlast the comparison: appending would copy them.
+    // Hold no reference to the bytes beyond this comparison, or the next append would trigger copy-on-write.
     if Bytes.equalIgnoringCase(head.headers.bytes.span.extracting(scheme), "http") {
       head.setScheme(secure: false)
     } else if Bytes.equalIgnoringCase(head.headers.bytes.span.extracting(scheme), "https") {
@@ -167,7 +167,7 @@ public struct RequestFields: Sendable {
     guard Bytes.isToken(text.span.extracting(name)), let upgrade = Self.upgrade, !head.headers.contains(.contentLength) else {
       throw MessageError(.malformedPseudoHeader)
     }
-    // RFC 8441 4 leaves what is not supported to the server; RFC 9220 3 names 501 for it.
+    // Reject unsupported protocols with 501 (RFC 9220 3). RFC 8441 4 leaves the choice to the server.
     if Bytes.isHTTPOrTLS(text.span.extracting(name)) { throw MessageError(.upgradeToHTTP, status: 501) }
     head.headers.add(upgrade, text.span.extracting(name))
     head.methodName = head.headers.append(Self.get.span)
@@ -181,7 +181,7 @@ public struct RequestFields: Sendable {
 }
 
 extension MessageError {
-  /// The message is malformed in a way RFC 9113 8.1.1 answers with a stream error; everything else gets its status.
+  /// Whether RFC 9113 8.1.1 requires a stream error for this. Other errors get a response with their status.
   public var isMalformedHTTP2: Bool {
     switch reason {
     case .malformedPseudoHeader, .connectionSpecificField, .malformedFieldName, .malformedFieldValue, .lengthMismatch,

@@ -52,7 +52,7 @@ public struct RequestHead: Sendable {
     return true
   }
 
-  /// Replaces the authority. False, and no change, when it is not one.
+  /// Replaces the authority. Returns false and changes nothing if the new one is invalid.
   @discardableResult
   public mutating func setAuthority(_ new: [UInt8]) -> Bool {
     guard let parts = try? AuthorityParts(new.span) else { return false }
@@ -64,7 +64,7 @@ public struct RequestHead: Sendable {
     return true
   }
 
-  /// The body will not be as long as it was announced: it is being translated.
+  /// Discards the declared body length, because translating the body changes its size.
   public mutating func forgetLength() {
     headers.remove(.contentLength)
     if case .length = framing { framing = .chunked }

@@ -7,7 +7,7 @@ extension RequestParser {
     head.query = nil
     head.setScheme(secure: false)
     let first = head.headers.bytes[raw.lowerBound]
-    // In origin-form the field is checked when it becomes the authority.
+    // In origin-form, the `Host` header is validated later, when it becomes the authority.
     if let host, first != ASCII.slash || head.method == .connect {
       _ = try AuthorityParts(head.headers.bytes.span.extracting(host))
     }
@@ -51,8 +51,8 @@ extension RequestParser {
     return host
   }
 
-  /// `http://authority/path?query`: the target's authority replaces the `Host` field (RFC 9112 3.2.2).
-  /// Apart from the changes to the head, which would copy its bytes while they are still referred to here.
+  /// Splits an absolute-form target, whose authority replaces the `Host` header (RFC 9112 3.2.2). The caller updates the head,
+  /// because mutating it while its bytes are referenced here would copy them.
   private func splitAbsolute(_ raw: Range<Int>, in bytes: Span<UInt8>) throws(MessageError) -> (
     isSecure: Bool, authority: Range<Int>
   ) {

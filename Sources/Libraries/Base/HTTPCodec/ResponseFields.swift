@@ -12,7 +12,7 @@ public struct ResponseFields: Sendable {
 
   public init(limits: MessageLimits = MessageLimits()) { self.limits = limits }
 
-  /// Begins a head with the fields of a header block.
+  /// Decodes an HPACK header block into a new response head.
   public mutating func decode(
     _ block: Span<UInt8>, with decoder: inout HPACKDecoder, into head: inout ResponseHead
   ) throws(HPACKError) -> SectionRefusal? {
@@ -76,7 +76,7 @@ public struct ResponseFields: Sendable {
       return isTunnel ? nil : 0
     }
     if method == .head || head.status == 304 {
-      // The length is that of a body which is not sent. It is passed on, so it has to be a number.
+      // This Content-Length describes a body that is not sent. It is still forwarded, so validate it.
       _ = try head.headers.framing()
       head.framing = .none
       return 0
@@ -99,11 +99,11 @@ public struct ResponseFields: Sendable {
   }
   private static let phrases: [[UInt8]] = (0..<600).map { Array(StatusReason.phrase($0).utf8) }
   private static let upgradeName = HeaderName(.upgrade)
-  /// By it a node tells another that an HTTP/1 application has answered 2xx and keeps its protocol, as it may (RFC 9110 7.8).
+  /// Tells another node that the application ignored an upgrade and responded with 2xx, as RFC 9110 7.8 allows.
   public static let notSwitched = HeaderName("x-mesh-not-switched")
 }
 
-/// Builds a trailer section from decoded fields (RFC 9113 8.1): no pseudo-header, and no name that has no place there.
+/// Builds trailers from decoded fields (RFC 9113 8.1), excluding pseudo-headers and names forbidden in trailers.
 public struct TrailerFields: Sendable {
   private let limits: MessageLimits
 

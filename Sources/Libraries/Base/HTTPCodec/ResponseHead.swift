@@ -10,13 +10,13 @@ public struct ResponseHead: Sendable {
   public internal(set) var framing: BodyFraming = .none
   /// The server lets the connection serve another request after this one.
   public internal(set) var keepsAlive = true
-  /// The response has no body by its status or its request's method, yet announces one. Some servers then send it.
+  /// Whether the headers declare a body although the status or request method forbids one. Some servers send it anyway.
   public internal(set) var omitsBody = false
   public internal(set) var receivedBytes = 0
 
   public init() {}
 
-  /// Makes this the head of an answer of our own, without any field yet; storage is kept.
+  /// Resets this to the head of a local reply without headers, keeping the storage.
   public mutating func begin(status: Int, framing: BodyFraming) {
     headers.removeAll()
     version = .http11
@@ -30,7 +30,7 @@ public struct ResponseHead: Sendable {
   /// Interim responses (RFC 9110 15.2) come before the final one; 101 ends HTTP on the connection.
   public var isInterim: Bool { status >= 100 && status < 200 && status != 101 }
 
-  /// The `Connection` field of a response. HTTP/1.1 keeps a connection unless told, HTTP/1.0 only if told (RFC 9112 9.3).
+  /// A response's `Connection` header. Keep-alive is the default in HTTP/1.1, and opt-in in HTTP/1.0 (RFC 9112 9.3).
   public enum Persistence: Sendable { case unsaid, close, keepAlive }
 
   /// Appends the head as it goes downstream.
@@ -126,7 +126,7 @@ public struct ResponseParser: Sendable {
     head.omitsBody = false
     if method == .head || head.status < 200 || head.status == 204 || head.status == 304 {
       head.omitsBody = announced != .none || method == .head && !head.headers.contains(.contentLength)
-      // RFC 9110 8.6: a length that no 1xx or 204 may have would mislead a client that believes it.
+      // RFC 9110 8.6 forbids Content-Length on 1xx and 204, and it could mislead the client.
       if head.status < 200 || head.status == 204 { head.headers.remove(.contentLength) }
       head.framing = .none
     } else if announced == .none, !head.headers.contains(.contentLength) {

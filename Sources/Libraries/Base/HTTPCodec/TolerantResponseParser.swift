@@ -4,7 +4,7 @@ import Primitives
 /// mend: bare LF as line end (2.2), blanks before a colon (5.1) and folded lines (5.2).
 private struct LegacyHead: Sendable {
   private var repaired: [UInt8] = []
-  /// Bytes of whole lines that are in `repaired`.
+  /// The number of input bytes whose complete lines have been copied to `repaired`.
   private var used = 0
   /// Bytes that were searched for a line end.
   private var scanned = 0
@@ -43,11 +43,11 @@ private struct LegacyHead: Sendable {
   }
 }
 
-/// A `ResponseParser` that gives the heads of old servers a second chance. Only line ends and blanks are mended; all other
-/// checks are the same.
+/// A `ResponseParser` that repairs a legacy server's malformed head and parses it again. Only line endings and whitespace are
+/// repaired, and all other checks still apply.
 public struct TolerantResponseParser: Sendable {
   private var strict = ResponseParser()
-  /// Set from a head's first fault to its end.
+  /// Non-nil from the first parse error in a head until that head ends.
   private var legacy: LegacyHead?
 
   public init() {}
@@ -80,7 +80,7 @@ public struct TolerantResponseParser: Sendable {
       throw MessageError(.malformedFieldLine, status: 502)
     }
     head.receivedBytes = length
-    // The server may see the end of its response elsewhere, and the rest must not answer another client's request.
+    // Do not reuse the connection: the server may frame differently, and leftover bytes must not reach another client.
     head.keepsAlive = false
     return length
   }

@@ -1,22 +1,22 @@
-/// Shares out the connections of a small server among the sources that they come from, so that none can keep the others out.
+/// Divides a server's connection limit fairly among client sources, so that no source can starve the others.
 ///
 /// Room is made by closing: refusing newcomers would leave the server to whoever came first and says nothing.
 struct ConnectionShares<Source: Hashable, ID: Hashable> {
   enum Admission: Equatable {
     case granted
-    /// Granted once this connection is closed.
+    /// The new connection is admitted after the given one is closed.
     case replacing(ID)
     case refused
   }
 
-  /// Oldest first.
+  /// The connections of one source, oldest first.
   private struct Share {
-    /// Without a whole request so far.
+    /// The connections that have not yet sent a complete request.
     var waiting: [(id: ID, serial: UInt64)] = []
     var served: [ID] = []
 
     var count: Int { waiting.count + served.count }
-    /// Among equal shares, the one with the oldest waiting connection gives way.
+    /// The eviction order. Among equally large shares, the one with the oldest waiting connection goes first.
     var rank: (Int, UInt64) { (count, .max - (waiting.first?.serial ?? .max)) }
   }
 
@@ -24,7 +24,7 @@ struct ConnectionShares<Source: Hashable, ID: Hashable> {
   let waitingPerSourceMax: Int
   /// Connections of one source, waiting or served.
   var perSourceMax = Int.max
-  /// Whether a source with more than its share loses connections that are being answered, such as watches.
+  /// Whether a source over its fair share may also lose connections with an active response, such as watches.
   let endsServed: Bool
   private var shares: [Source: Share] = [:]
   private var sources: [ID: Source] = [:]

@@ -12,7 +12,7 @@ public final class LocalGRPCServer {
 
   /// The defaults are those of the Workload API.
   public struct Options: Sendable {
-    /// Calls begin with their head and have any number of request messages (`GRPCExchange.receive`).
+    /// Enables client streaming: a call starts when its headers arrive, and `GRPCExchange.receive` reads its messages.
     public var streamsRequests = false
     public var connectionsMax = ServerLimits.grpcConnectionsMax
     public var connectionsPerUserMax = ServerLimits.grpcConnectionsPerUserMax
@@ -165,7 +165,7 @@ private final class GRPCStream {
         received -= message.count + Self.prefixBytes
         if exchange.deliver(message) > limit { return end(.resourceExhausted, "more than \(limit) bytes wait to be read") }
       }
-      // The buffer would keep the size of the longest message.
+      // Replace the empty buffer, which would otherwise keep the capacity of the largest message.
       if received == 0 { messages = GRPCMessages(limit: limit) }
     } catch {
       end(.invalidArgument, "a request message is compressed, or has more than \(limit) bytes")
@@ -232,7 +232,7 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
   var sending: [ObjectIdentifier: HTTP2Stream] = [:]
   private var output: [UInt8] = []
   private var written = 0
-  /// The session takes bytes: it gives none meanwhile.
+  /// True while the session is in `receive`, during which `send` must not be called.
   private var isReceiving = false
 
   init(
@@ -265,7 +265,7 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
       switch chunk.withUnsafeMutableBytes({ socket.read(into: $0) }) {
       case .bytes(let count):
         chunk.withUnsafeBufferPointer { bytes in
-          // The session's last frame tells the client of an error.
+          // On an error, the session itself reports it to the client in its final frame.
           isReceiving = true
           try? session.receive(UnsafeBufferPointer(rebasing: bytes[..<count]), now: loop.now)
           isReceiving = false

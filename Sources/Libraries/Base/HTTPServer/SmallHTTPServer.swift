@@ -6,7 +6,7 @@ import Primitives
 
 /// TLS with client certificates for a `SmallHTTPServer`.
 public protocol ServerSecurity {
-  /// For a new connection; nil refuses it.
+  /// Returns the TLS context for a new connection, or nil to reject the connection.
   func context() -> TLSContext?
   /// The leaf of a client's chain, if that is trusted.
   func verifiedClient(_ chain: [Certificate]) -> Certificate?
@@ -16,13 +16,13 @@ public protocol ServerSecurity {
 public final class SmallHTTPServer {
   public typealias Handler = @Sendable (HTTPRequest, HTTPExchange) async -> Void
 
-  /// The clients of a Unix socket.
+  /// Which users may connect to a Unix socket.
   public enum Audience: Sendable {
     /// The node's own user, and root.
     case owner
     /// The mode of the socket says who may connect.
     case group
-    /// Each user gets a share of the connections, and the handler decides.
+    /// Any user may connect, up to a per-user limit. The handler authorizes each request.
     case everyone
   }
 
@@ -39,7 +39,7 @@ public final class SmallHTTPServer {
   private let audience: Audience
   private var connections: [ObjectIdentifier: SmallHTTPConnection] = [:]
   private var shares: ConnectionShares<Source, ObjectIdentifier>
-  /// Set before the start.
+  /// The server's TLS settings. Set them before starting it.
   public var security: (any ServerSecurity)?
 
   /// - Parameter bodyBytesMax: bytes of a request body; what has none to expect gives 0.
@@ -49,7 +49,7 @@ public final class SmallHTTPServer {
     self.audience = audience
     self.loop = loop
     socket = Acceptor.Box(listener)
-    // A registration is a request that is being answered: closing it would withdraw a workload.
+    // Do not evict active requests on a Unix socket: a registration is one, and closing it would deregister a workload.
     let isTCP = socket.address.ip != nil
     shares = ConnectionShares(
       connectionsMax: isTCP ? ServerLimits.connectionsMax : ServerLimits.socketConnectionsMax,
@@ -108,15 +108,15 @@ public final class SmallHTTPServer {
   }
 }
 
-/// One request's way to answer: once, or as a stream of lines until either side closes.
+/// Sends the response to one request: either whole, or as a stream of lines until either side closes.
 public final class HTTPExchange: Sendable {
   private let connection: LoopBound<SmallHTTPConnection>
   private let wantsBody: Bool
-  /// False for a client of HTTP/1.0, to which the connection's end shows the end of a long body.
+  /// Whether the client supports chunked encoding. For HTTP/1.0, closing the connection ends a long body instead.
   public let takesChunks: Bool
   /// The client's credentials, on a Unix socket.
   public let peer: PeerCredentials?
-  /// Its supplementary groups.
+  /// The client's supplementary groups, on a Unix socket.
   public let peerGroups: [gid_t]
   /// The verified certificate of a client over TLS.
   public let client: Certificate?
@@ -137,7 +137,7 @@ public final class HTTPExchange: Sendable {
   public func respond(_ response: HTTPResponse) {
     var response = response
     response.keepsAlive = false
-    // A body of many megabytes goes by itself, without being copied.
+    // Send a large body separately from the head, to avoid copying it.
     let isLong = wantsBody && response.body.count > 1 << 20
     let bytes =
       response.serialized(withBody: wantsBody && !isLong)
@@ -149,7 +149,7 @@ public final class HTTPExchange: Sendable {
     }
   }
 
-  /// Answers with a body of which one part exists at a time, and closes.
+  /// Streams a response body with only one chunk in memory at a time, then closes the connection.
   ///
   /// - Parameter next: nil after the last part.
   public func respond(inChunksWith fields: [HTTPField], _ next: () -> [UInt8]?) async {
@@ -217,7 +217,7 @@ final class SmallHTTPConnection: EventHandler {
   private var writtenAction: ((Bool) -> Void)?
   private var deadline: TimerToken?
   private var session: TLSSession?
-  /// Until the handshake is done.
+  /// Non-nil until the TLS handshake completes.
   private var handshaking: (any ServerSecurity)?
   private var client: Certificate?
 
@@ -255,7 +255,7 @@ final class SmallHTTPConnection: EventHandler {
 
   func ready(_ readiness: Readiness) {
     guard finishHandshake() else { return }
-    // TLS may need either direction for either.
+    // With TLS, a write may be waiting for readability, and a read for writability.
     if readiness.contains(.writable) || session != nil { flush() }
     if readiness.contains(.readable) || session != nil { receive() }
   }
@@ -284,7 +284,7 @@ final class SmallHTTPConnection: EventHandler {
         answerIfWhole()
       case .wouldBlock: return
       case .endOfStream where isAnswering && closeAction == nil:
-        // A half-closed client still gets its response, but no stream, which would have nothing to end it.
+        // A half-closed client still gets a response, but not an open-ended stream, since its disconnect could not end it.
         if !exchange(&hasClientEnded, with: true) { closeUnlessRead() }
         return
       case .endOfStream, .failed: return close()
@@ -302,7 +302,7 @@ final class SmallHTTPConnection: EventHandler {
         LoopBound(self, on: loop), peer: peer, groups: peer == nil ? [] : socket.peerGroups, client: client, for: request)
       let handler = handler
       Task(priority: .userInitiated) {
-        // Threads of Swift's pool have none, and a stack overflow on one would end the node without a word.
+        // Swift's pool threads have no signal stack, so a stack overflow there would kill the node silently.
         cl_use_signal_stack()
         await handler(request, exchange)
       }
@@ -342,7 +342,7 @@ final class SmallHTTPConnection: EventHandler {
     closeUnlessRead()
   }
 
-  /// A client that does not read its answer would keep it, and its connection, for ever.
+  /// Closes a client that does not read its response, which would otherwise hold it and the connection for ever.
   private func closeUnlessRead() {
     guard registration != nil else { return }
     if let deadline { loop.cancel(deadline) }

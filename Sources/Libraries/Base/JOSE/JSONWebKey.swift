@@ -4,13 +4,13 @@ import Primitives
 /// A key of a key set (RFC 7517).
 public struct JSONWebKey: Sendable {
   public let id: String?
-  /// What the key says it is for; nil: for all that its type can do.
+  /// The algorithm that the key declares. Nil allows every algorithm of its key type.
   public let algorithm: SignatureAlgorithm?
   private let material: Material
 
   private enum Material: Sendable {
     case rsa(PublicKey)
-    /// With the bytes of each half of a signature.
+    /// `half` is the byte length of each of the signature's r and s.
     case elliptic(PublicKey, SignatureAlgorithm, half: Int)
     case edwards(PublicKey)
     case secret([UInt8])
@@ -19,7 +19,7 @@ public struct JSONWebKey: Sendable {
   /// RFC 7517 4.2, and SPIFFE's bundles (Trust Domain and Bundle, 4.2.2).
   private static let usesForSignatures: Set<String> = ["sig", "jwt-svid"]
 
-  /// nil for keys that no signature can be checked with: of another type or use, or broken.
+  /// Returns nil if the key cannot verify signatures, because it is malformed or has an unsupported type or use.
   ///
   /// - Parameter allowsSecrets: a secret may be a key. Not where anybody can read the set: who reads it could sign.
   init?(_ value: JSONValue, allowsSecrets: Bool) {
@@ -52,7 +52,7 @@ public struct JSONWebKey: Sendable {
     }
   }
 
-  /// A coordinate in exactly so many bytes. Some libraries drop leading zeros, and Java's adds one for the sign.
+  /// Pads or trims a coordinate to `count` bytes. Some libraries drop leading zeros, and Java adds one for the sign.
   private static func number(_ bytes: [UInt8]?, in count: Int) -> [UInt8]? {
     guard let digits = bytes?.drop(while: { $0 == 0 }), digits.count <= count else { return nil }
     return [UInt8](repeating: 0, count: count - digits.count) + digits
@@ -81,7 +81,7 @@ public struct JSONWebKey: Sendable {
       guard let digest = algorithm.digest, let code = MessageCode.hmac(message, key: secret, digest: digest),
         code.count == signature.count
       else { return false }
-      // In constant time.
+      // Compare in constant time.
       return zip(code, signature).reduce(into: 0) { $0 |= $1.0 ^ $1.1 } as UInt8 == 0
     }
   }
@@ -91,7 +91,7 @@ public struct JSONWebKey: Sendable {
 public final class JSONWebKeySet: Sendable, Equatable {
   public let keys: [JSONWebKey]
   private let written: JSONValue
-  /// The keys that were given in DER, for the set that comes after this one.
+  /// Caches the keys decoded from DER, for reuse by the next version of this set.
   private let decoded: [[UInt8]: Decoded]
 
   private struct Decoded: Sendable {
@@ -128,7 +128,7 @@ public final class JSONWebKeySet: Sendable, Equatable {
     guard !keys.isEmpty else { throw .keySet("there is no key that signatures can be checked with") }
   }
 
-  /// Of the keys that are known by their DER form (`SubjectPublicKeyInfo`), each once, and of others that a bundle holds; nil without any.
+  /// Builds a set from deduplicated DER keys (`SubjectPublicKeyInfo`) and a bundle's other keys. Nil if there are none.
   ///
   /// - Parameter old: an earlier set, whose keys are not decoded again.
   public init?(of publicKeys: [[UInt8]], and others: [JSONValue] = [], after old: JSONWebKeySet? = nil) {
@@ -152,7 +152,7 @@ public final class JSONWebKeySet: Sendable, Equatable {
     if self.keys.isEmpty { return nil }
   }
 
-  /// The set as SPIFFE's Workload API tells it: each key says that it is for tokens.
+  /// The set as a JWT bundle for the SPIFFE Workload API, with each key marked for use with JWT-SVIDs.
   public var bundle: [UInt8] {
     let values = (written["keys"]?.array ?? []).map { value -> JSONValue in
       guard case .object(var members) = value else { return value }

@@ -17,14 +17,14 @@ public struct JSONWebToken: Sendable {
   private let signed: ArraySlice<UInt8>
   private let signature: [UInt8]
 
-  /// Tokens come in a header, which has this many bytes at most.
+  /// Parsing limits for a token. The byte limit is the maximum size of the HTTP header that carries it.
   static let limits = JSONValue.Limits(bytes: 1 << 16, depth: 16, values: 4_096)
 
   public init(parsing text: [UInt8]) throws(TokenError) {
     let parts = text.split(separator: ASCII.dot, omittingEmptySubsequences: false)
     guard parts.count == 3, !parts.contains(where: \.isEmpty) else { throw .form }
     guard let headerText = Self.decoded(parts[0]) else { throw .headerForm }
-    // What must be understood, and is not, must not be passed over (RFC 7515 4.1.11).
+    // Reject tokens with unsupported critical (`crit`) header parameters (RFC 7515 4.1.11).
     guard let header = try? JSONValue(parsing: headerText, limits: Self.limits), case .object = header, header["crit"] == nil
     else { throw .header }
     guard let name = header["alg"]?.string else { throw .noAlgorithm }
@@ -61,7 +61,7 @@ public struct JSONWebToken: Sendable {
     return whole
   }
 
-  /// Clocks differ by so many seconds.
+  /// The tolerated clock skew, in seconds.
   static let clockSkew: UInt64 = 60
 
   /// Whether it is valid at a moment, in seconds since 1970.

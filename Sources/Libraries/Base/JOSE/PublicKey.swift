@@ -2,7 +2,7 @@ import COpenSSL
 
 /// A key that signatures are checked with, as OpenSSL holds it.
 final class PublicKey: @unchecked Sendable {
-  // Only read after it is made, which OpenSSL allows from several threads.
+  // The key is never modified after creation, so OpenSSL allows concurrent use.
   private let key: OpaquePointer
 
   /// An RSA key of fewer bits can be factored by whoever pays for it (NIST SP 800-131A).
@@ -33,7 +33,7 @@ final class PublicKey: @unchecked Sendable {
     guard let context = EVP_MD_CTX_new() else { return false }
     defer {
       EVP_MD_CTX_free(context)
-      // A wrong signature leaves its reason behind, where the thread's next TLS call would take it for its own.
+      // A failed verification leaves an entry in OpenSSL's error queue, which would confuse the thread's next TLS call.
       ERR_clear_error()
     }
     var parameters: OpaquePointer?
@@ -50,7 +50,7 @@ final class PublicKey: @unchecked Sendable {
     }
   }
 
-  /// The two halves of an ECDSA signature as OpenSSL wants them (RFC 3279 2.2.3).
+  /// Converts a raw ECDSA signature (r and s) to the DER form that OpenSSL expects (RFC 3279 2.2.3).
   static func encoded(ecdsa signature: [UInt8]) -> [UInt8]? {
     guard !signature.isEmpty, signature.count % 2 == 0, let pair = ECDSA_SIG_new() else { return nil }
     defer { ECDSA_SIG_free(pair) }

@@ -14,7 +14,7 @@ public enum SignatureAlgorithm: String, CaseIterable, Sendable {
   case hs384 = "HS384"
   case hs512 = "HS512"
 
-  /// OpenSSL's name of the digest; nil where the signature has its own.
+  /// OpenSSL's name for the digest, or nil if the algorithm has a built-in one.
   var digest: String? {
     switch self {
     case .rs256, .ps256, .es256, .hs256: "SHA256"

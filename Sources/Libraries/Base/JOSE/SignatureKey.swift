@@ -31,7 +31,7 @@ public final class SignatureKey {
 
   deinit { EVP_PKEY_free(key) }
 
-  /// Nothing interrupts OpenSSL, and the numbers of a forged private key may be longer than its modulus.
+  /// Checks the key's size: OpenSSL cannot be interrupted, and a forged key's parameters may exceed its modulus.
   private static func isBounded(_ key: OpaquePointer) -> Bool {
     if EVP_PKEY_is_a(key, "EC") == 1 { return true }
     let names = ["n", "e", "d"] + (1...5).flatMap { ["rsa-factor\($0)", "rsa-exponent\($0)"] }
@@ -64,7 +64,7 @@ public final class SignatureKey {
     guard let context = EVP_MD_CTX_new() else { return false }
     defer {
       EVP_MD_CTX_free(context)
-      // The thread's next TLS call would take a reason that is left behind for its own.
+      // Clear OpenSSL's error queue, or the thread's next TLS call would see a stale error.
       ERR_clear_error()
     }
     return body(context)

@@ -3,12 +3,12 @@ import Primitives
 
 /// Signs tokens with a private key, by the algorithm that its kind has (RFC 7518 3.1).
 public final class TokenSigner: @unchecked Sendable {
-  // Only read after it is made, which OpenSSL allows from several threads.
+  // The key is never modified after creation, so OpenSSL allows concurrent use.
   private let key: OpaquePointer
   private let algorithm: SignatureAlgorithm
   /// Bytes of each half of an ECDSA signature; nil for RSA.
   private let half: Int?
-  /// Where verifiers find the public half, in a set that `JSONWebKeySet.init(of:)` makes.
+  /// The `kid` of the public key in a set built by `JSONWebKeySet.init(of:)`.
   public let keyID: String
 
   /// nil for a key that tokens cannot be signed with.
@@ -61,7 +61,7 @@ public final class TokenSigner: @unchecked Sendable {
     return half.map { Self.halves(of: signature, $0) } ?? signature
   }
 
-  /// An ECDSA signature as tokens have it (RFC 7518 3.4), out of OpenSSL's form.
+  /// Converts OpenSSL's DER ECDSA signature to the raw r and s that a JWT uses (RFC 7518 3.4).
   private static func halves(of signature: [UInt8], _ half: Int) -> [UInt8]? {
     let pair = signature.withUnsafeBufferPointer { buffer in
       var start = buffer.baseAddress
@@ -80,7 +80,7 @@ public final class TokenSigner: @unchecked Sendable {
 }
 
 extension JSONWebKey {
-  /// The public half of a key, named after what it is; nil for kinds that tokens are not signed with.
+  /// Returns the public key as a JWK whose id derives from the key. Nil for key types that cannot sign tokens.
   static func written(_ key: OpaquePointer) -> JSONValue? {
     var encoded: UnsafeMutablePointer<UInt8>?
     let count = i2d_PUBKEY(key, &encoded)

@@ -3,7 +3,7 @@ public struct AddressBlock: Sendable, Hashable {
   public let address: [UInt8]
   public let bits: Int
 
-  /// The mesh gives these addresses to services. No host has one.
+  /// The ranges of the virtual IPs that the mesh allocates to services. No host has an address in them.
   public static let virtual: [AddressBlock] = ["240.240.0.0/16", "2001:2::/48"].compactMap { AddressBlock($0) }
 
   /// Parses `10.0.0.0/8`, `2001:db8::/32` or a single address.
@@ -31,7 +31,7 @@ public struct AddressBlock: Sendable, Hashable {
 }
 
 extension AddressBlock: CustomStringConvertible {
-  /// A single address without its length.
+  /// The block in CIDR notation. A single address has no prefix length.
   public var description: String {
     let text = AddressForm.text(of: address) ?? ""
     return bits == address.count * 8 ? text : "\(text)/\(bits)"

@@ -8,7 +8,7 @@ public enum AddressForm {
   /// An address, or an address with `/bits`.
   public static func isBlock(_ text: String) -> Bool { AddressBlock(text) != nil }
 
-  /// Also in the IPv4-mapped form; false for a name.
+  /// Whether the text is a loopback address, including an IPv4-mapped one. False for host names.
   public static func isLoopback(_ text: String) -> Bool {
     guard let bytes = parse(text) else { return false }
     return loopbackBlocks.contains { $0.contains(bytes) }

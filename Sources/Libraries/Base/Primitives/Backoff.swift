@@ -4,7 +4,7 @@ public struct Backoff: Hashable, Sendable {
   public let limit: Duration
   private var failures = 0
 
-  /// Takes a millisecond past a month, and keeps the product far from overflow.
+  /// Enough doublings to grow one millisecond beyond a month, while staying far from overflow.
   private static let doublingsMax = 32
 
   public init(from initial: Duration, upTo limit: Duration) {

@@ -7,7 +7,7 @@ public enum Base64 {
     case url
   }
 
-  /// nil for anything else.
+  /// Returns nil if the text is not valid in this alphabet.
   public static func decode(_ text: Span<UInt8>, _ alphabet: Alphabet = .standard) -> [UInt8]? {
     var digits = text.count
     if alphabet == .standard {
@@ -28,7 +28,7 @@ public enum Base64 {
         result.append(UInt8(truncatingIfNeeded: buffer >> UInt32(bits)))
       }
     }
-    // What is left over is zero where a text must not have two forms.
+    // In base64url the leftover bits must be zero, so that each value has only one encoding.
     return alphabet == .standard || buffer & (1 << UInt32(bits) - 1) == 0 ? result : nil
   }
 
@@ -36,7 +36,7 @@ public enum Base64 {
     decode(Array(text.utf8).span, alphabet)
   }
 
-  /// Either alphabet, with or without padding: issuers publish the numbers of their keys in all four forms.
+  /// Decodes standard or URL-safe Base64, with or without padding. Issuers publish JWK values in all four forms.
   public static func decode(anyForm text: String) -> [UInt8]? {
     var digits: [UInt8] = text.utf8.map { $0 == ASCII.hyphen ? ASCII.plus : $0 == ASCII.underscore ? ASCII.slash : $0 }
     while digits.count % 4 != 0 { digits.append(ASCII.equals) }

@@ -52,7 +52,7 @@
 
   /// Writes 16 lower-case digits.
   @inlinable @inline(__always) public mutating func write(hex value: UInt64) {
-    // As `HexDigits.encode`, with a lane for each pair of digits.
+    // The algorithm of `HexDigits.encode`, with one SIMD lane for each pair of digits.
     let bytes = SIMD8<UInt16>(truncatingIfNeeded: unsafe unsafeBitCast(value.bigEndian, to: SIMD8<UInt8>.self))
     let nibbles = (bytes &>> 4) | ((bytes & 15) &<< 8)
     let letters = ((nibbles &+ 0x0606) &>> 4) & 0x0101

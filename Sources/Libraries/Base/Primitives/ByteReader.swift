@@ -105,6 +105,27 @@ public struct ByteReader: Sendable {
     return text
   }
 
+  public mutating func dnsLabel() throws(ByteError) -> DNSLabel {
+    let text = try string(max: DNSLabel.bytesMax)
+    guard let label = try? DNSLabel(text) else { throw .malformed }
+    return label
+  }
+
+  /// The case of an enumeration that one byte names.
+  @inlinable public mutating func choice<Value: RawRepresentable<UInt8>>() throws(ByteError) -> Value {
+    guard let value = Value(rawValue: try uint8()) else { throw .malformed }
+    return value
+  }
+
+  /// Reads a count-prefixed list. Memory grows with the items actually read, not with the claimed count.
+  @inlinable public mutating func list<Item>(
+    max: Int, _ read: (inout ByteReader) throws(ByteError) -> Item
+  ) throws(ByteError) -> [Item] {
+    var items: [Item] = []
+    for _ in 0..<(try count(max: max)) { items.append(try read(&self)) }
+    return items
+  }
+
   /// Throws when anything is left: every message must be consumed whole.
   public func finish() throws(ByteError) {
     guard isAtEnd else { throw .trailing }

@@ -4,7 +4,7 @@
 public struct ByteTable<Value: Sendable>: Sendable {
   /// Open addressing with linear probing; 0 is empty, otherwise 1 + index into `keys` and `values`.
   private var slots: [Int32]
-  /// Apart from the values, so that comparing a key copies no value.
+  /// The keys are stored separately from the values, so that comparing a key copies no value.
   private var keys: [[UInt8]]
   private var values: [Value]
   private let mask: Int

@@ -1,9 +1,9 @@
-/// Tells a cluster from every other one, also of the same name: 16 bytes, written into its log once.
+/// A cluster's unique 16-byte id, written once to its Raft log. It distinguishes clusters with the same name.
 public struct ClusterID: Hashable, Sendable, CustomStringConvertible {
   public static let byteCount = 16
   public let bytes: [UInt8]
 
-  /// Nil for another number of bytes.
+  /// Returns nil unless there are exactly 16 bytes.
   public init?(bytes: some Collection<UInt8>) {
     guard bytes.count == Self.byteCount else { return nil }
     self.bytes = Array(bytes)

@@ -35,7 +35,7 @@ public struct DNSLabel: Hashable, Comparable, Sendable, Codable, CustomStringCon
   }
 
   public static func < (a: DNSLabel, b: DNSLabel) -> Bool {
-    // By bytes, which for ASCII is the order of strings, compared at once.
+    // For ASCII, string order equals byte order, so compare the strings directly.
     a.string < b.string
   }
   public var description: String { string }

@@ -1,8 +1,8 @@
-/// An `http` or `https` URL (RFC 9110 4.2) that a node asks for something itself.
+/// An `http` or `https` URL (RFC 9110 4.2) for a node's own requests.
 ///
 /// Two that ask the same server for the same are equal: the host is in lower case, the port is there, a fragment is refused.
 public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// `https`: the server proves its name.
+  /// Whether the scheme is `https`.
   public let isSecure: Bool
   /// A DNS name in lower case, or an IP address without brackets.
   public let host: String
@@ -12,7 +12,7 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   public let target: String
 
   public static let bytesMax = 2_048
-  /// Of a redirect: the signed URLs of object stores have several KB.
+  /// The longest redirect location. Signed URLs of object stores are several KB long.
   static let locationBytesMax = 16_384
   /// RFC 1035 2.3.4, without the root's dot.
   private static let hostBytesMax = 253
@@ -59,11 +59,11 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
     } else if !reference.hasPrefix("/") {
       reference = merged(with: reference)
     }
-    // Servers write spaces and other bytes as they are.
+    // Servers send spaces and other bytes unescaped, so escape them.
     return HTTPURL(origin, target: try Self.target(Self.escaped(String(reference))))
   }
 
-  /// The target of a reference that does not begin with a slash.
+  /// Resolves a relative reference, which has no leading slash, against this URL's path.
   private func merged(with reference: Substring) -> Substring {
     let path = reference.prefix { $0 != "?" }
     let own = target.prefix { $0 != "?" }
@@ -77,12 +77,12 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
     return "/\(segments.joined(separator: "/"))\(reference[path.endIndex...])"
   }
 
-  /// Whether both are asked of the same server (RFC 6454 4).
+  /// Whether both URLs have the same origin (RFC 6454 4).
   public func hasOrigin(of other: HTTPURL) -> Bool {
     (isSecure, host, port) == (other.isSecure, other.host, other.port)
   }
 
-  /// As in a request's `host`.
+  /// The value for a request's `Host` header.
   public var authority: String {
     let name = isAddress && host.utf8.contains(ASCII.colon) ? "[\(host)]" : host
     return port == (isSecure ? 443 : 80) ? name : "\(name):\(port)"
@@ -118,7 +118,7 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
     var name = text
     var port = defaultPort
     let colon = text.utf8.lastIndex(of: ASCII.colon)
-    // Colons within brackets are an address's own.
+    // A colon inside brackets is part of an IPv6 address, not a port separator.
     if let colon, !text.utf8[colon...].contains(ASCII.rightBracket) {
       guard let number = parseDecimal(text.utf8[text.utf8.index(after: colon)...], max: 65_535), number > 0 else {
         throw NameError("'\(text[colon...].prefix(20))' is not a port")
@@ -145,7 +145,7 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
     String(decoding: text.utf8.map(ASCII.lowercased), as: UTF8.self)
   }
 
-  /// Labels of letters, digits, hyphens and underscores. What ends in a number can only be an address, written another way.
+  /// Accepts labels of letters, digits, hyphens and underscores. A numeric last label would be an IP address in disguise.
   private static func isName(_ host: String) -> Bool {
     guard host.utf8.count <= hostBytesMax else { return false }
     let labels = host.utf8.split(separator: ASCII.dot, omittingEmptySubsequences: false)

@@ -5,7 +5,7 @@ public enum HexDigits {
     nibbles = (nibbles | nibbles << 16) & 0x0000_FFFF_0000_FFFF
     nibbles = (nibbles | nibbles << 8) & 0x00FF_00FF_00FF_00FF
     nibbles = (nibbles | nibbles << 4) & 0x0F0F_0F0F_0F0F_0F0F
-    // Adding 6 carries into bit 4 from 10 on, and `a` stands 39 behind the character that follows `9`.
+    // Adding 6 carries into bit 4 for nibbles of 10 or more. These need 39 added, the ASCII distance from `9` + 1 to `a`.
     let letters = ((nibbles &+ 0x0606_0606_0606_0606) >> 4) & 0x0101_0101_0101_0101
     return (nibbles &+ 0x3030_3030_3030_3030 &+ letters &* 39).byteSwapped
   }
@@ -22,7 +22,7 @@ public enum HexDigits {
 }
 
 extension Span<UInt8> {
-  /// Eight bytes, the first of them lowest. Traps out of bounds.
+  /// Reads eight bytes as a little-endian word. Traps if they are out of bounds.
   @inlinable @inline(__always) public func word(at offset: Int) -> UInt64 {
     precondition(offset >= 0 && offset <= count &- 8)
     return unsafe bytes.unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: UInt64.self).littleEndian

@@ -36,7 +36,7 @@ public struct Instant: Hashable, Comparable, Sendable {
 extension Duration {
   /// Whole nanoseconds, clamped to what an `Int64` holds (292 years).
   @inlinable public var nanosecondsClamped: Int64 {
-    // 10^9 = 2^9 · 5^9: up to two hours need no division of 128 bits.
+    // Since 10^9 = 2^9 · 5^9, shifting first avoids a 128-bit division for durations of up to two hours.
     if let shifted = UInt64(exactly: attoseconds >> 9) { return Int64(shifted / 1_953_125) }
     let (seconds, attoseconds) = components
     let (whole, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)

@@ -1,7 +1,6 @@
-/// Addresses that lead to the calling host, its neighbours on the link, or the metadata service of a cloud, which hands credentials to
-/// whoever asks from that host.
+/// Loopback, link-local and cloud metadata addresses. A metadata service gives credentials to any caller on the host.
 public enum InwardAddress {
-  /// Such as "a loopback address"; nil for any other address.
+  /// Describes the address, for example as "a loopback address". Returns nil if it is in none of these ranges.
   ///
   /// - Parameter address: 4 or 16 bytes in network order.
   public static func kind(of address: [UInt8]) -> String? {
@@ -9,7 +8,7 @@ public enum InwardAddress {
     return blocks.first { $0.block.contains(meant) }?.name
   }
 
-  /// The IPv4 address that the kernel, a translator or a tunnel makes of an IPv6 one (RFC 4291 2.5.5, RFC 6052, RFC 3056).
+  /// Extracts the IPv4 address from an IPv4-mapped, NAT64 or 6to4 address (RFC 4291 2.5.5, RFC 6052, RFC 3056).
   public static func embedded(in address: [UInt8]) -> [UInt8] {
     guard address.count == 16 else { return address }
     if address.starts(with: [0x20, 0x02]) { return Array(address[2..<6]) }
@@ -20,7 +19,7 @@ public enum InwardAddress {
 
   private static let carriers = ["::ffff:0:0/96", "64:ff9b::/96", "::/96"].compactMap { AddressBlock($0) }
 
-  /// RFC 6890, and what clouds document as their metadata services outside of the link's own addresses.
+  /// The ranges from RFC 6890, and the documented cloud metadata addresses that are not link-local.
   private static let blocks: [(block: AddressBlock, name: String)] = [
     ("0.0.0.0/8", "an address of this host"), ("127.0.0.0/8", "a loopback address"),
     ("169.254.0.0/16", "a link-local address"),

@@ -1,16 +1,16 @@
-/// Reads JSON (RFC 8259) step by step: the grammar alone, for whoever builds something from it.
+/// A pull parser for JSON (RFC 8259). It checks the grammar, and leaves building values to the caller.
 public struct JSONReader {
   public enum Event: Hashable, Sendable {
     case null
     case bool(Bool)
-    /// As it is written: what it is worth depends on what it is for.
+    /// The number's original text, which the caller converts to the type it needs.
     case number(String)
     case string(String)
     /// The name of the member whose value comes next.
     case name(String)
     case beginObject
     case beginArray
-    /// Of the innermost object or array.
+    /// The end of the innermost object or array.
     case end
   }
 
@@ -20,7 +20,7 @@ public struct JSONReader {
   private let depthMax: Int
   private var position = 0
   private var place = Place.value
-  /// Open objects and arrays, from the outermost: whether each is an object.
+  /// The stack of open containers, outermost first: true for an object, false for an array.
   private var isObject: [Bool] = []
   /// Where the latest event begins.
   public private(set) var offset = 0
@@ -52,7 +52,7 @@ public struct JSONReader {
     }
   }
 
-  /// Whether another value follows the one that was read; the next event is its first.
+  /// Prepares to read another top-level value. Returns false if none follows.
   public mutating func beginAnother() -> Bool {
     skipBlanks()
     guard following != nil else { return false }
@@ -60,7 +60,7 @@ public struct JSONReader {
     return true
   }
 
-  /// The text that comes next.
+  /// Reads the next value as a string.
   public mutating func text() throws(JSONError) -> String {
     guard case .string(let text)? = try next() else { throw problem("a text is expected") }
     return text
@@ -186,7 +186,7 @@ public struct JSONReader {
     throw problem("the text ends within a string")
   }
 
-  /// Passes what stands for itself, and returns where it began.
+  /// Skips a run of unescaped characters, and returns its start.
   private mutating func plainRun() -> Int {
     let start = position
     while let byte = following, byte != ASCII.quote, byte != ASCII.backslash, byte >= ASCII.space { position += 1 }
@@ -244,6 +244,6 @@ public struct JSONReader {
     { position += 1 }
   }
 
-  /// An error at what comes next.
+  /// Creates an error at the current position.
   public func problem(_ reason: String) -> JSONError { JSONError(reason, at: position) }
 }

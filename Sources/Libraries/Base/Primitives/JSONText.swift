@@ -1,4 +1,4 @@
-/// Text in JSON.
+/// Quotes and escapes JSON strings.
 public enum JSONText {
   /// A quoted string that YAML readers accept too: characters that they refuse or read as a line break are escaped.
   ///
@@ -27,14 +27,14 @@ public enum JSONText {
     bytes.append(ASCII.quote)
   }
 
-  /// The same as a `String`, for JSON that is written by interpolation.
+  /// Returns the text as a quoted JSON string, for JSON that is built by interpolation.
   public static func quoted(_ text: String) -> String {
     var bytes: [UInt8] = []
     append(text, to: &bytes)
     return String(decoding: bytes, as: UTF8.self)
   }
 
-  /// nil for a character that stands for itself.
+  /// Returns the character's escape sequence, or nil if it needs none.
   private static func escape(_ character: ArraySlice<UInt8>, _ isForPeople: Bool) -> [UInt8]? {
     if character.count > 3 { return nil }
     let value = character.dropFirst().reduce(UInt32(character.first ?? 0) & [0x7F, 0x1F, 0x0F][character.count - 1]) {

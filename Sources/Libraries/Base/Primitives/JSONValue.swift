@@ -1,20 +1,20 @@
-/// A JSON value (RFC 8259) from a source that is not trusted: strict, bounded, and without a place for two readers to disagree.
+/// A JSON value (RFC 8259) from an untrusted source. Parsing is strict and bounded, and rejects ambiguous input.
 ///
 /// A name that stands twice in an object, bytes that are not UTF-8, a byte-order mark, half of a surrogate pair and whatever
 /// follows the value are errors.
 public enum JSONValue: Hashable, Sendable {
   case null
   case bool(Bool)
-  /// As it is written: what it is worth depends on what it is for.
+  /// The number's original text, which the caller converts to the type it needs.
   case number(String)
   case string(String)
   case array([JSONValue])
   case object([String: JSONValue])
 
-  /// What one text may cost.
+  /// Resource limits for parsing one document.
   public struct Limits: Sendable {
     public var bytes: Int
-    /// Arrays and objects within each other.
+    /// The maximum nesting depth of arrays and objects.
     public var depth: Int
     /// Values in all, at about 100 bytes of memory each.
     public var values: Int
@@ -40,7 +40,7 @@ public enum JSONValue: Hashable, Sendable {
   }
   public var string: String? { if case .string(let text) = self { text } else { nil } }
   public var array: [JSONValue]? { if case .array(let items) = self { items } else { nil } }
-  /// A whole number that is not negative, written as one.
+  /// The value if it is a non-negative integer literal, and otherwise nil.
   public var unsigned: UInt64? {
     if case .number(let text) = self { parseDecimal(text.utf8, max: .max) } else { nil }
   }

@@ -5,8 +5,8 @@ import Synchronization
 /// The initializer reads only immutable values, so the moment of the computation is not observable. A computed value costs
 /// one load; a lock is taken only before that.
 public final class Lazy<Value: AnyObject & Sendable>: Sendable {
-  /// The value, retained; 0 until it is made, and never changed after that. As bits, because generic atomics look up the
-  /// metadata of their type at every load.
+  /// The retained value's address, or 0 until it is computed, after which it never changes. It is a `UInt` because generic
+  /// atomics look up type metadata on every load.
   @usableFromInline let known: Atomic<UInt>
   /// Released once the value is computed.
   private let initializer: Mutex<(@Sendable () -> Value)?>

@@ -1,4 +1,4 @@
-/// Passes a property of a class to `body` without counting its references.
+/// Passes a class property to `body` without retain and release calls.
 ///
 /// The compiler retains such a property around every call, which might replace it, but not an `inout` argument. So `body` must not
 /// reach the property in another way, and that rules out callbacks. Unoptimised builds check this.
@@ -6,7 +6,7 @@
   body(value)
 }
 
-/// The same for an optional property, where `if let` would count.
+/// Like `lend`, for an optional property, where `if let` would retain the value.
 @discardableResult
 @inlinable @inline(__always) public func lend<Value, Result>(ifSet value: inout Value?, to body: (Value) -> Result) -> Result? {
   guard value != nil else { return nil }

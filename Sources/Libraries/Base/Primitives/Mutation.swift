@@ -1,4 +1,4 @@
-/// Deliberate faults in the cores, each of which the simulation has to catch: a checker that has never failed proves nothing.
+/// Deliberate bugs in the protocol state machines. The simulation must catch each, which proves that its checks work.
 ///
 /// They exist only in builds with MUTATIONS defined (`make mutations`); elsewhere `mutated` is the constant false.
 public enum Mutation: Int, CaseIterable, Sendable {
@@ -10,41 +10,41 @@ public enum Mutation: Int, CaseIterable, Sendable {
   case commitAlone
   /// A leader commits entries of earlier terms by counting who holds them.
   case commitEarlierTerms
-  /// A follower appends without looking at what comes before.
+  /// A follower appends entries without checking that the previous entry matches.
   case appendBlindly
-  /// A server says what it promises before it is on the disk.
+  /// A server sends votes and acknowledgements before persisting them.
   case promiseBeforeWriting
-  /// A server whose disk took nothing goes on as if it had.
+  /// A server continues after a failed disk write as if it had succeeded.
   case goOnWithoutRoom
   /// A leader changes members again before the last change is decided.
   case changeManyAtOnce
-  /// Servers without a log begin a history by majority, as if no other could be there.
+  /// A majority of servers without a log bootstraps a cluster, although one may already exist.
   case beginAnew
   /// A leader answers reads without asking whether it still leads.
   case readWithoutAsking
   /// A server whose disk lost entries votes as if it had not.
   case voteBeforeHealing
-  /// A server takes a log that came back older, and its term and vote, for what it promised.
+  /// A server trusts a log, term and vote that were restored from an older copy.
   case believeOldLogs
-  /// A holder acts after its lease has ended.
+  /// The holder of an elected role keeps acting after its lease has expired.
   case actWithoutLease
   /// A role is assigned while the holder's lease runs.
   case assignEarly
-  /// A holder that hands its role over goes on acting.
+  /// A node keeps acting in an elected role after handing it over.
   case actAfterHandingOver
-  /// Acts under an epoch that was replaced are not refused.
+  /// Commands with a stale epoch are accepted.
   case forgetFences
-  /// Rows are taken without looking at the signature.
+  /// Registry entries are accepted without verifying their signatures.
   case believeRows
-  /// Rows are taken although newer ones of theirs are known.
+  /// Registry entries are accepted although newer versions are known.
   case takeOlderRows
-  /// A node that is suspected says nothing.
+  /// A node never refutes a SWIM suspicion.
   case neverRefute
-  /// A node outside of the consensus does not pull.
+  /// A node that is not a Raft member never pulls updates.
   case neverPull
-  /// Nobody replaces voters.
+  /// Raft voters are never replaced.
   case keepVoters
-  /// Only nodes outside of the consensus are held to the hash of the history.
+  /// Raft voters skip checking the hash of the log's history, so that only observers check it.
   case noHashForVoters
   /// A quorum is a majority of the voters that gossip calls alive.
   case quorumByGossip

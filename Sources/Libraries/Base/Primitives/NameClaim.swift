@@ -1,15 +1,15 @@
-/// Decides which of several processes with one node's name gets the link. Incarnations only tell them apart: they come from wall
-/// clocks, so their order means nothing.
+/// Decides which process keeps the connection when several claim the same node name. Incarnation numbers only distinguish them:
+/// they come from wall clocks, so their order means nothing.
 package struct NameClaim: Sendable, Equatable {
   private var holder: UInt64?
-  /// The holder before the present one. If it comes back, it has lived all along.
+  /// The previous holder of the name. If it reconnects, it was alive all along.
   private var displaced: UInt64?
-  /// It has taken the name from a process that lived.
+  /// The incarnation that took the name from a process that was still alive.
   private var rival: UInt64?
 
   package init() {}
 
-  /// Whether a process takes the name from a holder that still answers.
+  /// Whether this incarnation may take over the node name although its current holder still responds.
   ///
   /// - Parameter isAtHoldersAddress: it is then taken for the holder's restart.
   package func yields(to incarnation: UInt64, isAtHoldersAddress: Bool) -> Bool {

@@ -9,7 +9,7 @@ public func hexString(_ bytes: some Sequence<UInt8>) -> String {
   return String(decoding: text, as: UTF8.self)
 }
 
-/// Parses decimal digits only: no sign, blank or other script, and no overflow (`Int("+5")` is 5, which smuggles).
+/// Parses ASCII digits only, with no sign, whitespace or overflow. `Int("+5")` is 5, which enables request smuggling.
 public func parseDecimal(_ bytes: some Collection<UInt8>, max: UInt64 = .max) -> UInt64? {
   guard !bytes.isEmpty, bytes.count <= 20 else { return nil }
   var value: UInt64 = 0

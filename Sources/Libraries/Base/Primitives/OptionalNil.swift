@@ -1,5 +1,5 @@
-// `x == nil` of an Equatable is the standard library's comparison of two optionals: it copies the value, and counts references to
-// all of its parts. These look only whether there is one.
+// For an Equatable, `x == nil` compares two optionals, which copies the value and retains all its parts. These overloads only
+// test for presence.
 extension Optional where Wrapped: Equatable {
   @inlinable @inline(__always)
   public static func == (value: Wrapped?, _: _OptionalNilComparisonType) -> Bool {

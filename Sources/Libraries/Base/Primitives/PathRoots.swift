@@ -1,6 +1,6 @@
 /// Directories, or single files, below which objects may name paths. A component `{namespace}` stands for the object's namespace.
 public struct PathRoots: Sendable, Hashable {
-  /// A path, cut where its root ends.
+  /// A path split into its root and the remainder.
   public struct Place: Sendable, Equatable {
     public let root: String
     /// Empty when the root is the file itself.
@@ -10,10 +10,10 @@ public struct PathRoots: Sendable, Hashable {
   private typealias Components = [[UInt8]]
   private static let placeholder = Array("{namespace}".utf8)
 
-  /// The longest first.
+  /// The root paths, longest first.
   private let roots: [Components]
 
-  /// Leaves out those that have a `problem`.
+  /// Skips the roots for which `problem` reports an error.
   public init(_ written: [String] = []) { roots = written.compactMap(Self.components).sorted { $0.count > $1.count } }
 
   /// - Parameter mayBeAbstract: it may be the `@name` of an abstract socket.
@@ -25,7 +25,7 @@ public struct PathRoots: Sendable, Hashable {
       ? "write {namespace} alone between two slashes" : nil
   }
 
-  /// The path below its narrowest root, by its text alone; nil when it has none.
+  /// Splits the path at its most specific root, without resolving symbolic links. Returns nil if no root contains it.
   ///
   /// - Parameter namespace: nil for whichever the path names.
   public func place(of path: String, for namespace: String? = nil) -> Place? {
@@ -41,7 +41,7 @@ public struct PathRoots: Sendable, Hashable {
     return Place(root: parts[..<count] == [[]] ? "/" : text(parts[..<count]), rest: text(parts[count...]))
   }
 
-  /// An absolute path begins with an empty one. Bytes, since a slash and a combining mark are one `Character`.
+  /// Splits by bytes, as a slash plus a combining mark is one `Character`. An absolute path's first component is empty.
   private static func components(_ path: String) -> Components? {
     let bytes = Array(path.utf8)
     let parts = bytes.split(separator: ASCII.slash).map(Array.init).filter { $0 != [ASCII.dot] }

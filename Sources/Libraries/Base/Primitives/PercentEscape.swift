@@ -8,7 +8,7 @@ public enum PercentEscape {
     return high << 4 | low
   }
 
-  /// Text with the bytes that its escapes stand for; a `%` that begins none stays. In a form, `+` is a blank (WHATWG URL 5.1).
+  /// Percent-decodes the text, keeping any stray `%`. With `isForm`, `+` becomes a space (WHATWG URL 5.1).
   public static func decoded(_ text: some Collection<UInt8>, isForm: Bool = false) -> [UInt8] {
     let text = Array(text)
     var out: [UInt8] = []
@@ -38,7 +38,7 @@ public enum PercentEscape {
     out.append(digit(byte & 15))
   }
 
-  /// Text as the value of a query's parameter.
+  /// Percent-encodes the text for use as a query parameter's value.
   public static func encoded(_ text: String) -> String {
     var out: [UInt8] = []
     for byte in text.utf8 { if isUnreserved(byte) { out.append(byte) } else { append(byte, to: &out) } }

@@ -56,7 +56,7 @@ public enum SavedText {
     }
   }
 
-  /// Marks stand at the start of lines, too, where files were put together.
+  /// Also strips byte-order marks at the start of lines, which occur in concatenated files.
   private static func plain(_ text: [UInt8]) -> [UInt8] {
     guard text.starts(with: mark) || text.contains(ASCII.carriageReturn) || text.contains(0xEF) else { return text }
     var result: [UInt8] = []
@@ -83,7 +83,7 @@ public enum SavedText {
     return "\(code)\(letter) is not UTF-8: save the file as UTF-8"
   }
 
-  /// The most common of the encodings with one byte a letter; equal to Latin-1 from 0xA0 on.
+  /// Decodes a byte of Windows-1252, the most common single-byte encoding. It equals Latin-1 from 0xA0 upwards.
   private static func windows1252(_ byte: UInt8) -> Unicode.Scalar? {
     if byte >= 0xA0 { return Unicode.Scalar(byte) }
     let letters = Array("€ ‚ƒ„…†‡ˆ‰Š‹Œ Ž  ‘’“”•–—˜™š›œ žŸ".unicodeScalars)
@@ -92,7 +92,7 @@ public enum SavedText {
   }
 }
 
-/// Why bytes are no text, and where: line and column count from one, columns in characters.
+/// A text decoding error and its position. Line and column start at one, and columns count characters.
 public struct SavedTextError: Error, Hashable, Sendable, CustomStringConvertible {
   public let line: Int
   public let column: Int

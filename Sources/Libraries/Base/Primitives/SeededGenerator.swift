@@ -9,18 +9,10 @@ public struct SeededGenerator: RandomNumberGenerator, Hashable, Sendable {
   @usableFromInline var s3: UInt64
 
   public init(seed: UInt64) {
-    var x = seed
-    func splitMix() -> UInt64 {
-      x &+= 0x9E37_79B9_7F4A_7C15
-      var z = x
-      z = (z ^ (z >> 30)) &* 0xBF58_476D_1CE4_E5B9
-      z = (z ^ (z >> 27)) &* 0x94D0_49BB_1331_11EB
-      return z ^ (z >> 31)
-    }
-    s0 = splitMix()
-    s1 = splitMix()
-    s2 = splitMix()
-    s3 = splitMix()
+    s0 = splitMix64(seed, step: 0)
+    s1 = splitMix64(seed, step: 1)
+    s2 = splitMix64(seed, step: 2)
+    s3 = splitMix64(seed, step: 3)
   }
 
   @inlinable @inline(__always) public mutating func next() -> UInt64 {
@@ -65,4 +57,12 @@ public struct SeededGenerator: RandomNumberGenerator, Hashable, Sendable {
       elements.swapAt(i, index(below: i + 1))
     }
   }
+}
+
+/// The output of SplitMix64 after `step` earlier ones. Seeds that differ in one bit land far apart.
+@inlinable public func splitMix64(_ seed: UInt64, step: UInt64 = 0) -> UInt64 {
+  var mixed: UInt64 = seed &+ (step &+ 1) &* 0x9E37_79B9_7F4A_7C15
+  mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
+  mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
+  return mixed ^ (mixed >> 31)
 }

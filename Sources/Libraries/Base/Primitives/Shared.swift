@@ -1,4 +1,4 @@
-/// A value kept once for all its copies: a copy takes one word, and a change makes a value of its own.
+/// A copy-on-write box: copies share one value and take one word each.
 ///
 /// For values that many tables hold alike, that few entries of a table have, or that are so large that the copy routines of
 /// the structs around them would take kilobytes.

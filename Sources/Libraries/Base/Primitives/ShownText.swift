@@ -1,10 +1,21 @@
 extension Unicode.Scalar {
-  /// Whether a terminal does something else with it than show it: control characters, and those that turn text around. What users and
-  /// other hosts write never gets there with them.
+  /// Whether this is a control or bidirectional formatting character. Text from users and other hosts must never reach a terminal
+  /// with these.
   public var steersTerminals: Bool {
     switch value {
     case 0..<0x20, 0x7F..<0xA0, 0x202A...0x202E, 0x2066...0x2069: true
     default: false
     }
   }
+}
+
+extension [String] {
+  /// Returns a text such as `a, b and 3 more`.
+  public func listed(atMost limit: Int) -> String {
+    prefix(limit).joined(separator: ", ") + (count > limit ? " and \(count - limit) more" : "")
+  }
+}
+
+extension String {
+  public func rightAligned(to width: Int) -> String { String(repeating: " ", count: Swift.max(0, width - count)) + self }
 }

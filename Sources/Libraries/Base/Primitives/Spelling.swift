@@ -1,6 +1,6 @@
 /// Finds the name that was probably meant.
 public enum Spelling {
-  /// The nearest candidate within a third of the name's length (at least one edit); letter case and full-width letters are free.
+  /// Returns the closest candidate within an edit distance of a third of the name (at least 1), ignoring case and width.
   public static func nearest(to name: String, among candidates: [String]) -> String? {
     let written = folded(name)
     guard written.count <= 64 else { return nil }
@@ -15,7 +15,7 @@ public enum Spelling {
 
   /// Whether `written` is `name` in another letter case, or with one letter too few, too many, wrong or swapped.
   public static func isSlip(_ written: String, of name: String) -> Bool {
-    // Most names differ by more than a letter in length, which costs nothing to see.
+    // Compare lengths first, which cheaply rules out most names.
     guard written != name, name.utf8.count > 3, abs(written.utf8.count - name.utf8.count) <= 1 else { return false }
     return distance(folded(written), folded(name)) <= 1
   }

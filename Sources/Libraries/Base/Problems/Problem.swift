@@ -14,19 +14,19 @@ public struct Problem: Sendable, Hashable, Codable {
       allCases.firstIndex(of: a) ?? 0 < allCases.firstIndex(of: b) ?? 0
     }
 
-    /// A later version may have further ones.
+    /// Tolerates unknown severities from newer versions.
     public init(from decoder: any Decoder) throws {
       self = Severity(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .warning
     }
   }
 
-  /// Says which node reports a problem to `top`, so that it appears once.
+  /// Determines which node reports a problem to `mesh-node top`, so that it is listed only once.
   public enum Scope: String, Sendable, Codable {
-    /// The node that has it.
+    /// The affected node reports the problem.
     case node
     /// All nodes see it, and one of them reports it.
     case cluster
-    /// None: it is a part of every start and stop, or `top` finds its cause by itself.
+    /// Not reported to `top`: the problem is normal during start and stop, or `top` finds its cause itself.
     case local
 
     public init(from decoder: any Decoder) throws {
@@ -41,6 +41,8 @@ public struct Problem: Sendable, Hashable, Codable {
   public var text: String
   /// Nil where the sentence already says what to do.
   public var remedy: String?
+  /// True if a periodic probe of the host found the problem. `check` repeats that probe.
+  public var probed: Bool?
 
   /// The code supplies the severity and the remedy, unless they are given.
   public init(_ code: Code, _ text: String, severity: Severity? = nil, scope: Scope = .node, remedy: String? = nil) {
@@ -51,7 +53,7 @@ public struct Problem: Sendable, Hashable, Codable {
     self.remedy = remedy ?? code.entry.remedy
   }
 
-  /// For a sentence that says what to do, of a code whose others do not.
+  /// This problem without its code's default remedy, for a message that already says what to do.
   public var withoutRemedy: Problem {
     var problem = self
     problem.remedy = nil

@@ -1,11 +1,11 @@
 extension Problem.Code {
   package struct Entry {
-    /// The usual one.
+    /// The default severity.
     package let severity: Problem.Severity
     /// For the troubleshooting page, in Markdown.
     package let meaning: String
     package let advice: String
-    /// Stands behind the sentences of this code. Nil where those say what to do.
+    /// The remedy appended to this code's messages. Nil if they already say what to do.
     package let remedy: String?
 
     fileprivate init(_ severity: Problem.Severity, _ meaning: String, advice: String, remedy: String? = nil) {
@@ -20,13 +20,13 @@ extension Problem.Code {
     switch self {
     case .notAMember:
       Entry(
-        .notReady, "The cluster refuses this node, or the node has begun a cluster of its own.",
+        .notReady, "The cluster refuses this node, or the node has formed a separate cluster.",
         advice:
           "Follow the message. A node that was forgotten comes back with `mesh-node token create` and `mesh-node start --token`."
       )
     case .noQuorum:
       Entry(
-        .error, "No leader is answered by a majority of the voters, so nothing can be changed. Routing goes on.",
+        .error, "No leader reaches a majority of the voters, so nothing can be changed. Routing goes on.",
         advice:
           "Start the missing voters, or repair what the message names. If they are lost for good, [recover from quorum loss](../operations.md#recover-from-quorum-loss).",
         remedy: "start the missing voters; if they are lost for good: mesh-node cluster recover-quorum")
@@ -36,7 +36,7 @@ extension Problem.Code {
         advice: "Start it. If it is gone for good, run `mesh-node node forget NODE`.")
     case .nodeRefused:
       Entry(
-        .error, "A node runs and is refused: it is a copy or a former voter, or has a wrong secret, CA, clock or version.",
+        .error, "A node runs and is refused: it is a clone or a former voter, or has a wrong secret, CA, clock or version.",
         advice: "Follow the message. See [copies and snapshots](../operations.md#copies-and-snapshots).")
     case .nodeLagging:
       Entry(
@@ -60,7 +60,7 @@ extension Problem.Code {
       Entry(
         .error, "Calls are lost or delayed between two nodes.",
         advice:
-          "Run `mesh-node check` on the calling node. Also look at firewalls, connection tracking and the load of the link.")
+          "Run `mesh-node check` on the calling node. Also look at firewalls, connection tracking and the network's load.")
     case .gossipFailure:
       Entry(
         .warning, "Gossip gets no answer, or the registries of two nodes differ.",
@@ -99,7 +99,7 @@ extension Problem.Code {
         remedy: "if it lasts, kill the node and start it again")
     case .portInUse:
       Entry(
-        .notReady, "A listener cannot be opened.",
+        .notReady, "A listener cannot be opened. The port of a single workload leaves the node ready.",
         advice: "Find the program that has the port with `ss -tulpn`, and stop it. The node keeps retrying.",
         remedy: "stop the program that has the port (ss -tulpn)")
     case .compilerFailure:
@@ -114,18 +114,17 @@ extension Problem.Code {
         advice: "Copy or correct the files, or run `mesh-node apply -f PATH`.")
     case .credentialsMissing:
       Entry(
-        .warning, "The node lacks the join secret, the key of the Secrets, or a grant.",
+        .warning, "The node lacks the join secret, the key of the Secrets, or a node grant.",
         advice: "Follow the message. A lost join secret is replaced by `mesh-node cluster rotate-join-secret`.")
     case .certificateInvalid:
       Entry(
         .error, "A certificate has expired, is not valid yet, or is missing.",
         advice: "Replace a gateway's certificate. The nodes renew their own once they have a quorum.")
-    case .certificateExpiring: Entry(.warning, "A certificate ends soon.", advice: "Replace it as the message says.")
+    case .certificateExpiring: Entry(.warning, "A certificate expires soon.", advice: "Replace it as the message says.")
     case .certificateOrder:
       Entry(
         .error, "An ACME certificate is not issued or not renewed.",
-        advice:
-          "Read the authority's answer in `mesh-node cert list --acme`, and correct the issuer, the DNS or the gateway.",
+        advice: "Read the CA's answer in `mesh-node cert list --acme`, and correct the issuer, the DNS or the gateway.",
         remedy: "correct the issuer or its server; see mesh-node cert list --acme")
     case .tlsFiles:
       Entry(
@@ -157,7 +156,7 @@ extension Problem.Code {
     case .openGuard:
       Entry(
         .error, "An object that is meant to restrict access does not.",
-        advice: "Follow the message. See [guards with gaps](../reference/access-control.md#guards-with-gaps).")
+        advice: "Follow the message. See [gaps in access controls](../reference/access-control.md#guards-with-gaps).")
     case .gatewayConflict:
       Entry(
         .error, "A listener of a Gateway is left out, because another one has its port or host.",
@@ -165,7 +164,7 @@ extension Problem.Code {
     case .gatewayClosed:
       Entry(
         .warning,
-        "No running gateway serves a Gateway, or a VirtualService names a Gateway that does not exist. It is an error when the nodes that served it are dead.",
+        "No running gateway serves a Gateway, or no Gateway takes a route that names one. It is an error when the nodes that served it are dead.",
         advice: "Start a node with that gateway, or correct what `mesh-node analyze` reports.")
     case .gatewayUnreachable:
       Entry(
@@ -173,7 +172,7 @@ extension Problem.Code {
         advice: "Open the port in the host's firewall.", remedy: "open the port in the firewall")
     case .movingAddress:
       Entry(
-        .warning, "No node holds a moving address, or its holder has trouble.",
+        .warning, "No node holds a gateway VIP, or its holder reports a fault.",
         advice: "Run `mesh-node check` on the nodes with that gateway.",
         remedy: "see mesh-node gateway list and mesh-node check")
     case .floatingAddress:
@@ -205,15 +204,15 @@ extension Problem.Code {
         .warning,
         "A firewall drops the connections that the node makes from a caller's address, so it makes them from a reserved one.",
         advice:
-          "Calls work. If an application goes by its callers' addresses, let the firewall accept all packets of `lo` first.",
-        remedy: "if an application goes by its callers' addresses, let the firewall accept all packets of lo first")
+          "Calls work. If an application relies on its callers' addresses, let the firewall accept all packets of `lo` first.",
+        remedy: "if an application relies on its callers' addresses, let the firewall accept all packets of lo first")
     case .openPort:
       Entry(
         .warning,
         "A workload of `run`, or one that an earlier version has attached, listens on a port that is not captured. "
-          + "As a note, it names a namespace in which no ALLOW policy guards an attached workload.",
-        advice: "Attach the unit or container again, which guards all of its ports. With `run`, add a `--port`.",
-        remedy: "attach it again, which guards all of its ports; with run, add a --port")
+          + "As a note, it names a namespace in which no ALLOW policy protects an attached workload.",
+        advice: "Attach the unit or container again, which captures all of its ports. With `run`, add a `--port`.",
+        remedy: "attach it again, which captures all of its ports; with run, add a --port")
     case .replacedProcess:
       Entry(
         .warning, "A process from before a reload has connections, and does not learn of changed policies.",
@@ -222,12 +221,12 @@ extension Problem.Code {
         remedy: "restart its clients before then, or end it now with kill")
     case .siteLink:
       Entry(
-        .warning, "Another site is silent or refuses this one, or a border has trouble.",
-        advice: "Start the borders of both sites, and open their ports. `mesh-node site list` shows each link.",
+        .warning, "Another site is silent or refuses this one, or a border node is faulty.",
+        advice: "Start the border nodes of both sites, and open their ports. `mesh-node site list` shows each site.",
         remedy: "check the borders of both sites; see mesh-node site list")
     case .telemetryExport:
       Entry(
-        .warning, "A receiver of traces, logs or metrics takes nothing.",
+        .warning, "A receiver of traces, logs or metrics accepts no data.",
         advice: "Start the receiver, or correct its extension provider.",
         remedy: "start the receiver, or correct its provider in the mesh's settings")
     case .auditLog:
@@ -236,7 +235,7 @@ extension Problem.Code {
         remedy: "rotate the file, or free its disk")
     case .logOutput:
       Entry(
-        .warning, "The node's log or an access log takes no output, or loses lines. Traffic goes on.",
+        .warning, "The node's log or an access log is blocked, or loses lines. Traffic goes on.",
         advice: "Look at the terminal, the reading program or the disk that the message names.",
         remedy: "look at its terminal, its reader or its disk")
     case .noEndpoint:
@@ -245,7 +244,8 @@ extension Problem.Code {
         advice: "Start a workload of it. `mesh-node describe service NAME` says why a health check fails.")
     case .replicaUnhealthy:
       Entry(
-        .warning, "Some replicas of a service that is called fail their health checks, or have done so twice in two minutes.",
+        .warning,
+        "A replica has crashed. Or some replicas of a service that is called fail their health checks, or have done so twice in two minutes.",
         advice: "`mesh-node describe service NAME` says why.")
     case .workloadStopped:
       Entry(
@@ -271,7 +271,7 @@ extension Problem.Code {
     case .callsRefused:
       Entry(
         .error,
-        "The mesh refuses calls, because of a policy, a limit or a missing route. For clients of a gateway and for rate limits it is a warning.",
+        "The mesh refuses calls, because of a policy, a limit or a missing route. For rate limits it is a warning. Clients of a gateway count only if its successes fall.",
         advice: "If the calls are wanted, change what the message names.")
     case .starting:
       Entry(.notReady, "The node is starting, or waits for the other voters.", advice: "Wait, or start the named nodes.")
@@ -294,7 +294,7 @@ extension Problem.Code {
         .info, "The cluster file differs from what is in force.",
         advice: "Follow the message.")
     case .missingPrivileges:
-      Entry(.info, "The node lacks the capabilities for a moving address.", advice: "See `mesh-node check`.")
+      Entry(.info, "The node lacks the capabilities for a gateway VIP.", advice: "See `mesh-node check`.")
     case .other:
       Entry(.warning, "A node of another version has reported a problem without a known code.", advice: "Follow the message.")
     }

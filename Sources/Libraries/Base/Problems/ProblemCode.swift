@@ -1,5 +1,5 @@
 extension Problem {
-  /// The kind of a problem. Programs decide by it, since the sentences may change.
+  /// A stable identifier for a kind of problem. Programs should match on it, because the messages may change.
   public enum Code: String, Sendable, Codable, CaseIterable {
     case notAMember = "not_a_member"
     case noQuorum = "no_quorum"
@@ -68,7 +68,7 @@ extension Problem {
     case missingPrivileges = "missing_privileges"
     case other
 
-    /// A later version may have further ones.
+    /// Tolerates unknown codes from newer versions.
     public init(from decoder: any Decoder) throws {
       self = Code(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .other
     }

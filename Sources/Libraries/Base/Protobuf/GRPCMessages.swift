@@ -1,7 +1,7 @@
 /// The messages in the body of a gRPC call: a flag, four bytes of length, the message (gRPC over HTTP/2, "Requests").
 public struct GRPCMessages: Sendable {
   public enum Failure: Error, Hashable, Sendable {
-    /// Compressed, though nobody has said that we read that.
+    /// The message is compressed, although we advertised no support for compression.
     case compressed
     case tooLong(Int)
   }

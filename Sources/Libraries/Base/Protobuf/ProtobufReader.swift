@@ -6,8 +6,8 @@ public enum ProtobufError: Error, Hashable, Sendable {
   case malformed
 }
 
-/// The fields of a message, one after another. Unknown ones are for the caller to skip; nested messages are read when asked for, so
-/// depth is the caller's.
+/// Reads a protobuf message field by field. The caller skips unknown fields, and must limit the depth itself, because nested
+/// messages are parsed only on request.
 public struct ProtobufReader: Sendable {
   public struct Field: Sendable {
     public let number: Int
@@ -23,11 +23,11 @@ public struct ProtobufReader: Sendable {
       self.value = value
     }
 
-    /// Of a number, boolean or enumeration; nil of all others.
+    /// The value of a number, boolean or enum field, and nil for other types.
     public var unsigned: UInt64? { if case .number(let number) = value { number } else { nil } }
-    /// Of a string, of bytes or a message; nil of a number.
+    /// The content of a string, bytes or message field, and nil for a number.
     public var bytes: ArraySlice<UInt8>? { if case .bytes(let bytes) = value { bytes } else { nil } }
-    /// Without fields where there is a number in place of the message.
+    /// A reader for the nested message. It is empty if the field is a number.
     public var message: ProtobufReader { ProtobufReader(bytes ?? []) }
   }
 
@@ -56,7 +56,7 @@ public struct ProtobufReader: Sendable {
     return rest.prefix(Int(count))
   }
 
-  /// Encoders may pad one, and write negative numbers in ten bytes.
+  /// Accepts padded varints, and the ten-byte form of negative numbers.
   private mutating func varint() throws(ProtobufError) -> UInt64 {
     var value: UInt64 = 0
     for shift in stride(from: UInt64(0), to: 70, by: 7) {

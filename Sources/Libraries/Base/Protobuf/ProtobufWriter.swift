@@ -36,14 +36,14 @@ public struct ProtobufWriter: Sendable {
   }
   public mutating func write(_ field: Int, _ value: String) { write(field, value.utf8) }
 
-  /// A nested message, written even without fields: that it is there says something.
+  /// Writes a nested message even if it is empty, because its presence is significant.
   public mutating func write(_ field: Int, _ message: (inout ProtobufWriter) -> Void) {
     let start = open(field)
     message(&self)
     close(start)
   }
 
-  /// An entry of a map of texts.
+  /// Writes one entry of a `map<string, string>` field.
   public mutating func write(_ field: Int, key: [UInt8], value: [UInt8]) {
     write(field) { entry in
       entry.write(1, key)
@@ -66,7 +66,7 @@ public struct ProtobufWriter: Sendable {
     varint(UInt64(byteCount))
   }
 
-  /// Ends a field that `open` began: the place for its length is enough for 127 bytes, so more are moved.
+  /// Ends a field begun by `open`. The reserved length prefix suffices for 127 bytes, so longer content is shifted.
   public mutating func close(_ start: Int) {
     let count = bytes.count - start
     if count < 0x80 {

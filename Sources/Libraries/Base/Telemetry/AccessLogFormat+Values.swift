@@ -1,4 +1,4 @@
-// Which values of a line operators are. What nearly every format asks for has a value of its own, written without detours.
+// Maps command operators to log values. The most common ones have dedicated cases with a fast path.
 extension AccessLogFormat {
   private static let values: [CommandOperator: Value] = [
     .time(.started, nil, isLocal: false): .startTime, .protocol: .loggedProtocol, .responseCode: .responseCode,
@@ -14,7 +14,7 @@ extension AccessLogFormat {
     .absent: .missing,
   ]
 
-  /// The proxy's own field of a response, which it knows without looking.
+  /// The proxy sets this response header itself, so it needs no header lookup.
   static let serviceTime = CommandOperator.field(
     .response, Array("x-envoy-upstream-service-time".utf8), else: nil, hasQuery: true)
 

@@ -10,10 +10,10 @@ public struct AccessLogFormatError: Error, Hashable, Sendable, CustomStringConve
 public struct AccessLogFormat: Hashable, Sendable {
   enum Value: Hashable, Sendable {
     case text(AccessLogText)
-    /// The first text, or the other where there is none; at most so many bytes.
+    /// A text value with an optional fallback for when it is missing, truncated to `bytesMax` bytes.
     case chosen(AccessLogText, otherwise: AccessLogText?, bytesMax: Int)
     case startTime, loggedProtocol, responseCode, responseFlags, bytesReceived, bytesSent, duration, upstreamServiceTime
-    /// Nothing here stands for it.
+    /// An operator that has no value in this proxy.
     case missing
   }
 
@@ -29,24 +29,23 @@ public struct AccessLogFormat: Hashable, Sendable {
 
   /// A part of a line in JSON.
   enum Piece: Hashable, Sendable {
-    /// Braces, keys, and what is the same in each line.
+    /// Literal JSON: braces, keys and constants.
     case raw([UInt8])
-    /// A value with its own type.
+    /// A single value that keeps its JSON type instead of becoming a string.
     case value(Value)
-    /// A string of values and what stands between them.
+    /// A JSON string built from values and literal text.
     case string([Item])
   }
 
   private(set) var layout: Layout
-  /// A missing value is written as nothing, and its key left out, where others write `-` and `null` (Envoy,
-  /// `omit_empty_values`).
+  /// Omits missing values and their JSON keys instead of writing `-` or `null` (Envoy, `omit_empty_values`).
   public var omitsMissing = false
-  /// Operators that Envoy refuses as well; every line says that they have no value.
+  /// Invalid operators, which Envoy rejects too. They are logged as missing values.
   public private(set) var problems: [CommandProblem] = []
-  /// Operators that are right, and for which every line says that there is no value.
+  /// Valid operators that this proxy always logs as missing values.
   public private(set) var absent: [String] = []
   public private(set) var slips: [String] = []
-  /// Whether it needs values that have to be kept until a request's end.
+  /// Whether the format logs values that the proxy must retain until the request ends.
   public private(set) var asksForPast = false
 
   /// Istio's TEXT format string.
@@ -165,7 +164,7 @@ public struct AccessLogFormat: Hashable, Sendable {
 }
 
 extension AccessLogFormat.Piece {
-  /// Bytes it was written with, about.
+  /// The approximate size of its source text in bytes.
   fileprivate var size: Int {
     switch self {
     case .raw(let bytes): bytes.count
@@ -178,7 +177,7 @@ extension AccessLogFormat.Piece {
 
 /// A value of a line in JSON, as it is written in a configuration.
 public indirect enum AccessLogLabel: Hashable, Sendable {
-  /// Operators and what stands between them.
+  /// A format string of command operators and literal text.
   case text(String)
   /// JSON that is the same in each line: a number, `true`, `false`, `null`.
   case constant(String)

@@ -16,7 +16,7 @@ public enum LoggedProtocol: Hashable, Sendable {
   }
 }
 
-/// The numbers of one finished request or connection.
+/// The numeric access log fields of one finished request or connection.
 public struct AccessLogRecord: Hashable, Sendable {
   /// Milliseconds since 1970-01-01 UTC.
   public var startMilliseconds: UInt64
@@ -48,7 +48,7 @@ public struct AccessLogRecord: Hashable, Sendable {
   }
 }
 
-/// The texts a line may show. All are untrusted: the writer escapes them.
+/// The string fields of an access log line. All are untrusted, so the writer escapes them.
 public enum AccessLogText: Hashable, Sendable {
   case method
   /// The path before a rewrite (`x-envoy-original-path`), or the path as it is.
@@ -59,11 +59,11 @@ public enum AccessLogText: Hashable, Sendable {
   case requestedServerName, routeName
   /// A request header by lower-case name.
   case requestHeader(String)
-  /// Values that few formats contain.
+  /// Any other, rarely used command operator.
   case command(CommandOperator)
 }
 
-/// Gives the texts of one request. A connection's state implements it over its own buffers, so nothing is copied twice.
+/// Supplies a request's string fields for the access log, straight from the connection's buffers to avoid a copy.
 public protocol AccessLogTexts {
   /// Appends the raw bytes of `field`, or nothing when it is missing.
   func append(_ field: AccessLogText, to out: inout [UInt8])

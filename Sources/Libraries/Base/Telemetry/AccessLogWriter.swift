@@ -33,7 +33,7 @@ public struct AccessLogWriter: Sendable {
     }
   }
 
-  /// Leaves out the keys of missing values, and the comma after a brace that is left alone by that.
+  /// Omits keys with missing values, and any comma that this would leave after an opening brace.
   private mutating func appendPresent(
     _ pieces: [AccessLogFormat.Piece], _ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, to out: inout [UInt8]
   ) {
@@ -44,7 +44,7 @@ public struct AccessLogWriter: Sendable {
       case .raw(let bytes):
         let isFirst = bytes.first == ASCII.comma && out.last == ASCII.leftBrace
         out.append(contentsOf: isFirst ? bytes.dropFirst() : bytes[...])
-        // Of an opening brace only what follows it belongs to the key.
+        // Exclude an opening brace from the key's range.
         key = (bytes.first == ASCII.leftBrace ? start + 1 : start)..<out.count
       case .value(let value):
         appendJSON(value, record, texts, to: &out)
@@ -57,7 +57,7 @@ public struct AccessLogWriter: Sendable {
     }
   }
 
-  /// One string of several parts.
+  /// Appends several format items as a single JSON string.
   private mutating func appendJSON(
     _ items: [AccessLogFormat.Item], _ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, to out: inout [UInt8]
   ) {
@@ -76,7 +76,7 @@ public struct AccessLogWriter: Sendable {
     out.append(ASCII.quote)
   }
 
-  /// A JSON string of a text that is not the client's.
+  /// Quotes trusted text, which does not come from the client, as a JSON string.
   static func quoted(_ text: String) -> [UInt8] {
     var writer = AccessLogWriter(.text)
     var out: [UInt8] = Array(text.utf8)
@@ -84,7 +84,7 @@ public struct AccessLogWriter: Sendable {
     return [ASCII.quote] + out + [ASCII.quote]
   }
 
-  /// Appends a text as it is; false when it is missing, or no text.
+  /// Appends a string field unescaped. Returns false if the value is missing or is not a string.
   private func appendRaw(
     _ value: AccessLogFormat.Value, _ texts: borrowing some AccessLogTexts, to out: inout [UInt8]
   ) -> Bool {
@@ -196,7 +196,7 @@ extension AccessLogFormat.Value {
 }
 
 extension AccessLogText {
-  /// True for texts that stand alone between quotes in Istio's format, where a blank separates nothing.
+  /// Whether Istio's log format puts this field in quotes, so that it may contain spaces.
   fileprivate var isFreeText: Bool {
     switch self {
     case .userAgent, .forwardedFor, .upstreamTransportFailureReason, .requestHeader, .command: true

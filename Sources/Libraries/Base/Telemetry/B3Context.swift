@@ -2,10 +2,10 @@ import Primitives
 
 /// The ids and the decision in a request's B3 headers (openzipkin/b3-propagation). Either may come without the other.
 public struct B3Context: Hashable, Sendable {
-  /// `debug` is an `accept` that later hops are told of.
+  /// The sampling decision. `debug` implies `accept`, and is propagated to later hops.
   public enum Decision: Sendable { case deny, accept, debug }
 
-  /// nil: the receiver decides.
+  /// The sampling decision, or nil if it is left to the receiver.
   public let decision: Decision?
   private let ids: TraceContext?
 
@@ -19,7 +19,7 @@ public struct B3Context: Hashable, Sendable {
       return
     }
     ids = Self.ids(trace: (header("x-b3-traceid") ?? [])[...], span: (header("x-b3-spanid") ?? [])[...])
-    // Tracers from before the specification write words.
+    // Tracers that predate the specification send `true` or `false` instead of digits.
     decision =
       switch String(decoding: header("x-b3-sampled") ?? [], as: UTF8.self).lowercased() {
       case _ where header("x-b3-flags")?.elementsEqual("1".utf8) == true: .debug

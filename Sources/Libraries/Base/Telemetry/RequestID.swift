@@ -23,7 +23,7 @@ public struct RequestID: Hashable, Sendable {
     self.reason = reason
   }
 
-  /// The value of the first eight digits, by which all proxies on a request's way sample alike.
+  /// The value of the first eight hex digits, from which every proxy on the request's path makes the same sampling decision.
   public var leadingDigits: UInt64 { high >> 32 }
 
   /// Writes the 36 bytes of text.
@@ -51,7 +51,7 @@ public struct RequestID: Hashable, Sendable {
     return String(decoding: bytes, as: UTF8.self)
   }
 
-  /// The decision in an incoming id; nil when it is not a UUID or carries none, so that the id is kept but decides nothing.
+  /// Returns the trace decision in an incoming request id. Nil if the id is not a UUID or has none; the id is still kept.
   public static func reason(in id: Span<UInt8>) -> TraceReason? {
     guard id.count == byteCount else { return nil }
     for index in id.indices {

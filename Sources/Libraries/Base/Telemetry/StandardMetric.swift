@@ -11,7 +11,7 @@ public enum StandardMetric: String, CaseIterable, Sendable, Hashable {
   case grpcRequestMessages = "GRPC_REQUEST_MESSAGES"
   case grpcResponseMessages = "GRPC_RESPONSE_MESSAGES"
 
-  /// By the name in the exposition, with `istio_` before it or without.
+  /// Looks up a metric by its Prometheus name, with or without the `istio_` prefix.
   public init?(exposed name: String) {
     let short = name.hasPrefix("istio_") ? String(name.dropFirst(6)) : name
     guard let found = Self.exposedNames.first(where: { $0.name == short }) else { return nil }

@@ -7,76 +7,76 @@ public enum TelemetryLimits {
   public static let flowsMax = 20_000
   /// Series (flow × response code × flags × protocol) one worker tells apart; later ones count as `other`.
   public static let requestSeriesMax = 40_000
-  /// Combinations of flow, endpoint, route, path and result that one worker tells apart within 10 s, at 200 bytes each.
+  /// The most combinations of flow, endpoint, route, path and result that a worker tracks per 10 s, at 200 bytes each.
   static let ledgerWaysMax: Int = 8_192
-  /// Failing paths of one service that are counted apart. With more, the fault is not one of a path.
+  /// The most failing paths counted separately per service. If more fail, the fault is not specific to a path.
   static let failingPathsMax: Int = 8
   static let failingPathMemory: Duration = .seconds(300)
   /// Values of a flow's labels that depend on the request (Telemetry API, `tagOverrides`), which one worker tells apart; later ones
   /// count as `other`. Methods and codes are few; paths and hosts are chosen by clients.
   public static let tagValuesMax = 500
-  /// Bytes of such a value; the rest is cut off.
+  /// The most bytes in a label value from `tagOverrides`. Longer values are truncated.
   public static let tagValueBytesMax = 256
   /// Series of HTTP with exponential buckets on one worker: each takes about 1 kB.
   static let nativeSeriesMax = 10_000
-  /// Traced requests that one worker remembers, the last of each bucket, in about 64 bytes each.
+  /// The most exemplars per worker: the latest traced request of each histogram bucket, at about 64 bytes each.
   static let exemplarsMax = 10_000
   /// Distinct service names taken from a client's Host header (passthrough traffic) one worker tells apart.
   public static let unregisteredServicesMax = 100
-  /// Dry-run policies, and workloads and ports that have some, of which one worker counts decisions apart; each takes about 200 bytes.
-  /// More than a host's workloads have while somebody tries them out.
+  /// The most dry-run policies, and workloads and ports with such policies, that one worker counts separately, at about 200 bytes
+  /// each. This exceeds what a host needs while policies are being tested.
   public static let dryRunPoliciesMax = 10_000
   /// Bytes of one label value in the exposition; the rest is cut off. A SPIFFE id has at most 2,048.
   public static let labelValueBytesMax = 2_048
-  /// Labels of a sample that an application shows; Prometheus' users have a dozen.
+  /// The most labels on a sample scraped from an application. About a dozen is typical.
   static let applicationLabelsMax = 64
   /// Bytes of one client-supplied value in an access-log line before escaping; the rest is cut off.
   public static let accessLogFieldBytesMax = 4_096
   /// Bytes of an access-log format string.
   public static let accessLogFormatBytesMax = 8_192
-  /// Wrong operators of one format, and those without a value, that are named.
+  /// The most invalid or unsupported operators that are reported for one format.
   static let formatProblemsMax = 32
   /// Bytes of a field's name in an operator.
   public static let fieldNameBytesMax = 256
   /// Operators that one `COALESCE` tries in turn.
   public static let coalescedOperatorsMax = 16
-  /// An operator's argument in JSON: `COALESCE` nests 3 deep, and lists few.
+  /// Limits on a command operator's JSON argument. `COALESCE` nests three levels deep and has few values.
   static let argument = JSONValue.Limits(bytes: 4_096, depth: 4, values: 256)
 
-  /// Bytes of an expression over attributes, operators and values in it, and how deep they may nest: a filter that somebody can still
-  /// read has a tenth of each, and every request is asked by it.
+  /// Limits on an expression's bytes, operators and values, and nesting depth. A readable filter needs a tenth of each, and it is
+  /// evaluated for every request.
   public static let expressionBytesMax = 4_096
   static let expressionTermsMax = 256
   static let expressionDepthMax = 32
 
-  // Limits of the record of calls. In all it takes some 2 MB of a worker that sees calls of all kinds, and next to nothing of
-  // others. Calls beyond a limit are counted less finely, so that policies made of the record are wider, never too narrow.
+  // Limits of `CallRecord`, which uses about 2 MB on a worker with very diverse calls, and almost nothing otherwise. Calls beyond
+  // a limit are recorded more coarsely, so policies generated from the record become broader, never too narrow.
 
-  /// Calls that one worker tells apart: more than the whole interface of all applications of a host.
+  /// The most distinct calls that one worker records: more than the combined APIs of all applications on a host.
   static let callsMax = 4_096
-  /// Pairs of a caller and a port that it calls, with a call each for whatever has no room.
+  /// The most pairs of caller and destination port. Each pair also has a catch-all entry for overflow.
   static let callEntrancesMax = 4_096
-  /// Addresses of callers without an identity that are told apart at one port: the bits of a word, but one for all others.
+  /// The most unauthenticated source addresses tracked per port: one bit each in a 32-bit mask, plus one for the rest.
   static let plainSourcesOfEntranceMax = 31
-  /// The same for all ports of one worker.
+  /// The most unauthenticated source addresses that one worker tracks across all ports.
   static let plainSourcesMax = 4_096
-  /// Such addresses in a node's answer, at 64 bytes at most, beside its calls.
+  /// The most unauthenticated source addresses in a node's report, at up to 64 bytes each.
   public static let reportedSourcesMax = 8_192
-  /// Segments below one part of a path: applications have fewer words in one place; users, articles and ids are more.
+  /// The most distinct segments under one path prefix. More than this indicates variables, such as users or ids.
   static let callSiblingsMax = 64
-  /// Methods and hosts of one path: scanners make up both.
+  /// The most combinations of method and host recorded per path, since scanners send arbitrary values for both.
   static let callsOfPathMax = 32
-  /// Segments of a path; what follows is not told apart.
+  /// The most path segments that are recorded. Paths that differ only after that are counted together.
   static let callSegmentsMax = 8
-  /// Bytes of a segment that is no value, and of a host.
+  /// The most bytes in a literal path segment, and in a host.
   static let callSegmentBytesMax = 40
   static let callHostBytesMax = 100
-  /// Calls in a node's answer, at 700 bytes at most: one remote call carries 4 MB.
+  /// The most calls in a node's report, at up to 700 bytes each. One remote call carries 4 MB.
   public static let reportedCallsMax = 4_096
 
   /// Combinations of caller, service and reason whose refusals a node tells apart; later ones count as `other`. Each is a series.
   static let refusedCallsMax = 1_000
-  /// From so many on, addresses and hosts outside the mesh count as `other`: a scanner must not take the room of workloads.
+  /// From this count on, external addresses and hosts become `other`, so that a scanner cannot crowd out workloads.
   static let refusedOutsidersMax = 200
   /// Bytes of a refusal's detail, and of a host that a client has asked for.
   public static let refusalTextBytesMax = 160
@@ -85,14 +85,14 @@ public enum TelemetryLimits {
 
   /// Bytes of one text that a client may have sent, such as `user-agent`; the rest is cut off.
   static let exportedTextBytesMax = 4_096
-  /// Bytes of a batch that is sent without waiting for more: some 150 spans. Receivers take 4 MiB (gRPC's default).
+  /// The batch size that triggers an immediate export: about 150 spans. Collectors accept 4 MiB (gRPC's default).
   public static let exportBatchBytes = 128 * 1024
   /// Bytes at which a node's metrics are split into another request: some 1,000 series of Istio's.
   public static let metricsRequestBytes = 1 << 20
   /// Bytes that wait on one worker for all receivers together; beyond it the oldest are dropped. With every request traced, a busy
   /// worker fills it in half a second, an ordinary one in minutes.
   public static let exportBytesMax = 16 << 20
-  /// Batches under way to one receiver, so that a far one does not hold up the rest.
+  /// The most batches in flight to one receiver, so that high latency does not hold up the rest.
   static let exportsAtOnce = 4
   /// The delay between two attempts while a receiver accepts nothing.
   static let exportBackoff = Backoff(from: .seconds(1), upTo: .seconds(30))

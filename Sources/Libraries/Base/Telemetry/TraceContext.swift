@@ -52,7 +52,7 @@ public struct TraceContext: Hashable, Sendable {
 
   @inlinable @inline(__always) static func nonZero(_ generator: inout SeededGenerator) -> UInt64 { max(1, generator.next()) }
 
-  /// Of the same span, for what must not be traced on its account.
+  /// A copy of this context with sampling turned off.
   public var unsampled: TraceContext {
     TraceContext(
       traceIDHigh: traceIDHigh, traceIDLow: traceIDLow, spanID: spanID, parentSpanID: parentSpanID, isSampled: false)

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The functions of a system library that is opened at its first use, so that other nodes do not map it.
+/// The functions of a system library that is loaded on first use, so that nodes which never need it do not map it.
 public struct LoadedFunctions {
   private let symbols: [UnsafeMutableRawPointer]
 

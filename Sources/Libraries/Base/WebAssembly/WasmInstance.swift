@@ -1,6 +1,6 @@
 /// A running module with its own memory. Confined to one thread.
 public final class WasmInstance {
-  /// An import. An error becomes a trap.
+  /// A host function that the module imports. A thrown error becomes a Wasm trap.
   public typealias HostFunction = (Arguments) throws -> UInt32
 
   /// The arguments of a host function. Those that the module has not declared are 0.
@@ -47,7 +47,7 @@ public final class WasmInstance {
     case function = 0
     case memory = 3
   }
-  /// More than `wasmtime_extern_t` and `wasmtime_instance_t` take; their private parts differ between versions.
+  /// A buffer size that fits `wasmtime_extern_t` and `wasmtime_instance_t`, whose layouts vary between versions.
   private static let externBytes = 64
   private static let externValueOffset = 8
 
@@ -142,9 +142,9 @@ public final class WasmInstance {
 
   /// Sets the budget for the calls that follow.
   public func allow(instructions: UInt64) {
-    // It fails only in an engine without fuel.
+    // This fails only if the engine has fuel metering disabled.
     _ = api.setFuel(context, instructions)
-    // The first may end at once.
+    // Allow two epochs, because the current one may be about to end.
     api.setEpochDeadline(context, 2)
     module.runtime.keepCounting()
   }

@@ -10,7 +10,7 @@ public final class WasmModule: @unchecked Sendable {
     self.runtime = runtime
   }
 
-  /// Maps the result of `precompiled`. It is machine code: the file has to be this node's own.
+  /// Maps a file written from `precompiled`. It contains machine code, so it must have been produced by this node.
   public init(precompiledAt path: String) throws(WasmError) {
     let runtime = try Wasmtime.load()
     handle = try Self.make(runtime) { runtime.api.moduleDeserializeFile(runtime.engine, path, $0) }

@@ -7,7 +7,7 @@ public struct WasmError: Error, CustomStringConvertible {
 
   public init(_ text: String) { description = String(text.prefix(WasmLimits.errorLength)) }
 
-  /// The module has used up its instructions or its time. The numbers of traps differ between versions; their texts do not.
+  /// Whether the module ran out of fuel or time. This matches the message, as trap codes vary between Wasmtime versions.
   public var isOverrun: Bool { description.contains("all fuel consumed") || description.contains(Self.timeLimit) }
   static let timeLimit = "the module exceeded its time limit"
 }
@@ -27,7 +27,7 @@ public final class Wasmtime: @unchecked Sendable {
   private let epochsLeft = Atomic(0)
   private let wakeUp = DispatchSemaphore(value: 0)
 
-  /// Names the library's file, instead of the usual places.
+  /// Sets the path of the Wasmtime library, overriding the default search locations.
   public static func use(library path: String?) { process.withLock { $0.path = path } }
 
   public static func load() throws(WasmError) -> Wasmtime {
@@ -49,7 +49,7 @@ public final class Wasmtime: @unchecked Sendable {
     let config = api.configNew()
     api.configConsumeFuel(config, true)
     api.configEpochs(config, true)
-    // A thread that waits cannot be interrupted.
+    // Disable WebAssembly threads, because a module that is blocked in a wait cannot be interrupted.
     api.configThreads(config, false)
     // The C API cannot describe the types of these proposals.
     api.configGC(config, false)
@@ -66,7 +66,7 @@ public final class Wasmtime: @unchecked Sendable {
     guard code == 0 else { throw WasmError("no thread for Wasmtime's clock: \(String(cString: strerror(code)))") }
   }
 
-  /// The epoch advances only while modules run.
+  /// Keeps Wasmtime's epoch timer running. It ticks only while modules are executing.
   func keepCounting() {
     guard epochsLeft.load(ordering: .relaxed) != WasmLimits.idleEpochs else { return }
     if epochsLeft.exchange(WasmLimits.idleEpochs, ordering: .relaxed) == 0 { wakeUp.signal() }

@@ -136,12 +136,12 @@ final class WasmtimeAPI: @unchecked Sendable {
     (error != nil ? errorMessage : trapMessage)(failure, &message)
     (error != nil ? errorDelete : trapDelete)(failure)
     defer { bytesDelete(&message) }
-    // The cause stands behind the backtrace, which may be cut.
+    // Put the cause first: it follows the backtrace, and the message may be truncated.
     let parts = message.text.split(separator: "Caused by:").reversed()
     throw WasmError(parts.map { $0.split { $0.isWhitespace || $0 == "\0" }.joined(separator: " ") }.joined(separator: "; "))
   }
 
-  /// The counts of a function type; nil unless it has only numbers and at most one result. Unchecked calls are safe for these.
+  /// Returns a function's arity. Nil unless it has only numeric types and at most one result, as unchecked calls require.
   func signature(_ type: Handle) -> (parameters: Int, hasResult: Bool)? {
     let lastNumberKind: UInt8 = 3
     let parameters = functionTypeParameters(type).load(as: Vector.self).handles

@@ -48,7 +48,7 @@ public final class Zlib: @unchecked Sendable {
     deflateEnd = functions[7]
   }
 
-  /// In the format `zlib`; nil without memory.
+  /// Compresses the bytes in zlib format. Returns nil if memory runs out.
   public func compress(_ bytes: [UInt8]) -> [UInt8]? {
     var count = compressBound(bytes.count)
     var packed = [UInt8](repeating: 0, count: count)

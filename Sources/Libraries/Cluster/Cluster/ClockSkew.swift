@@ -2,7 +2,7 @@ import Consensus
 import Membership
 import Primitives
 
-/// Whose wall clock is wrong, as far as nodes can tell: whoever is too far from what most of them say.
+/// Detects wrong wall clocks. A node's clock counts as wrong if it is too far from the majority's.
 enum ClockSkew {
   /// - Parameters:
   ///   - leads: seconds by which clocks are ahead of this node's, where that is worth a word.
@@ -20,13 +20,13 @@ enum ClockSkew {
   /// Seconds by which the clock of most nodes is ahead of this node's.
   static func median(of leads: [NodeName: Int64], among live: [NodeName]) -> Int64 {
     let sorted = live.map { leads[$0] ?? 0 }.sorted()
-    // Of two, the one that is behind is taken at its word: what it issues is good at once.
+    // Use the lower median, because certificates issued by the slower clock are valid immediately.
     return sorted.isEmpty ? 0 : sorted[(sorted.count - 1) / 2]
   }
 
   /// Why a node whose clock is `lead` seconds behind most others refuses their certificates; nil when it does not.
   static func fault(lead: Int64, certificateLife: Int64) -> String? {
-    // Certificates are back-dated by the one, and renewed when the other is left.
+    // Certificates are back-dated by `behindMax`, and renewed when `aheadMax` of their lifetime is left.
     let behindMax = ClusterLimits.clockErrorSeconds
     let aheadMax = max(ClusterLimits.clockErrorSeconds, certificateLife / 2)
     guard lead > behindMax || lead < -aheadMax else { return nil }
@@ -41,7 +41,7 @@ extension ClusterView {
   /// - Parameter certificateLife: in seconds.
   public func clockFault(certificateLife: Int64) -> String? {
     guard !clockLeads.isEmpty else { return nil }
-    // Clocks are compared when a link opens: of the others nothing is known.
+    // Clocks are compared when a link opens, so the skew of unlinked nodes is unknown.
     let compared: [NodeName] = members.filter(\.state.isLive).map(\.name).filter {
       $0 == raft.local || clockLeads[$0] != nil || keptLinks?.contains($0) ?? true
     }

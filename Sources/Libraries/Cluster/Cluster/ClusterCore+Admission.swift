@@ -4,23 +4,23 @@ import Networking
 import Primitives
 import Transport
 
-/// Nodes that have a link to this one before the log knows them.
-struct Newcomers {
-  /// This node vouches for them, until the log has answered.
+/// Tracks nodes that have connected to this one but are not yet admitted in the Raft log.
+struct JoiningNodes {
+  /// The token joins that this node is sponsoring and that the log has not yet decided.
   var joins: [NodeName: TokenJoin] = [:]
-  /// Each request is an entry for all nodes, and the answer may wait for a batch.
+  /// When to propose each join again. Each proposal costs all nodes a log entry, and the result may be batched.
   var vouchAgainAt: [NodeName: Instant] = [:]
-  /// Since when the log has had this node.
+  /// When this node was first seen to be admitted in the log.
   var admittedAt: Instant?
-  /// The version of the trust bundle in which each said it is a member.
+  /// The trust bundle version in which each of these nodes claims to be a member.
   var laterMembers: [NodeName: UInt64] = [:]
-  /// They have proved the join secret.
+  /// The nodes that have proved knowledge of the join secret.
   var introduced: Set<NodeName> = []
-  /// The log's control key as the links have it.
+  /// The Raft log's public key for authenticating control nodes, as last passed to the transport.
   var controlKey: [UInt8] = []
-  /// The copy on the disk of a worker node, which counts until that has the log again.
+  /// A worker node's saved copy of `controlKey`, used after a restart until it has the Raft log again.
   var storedControlKey: [UInt8] = []
-  /// The check of the join secret whose control key the log is known to have.
+  /// The fingerprint of the join secret whose control key is known to be in the log.
   var announcedSecret: [UInt8] = []
 
   mutating func forget(_ node: NodeName) {
@@ -31,9 +31,9 @@ struct Newcomers {
   }
 }
 
-/// How nodes come into the log: newcomers through this node, and this node itself.
+/// Admits nodes to the Raft log: both those that join through this node, and this node itself.
 extension ClusterCore {
-  /// A stranger proved a join token to this node, which vouches for it.
+  /// Sponsors the join of an unknown node that has proved a join token to this node.
   func joining(_ node: NodeName, token: UInt64, authority: [UInt8], address: SocketAddress) {
     let admitted = AdmittedNode(
       name: node, address: address.ip.map { "\($0)" } ?? "\(address)", locality: "", canIssue: true)
@@ -43,20 +43,20 @@ extension ClusterCore {
     if newcomers.joins[node] != nil { vouch(join) }
   }
 
-  /// A control node, or anybody while this node has no log.
+  /// Whether the peer is authoritative for the cluster: any control node, or any node while this one has no log.
   func speaksForCluster(_ node: NodeName) -> Bool {
     let state = raft.state
     if state.trust.anchors.isEmpty { return state.revision.number == 0 }
-    return state.trust.nodes.contains(node) && state.posture(of: node) != .gone && !state.rights.isWorker(node)
+    return state.trust.nodes.contains(node) && state.desiredState(of: node) != .gone && !state.rights.isWorker(node)
   }
 
   func auditRefusedToken(of node: NodeName, _ text: String) {
-    // A newcomer refuses with the same code a peer that does not know its token.
+    // Audit only as a member: a joining node uses the same code to refuse a peer that does not know its token.
     guard raft.state.trust.nodes.contains(local.name) else { return }
-    denied(DeniedAct(.node(node), mayNot: "join the cluster", needs: "a valid join token: \(text)"))
+    denied(DeniedAction(.node(node), mayNot: "join the cluster", needs: "a valid join token: \(text)"))
   }
 
-  /// Lets the frames of newcomers pass that the log has admitted, and ends the links of those whose name went to another node.
+  /// Unblocks the links of joining nodes that the log has admitted, and closes those whose name went to another node.
   func settleJoins() {
     for (node, join) in newcomers.joins {
       let anchors = raft.state.trust.anchors(of: node)
@@ -66,14 +66,14 @@ extension ClusterCore {
         links.disconnect(node, reason: Outcome.Reason.nameInUse.words)
         continue
       }
-      // Whoever gets its first frame has to see its class.
+      // Publish first, so that the handler of the new node's first frame sees its peer class.
       publish(.members)
       publishPending()
       links.release(node, authority: join.certificate)
     }
   }
 
-  /// Repeats what may have met an election, and ends the links of nodes that turn out to be no members.
+  /// Repeats proposals that an election may have lost, and closes links to nodes that turn out not to be members.
   func lookAfterAdmissions() {
     let trust = raft.state.trust
     let known = trust.nodes
@@ -83,24 +83,24 @@ extension ClusterCore {
       newcomers.laterMembers[node] = nil
       if !known.contains(node) { part(from: node, reason: "\(node) was removed from the cluster") }
     }
-    guard leader != nil, known.contains(local.name), posture != .gone else { return }
+    guard leader != nil, known.contains(local.name), desiredState != .gone else { return }
     let admittedAt: Instant = newcomers.admittedAt ?? loop.now
     newcomers.admittedAt = admittedAt
-    // Until their logs have this node, its neighbours admit it only by the token.
+    // Keep the join token until peers have applied this node's admission, since they accept it only by the token until then.
     if loop.now - admittedAt >= batchTime { links.retireToken() }
     announceControlKey()
-    // A leader that came with a token has no cluster file that lists them.
+    // Propose the seeds' admission from here: a leader that joined by token has no cluster file that lists them.
     newcomers.introduced = newcomers.introduced.filter { !known.contains($0) && raft.state.nodes[$0] == nil }
-    for seed in local.listed where newcomers.introduced.contains(seed.name) && raft.state.posture(of: seed.name) != .gone {
+    for seed in local.listed where newcomers.introduced.contains(seed.name) && raft.state.desiredState(of: seed.name) != .gone {
       proposeQuietly(.admitNode(AdmittedNode(name: seed.name, address: seed.address.host, locality: "", canIssue: true)))
     }
-    // Members that never saw this node dial the address in the log.
+    // Keep this node's address in the Raft log current, because members that have never seen it dial that address.
     guard raft.state.nodes[local.name]?.address != local.address.host else { return }
     proposeQuietly(
       .admitNode(AdmittedNode(name: local.name, address: local.address.host, locality: local.locality, canIssue: true)))
   }
 
-  /// In which all nodes hear of a join, even in a burst.
+  /// The time within which all nodes learn of a join, even during a burst of joins.
   private var batchTime: Duration { newsGap > .zero ? (newsGap + newsDelay) * 3 : .zero }
 
   private func vouch(_ join: TokenJoin) {
@@ -118,7 +118,7 @@ extension ClusterCore {
     }
   }
 
-  /// Gives the links the keys by which a peer with another trust bundle knows this node for a member.
+  /// Gives the links the keys that prove this node's membership to a peer with a different trust bundle.
   func proveMembership() {
     guard let authorityKey else { return }
     let rights = raft.state.rights
@@ -133,11 +133,12 @@ extension ClusterCore {
     links.prove(MemberKeys(authority: authorityKey, shared: seal.memberKeys, control: key.isEmpty ? [] : seal.controlKeys))
   }
 
-  /// On the node that leads: after the join secret has changed, its former holders are no control nodes to worker nodes either.
+  /// On the leader, updates the control key after a join secret rotation, so that worker nodes also stop accepting holders of the
+  /// old secret as control nodes.
   private func announceControlKey() {
     let known = raft.state.rights.admissions.controlKey
     let seal = secrets.seal
-    // A leader may still lack the present secret.
+    // A leader may not have received the current join secret yet.
     guard raft.isLeader, !known.isEmpty, newcomers.announcedSecret != seal.check,
       seal.check == raft.state.identity?.secret.check,
       let key = seal.controlKeys.first?.publicKey.der

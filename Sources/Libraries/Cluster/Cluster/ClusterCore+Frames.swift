@@ -1,3 +1,4 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
@@ -12,15 +13,15 @@ extension ClusterCore {
     if !peerClass.speaksForTheLog, let act = FrameRights.reservedAct(of: frame) {
       return denied(peerClass.denial(of: act, to: node))
     }
-    if frame.id == 0 { nodesWithoutRollCall.insert(node) } else { nodesWithoutRollCall.remove(node) }
+    if frame.id == 0 { nodesWithoutHealthPoll.insert(node) } else { nodesWithoutHealthPoll.remove(node) }
     guard passesVersionGate(frame, from: peer) else { return }
     let generation = frame.id == 0 ? raft.state.generation : Generation(frame.id - 1)
     switch frame.kind {
-    // Terms must not pass between generations. A node of an earlier one catches up from outside first.
+    // Raft terms must not cross cluster generations. A node from an earlier generation first catches up as an observer.
     case .raft where generation != raft.state.generation, .lease where generation != raft.state.generation: break
     case .raft:
       raft.receive(frame.body, from: node)
-      // A slow leader tells silent voters how far it is, and may have been replaced when they read that.
+      // A slow leader sends its log position to silent voters, and may have been replaced by the time they read it.
       if let heard = observer.leader, heard != node, raft.status.leader == node { leadershipChanged() }
     case .membership where !membership.admits(bytes: frame.body.count, from: node): break
     case .registry where !membership.admits(bytes: frame.body.count, from: node): break
@@ -30,14 +31,14 @@ extension ClusterCore {
     case .lease: roles.receive(frame.body, from: node)
     case .catchUp: observer.receive(frame.body, from: node, of: generation, isPaced: !peerClass.speaksForTheLog)
     case .rollCall where membership.admits(bytes: frame.body.count, from: node):
-      rollCall.receive(
+      healthPoll.receive(
         frame.body, from: node, speaksForTheLog: peerClass.speaksForTheLog && generation >= raft.state.generation)
     default: break
     }
   }
 
   private func passesVersionGate(_ frame: Frame, from peer: LinkPeer) -> Bool {
-    // Only an admitted control node hands out the log, and may ask.
+    // Only an admitted control node serves the log, and may query a peer's version.
     guard frame.id == 0, raft.state.trust.nodes.contains(local.name), speaksForCluster(local.name) else { return true }
     let step = versionGate.receive(frame, on: peer.link)
     if step == .holdAndAsk, let askVersion {

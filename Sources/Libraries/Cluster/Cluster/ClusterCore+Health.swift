@@ -1,36 +1,37 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
 import Primitives
 import Transport
 
-/// Wires the roll call, the refusals of links and this node's standing to the other drivers.
+/// Connects the health poll, link refusals and this node's membership status to the other drivers.
 extension ClusterCore {
-  var situation: RollCall.Situation {
+  var situation: HealthPoll.Situation {
     let now = EventLoop.monotonicNow()
     let report = MemberReport(
-      head: raft.state.head, revisionServed: nodeRow.revisionServed, sync: raft.disk.watch.lastSync,
+      head: raft.state.head, revisionServed: nodeEntry.revisionServed, sync: raft.disk.watch.lastSync,
       fault: raft.fault ?? raft.disk.watch.fault(at: now))
-    var situation = RollCall.Situation(
+    var situation = HealthPoll.Situation(
       raft: raftStatus, state: raft.state, recent: raft.recent, report: report, live: livePeers)
     situation.refusals = refusals.lasting(at: now)
     situation.report.waiting = raft.disk.watch.waiting(at: now)
-    situation.older = nodesWithoutRollCall
+    situation.older = nodesWithoutHealthPoll
     situation.gracePeriod = membership.gracePeriod
     situation.logCoversState = raft.logCoversState
     return situation
   }
 
   func healthChanged(isNews: Bool) {
-    if rollCall.health.outage?.leaderElsewhere != nil { reportSoon() }
-    // The notice of a lost leader waits behind a stalled write.
+    if healthPoll.health.outage?.leaderElsewhere != nil { reportSoon() }
+    // Check the leader here too, because Raft's lost-leader notification may be queued behind a stalled write.
     if isNews || publication.view.raft.leader != leader { return publish(.raft) }
-    publication.update(rollCall.health, fault: raft.fault ?? rollCall.fault)
+    publication.update(healthPoll.health, fault: raft.fault ?? healthPoll.fault)
   }
 
   func faultChanged() {
     takeRolesOrNot()
-    rollCall.lookNow()
+    healthPoll.lookNow()
     publish(.raft)
   }
 
@@ -38,9 +39,9 @@ extension ClusterCore {
     if leader == local.name { withdraw(.diverged(from: raft.state)) } else { observer.takeState(of: leader) }
   }
 
-  func withdraw(_ reason: Withdrawal) {
-    guard standing.withdrawal == nil else { return }
-    standing.withdrawal = reason
+  func withdraw(_ reason: FencingReason) {
+    guard membershipStatus.withdrawal == nil else { return }
+    membershipStatus.withdrawal = reason
     raft.freeze(because: "this node is no member of the cluster")
     if case .copy = reason {
       links.withdraw(LinkDenial(.copy, "this host has a copy of \(local.name)"))
@@ -50,23 +51,25 @@ extension ClusterCore {
     publish(.members)
   }
 
-  /// The refusal that keeps this node out of the cluster.
+  /// The reason why peers refuse to let this node into the cluster, if they do.
   var exclusion: String? {
-    if let reason = standing.reasonApart { return reason }
+    if let reason = membershipStatus.reasonApart { return reason }
     guard !raft.isLeader else { return nil }
-    // Both sides refuse a wrong clock, and the one that is alone against several has it.
-    let ofClocks = rollCall.health.roll.refusals.filter { $0.kind == .unproved && clockLeads[$0.node] != nil }
-    return standing.exclusion ?? (ofClocks.count > 1 && linkedNodes.isEmpty ? ofClocks.first?.reason : nil)
+    // Clock skew makes both sides refuse. A node that has no links and conflicts with several peers has the wrong clock.
+    let ofClocks = healthPoll.health.roll.refusals.filter { $0.kind == .unproved && clockLeads[$0.node] != nil }
+    return membershipStatus.exclusion ?? (ofClocks.count > 1 && linkedNodes.isEmpty ? ofClocks.first?.reason : nil)
   }
 
   func refused(by node: NodeName, _ code: LinkRejection, _ text: String) {
-    // A peer that lags has not heard that a token has let this former voter in again.
+    // A lagging peer may not know yet that this former voter was readmitted with a token.
     let isReadmitted = code == .formerVoter && QuorumRecovery.isReadmitted(local.name, in: raft.state)
     guard speaksForCluster(node) else { return }
-    let before = standing.exclusion
+    let before = membershipStatus.exclusion
     let isAlone = !linkedNodes.contains(where: speaksForCluster) && !raft.isLeader
-    if let reason = standing.refused(by: node, isReadmitted ? .declined : code, text, isAlone: isAlone) { withdraw(reason) }
-    if standing.exclusion != before { publish(.members) }
+    if let reason = membershipStatus.refused(by: node, isReadmitted ? .declined : code, text, isAlone: isAlone) {
+      withdraw(reason)
+    }
+    if membershipStatus.exclusion != before { publish(.members) }
   }
 
   func noteRefusal(_ code: LinkRejection, byPeer: Bool, of claimed: NodeName, at address: SocketAddress, _ text: String) {
@@ -74,7 +77,7 @@ extension ClusterCore {
     let expected = peers.seeds.first { $0.hosts.all.contains(host) }?.name
     let node = code == .identityMismatch || claimed == local.name ? expected : claimed
     guard let node, kind == .copy || !linkedNodes.contains(node) else { return }
-    // Anybody can claim a name. Only these codes follow a proof.
+    // Any peer can claim a name. Only these rejection codes occur after the peer has authenticated.
     guard node == expected || kind == .copy || [.declined, .formerVoter].contains(code) else { return }
     let refusal = Refusal(of: node, at: host, node == claimed ? kind : .unproved, reason: LinkRefusal.reason(in: text))
     let wasBarred = isBarred(node, at: host)
@@ -89,7 +92,7 @@ extension ClusterCore {
     refusals.linked(node, at: known.contains(host) ? known : [host])
   }
 
-  /// Gossip admits nobody whom the links refuse.
+  /// Whether connections from this node and host are refused, in which case gossip must reject it too.
   func isBarred(_ node: NodeName, at host: String) -> Bool {
     foreignNodes.contains(node) || refusals.bars(node, at: host, now: loop.now)
   }

@@ -1,24 +1,25 @@
+import ActorCluster
 import Consensus
 import Membership
 import Primitives
 import Transport
 
-/// Which cluster this is, and which join secret it has.
+/// Manages the cluster's id and the fingerprint of its join secret.
 extension ClusterCore {
-  /// On the node that leads: gives the cluster its identity, once every node has said which join secret it has.
+  /// On the leader, assigns the cluster's identity once every node has reported which join secret it has.
   func identifyCluster() {
     let state = raft.state
     guard raft.isLeader, let id = state.pendingID else { return }
     var nodes = state.trust.nodes.union(state.configuration.members)
     nodes.formUnion(membership.members.filter(\.state.isLive).map(\.name))
-    let rows = Dictionary(registry.registry.nodes.map { ($0.owner, $0.row) }) { first, _ in first }
+    let entries = Dictionary(registry.registry.nodes.map { ($0.owner, $0.entry) }) { first, _ in first }
     let founders = local.hasJoined ? nodes : Set(local.listed.map(\.name) + [local.name])
-    guard let check = IdentityRule.agreedSecret(of: nodes, founders: founders, rows) else { return }
-    proposeQuietly(.identify(ClusterIdentity(id: id, secret: SecretMark(check: check))))
+    guard let check = IdentityRule.agreedSecret(of: nodes, founders: founders, entries) else { return }
+    proposeQuietly(.identify(ClusterIdentity(id: id, secret: SecretFingerprint(check: check))))
   }
 
-  /// The other cluster's gossip may be sealed with the key of this one's join secret. A stranger that claims the name of a node which is
-  /// linked changes nothing.
+  /// Drops a node of another cluster, whose gossip may use the same join secret. Ignores a peer that merely claims the name of a
+  /// linked node.
   func partFromForeign(_ node: NodeName) {
     guard !linkedNodes.contains(node), foreignNodes.insert(node).inserted else { return }
     if let member = membership.member(node), node != local.name {
@@ -29,33 +30,37 @@ extension ClusterCore {
     publish(.members)
   }
 
-  /// Follows what the log says of both.
+  /// Applies the cluster identity and the join secret's fingerprint from the log.
   func identityChanged() {
     guard let identity = raft.state.identity else { return }
     links.belong(to: identity.id)
     if secrets.follow(identity.secret) { secretChanged() }
   }
 
-  /// Tells the others which join secret this node has, and everybody here to look at the Secrets again.
+  /// Announces which join secret this node has, and tells local components to read the Secrets again.
   func secretChanged() {
     publish([.objects, .trust])
     proveMembership()
-    guard nodeRow.secretCheck != secrets.check else { return }
-    nodeRow.secretCheck = secrets.check
-    try? registry.publish(node: nodeRow)
+    guard nodeEntry.secretCheck != secrets.check else { return }
+    nodeEntry.secretCheck = secrets.check
+    try? registry.publish(node: nodeEntry)
   }
 }
 
 enum IdentityRule {
-  /// The check of the join secret that most founders have. Nil while a node has no registry entry, or while it is
-  /// not clear whose secret is wrong.
+  /// The fingerprint of the join secret that most founding nodes have. Nil while a node has no registry entry, or while it is
+  /// unclear whose secret is wrong.
   ///
   /// - Parameter founders: a node that has joined by token is none, as its host may have the secret of an earlier cluster.
-  static func agreedSecret(of nodes: Set<NodeName>, founders: Set<NodeName>, _ rows: [NodeName: NodeRow]) -> [UInt8]? {
+  static func agreedSecret(of nodes: Set<NodeName>, founders: Set<NodeName>, _ entries: [NodeName: NodeRegistryEntry])
+    -> [UInt8]?
+  {
     var counts: [[UInt8]: Int] = [:]
     for node in nodes {
-      guard let row = rows[node] else { return nil }
-      if founders.contains(node), row.secretCheck.count == SecretMark.checkBytes { counts[row.secretCheck, default: 0] += 1 }
+      guard let entry = entries[node] else { return nil }
+      if founders.contains(node), entry.secretCheck.count == SecretFingerprint.checkBytes {
+        counts[entry.secretCheck, default: 0] += 1
+      }
     }
     let all = counts.values.reduce(0, +)
     return counts.first { $0.value * 2 > all }?.key
@@ -63,10 +68,10 @@ enum IdentityRule {
 }
 
 extension ClusterView {
-  /// Live nodes that say they have another join secret than the one with that check.
+  /// The live nodes that report a join secret with a different fingerprint.
   public func nodesWithAnotherSecret(than check: [UInt8]) -> [NodeName] {
     let live = Set(members.filter(\.state.isLive).map(\.name)).subtracting(control.rights.workers.keys)
-    return registry.nodes.filter { live.contains($0.owner) && !$0.row.secretCheck.isEmpty && $0.row.secretCheck != check }
+    return registry.nodes.filter { live.contains($0.owner) && !$0.entry.secretCheck.isEmpty && $0.entry.secretCheck != check }
       .map(\.owner)
   }
 }

@@ -1,14 +1,15 @@
+import ActorCluster
 import Consensus
 import Membership
 import Primitives
 
-/// Chooses the nodes that this one keeps links to, and has gossip, rows and catching up use those.
+/// Chooses the neighbours that this node keeps links to, for gossip, registry replication and log catch-up.
 extension ClusterCore {
-  /// Whether the choice has changed.
+  /// Selects the peers to stay connected to, and returns whether the selection changed.
   @discardableResult
   func chooseNeighbours(among live: [NodeName]) -> Bool {
-    // Nobody can dial a node behind NAT when there is something to ask it.
-    let keepsAll = !nodeRow.unreachableFrom.isEmpty
+    // A node behind NAT keeps all its links open, because peers cannot dial it on demand.
+    let keepsAll = !nodeEntry.unreachableFrom.isEmpty
     let chosen: Neighbourhood? =
       keepsAll ? nil : Neighbourhood(of: local.name, live: live, known: peers.names, voters: raftStatus.configuration.voters)
     let isNew: Bool = chosen != peers.neighbourhood

@@ -1,12 +1,13 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
 import Primitives
 import Transport
 
-/// What the log says of nodes, and what follows from it here: postures, gossip keys, the forgetting of the dead.
+/// Acts on the log's node state: desired node states, gossip keys and the removal of dead nodes.
 extension ClusterCore {
-  /// Looks from time to time at what no single event shows.
+  /// Periodically checks conditions that no event signals.
   func keepHouse() {
     guard !isStopped else { return }
     loop.schedule(after: .seconds(1)) { [weak self] in self?.keepHouse() }
@@ -15,7 +16,7 @@ extension ClusterCore {
     partFromTheShutOut()
     forgetTheRemoved()
     stayIfStarted()
-    // Whether the others still answer shows itself by no event.
+    // No event signals that a follower has stopped responding, so poll for it.
     if raft.isLeader { candidatesChanged() }
     identifyCluster()
     lookAfterAdmissions()
@@ -28,7 +29,7 @@ extension ClusterCore {
     if chooseNeighbours(among: livePeers) || hasOtherPeers { publish(.raft) }
   }
 
-  /// A newcomer may be the only member left at a known address after the next crash.
+  /// Saves peer addresses soon: after the next crash, a new node may be the only member still at a known address.
   func updatePeersSoon() {
     peers.isStale = true
     peerUpdates.run(gap: newsGap * 2 + newsDelay, after: ClusterLimits.addressBookDelay + newsGap) { [weak self] in
@@ -38,8 +39,8 @@ extension ClusterCore {
 
   func nodesChanged() {
     updatePeersSoon()
-    takePosture(raft.state.posture(of: local.name))
-    membership.take(raft.state.gossipKeys)
+    takeDesiredState(raft.state.desiredState(of: local.name))
+    membership.take(raft.state.gossipKeys.map { ($0.id, $0.bytes) })
     classesChanged()
     identityChanged()
     settleJoins()
@@ -52,42 +53,44 @@ extension ClusterCore {
 
   func classesChanged() {
     let classes = raft.state.nodeClasses
-    membership.take(classes, anchors: raft.state.trust.anchors)
+    membership.take(classes)
+    pairKeys?.update(raft.state.trust.anchors)
     registry.classify(classes)
   }
 
-  func auditUngranted(_ changes: [RowChange]) {
-    for row in changes.compactMap(\.new) where row.key.owner != local.name {
-      guard case .workload(let workload) = row.content,
-        !raft.state.rights.mayHost(row.key.owner, namespace: workload.namespace, account: workload.serviceAccount)
+  func auditUngranted(_ changes: [RegistryChange]) {
+    for entry in changes.compactMap(\.new) where entry.key.owner != local.name {
+      guard case .workload(let workload) = entry.content,
+        !raft.state.rights.mayHost(entry.key.owner, namespace: workload.namespace, account: workload.serviceAccount)
       else { continue }
       let identity = "\(workload.namespace)/\(workload.serviceAccount)"
-      denied(DeniedAct(.node(row.key.owner), mayNot: "publish the workload \(workload.name)", needs: "a grant for \(identity)"))
+      denied(
+        DeniedAction(.node(entry.key.owner), mayNot: "publish the workload \(workload.name)", needs: "a grant for \(identity)"))
     }
   }
 
-  /// A node that drains or goes looks to others as one whose workloads are leaving, and gives its roles back.
-  private func takePosture(_ new: NodePosture) {
-    guard new != posture else { return }
-    posture = new
+  /// Applies a desired state. A draining or leaving node publishes its workloads as leaving, and releases its roles.
+  private func takeDesiredState(_ new: DesiredNodeState) {
+    guard new != desiredState else { return }
+    desiredState = new
     takeRolesOrNot()
     for key in workloads.keys.sorted() {
       if let workload = workloads[key] { try? registry.publish(workload: shown(workload)) }
     }
   }
 
-  /// A workload row as others are to see it.
-  func shown(_ workload: WorkloadRow) -> WorkloadRow {
-    guard posture != .active else { return workload }
-    var row = workload
-    row.health = .leaving
-    return row
+  /// Returns the workload's registry entry as it should be published to other nodes.
+  func shown(_ workload: WorkloadRegistryEntry) -> WorkloadRegistryEntry {
+    guard desiredState != .active else { return workload }
+    var entry = workload
+    entry.health = .leaving
+    return entry
   }
 
-  /// It left for good, and was started again.
+  /// Makes this node active again if it was restarted after leaving permanently.
   private func stayIfStarted() {
-    guard raft.state.posture(of: local.name) == .leaving, !isDeparting, leader != nil else { return }
-    proposeQuietly(.setPosture(local.name, .active))
+    guard raft.state.desiredState(of: local.name) == .leaving, !isDeparting, leader != nil else { return }
+    proposeQuietly(.setDesiredState(local.name, .active))
   }
 
   func noteClock(of node: NodeName, lead: Int64) {
@@ -96,11 +99,11 @@ extension ClusterCore {
     publish(.members)
   }
 
-  /// Ends the links with nodes that the log knows no longer: this node may have linked to them before it heard that they were forgotten.
-  /// Who comes back proves anew that it may.
+  /// Closes links to nodes that were removed from the log, which may have opened before this node learnt of the removal. A
+  /// returning node must authenticate again.
   func partFromTheRemoved() {
     let before = exchange(&trustedPeers, with: raft.state.trust)
-    // Two nodes without a log accept each other under any CA.
+    // Recheck the links to newly known nodes, because two nodes without a log accept each other under any CA.
     if case let unchecked = linkedNodes.filter({ trustedPeers.nodes.contains($0) && !before.nodes.contains($0) }),
       !unchecked.isEmpty
     {
@@ -110,7 +113,7 @@ extension ClusterCore {
       }
     }
     for node in trustedPeers.nodesReplaced(since: before) where node != local.name {
-      // A node that was away may hear only now that the name has gone to the node that it is linked with.
+      // After being offline, this node may learn only now that the name passed to the peer it is already linked to.
       guard newcomers.laterMembers[node] == nil else { continue }
       part(from: node, reason: "\(node) was removed from the cluster")
     }
@@ -122,16 +125,16 @@ extension ClusterCore {
     membership.feed(.peerLeaving(node, incarnation: member.incarnation))
   }
 
-  /// A node that was forgotten while it runs is quick to come back: its link may be there before its name is denied to it.
+  /// Closes links to banned nodes. A node removed while running reconnects quickly, possibly before its name is barred.
   private func partFromTheShutOut() {
-    guard raft.state.postures.values.contains(.gone) else { return }
+    guard raft.state.desiredStates.values.contains(.gone) else { return }
     let known = raft.state.trust.nodes
-    for node in linkedNodes.sorted() where raft.state.posture(of: node) == .gone && !known.contains(node) {
+    for node in linkedNodes.sorted() where raft.state.desiredState(of: node) == .gone && !known.contains(node) {
       part(from: node, reason: "\(node) was shut out of the cluster")
     }
   }
 
-  /// The dead that the log knows no longer are no members; a live one is on its way in.
+  /// Drops dead members that are no longer in the log. A live node that is not in the log is still joining.
   private func forgetTheRemoved() {
     let known = raft.state.trust.nodes
     guard known.contains(local.name) else { return }
@@ -142,15 +145,15 @@ extension ClusterCore {
       membership.forget(member.name)
       registry.forget(member.name)
     }
-    // Rows of theirs may have come from a node that did not know it yet.
-    let strangers = registry.registry.ownersWithRows.filter { $0 != local.name && !known.contains($0) }
+    // Also drop removed nodes' registry entries, which may have come from a peer that did not yet know of the removal.
+    let strangers = registry.registry.ownersWithEntries.filter { $0 != local.name && !known.contains($0) }
     let live = strangers.isEmpty ? [] : Set(livePeers)
     for owner in strangers where !live.contains(owner) { registry.forget(owner) }
   }
 }
 
 extension ControlState {
-  /// Nil until the first worker token. From then on a worker node may exist that this copy of the log does not have yet.
+  /// The control and worker nodes. Nil until the first worker token, after which workers unknown to this replica may exist.
   var nodeClasses: NodeClasses? {
     guard !rights.admissions.controlKey.isEmpty else { return nil }
     let workers = rights.workers.map { name, grant in

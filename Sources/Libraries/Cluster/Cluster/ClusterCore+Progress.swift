@@ -1,18 +1,19 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
 import Primitives
 
-/// Spreads the revision that this node serves and the version of its trust bundle: to the voters, and in its row only where somebody
+/// Reports this node's served revision and trust bundle version to the voters. They go into its registry entry only if some node
 /// could not learn them otherwise.
 extension ClusterCore {
   func report(revisionServed: UInt64) {
-    guard nodeRow.revisionServed != revisionServed else { return }
-    nodeRow.revisionServed = revisionServed
+    guard nodeEntry.revisionServed != revisionServed else { return }
+    nodeEntry.revisionServed = revisionServed
     reportSoon()
   }
 
-  /// Changes come in bursts.
+  /// Debounces the report, because changes come in bursts.
   func reportSoon() {
     guard !exchange(&isReporting, with: true) else { return }
     loop.schedule(after: ClusterLimits.reportDelay) { [weak self] in
@@ -25,29 +26,29 @@ extension ClusterCore {
   func reportProgress() {
     guard let written = registry.registry.progress(of: local.name, reported: nil) else { return }
     let own = NodeProgress(
-      revisionServed: nodeRow.revisionServed, trustBundleVersion: nodeRow.trustBundleVersion, row: written.row)
+      revisionServed: nodeEntry.revisionServed, trustBundleVersion: nodeEntry.trustBundleVersion, row: written.row)
     let before: NodeProgress? = progress.table[local.name]
     progress.advance(to: own)
     progress.tell(liveVoters)
     if before != own { progressChanged() }
-    guard own != written, needsProgressInRow, !exchange(&isRowDue, with: true) else { return }
-    // Every node verifies the row of every other: these must not come at once.
-    let spread: Duration = ClusterLimits.rowSpreadPerMember * membership.liveCount
-    let delay = ClusterLimits.rowDelay + max(ClusterLimits.rowDelay, spread) * Double.random(in: 0...1)
+    guard own != written, needsProgressInEntry, !exchange(&isEntryDue, with: true) else { return }
+    // Spread the updates over time, because every node verifies every other node's registry entry.
+    let spread: Duration = ClusterLimits.entrySpreadPerMember * membership.liveCount
+    let delay = ClusterLimits.entryDelay + max(ClusterLimits.entryDelay, spread) * Double.random(in: 0...1)
     loop.schedule(after: delay) { [weak self] in
       guard let self, !isStopped else { return }
-      isRowDue = false
-      if needsProgressInRow { try? registry.publish(node: nodeRow) }
+      isEntryDue = false
+      if needsProgressInEntry { try? registry.publish(node: nodeEntry) }
     }
   }
 
-  /// Where no voter lives, nobody keeps the table. A node that cannot reach the leader cannot tell it either.
-  private var needsProgressInRow: Bool {
-    rollCall.health.outage?.leaderElsewhere != nil
+  /// Whether to gossip this node's progress in its registry entry, as no live voter collects it or the leader is unreachable.
+  private var needsProgressInEntry: Bool {
+    healthPoll.health.outage?.leaderElsewhere != nil
       || liveVoters.isEmpty && !raftStatus.configuration.isVoter(local.name) && membership.liveCount > 1
   }
 
-  /// Besides this node; the leader first.
+  /// The live voters other than this node, with the leader first.
   private var liveVoters: [NodeName] {
     let status: RaftStatus = raftStatus
     let leader: [NodeName] = status.leader.map { [$0] } ?? []
@@ -64,10 +65,10 @@ extension ClusterCore {
     if case .report = message { progressChanged() }
   }
 
-  /// All nodes report at once.
+  /// Debounces the update, because all nodes report at about the same time.
   private func progressChanged() { candidatesChangedSoon(after: ClusterLimits.reportDelay) }
 
-  /// The progress of every node with a row, as the first voter that answers knows it.
+  /// Fetches the progress of every node in the registry from the first voter that responds.
   nonisolated(nonsending) func fetchProgress() async -> [NodeName: NodeProgress] {
     reportProgress()
     if !raftStatus.configuration.isVoter(local.name) {
@@ -78,7 +79,7 @@ extension ClusterCore {
         if isAnswered { break }
       }
     }
-    return registry.registry.ownersWithRows.reduce(into: [:]) { $0[$1] = knownProgress(of: $1) }
+    return registry.registry.ownersWithEntries.reduce(into: [:]) { $0[$1] = knownProgress(of: $1) }
   }
 
   func knownProgress(of node: NodeName) -> NodeProgress? {

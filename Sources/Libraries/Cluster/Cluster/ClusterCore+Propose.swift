@@ -1,12 +1,10 @@
 import Consensus
 import Networking
 import Primitives
-import Synchronization
 import Transport
 
 extension ClusterCore {
-  /// Puts a command into the log through whoever leads, trying again while leaders change. Commands are made so that a
-  /// second copy changes nothing.
+  /// Proposes a command through the leader, retrying across leader changes. Commands are idempotent.
   nonisolated(nonsending) func propose(_ command: ControlCommand, deadline: ContinuousClock.Instant) async throws -> LeaderReply
   {
     let started = ContinuousClock.now
@@ -41,7 +39,7 @@ extension ClusterCore {
     }
   }
 
-  /// Why nothing can be decided now, once that has been so for long enough.
+  /// Returns the reason why nothing can be committed, once the quorum has been lost for long enough.
   private func lostQuorum(since started: ContinuousClock.Instant, deadline: ContinuousClock.Instant) -> MeshError? {
     let now = ContinuousClock.now
     let view = publication.view
@@ -59,7 +57,7 @@ extension ClusterCore {
     try await propose(command, at: nil, deadline: deadline).outcome()
   }
 
-  /// Waits until no entry is on its way, since such an entry could end the condition.
+  /// Proposes if the condition holds. First waits until no entry is in flight, since one could invalidate it.
   nonisolated(nonsending) func proposeHere(
     _ command: ControlCommand, deadline: ContinuousClock.Instant, if condition: (ControlState) -> Bool
   ) async throws -> Outcome {
@@ -70,7 +68,7 @@ extension ClusterCore {
     return try await propose(command, at: raft.state.applied.index.next, deadline: deadline).outcome()
   }
 
-  /// Proposes on this node, which leads and holds the configuration role, and says where the change comes to stand.
+  /// Proposes a change and returns its log position. This node must be the leader and hold the configuration role.
   func place(_ change: ObjectTransaction, deadline: ContinuousClock.Instant) throws -> PlacedProposal {
     guard raft.isLeader, roles.epoch(of: .configuration) == change.epoch else {
       throw MeshError(.notHolder, "this node orders the configuration no more")
@@ -94,10 +92,10 @@ extension ClusterCore {
   }
 }
 
-/// What the leader did with a command.
+/// The leader's response to a proposed command.
 public struct LeaderReply: Sendable {
   public let outcome: Outcome
-  /// How far this node has to apply the log to see that. nil where it leads itself.
+  /// The index that this node must apply to see the outcome. Nil if this node is the leader.
   public let applied: LogIndex?
 
   public init(_ outcome: Outcome, applied: LogIndex?) {
@@ -106,42 +104,24 @@ public struct LeaderReply: Sendable {
   }
 }
 
-/// A proposal on its way through the log: settled once, by its outcome or by its deadline.
+/// An in-flight proposal. It completes exactly once, with its outcome or at its deadline.
 public final class PlacedProposal: Sendable {
-  /// Where its entry stands, if it is decided; later changes may build on that.
+  /// The entry's log index if it commits. Later changes may depend on this.
   public let place: LogIndex
-  private let state = Mutex(State())
-
-  private struct State {
-    var result: Result<Outcome, MeshError>?
-    var waiter: CheckedContinuation<Outcome, any Error>?
-  }
+  private let promise = Promise<Result<Outcome, MeshError>>()
 
   init(place: LogIndex) { self.place = place }
 
-  /// Waits until the entry is applied on this node. For one caller.
+  /// Waits until the entry is applied on this node. Only one caller may wait.
   public func outcome() async throws -> Outcome {
-    try await withCheckedThrowingContinuation { continuation in
-      let result = state.withLock { state in
-        if state.result == nil { state.waiter = continuation }
-        return state.result
-      }
-      if let result { continuation.resume(with: result) }
-    }
+    try await withCheckedContinuation { promise.wait(with: $0) }.get()
   }
 
-  func settle(_ result: Result<Outcome, MeshError>) {
-    let waiter = state.withLock { state in
-      guard state.result == nil else { return nil as CheckedContinuation<Outcome, any Error>? }
-      state.result = result
-      return state.waiter.take()
-    }
-    waiter?.resume(with: result)
-  }
+  func settle(_ result: Result<Outcome, MeshError>) { promise.settle(result) }
 }
 
 extension ClusterCore {
-  /// The revision that holds all that was decided before this call, once a majority has confirmed that this node leads.
+  /// A linearizable read: returns a revision with all earlier commits, once a majority has confirmed this leader.
   nonisolated(nonsending) func decidedRevision(deadline: ContinuousClock.Instant) async throws -> LogIndex {
     let waiting = WaitingRead()
     return try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<LogIndex, any Error>) in
@@ -158,7 +138,7 @@ extension ClusterCore {
   }
 }
 
-/// A read that someone waits for: settled once, by its answer or by its deadline.
+/// A pending read. It completes exactly once, with its result or at its deadline.
 private final class WaitingRead {
   var continuation: CheckedContinuation<LogIndex, any Error>?
   var timer: TimerToken?

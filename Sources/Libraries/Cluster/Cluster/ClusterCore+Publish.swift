@@ -1,3 +1,4 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
@@ -5,7 +6,7 @@ import Primitives
 
 /// Publishes the `ClusterView`.
 extension ClusterCore {
-  /// Publishes once for everything that happens in this turn of the loop.
+  /// Publishes one view for all changes in this event loop iteration.
   func publish(_ change: ClusterChange) {
     quietLooks = 0
     pending.formUnion(change)
@@ -27,7 +28,7 @@ extension ClusterCore {
     publishPending()
   }
 
-  /// Publishes at once what changed: somebody is about to be told that it did.
+  /// Publishes pending changes immediately, because a caller is about to be notified of them.
   func publishPending() {
     guard !pending.isEmpty else { return }
     publishNow(exchange(&pending, with: []))
@@ -41,8 +42,8 @@ extension ClusterCore {
         heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
         registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
         clockLeads: clockLeads.filter { membership.member($0.key)?.state.isLive == true },
-        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: raft.fault ?? rollCall.fault,
+        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: raft.fault ?? healthPoll.fault,
         dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: exclusion,
-        withdrawal: standing.withdrawal, health: rollCall.health), change)
+        withdrawal: membershipStatus.withdrawal, health: healthPoll.health), change)
   }
 }

@@ -1,3 +1,4 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
@@ -12,10 +13,10 @@ final class ClusterCore: TurnHandler {
   let links: LinkNetwork
   private let storage: NodeStorage
   let clock: WallClock
-  let denied: DeniedAct.Report
+  let denied: DeniedAction.Report
   let publication: ClusterPublication
-  let verifier: RowVerifier
-  let signing: RowSigning
+  let verifier: EntryVerifier
+  let signing: EntrySigning
   let raft: RaftDriver
   let roles: RoleDriver
   let observer: ObserverDriver
@@ -24,55 +25,55 @@ final class ClusterCore: TurnHandler {
   let registry: RegistryDriver
   let peers: PeerDriver
   let progress: ProgressDriver
-  let rollCall: RollCallDriver
+  let healthPoll: HealthPollDriver
 
   private(set) var forward: ClusterRuntime.Forward?
   private(set) var askVersion: ClusterRuntime.AskVersion?
-  var versionGate: VersionGate = .init()
+  var versionGate = VersionGate()
   let secrets: ClusterSecrets
-  var nodeRow: NodeRow
+  var nodeEntry: NodeRegistryEntry
   private(set) var registryVersion: UInt64 = 0
   lazy var awaitsHardening = local.beginsHardened
   var pending: ClusterChange = []
   var isPublishing = false
-  private(set) lazy var news: Throttle = .init(on: loop)
-  private lazy var announcements: Throttle = .init(on: loop)
-  private(set) lazy var candidateUpdates: Throttle = .init(on: loop)
-  private(set) lazy var peerUpdates: Throttle = .init(on: loop)
+  private(set) lazy var news = Throttle(on: loop)
+  private lazy var announcements = Throttle(on: loop)
+  private(set) lazy var candidateUpdates = Throttle(on: loop)
+  private(set) lazy var peerUpdates = Throttle(on: loop)
   var isReporting = false
-  var isRowDue: Bool = false
-  /// Looks of `keepHouse` since anything has changed.
+  var isEntryDue: Bool = false
+  /// The number of housekeeping rounds (`keepHouse`) since the last change.
   var quietLooks: Int = 0
-  private var leaveWaiters: [CheckedContinuation<Void, Never>] = []
-  /// The term in which the roles were last told that this node leads; nil while it does not.
+  /// The Raft term in which this node is leader, as last reported to role assignment. Nil while it is not the leader.
   private var ledTerm: Term?
-  /// Live members without a row here, since when.
-  var rowlessSince: [NodeName: Instant] = [:]
+  /// The live members without a registry entry here, and since when they have lacked one.
+  var entryMissingSince: [NodeName: Instant] = [:]
   private(set) var isLeaving = false
-  /// This process is asked to go for good: its posture is meant.
+  /// Whether this process was asked to leave permanently, so its `leaving` state is not left over from an earlier run.
   var isDeparting = false
-  /// Workloads as they were published, before a posture changed how they look to others.
-  private(set) var workloads: [RowKey: WorkloadRow] = [:]
-  var posture = NodePosture.active
-  /// The authorities of each node that the log had when it was last looked at.
+  /// The local workloads' original entries, before the desired node state is applied to them.
+  private(set) var workloads: [RegistryKey: WorkloadRegistryEntry] = [:]
+  var desiredState = DesiredNodeState.active
+  /// Each node's CAs as of the last time the log was checked.
   var trustedPeers = TrustAnchors()
-  /// Seconds by which others' wall clocks were ahead when their links opened, where that was more than is tolerated.
+  /// How many seconds each peer's wall clock was ahead when it connected. Only skew beyond the tolerance is recorded.
   var clockLeads: [NodeName: Int64] = [:]
   var linkedNodes: Set<NodeName> = []
-  /// Nodes that belong to another cluster of this one's name.
+  /// Nodes that belong to a different cluster with the same name.
   var foreignNodes: Set<NodeName> = []
-  var standing: Standing
-  var refusals: Refusals = .init()
-  /// Nodes of version 0.3, whose frames carry no generation. This goes with the support for 0.3.
-  var nodesWithoutRollCall: Set<NodeName> = []
-  var newcomers = Newcomers()
+  var membershipStatus: MembershipStatus
+  var refusals = Refusals()
+  /// Nodes of version 0.3, whose frames lack the cluster generation. Remove this when support for 0.3 ends.
+  var nodesWithoutHealthPoll: Set<NodeName> = []
+  var newcomers = JoiningNodes()
   var authorityKey: PrivateKey?
+  var pairKeys: PairKeys?
   private(set) var isStopped = false
 
   init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
-    identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRows?, clock: WallClock, seed: UInt64,
-    publication: ClusterPublication, denied: @escaping DeniedAct.Report
+    identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRegistry?, clock: WallClock, seed: UInt64,
+    publication: ClusterPublication, denied: @escaping DeniedAction.Report
   ) throws {
     self.loop = loop
     self.local = local
@@ -84,21 +85,23 @@ final class ClusterCore: TurnHandler {
     self.publication = publication
     var seeds = SeededGenerator(seed: seed)
     let outputs = DriverOutputs()
-    verifier = RowVerifier(trust: trust) { clock.seconds }
-    let signing = RowSigning(identity.key)
+    verifier = EntryVerifier(trust: trust) { clock.seconds }
+    let signing = EntrySigning(identity.key)
     self.signing = signing
-    nodeRow = NodeRow(
+    nodeEntry = NodeRegistryEntry(
       certificates: identity.chain.map(\.der), meshPort: local.meshPort, trustBundleVersion: trust.version)
-    nodeRow.commandVersion = ControlState.commandVersion
-    nodeRow.programVersion = local.programVersion
+    nodeEntry.commandVersion = ControlState.commandVersion
+    nodeEntry.programVersion = local.programVersion
     raft = try RaftDriver(
       loop: loop, local: local.name, cluster: ClusterTag(clusterName: local.cluster.string), configuration: local.configuration,
       storage: storage, seed: seeds.next(), outputs: outputs.raftOutputs)
     observer = ObserverDriver(
       loop: loop, local: local.name, raft: raft, seed: seeds.next(), outputs: outputs.observerOutputs)
-    standing = Standing(of: local, in: raft.state)
-    rollCall = RollCallDriver(loop: loop, raft: raft, outputs: outputs.rollCallOutputs)
-    voters = VoterDriver(loop: loop, local: local, raft: raft, rollCall: rollCall) { outputs.core?.membership.members ?? [] }
+    membershipStatus = MembershipStatus(of: local, in: raft.state)
+    healthPoll = HealthPollDriver(loop: loop, raft: raft, outputs: outputs.healthPollOutputs)
+    voters = VoterDriver(loop: loop, local: local, raft: raft, healthPoll: healthPoll) {
+      outputs.core?.membership.members ?? []
+    }
     roles = RoleDriver(
       loop: loop, local: local.name, wallMilliseconds: clock.milliseconds, outputs: outputs.roleOutputs)
     membership = try MembershipDriver(
@@ -113,22 +116,22 @@ final class ClusterCore: TurnHandler {
     peers = PeerDriver(local: local, links: links, membership: membership, storage: storage)
     progress = ProgressDriver(loop: loop, local: local.name) { outputs.core?.send(.progress, .calls, $0.encoded(), to: $1) }
     let now = EventLoop.monotonicNow()
-    var rows = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
-    rows.keepsPreviousRows = local.isResuming
-    _ = rows.classify(raft.state.nodeClasses)
-    rememberedRows?.restore(into: &rows, by: verifier, at: now)
+    var entries = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
+    entries.keepsPreviousEntries = local.isResuming
+    _ = entries.classify(raft.state.nodeClasses)
+    rememberedRows?.restore(into: &entries, by: verifier, at: now)
     registry = RegistryDriver(
-      loop: loop, registry: rows,
+      loop: loop, registry: entries,
       sign: { signing.key.sign($0) }, verifier: verifier, outputs: outputs.registryOutputs)
     outputs.core = self
     if let identity = raft.state.identity {
       links.belong(to: identity.id)
       _ = secrets.follow(identity.secret)
     }
-    nodeRow.secretCheck = secrets.check
-    membership.take(raft.state.gossipKeys)
-    membership.take(raft.state.nodeClasses, anchors: raft.state.trust.anchors)
-    posture = raft.state.posture(of: local.name)
+    nodeEntry.secretCheck = secrets.check
+    membership.take(raft.state.gossipKeys.map { ($0.id, $0.bytes) })
+    membership.take(raft.state.nodeClasses)
+    desiredState = raft.state.desiredState(of: local.name)
     publishNow(.all)
   }
 
@@ -148,12 +151,12 @@ final class ClusterCore: TurnHandler {
     links.allow { bound.value.membership.gracePeriod * 2 }
     partFromTheRemoved()
     try membership.start()
-    try registry.publish(node: nodeRow)
+    try registry.publish(node: nodeEntry)
     registry.start()
     raft.start()
     observer.start()
     voters.start()
-    rollCall.start()
+    healthPoll.start()
     roles.start()
     updatePeers()
     keepHouse()
@@ -168,7 +171,7 @@ final class ClusterCore: TurnHandler {
     registry.stop()
     roles.stop()
     voters.stop()
-    rollCall.stop()
+    healthPoll.stop()
     observer.stop()
     raft.stop()
   }
@@ -185,30 +188,27 @@ final class ClusterCore: TurnHandler {
       noteRefusal(code, byPeer: byPeer, of: node, at: address, text)
     }
     switch event {
-    case .up(let node, let incarnation, let trust, let address):
+    case .up(let node, _, let trust, let address):
       linkedNodes.insert(node)
       endRefusals(of: node, linkedFrom: address)
       if speaksForCluster(node) {
-        if standing.exclusion != nil { publish(.members) }
-        standing.accepted(by: node)
+        if membershipStatus.exclusion != nil { publish(.members) }
+        membershipStatus.accepted(by: node)
       }
       if case .laterMember(let version) = trust { newcomers.laterMembers[node] = version }
       foreignNodes.remove(node)
-      membership.feed(.linkUp(node, incarnation: incarnation))
+      membership.receive(event)
       observer.greet(node)
       progress.linkUp(node)
       reportSoon()
       quietLooks = 0
-    case .down(let node, let cause, _):
+    case .down(let node, _, _):
       linkedNodes.remove(node)
       newcomers.forget(node)
       clockLeads[node] = nil
-      membership.feed(.linkDown(node, SWIM.LinkDownReason(cause)))
+      membership.receive(event)
       raft.feed(.peerUnreachable(node))
-    case .leaving(let node, _):
-      if let incarnation = membership.member(node)?.incarnation {
-        membership.feed(.peerLeaving(node, incarnation: incarnation))
-      }
+    case .leaving: membership.receive(event)
     case .joining(let node, let token, let authority, let address):
       joining(node, token: token, authority: authority, address: address)
     case .clockDiffers(let node, let seconds): noteClock(of: node, lead: seconds)
@@ -239,7 +239,7 @@ final class ClusterCore: TurnHandler {
     }
     // A suspicion and its refutation change neither peers nor addresses.
     if changes.contains(where: { $0.old?.state.isLive != $0.new?.state.isLive }) {
-      // Each new neighbour costs a handshake, and while many nodes arrive it would soon be replaced.
+      // Avoid changing neighbours while many nodes are joining: each costs a handshake and would soon be replaced.
       let isSettled: Bool = peers.neighbourhood?.isSufficient == true && changes.allSatisfy { $0.new?.state.isLive == true }
       livePeersChanged(keepingNeighbours: isSettled)
     }
@@ -262,10 +262,6 @@ final class ClusterCore: TurnHandler {
     publish(.members)
   }
 
-  func leaveCompleted() {
-    for waiter in exchange(&leaveWaiters, with: []) { waiter.resume() }
-  }
-
   nonisolated(nonsending) func leave() async {
     updatePeers()
     isLeaving = true
@@ -273,24 +269,21 @@ final class ClusterCore: TurnHandler {
     candidatesChanged()
     publish(.members)
     if raft.isLeader { raft.transferLeadership() }
-    if case .copy? = standing.withdrawal { return }
-    await withCheckedContinuation { continuation in
-      leaveWaiters.append(continuation)
-      membership.feed(.leave)
-    }
+    if case .copy? = membershipStatus.withdrawal { return }
+    await membership.leave()
   }
 
   // MARK: Registry
 
-  func registryChanged(_ changes: [RowChange]) {
+  func registryChanged(_ changes: [RegistryChange]) {
     registryVersion &+= 1
-    rowsChanged(changes)
+    entriesChanged(changes)
     auditUngranted(changes)
     let areArrivals: Bool = changes.allSatisfy { UpdateBatching.mayWait(rowFrom: $0.old, to: $0.new, at: local.name) }
     if areArrivals, !changes.isEmpty { publish(.registry, gap: newsGap) } else { publish(.registry) }
   }
 
-  func publish(workload: WorkloadRow) throws {
+  func publish(workload: WorkloadRegistryEntry) throws {
     try registry.publish(workload: shown(workload))
     workloads[.workload(local.name, namespace: workload.namespace, name: workload.name)] = workload
   }
@@ -300,22 +293,22 @@ final class ClusterCore: TurnHandler {
     try registry.withdraw(namespace: namespace, name: name, deletedAtMilliseconds: clock.milliseconds())
   }
 
-  func signedRow(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? {
-    registry.registry.signedRow(.workload(local.name, namespace: namespace, name: name)).map { signed in
+  func signedEntry(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? {
+    registry.registry.signedEntry(.workload(local.name, namespace: namespace, name: name)).map { signed in
       RegistryMessage.rows([signed], continuations: []).encoded()
     }
   }
 
-  func verifiedWorkload(_ row: [UInt8], of node: NodeName) -> WorkloadRow? {
-    guard case .rows(let rows, _)? = try? RegistryMessage(decoding: row), rows.count == 1, let signed = rows.first,
-      let claimed = try? Row(payload: signed.payload), claimed.key.owner == node,
+  func verifiedWorkload(_ entry: [UInt8], of node: NodeName) -> WorkloadRegistryEntry? {
+    guard case .rows(let rows, _)? = try? RegistryMessage(decoding: entry), rows.count == 1, let signed = rows.first,
+      let claimed = try? RegistryEntry(payload: signed.payload), claimed.key.owner == node,
       case .workload(let workload) = claimed.content,
       membership.member(node)?.state.isLive == true,
-      case .node(let owner)? = registry.registry.row(.node(node))?.content, claimed.version >= owner.floor,
+      case .node(let owner)? = registry.registry.entry(.node(node))?.content, claimed.version >= owner.floor,
       verifier.verify(signed, node, owner.certificates)
     else { return nil }
-    // The row may not have come here yet; once a newer one has, that one counts.
-    guard let known = registry.registry.row(claimed.key), known.version > claimed.version else { return workload }
+    // Trust the presented entry, which may not have arrived by gossip yet, unless a newer version is known.
+    guard let known = registry.registry.entry(claimed.key), known.version > claimed.version else { return workload }
     guard case .workload(let current) = known.content, current.serviceAccount == workload.serviceAccount else { return nil }
     return current
   }
@@ -328,12 +321,12 @@ final class ClusterCore: TurnHandler {
     if entry.touched.contains(.roles) { roles.rolesApplied(raft.state.roles) }
     if !entry.touched.isDisjoint(with: [.trust, .nodes]) { candidatesChangedSoon() }
     if raft.isLeader {
-      // Joins and new services come in bursts, and every node pulls, saves and compiles after each word.
+      // Batch joins and new services: they come in bursts, and each announcement makes every node pull, save and compile.
       let mayWait: Bool = isJoin || entry.outcome != nil && entry.touched.isSubset(of: .addresses)
       announcements.run(gap: mayWait && newsGap > .zero ? newsGap + newsDelay : .zero) { [observer] in observer.announce() }
     }
     if !entry.touched.isEmpty { publish(ClusterChange(entry.touched)) }
-    // Raft's own entries say who votes: what waits for that looks at what was published.
+    // Raft's internal entries may change the voters, and code that waits for that reads the published view.
     if entry.outcome == nil { publish(.raft) }
   }
 
@@ -350,51 +343,50 @@ final class ClusterCore: TurnHandler {
     if term != ledTerm {
       let led = ledTerm
       ledTerm = term
-      // Another node may have led between two terms of this one: what was known of leases is then void.
+      // Another node may have led between this node's two terms, so discard the lease state.
       if led != nil { roles.feed(RoleAssignmentInput.steppedDown) }
       candidatesChanged()
       if term != nil { roles.feed(RoleAssignmentInput.becameLeader) }
     }
     reportSoon()
-    rollCall.lookNow()
+    healthPoll.lookNow()
     publish(.raft)
   }
 
-  /// A node that goes, or cannot promise anything, gives its roles back and takes none.
+  /// A node that is leaving or cannot persist the log releases its roles and accepts no new ones.
   func takeRolesOrNot() {
-    roles.feed(posture == .active && !isLeaving && raft.takesPart ? RoleLeaseInput.staying : .leaving)
+    roles.feed(desiredState == .active && !isLeaving && raft.takesPart ? RoleLeaseInput.staying : .leaving)
   }
 
-  /// Who leads: heard as a member of the consensus, or from outside of it.
+  /// The current leader, as known from Raft or from following the log as an observer.
   var leader: NodeName? { raftStatus.leader }
 
   var raftStatus: RaftStatus {
     let status = raft.status
-    // The last word of the former leader may arrive after this node has won.
+    // The former leader's last announcement may arrive after this node has won the election.
     if !raft.isLeader, let leader = observer.leader {
       return status.following(leader: leader, configuration: raft.state.configuration)
     }
     if status.configuration.voters.isEmpty { return status.following(leader: nil, configuration: raft.state.configuration) }
-    // A former voter's own log ends before the entry that took its vote.
+    // A former voter's own log ends before the entry that removed it from the voters.
     guard raft.state.applied.index > status.last.index, status.leader == nil else { return status }
     return status.following(leader: nil, configuration: raft.state.configuration)
   }
 
   var livePeers: [NodeName] { membership.livePeers }
 
-  /// Whether this node leads for sure, and has applied all that is decided: that may have moved a role on.
+  /// Whether this node holds the leader lease and has applied all committed entries, which may have reassigned a role.
   func leaderHoldsLease() -> Bool {
     raft.holdsLease(at: EventLoop.monotonicNow()) && raft.state.applied.index >= raft.status.commitIndex
   }
 
-  /// Puts into the log what this node decided as the leader. Dropped when it leads no more: its successor knows of renewals that it
-  /// does not.
+  /// Proposes a leader's decision, or drops it if leadership is lost: the new leader may know of later lease renewals.
   func proposeAsLeader(_ command: ControlCommand) {
     guard raft.isLeader, raft.status.term == ledTerm else { return }
     raft.propose(command) { _ in }
   }
 
-  /// What no one waits for: dropped when no leader is known, and decided again by the core that asked.
+  /// Proposes without waiting. If no leader is known the command is dropped, and its state machine issues it again.
   func proposeQuietly(_ command: ControlCommand) {
     if raft.isLeader {
       raft.propose(command) { _ in }
@@ -404,8 +396,8 @@ final class ClusterCore: TurnHandler {
   }
 }
 
-/// The key that signs rows, which a renewal may replace.
-final class RowSigning {
+/// The key that signs registry entries, which a renewal may replace.
+final class EntrySigning {
   var key: PrivateKey
   init(_ key: PrivateKey) { self.key = key }
 }

@@ -1,3 +1,4 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
@@ -11,12 +12,12 @@ import Transport
 public actor ClusterRuntime {
   public nonisolated let local: ClusterLocal
   public nonisolated let links: LinkNetwork
-  /// Seals and opens the Secrets of the configuration. A node that joined with a token opens none until a member has given it the key.
+  /// Encrypts and decrypts Secret objects. A node that joined with a token can decrypt none until a member has sent it the key.
   public nonisolated var secrets: SecretSeal { joinSecrets.seal }
   /// The join secret in force.
   public nonisolated let joinSecrets: ClusterSecrets
-  /// Audits an act that this node refuses for lack of a right.
-  public nonisolated let denied: DeniedAct.Report
+  /// Writes an audit record for an action that this node denies for lack of permission.
+  public nonisolated let denied: DeniedAction.Report
   public nonisolated let clock: WallClock
   private nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -24,11 +25,11 @@ public actor ClusterRuntime {
   private nonisolated let publication: ClusterPublication
   private let core: ClusterCore
 
-  /// Everything is made, nothing is started. Throws when the gossip port is taken or what is on the disk cannot be used.
+  /// Creates all components without starting them. Throws if the gossip port is in use or the stored state is unusable.
   public init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
-    identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRows?,
-    clock: WallClock, seed: UInt64, denied: @escaping DeniedAct.Report
+    identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRegistry?,
+    clock: WallClock, seed: UInt64, denied: @escaping DeniedAction.Report
   ) throws {
     self.loop = loop
     self.local = local
@@ -48,13 +49,15 @@ public actor ClusterRuntime {
 
   public typealias AskVersion = @Sendable (NodeName) async -> PeerVersion
 
-  /// Before links listen.
+  /// Call this before the links start listening.
   ///
   /// - Parameter contacts: the nodes that a join token names, which may be newer than those of the cluster file.
   public func prepare(authorityKey: PrivateKey, contacts: [Seed], controlKey: [UInt8] = []) {
     core.newcomers.storedControlKey = controlKey
     core.authorityKey = authorityKey
-    core.membership.prove(by: PairKeys(cluster: local.cluster, authority: authorityKey))
+    let pairKeys = PairKeys(cluster: local.cluster, authority: authorityKey)
+    core.pairKeys = pairKeys
+    core.membership.prove(by: pairKeys.cipher(for:))
     core.classesChanged()
     core.peers.contacts = contacts
     core.proveMembership()
@@ -77,28 +80,30 @@ public actor ClusterRuntime {
     publication.changes(of: wanted)
   }
 
-  /// The entries applied after a position in the history, and the position that they lead to; nil when it is too old.
+  /// Returns the entries applied after `head` and the new position, or nil if `head` is older than the retained entries.
   public func applied(after head: CatchUpMessage.Head) -> (entries: [LogEntry], head: CatchUpMessage.Head)? {
     let recent = core.raft.recent
     return recent.entries(after: head).map { ($0, recent.last) }
   }
 
-  /// The epoch under which this node may act at this very moment, or nil.
+  /// Returns the role's fencing epoch if this node may currently act in the role, and otherwise nil.
   public func epoch(of role: Role) -> RoleEpoch? { core.roles.epoch(of: role) }
 
-  /// The workload of a row that `node` signed and has not replaced or withdrawn, as far as is known here; or nil.
-  public func verifiedWorkload(_ row: [UInt8], of node: NodeName) -> WorkloadRow? { core.verifiedWorkload(row, of: node) }
+  /// Returns the workload of a registry entry that `node` signed, or nil if it is known to be replaced or withdrawn.
+  public func verifiedWorkload(_ entry: [UInt8], of node: NodeName) -> WorkloadRegistryEntry? {
+    core.verifiedWorkload(entry, of: node)
+  }
 
-  /// Whether the node may put its own authority into the trust bundle: the cluster file names it, or it was admitted before.
+  /// Whether the node may add its CA to the trust bundle: the cluster file lists it, or it was admitted before.
   public nonisolated func mayAnnounceAuthority(_ node: NodeName) -> Bool {
     let control = view.control
-    guard control.posture(of: node) != .gone, !control.needsToken(node) else { return false }
+    guard control.desiredState(of: node) != .gone, !control.needsToken(node) else { return false }
     return local.listed.contains { $0.name == node } || control.nodes[node] != nil
       || control.trust.nodes.contains(node)
   }
 
-  public nonisolated var tokenJudge: TokenJudge {
-    TokenJudge(local: local.name, listed: local.listed.map(\.name), control: view.control, seal: secrets)
+  public nonisolated var tokenValidator: JoinTokenValidator {
+    JoinTokenValidator(local: local.name, listed: local.listed.map(\.name), control: view.control, seal: secrets)
   }
 
   public nonisolated var workloadDomains: WorkloadDomains { WorkloadDomains(in: view.control, nodeDomain: local.trustDomain) }
@@ -110,10 +115,10 @@ public actor ClusterRuntime {
 
   // MARK: Acting
 
-  /// Tells the others which join secret this node has by now, and all here to look at the Secrets again.
+  /// Announces which join secret this node now has, and tells local components to read the Secrets again.
   public func secretChanged() { core.secretChanged() }
 
-  /// Puts a command into the log through whoever leads Raft, and returns what it did once it is committed here or there.
+  /// Proposes a command through the Raft leader, and returns its outcome once it is committed locally or on the leader.
   ///
   /// Waits for a leader and a majority for at most `limit`. Throws `noQuorum` when too few voters are alive to decide, and
   /// `timeout` when it is not known whether the command was committed.
@@ -121,7 +126,7 @@ public actor ClusterRuntime {
     try await core.propose(command, deadline: .now + limit).outcome
   }
 
-  /// As `propose`, and then waits until `view` shows the state in which the leader answered, if that names it.
+  /// Like `propose`, then waits until `view` reaches the log index in the leader's reply, if there is one.
   public func proposeAndCatchUp(_ command: ControlCommand, within limit: Duration) async throws -> Outcome {
     let deadline = ContinuousClock.now + limit
     let reply = try await core.propose(command, deadline: deadline)
@@ -134,68 +139,72 @@ public actor ClusterRuntime {
     try await core.proposeHere(command, deadline: .now + limit)
   }
 
-  /// As `proposeHere`, on a condition that holds for the very state to which the command is applied.
+  /// Like `proposeHere`, but only if the condition holds for the exact state to which the command will be applied.
   public func proposeHere(
     _ command: ControlCommand, within limit: Duration = .seconds(10), if condition: @Sendable (ControlState) -> Bool
   ) async throws -> Outcome {
     try await core.proposeHere(command, deadline: .now + limit, if: condition)
   }
 
-  /// Puts a change into the log of this node, which has to lead Raft and hold the configuration role under the change's epoch. Returns
-  /// where it stands, before it is decided.
+  /// Appends a change to the log, and returns its position before it commits. This node must be the Raft leader and hold the
+  /// configuration role in the change's epoch.
   public func place(_ change: ObjectTransaction, within limit: Duration = .seconds(10)) throws -> PlacedProposal {
     try core.place(change, deadline: .now + limit)
   }
 
-  /// The revision that holds all that was decided before this call (Raft thesis 6.4); this node has to be the leader.
+  /// Returns a revision that includes everything committed before this call (Raft thesis 6.4). Leader only.
   public func decidedRevision(within limit: Duration = .seconds(10)) async throws -> LogIndex {
     try await core.decidedRevision(deadline: .now + limit)
   }
 
-  /// As `decidedRevision`, with auxiliary records.
+  /// Like `decidedRevision`, but the revision also covers changes to auxiliary records.
   public func decidedStoreRevision() async throws -> LogIndex {
     _ = try await decidedRevision()
     return core.raft.state.storeRevision
   }
 
-  /// Time to add to the wait for another node, since processors are short.
+  /// Extra time to wait for other nodes while CPUs are overloaded.
   public var gracePeriod: Duration { core.membership.gracePeriod }
 
-  /// Gossip that arrived and was not used, since the start.
+  /// The counts of gossip datagrams rejected since start-up.
   public var gossipRefusals: GossipRefusals { core.membership.refusals }
 
   /// The revision that each node serves and the version of its trust bundle. Asks a voter, for less than a second.
   public func progress() async -> [NodeName: NodeProgress] { await core.fetchProgress() }
-  /// Nodes whose gossip has shown another registry than this node's for that long.
+  /// Returns the nodes whose gossiped registry digest has differed from this node's for longer than `time`.
   public func nodesWithAnotherRegistry(forOver time: Duration) -> [NodeName] {
     core.membership.digests.nodes(differingForOver: time).filter { core.membership.member($0)?.state == .alive }
   }
   /// Live members that answer no ping by UDP.
   public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP.filter(core.linkedNodes.contains) }
 
-  public func publish(workload: WorkloadRow) throws { try core.publish(workload: workload) }
+  public func publish(workload: WorkloadRegistryEntry) throws { try core.publish(workload: workload) }
 
-  public func publish(addresses: [AddressStance]) throws { try core.registry.publish(addresses: addresses) }
+  public func publish(addresses: [VIPClaim]) throws { try core.registry.publish(addresses: addresses) }
 
-  public func publish(opaque rows: [(key: RowKey, body: [UInt8]?)]) throws { try core.registry.publish(opaque: rows) }
+  public func publish(opaque entries: [(key: RegistryKey, body: [UInt8]?)]) throws {
+    try core.registry.publish(opaque: entries)
+  }
 
   public func withdraw(namespace: DNSLabel, name: DNSLabel) throws { try core.withdraw(namespace: namespace, name: name) }
 
-  /// Voids the rows of this node's previous process that have not been written again.
-  public func dropPreviousRows() { core.registry.compact() }
+  /// Invalidates the previous process's registry entries that this process has not republished.
+  public func dropPreviousEntries() { core.registry.compact() }
 
-  /// The row of a local workload as it travels, to show that this node hosts it.
-  public func signedRow(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? { core.signedRow(namespace: namespace, name: name) }
+  /// A local workload's signed registry entry in wire format, which proves that this node hosts it.
+  public func signedEntry(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? {
+    core.signedEntry(namespace: namespace, name: name)
+  }
 
-  /// Tells the others what this node serves and trusts.
+  /// Reports this node's served configuration revision and trust bundle version to the cluster.
   public func report(revisionServed: UInt64) { core.report(revisionServed: revisionServed) }
 
-  /// Uses a renewed certificate for links and rows from now on.
+  /// Uses a renewed certificate for links and registry entries from now on.
   public func renewed(_ identity: NodeIdentity) throws { try core.renewed(identity) }
 
   public func trustChanged(_ trust: TrustBundle) { core.trustChanged(trust) }
 
-  /// Tells the others which operator's authority this node trusts, and which has certified it.
+  /// Announces which operator CA this node trusts, and which one has issued its certificates.
   public func report(authorities: AuthorityUse) { core.report(authorities: authorities) }
 
   /// Tells the others which members cannot connect to this node.
@@ -203,18 +212,18 @@ public actor ClusterRuntime {
 
   public func received(_ event: LinkEvent) { core.received(event) }
 
-  /// The operator wants this node to go for good: its workloads look to others as leaving, its roles move, and another node takes
-  /// its vote. Returns when it has neither role nor vote; throws when that did not come about in time.
+  /// Leaves the cluster permanently: marks the workloads as leaving, and hands over this node's roles and vote. Returns once it
+  /// has neither, and throws on timeout.
   public func depart(within limit: Duration) async throws {
     core.isDeparting = true
     let deadline = ContinuousClock.now + limit
-    _ = try await core.propose(.setPosture(local.name, .leaving), deadline: deadline)
+    _ = try await core.propose(.setDesiredState(local.name, .leaving), deadline: deadline)
     while ContinuousClock.now < deadline {
       let view = view
       let votes = view.raft.configuration.voters
-      // A sole voter that went before its successor has the vote would take the cluster with it.
+      // If the only voter left before a successor was promoted, the cluster would lose its quorum for good.
       let hasSuccessor = view.aliveNodes.contains {
-        $0 != local.name && view.isControlNode($0) && view.control.posture(of: $0) == .active
+        $0 != local.name && view.isControlNode($0) && view.control.desiredState(of: $0) == .active
       }
       if !votes.contains(local.name) || (votes == [local.name] && !hasSuccessor),
         view.control.roles.roles(heldBy: local.name).isEmpty
@@ -227,7 +236,7 @@ public actor ClusterRuntime {
       .timeout, "\(local.name) still has a role or a vote after \(limit); it stops, and the others treat it as dead")
   }
 
-  /// Gives the roles back, says goodbye, and returns when the others were told or the time for it is over.
+  /// Releases this node's roles and announces its departure. Returns once the peers are notified, or on timeout.
   public func leave() async { await core.leave() }
 }
 
@@ -235,11 +244,11 @@ public actor ClusterRuntime {
 public struct ClusterLocal: Sendable {
   public var name: NodeName
   public var cluster: DNSLabel
-  /// Of the nodes' own certificates; see `WorkloadDomains`.
+  /// The trust domain of the nodes' own certificates. See also `WorkloadDomains`.
   public var trustDomain: String
-  /// Other nodes dial it.
+  /// The advertised address, which other nodes dial.
   public var address: NodeAddress
-  /// The host's own address, which is another one behind a translation.
+  /// The host's own address, which differs from the advertised one behind NAT.
   public var listenHost: String
   public var listenHosts: NodeHosts { NodeHosts(listenHost, second: secondHost) }
   /// The address of the other family, on a dual-stack host.
@@ -249,24 +258,24 @@ public struct ClusterLocal: Sendable {
   public var incarnation: UInt64
   public var meshPort: UInt16
   public var seeds: [Seed]
-  /// The members of consensus until the log names others.
+  /// The initial Raft membership, used until the log contains a newer one.
   public var configuration: ClusterConfiguration
-  /// The node came with a token, so it takes no part in founding the cluster, and its `seeds` are only its first contacts.
+  /// Whether the node joined with a token. If so, it does not bootstrap the cluster, and `seeds` are only initial contacts.
   public var hasJoined: Bool { configuration.voters.isEmpty }
-  /// The other nodes that the cluster file makes members.
+  /// The other members that are listed in the cluster file.
   public var listed: [Seed] { hasJoined ? [] : seeds }
   public var programVersion: String?
   /// Voters that the cluster should have: 1, 3, 5 or 7.
   public var votersWanted = 3
-  /// The process continues another, whose workloads stay published until `ClusterRuntime.dropPreviousRows`.
+  /// Whether this process replaces an earlier one, whose workloads stay published until `dropPreviousEntries`.
   public var isResuming = false
-  /// That of an earlier process, which still holds.
-  public var withdrawal: Withdrawal?
-  /// The node's address in the cluster file, where this host does not have that.
+  /// Why an earlier process of this node was fenced, if that still applies.
+  public var withdrawal: FencingReason?
+  /// The node's address from the cluster file, if this host does not have that address.
   public var absentHost: String?
-  /// The node acts as one of a hardened cluster before the log says so.
+  /// Whether the node applies the `hardened` setting from start-up, before that setting is in the Raft log.
   public var beginsHardened = false
-  /// How long a voter may be dead before another node gets its vote.
+  /// How long a voter may be dead before another node is promoted to replace it.
   public var voterGracePeriod: Duration = .seconds(30)
   public init(
     name: NodeName, cluster: DNSLabel, trustDomain: String, address: NodeAddress, locality: String, incarnation: UInt64,
@@ -285,28 +294,14 @@ public struct ClusterLocal: Sendable {
   }
 }
 
-/// Gossip that arrived and was not used.
-public struct GossipRefusals: Hashable, Sendable {
-  /// Sealed with no key that is accepted (any more), or changed on their way.
-  public var strangers: UInt64 = 0
-  /// Came before.
-  public var replays: UInt64 = 0
-  /// Opened, but no message of a version that this node reads.
-  public var unreadable: UInt64 = 0
-  /// Things that a correct member does not say.
-  public var claims: UInt64 = 0
-
-  public init() {}
-}
-
-/// The wall clock, for certificates and for people; nothing else is decided by it.
+/// The wall clock, which is used only for certificates and for display.
 public struct WallClock: Sendable {
   public let milliseconds: @Sendable () -> UInt64
   public init(milliseconds: @escaping @Sendable () -> UInt64) { self.milliseconds = milliseconds }
   public var seconds: Int64 { Int64(clamping: milliseconds() / 1000) }
 }
 
-/// The published view and those who wait for changes of it.
+/// Holds the latest `ClusterView` and the subscribers to its changes.
 final class ClusterPublication: Sendable {
   private struct State {
     var view: ClusterView?
@@ -315,7 +310,7 @@ final class ClusterPublication: Sendable {
   }
   private let state = Mutex(State())
 
-  /// Set once before anyone can read it.
+  /// The latest view. The first one is published before any reader exists.
   var view: ClusterView {
     state.withLock { state in
       guard let view = state.view else { preconditionFailure("the cluster publishes its view before it is handed out") }
@@ -323,20 +318,20 @@ final class ClusterPublication: Sendable {
     }
   }
 
-  /// By one thread at a time. Nobody is told within the lock: a task that is cancelled holds one of its own, which telling it takes, while
-  /// the end of its stream takes this one.
+  /// Call from one thread at a time. Subscribers are notified outside the lock to avoid a deadlock: notifying takes a task's
+  /// lock, and a cancelled task holds that while its stream's termination takes ours.
   func publish(_ view: ClusterView, _ change: ClusterChange) {
     let told = state.withLock { state in
       state.view = view
       return state.watchers.values.filter { !change.isDisjoint(with: $0.wanted) }.map(\.continuation)
     }
     for continuation in told {
-      // The buffer holds one element; what was not read yet is joined to what comes in its place.
+      // The stream buffers one element, so merge an unread change that was dropped into its replacement.
       if case .dropped(let unread) = continuation.yield(change) { continuation.yield(change.union(unread)) }
     }
   }
 
-  /// For times and numbers that change every second, which is no reason to wake anybody.
+  /// Updates health figures without waking subscribers, because they change every second.
   func update(_ health: ClusterHealth, fault: StorageFault?) {
     state.withLock { state in
       state.view?.health = health

@@ -4,13 +4,13 @@ import Primitives
 import Transport
 
 extension ClusterView {
-  /// Whether a change can be decided, and the voters that are down or refused. The roll call says whether a leader is answered by a
-  /// majority. Where too few voters run, nobody has to wait for that.
+  /// Whether changes can commit, and which voters are down or refused. The health poll shows whether a majority responds to the
+  /// leader, but is not awaited if too few voters are running.
   public var quorum: (isReachable: Bool, missing: [NodeName]) {
     (health.outage == nil && withdrawal == nil && !lacksVoters, missingVoters)
   }
 
-  /// Whether a change should fail before its deadline. Voters that run may elect a leader at any moment.
+  /// Whether a proposal should fail early. If enough voters are running it waits, as they may elect a leader at any moment.
   public var isWaitFutile: Bool { lacksVoters || withdrawal != nil }
 
   /// Whether too few voters run.
@@ -19,14 +19,14 @@ extension ClusterView {
     return voters - missingVoters.count < (hasBegun ? raft.configuration.quorum : voters)
   }
 
-  /// False on a voter that has no log yet: until the first leader there is nothing that a majority could decide.
+  /// Whether the cluster has bootstrapped. False on a voter with an empty log, before the first leader is elected.
   public var hasBegun: Bool { raft.last.index > .zero || !raft.configuration.isVoter(raft.local) }
 
   private var missingVoters: [NodeName] {
     raft.configuration.voters.filter { member($0)?.state.isLive != true || refusal(of: $0) != nil }
   }
 
-  /// What to say when this node hears nobody and no voter has said goodbye, since the fault may then well be its own.
+  /// The diagnosis when this node reaches no peer and no voter left gracefully, so the fault may well be local.
   public var isolation: (cause: String, remedy: String)? {
     guard hasBegun, exclusion == nil, !members.contains(where: { $0.state.isLive && $0.name != raft.local }),
       missingVoters.contains(where: { member($0)?.state != .left && refusal(of: $0) == nil })
@@ -40,7 +40,7 @@ extension ClusterView {
     )
   }
 
-  /// What to say when nothing can be decided.
+  /// The error to report when there is no quorum.
   public var noQuorum: MeshError {
     if let exclusion { return MeshError(.noQuorum, exclusion) }
     if let (cause, remedy) = outage {
@@ -74,7 +74,7 @@ extension ClusterView {
       """)
   }
 
-  /// Why nothing can be decided here although enough voters run.
+  /// The reason why this node cannot commit changes although enough voters are running.
   public var outage: (cause: String, remedy: String)? {
     guard let outage = health.outage, !lacksVoters else { return nil }
     let seconds = outage.duration.components.seconds

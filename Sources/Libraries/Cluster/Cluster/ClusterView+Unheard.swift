@@ -3,13 +3,13 @@ import Membership
 import Primitives
 
 extension ClusterView {
-  /// The members as people are told of them. Gossip forgets a node that stays down while all others restart; here it is dead.
+  /// The member list shown to users. A node that gossip forgot, by staying down while all others restarted, appears as dead.
   public func shownMembers(at now: Instant) -> [Member] {
     guard let own = member(raft.local), now - own.since >= ClusterLimits.unheardTime else { return members }
     let unheard: [Member] = control.nodes.values.compactMap { node in
-      // Incarnations are start times: a later one is of a newcomer whose row has overtaken the gossip.
-      guard member(node.name) == nil, isTrusted(node.name), control.posture(of: node.name) != .leaving,
-        let incarnation = registry.row(.node(node.name))?.version.incarnation, incarnation < own.incarnation
+      // Incarnations are start times. A later one than ours is a new node whose registry entry arrived before its gossip.
+      guard member(node.name) == nil, isTrusted(node.name), control.desiredState(of: node.name) != .leaving,
+        let incarnation = registry.entry(.node(node.name))?.version.incarnation, incarnation < own.incarnation
       else { return nil }
       let address = NodeAddress(host: node.address, port: own.address.port)
       let record = MemberRecord(
@@ -19,32 +19,32 @@ extension ClusterView {
     return unheard.isEmpty ? members : (members + unheard).sorted { $0.name < $1.name }
   }
 
-  /// Whether an operator has ended the node for good, by `leave` or `forget`.
-  public func isDeparting(_ node: NodeName) -> Bool { control.posture(of: node).isDeparting }
+  /// Whether an operator has permanently removed the node with `leave` or `forget`.
+  public func isDeparting(_ node: NodeName) -> Bool { control.desiredState(of: node).isDeparting }
 
-  /// Gossip says `left` of every node that says goodbye, also of one that keeps its place in the cluster.
+  /// Whether the node is only stopped. Gossip reports `left` after every graceful shutdown, even a temporary one.
   public func isStopped(_ member: Member) -> Bool { member.state == .left && !isDeparting(member.name) }
 
-  /// The state of a member in texts for people.
-  public func shownState(of member: Member) -> String { member.state.shown(posture: control.posture(of: member.name)) }
+  /// Returns the member's state as it is displayed to users.
+  public func shownState(of member: Member) -> String { member.state.shown(posture: control.desiredState(of: member.name)) }
 
-  /// The voters that do not run, while this node has seen no leader ever. The first election needs all of them.
+  /// The initial voters that are not running, if this node has never seen a leader. The first election needs all of them.
   public var awaitedFounders: [NodeName] {
-    raft.leader == nil && raft.last.index == .zero && control.applied.index == .zero && exclusion == nil ? quorum.missing : []
+    raft.leader == nil && raft.last.index == .zero && !control.hasHistory && exclusion == nil ? quorum.missing : []
   }
 }
 
-extension NodePosture {
+extension DesiredNodeState {
   fileprivate var isDeparting: Bool { self == .leaving || self == .gone }
 }
 
 extension MemberState {
-  /// In texts for people, a node that said goodbye is `stopped`, unless it was ended for good.
-  public func shown(posture: NodePosture) -> String { self == .left && !posture.isDeparting ? "stopped" : description }
+  /// Returns the displayed state. A node that shut down gracefully is `stopped`, unless it was removed permanently.
+  public func shown(posture: DesiredNodeState) -> String { self == .left && !posture.isDeparting ? "stopped" : description }
 
-  /// The same for the words of the admin API. One that is no state stays as it is.
+  /// Like `shown(posture:)`, for the admin API's strings. An unknown state is returned unchanged.
   public static func shown(_ state: String, posture: String?) -> String {
-    let known: NodePosture = NodePosture.allCases.first { $0.description == posture } ?? .active
+    let known: DesiredNodeState = DesiredNodeState.allCases.first { $0.description == posture } ?? .active
     return allCases.first { $0.description == state }?.shown(posture: known) ?? state
   }
 }

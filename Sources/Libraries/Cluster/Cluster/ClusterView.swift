@@ -2,7 +2,7 @@ import Consensus
 import Membership
 import Primitives
 
-/// What this node knows of its cluster at one moment. A value: whoever reads it keeps it.
+/// A snapshot of this node's knowledge of the cluster. It is a value type, so a reader's copy never changes.
 public struct ClusterView: Sendable {
   /// Sorted by name.
   public var members: [Member]
@@ -22,18 +22,18 @@ public struct ClusterView: Sendable {
   public var failure: StorageFault?
   /// The nodes that this one may dial, the likeliest address of each first.
   public var dialled: [Seed] = []
-  /// Those that it keeps links to; nil where that is all.
+  /// The nodes that this one keeps links to, or nil if it links to all.
   public var keptLinks: [NodeName]?
-  /// The refusal that keeps this node out of the cluster, with its remedy.
+  /// The reason why peers refuse to let this node into the cluster, with the remedy.
   public var exclusion: String?
-  public var withdrawal: Withdrawal?
-  /// As the leader sees it.
-  public var health: ClusterHealth = .init()
+  public var withdrawal: FencingReason?
+  /// The cluster's health as the leader sees it.
+  public var health = ClusterHealth()
 
-  /// What to say when this node is alone because the cluster refuses it, or because it has begun a cluster by itself.
+  /// The diagnosis when this node is alone because the cluster refuses it, or because it founded its own cluster.
   public var apart: String? {
     if let exclusion { return "this node is no member of the cluster: \(exclusion)" }
-    // A member that has begun another cluster has lost its data, and this node may have the only copy.
+    // A known member that bootstrapped another cluster has lost its data, so this node may hold the only copy.
     guard !foreignNodes.allSatisfy(isTrusted), !members.contains(where: { $0.state.isLive && $0.name != raft.local }) else {
       return nil
     }
@@ -62,25 +62,25 @@ public struct ClusterView: Sendable {
     return changes
   }
 
-  /// The log has its authority, and it is not being forgotten.
+  /// Whether the node's CA is in the log and the node is not being removed.
   public func isTrusted(_ node: NodeName) -> Bool {
-    control.posture(of: node) != .gone && control.trust.nodes.contains(node)
+    control.desiredState(of: node) != .gone && control.trust.nodes.contains(node)
   }
   /// A member that may vote, hold roles and know the join secret.
   public func isControlNode(_ node: NodeName) -> Bool { isTrusted(node) && !control.rights.isWorker(node) }
   public var aliveNodes: [NodeName] { members.filter { $0.state == .alive }.map(\.name) }
   /// Nodes whose workloads this node can call.
   public var callableNodes: Set<NodeName> { Set(aliveNodes.filter { !isUnreachable($0) }) }
-  /// Whether this node could not connect to the node's mesh port, or none of a full sample of members could: behind NAT or a firewall.
+  /// Whether the node's mesh port is unreachable (NAT or firewall) from this node, or from a full sample of members.
   public func isUnreachable(_ node: NodeName) -> Bool {
-    guard case .node(let row)? = registry.row(.node(node))?.content else { return false }
-    return row.unreachableFrom.contains(raft.local) || row.unreachableFrom.count == MembershipLimits.witnessesMax
+    guard case .node(let entry)? = registry.entry(.node(node))?.content else { return false }
+    return entry.unreachableFrom.contains(raft.local) || entry.unreachableFrom.count == MembershipLimits.witnessesMax
   }
 
-  /// Why a node that runs has no link to the cluster. A copy of it does not count.
+  /// Why a running node has no link to the cluster. Refusals of a clone with the same name are ignored.
   public func refusal(of node: NodeName) -> Refusal? { health.roll.refusals.first { $0.node == node && $0.kind != .copy } }
 
-  /// Whether the other live voters decide alone when a node is shut out.
+  /// Whether the other live voters still form a majority without this node.
   public func isMajority(without node: NodeName) -> Bool {
     guard raft.configuration.isVoter(node) else { return true }
     let others = raft.configuration.voters.filter { $0 != node && member($0)?.state.isLive == true }
@@ -112,7 +112,7 @@ public struct ClusterChange: OptionSet, Sendable {
   public static let addresses = ClusterChange(rawValue: 16)
   public static let registry = ClusterChange(rawValue: 32)
   public static let raft = ClusterChange(rawValue: 64)
-  /// Auxiliary records alone; with `objects` they may have changed, too.
+  /// Only auxiliary records changed. An `objects` change may include changes to them too.
   public static let auxiliary = ClusterChange(rawValue: 128)
   public static let all = ClusterChange(rawValue: 255)
 }

@@ -1,12 +1,13 @@
+import ActorCluster
 import Membership
 import Transport
 
-/// Breaks the circle between the core and its drivers: outputs go through here to the core, once there is one.
+/// Breaks the initialisation cycle between the core and its drivers, by forwarding their outputs once the core exists.
 final class DriverOutputs {
   weak var core: ClusterCore?
 
   private func gracePeriod() -> Duration { core?.membership.gracePeriod ?? .zero }
-  private func diskGracePeriod() -> Duration { core?.rollCall.diskGracePeriod ?? .zero }
+  private func diskGracePeriod() -> Duration { core?.healthPoll.diskGracePeriod ?? .zero }
 
   var raftOutputs: RaftDriver.Outputs {
     RaftDriver.Outputs(
@@ -21,8 +22,8 @@ final class DriverOutputs {
       gracePeriod: { [self] in gracePeriod() / 2 + diskGracePeriod() })
   }
 
-  var rollCallOutputs: RollCallDriver.Outputs {
-    RollCallDriver.Outputs(
+  var healthPollOutputs: HealthPollDriver.Outputs {
+    HealthPollDriver.Outputs(
       situation: { [self] in core?.situation },
       send: { [self] message, node in core?.send(.rollCall, .urgent, message, to: node) },
       takeState: { [self] leader in core?.takeState(of: leader) },
@@ -37,7 +38,7 @@ final class DriverOutputs {
       install: { [self] state in core?.raft.follow(state) },
       diverged: { [self] state in core?.withdraw(.diverged(from: state)) },
       leaderHeard: { [self] in
-        core?.rollCall.lookNow()
+        core?.healthPoll.lookNow()
         core?.publish(.raft)
       }, gracePeriod: gracePeriod)
   }
@@ -53,13 +54,13 @@ final class DriverOutputs {
   }
 
   var membershipOutputs: MembershipDriver.Outputs {
-    MembershipDriver.Outputs(
-      sendStream: { [self] message, node, address in core?.sendStream(message, to: node, at: address) },
-      membersChanged: { [self] changes in core?.membersChanged(changes) },
-      incarnationRaised: { [self] incarnation in core?.incarnationRaised(incarnation) },
-      registryDiffers: { [self] node, digest in core?.registry.heard(digest: digest, from: node) },
-      leaveCompleted: { [self] in core?.leaveCompleted() },
-      isBarred: { [self] node, host in core?.isBarred(node, at: host) ?? false })
+    var outputs = MembershipDriver.Outputs()
+    outputs.sendStream = { [self] message, node, address in core?.sendStream(message, to: node, at: address) }
+    outputs.membersChanged = { [self] changes in core?.membersChanged(changes) }
+    outputs.incarnationRaised = { [self] incarnation in core?.incarnationRaised(incarnation) }
+    outputs.registryDiffers = { [self] node, digest in core?.registry.heard(digest: digest, from: node) }
+    outputs.isBarred = { [self] node, host in core?.isBarred(node, at: host) ?? false }
+    return outputs
   }
 
   var registryOutputs: RegistryDriver.Outputs {

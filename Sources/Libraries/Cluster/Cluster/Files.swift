@@ -7,7 +7,7 @@ public struct FileError: Error, CustomStringConvertible {
   public let description: String
   public init(_ description: String) { self.description = description }
 
-  /// Why a call has just failed.
+  /// Creates an error from the current `errno`.
   static func last(_ before: String = "") -> FileError { FileError(before + String(cString: strerror(errno))) }
 }
 
@@ -50,7 +50,7 @@ public func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t) throw
   } catch { throw FileError("\(path): \(error)") }
 }
 
-/// A file in a directory that another user may write. A link, a pipe or a device of its name is neither followed nor used.
+/// A file in a directory that other users can write to. A symbolic link, pipe or device at its path is never used.
 public struct SharedFile {
   private let path: String
 
@@ -65,7 +65,7 @@ public struct SharedFile {
     return (try? readAll(descriptor, bytesMax: bytes.count)) == bytes
   }
 
-  /// Writes it as a whole. A file that is there passes on its owner, group and mode.
+  /// Replaces the file atomically, preserving the owner, group and mode of an existing file.
   public func write(_ bytes: [UInt8], modeOfNew mode: mode_t) throws(FileError) {
     var status = stat()
     let isFile = lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
@@ -75,11 +75,11 @@ public struct SharedFile {
   }
 }
 
-/// The descriptor of this process that a path such as `/dev/stdin` names. What stands behind it may be no file that could be opened: a
-/// socket, under ssh.
+/// Returns the descriptor that a path such as `/dev/stdin` refers to. Opening the path may fail, since under ssh the descriptor
+/// is a socket.
 public func ownDescriptor(_ path: String) -> Int32? {
   var path = path
-  // Links to such a path, as far as anybody chains them.
+  // Follow a chain of up to eight symbolic links to such a path.
   for _ in 0..<8 {
     if let number = ["/dev/stdin", "/dev/stdout", "/dev/stderr"].firstIndex(of: path) { return Int32(number) }
     for folder in ["/dev/fd/", "/proc/self/fd/"] where path.hasPrefix(folder) {
@@ -113,7 +113,7 @@ private func writeInto(_ path: String, _ bytes: [UInt8]) throws(FileError) {
   try write(bytes, to: descriptor)
 }
 
-/// Whether `replaceFile` was writing there when its process was killed.
+/// Whether the path is a temporary file that `replaceFile` left behind when its process was killed.
 func isDraft(_ path: String) -> Bool {
   let ending = path.split(separator: ".").last ?? ""
   return ending.utf8.count == 16 && ending.allSatisfy(\.isHexDigit)
@@ -124,7 +124,7 @@ private func replace(_ path: String, with bytes: [UInt8], mode: mode_t, like old
   let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
   guard descriptor >= 0 else { throw .last() }
   defer { close(descriptor) }
-  // The old mode would admit the wrong users where the old group cannot be kept.
+  // Keep the old mode only if ownership can be kept too. With another group it would admit the wrong users.
   if let old, fchown(descriptor, old.st_uid, old.st_gid) == 0 { fchmod(descriptor, old.st_mode & 0o777) }
   do throws(FileError) {
     try write(bytes, to: descriptor)

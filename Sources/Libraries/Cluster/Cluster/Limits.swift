@@ -2,96 +2,81 @@ import Consensus
 import Networking
 import Primitives
 
-/// Bounds of the drivers. What the cores and links bound themselves is not repeated here.
+/// Limits for the cluster's I/O drivers. The protocol state machines and the transport define their own.
 public enum ClusterLimits {
-  /// Bytes of one sealed gossip datagram: the core's 1,200 with seal, below every common MTU.
-  static let datagramBytesMax = 1_500
-  /// Datagrams read before the control loop serves links and timers again.
-  static let datagramsPerTurn = 64
-  /// A worker node may send a kilobyte of gossip and rows this often: 2,500 rows a second, or fifty times its gossip in a storm.
-  static let workerKilobyteGap: Duration = .milliseconds(1)
-  /// How far a worker may be ahead of that rate: all rows that one node may have pass at once.
-  static let workerBurst: Duration = .seconds(3)
-  /// Pings in a row that a live member leaves unanswered before UDP is called blocked: more than fit into the longest stall that
-  /// SWIM forgives.
-  static let unansweredPingsMax = 12
-  /// By then a newcomer has the gossip key, and a link that is cut as well has ended.
-  static let unansweredPingsTime: Duration = .seconds(8)
   /// Bytes that have to be free before a node whose disk was full takes part in consensus again: a few hundred changes, so that it
   /// does not fall out at the next one.
   static let roomBytesMin: UInt64 = 1 << 20
-  /// Between two looks for room: the first soon, later ones further apart.
+  /// The backoff between checks for free disk space.
   static let roomBackoff = Backoff(from: .milliseconds(250), upTo: .seconds(4))
-  /// Entries applied since the last snapshot that cause the next: keeps the log, and a restart, short.
+  /// The number of applied entries that triggers a snapshot, which keeps the log short and restarts fast.
   static let entriesBetweenSnapshots = 2_000
-  /// Bytes of a snapshot that is written into the log's database, which takes no entry meanwhile; a larger one gets a file.
+  /// The largest snapshot stored inside the Raft database, where writing it blocks appends. Larger ones get their own file.
   static let inlineSnapshotBytesMax = 256 << 10
-  /// Raft's effects that wait for the disk before its messages are dropped, as a network might: minutes of heartbeats.
+  /// The most Raft effects queued behind a disk write (minutes of heartbeats). Beyond it, Raft messages are dropped.
   static let effectsWaitingMax: Int = 8_192
   /// Proposals that wait for their entry to be applied; more are refused as overloaded.
   static let proposalsWaitingMax = 4_096
-  /// Between two looks for a leader while there is none: well below an election.
+  /// The polling interval while there is no leader. It is well below the duration of an election.
   static let leaderPoll: Duration = .milliseconds(15)
-  /// How long a live member may be without a row before nobody waits for its trust: many times what a first exchange takes.
-  static let rowTimeout: Duration = .seconds(10)
-  /// From a node's start until it shows a member that it has not heard of as dead: hosts that boot together come within it.
+  /// How long to await the trust bundle version of a live member with no registry entry. An initial sync takes far less.
+  static let entryTimeout: Duration = .seconds(10)
+  /// How long after start a member not yet seen is shown as dead. Hosts that boot together appear within this time.
   public static let unheardTime: Duration = .seconds(30)
   /// A timer this late means that the process was stopped: its registry may be far behind.
   static let stall: Duration = .seconds(5)
-  /// How long a new gossip key is known before it is used for sending: many times what the log takes to reach everybody.
-  static let keySpread: Duration = .seconds(5)
-  /// From a change of this node's progress until the voters are told, and from their reports until the leader looks at them.
+  /// The delay before a node reports new progress to the voters, and before the leader evaluates the reports.
   static let reportDelay: Duration = .milliseconds(20)
-  /// Until progress is written into this node's row where that is needed: at least this, and a random part of the spread.
-  static let rowDelay: Duration = .milliseconds(400)
-  static let rowSpreadPerMember: Duration = .milliseconds(20)
-  /// For a voter's table of progress, and the voters that are tried: `members` answers within a second.
+  /// The minimum delay before progress is written to this node's registry entry, if needed. Random jitter is added.
+  static let entryDelay: Duration = .milliseconds(400)
+  static let entrySpreadPerMember: Duration = .milliseconds(20)
+  /// The timeout for a voter's progress table, and the number of voters tried, so that `members` returns within a second.
   static let progressTimeout: Duration = .milliseconds(450)
   static let progressSourcesMax: Int = 2
-  /// About the bytes of a node in that table.
+  /// The approximate size of one node's entry in a voter's progress table.
   static let progressEntryBytes: Int = 32
-  /// Looks for what no event shows that a follower leaves out in a row while nothing changes: each walks all members.
+  /// The most housekeeping rounds in a row that a follower skips while nothing changes. Each scans all members.
   static let quietLooksMax: Int = 4
-  /// The longest that an overloaded node keeps news of arrivals from its actors: less than a workload waits for its certificate.
+  /// The longest an overloaded node delays notifying its actors of joins. It is below a workload's certificate timeout.
   static let newsDelayMax: Duration = .seconds(5)
-  /// Between two batches of arrivals in a large cluster: a batch takes some milliseconds, so under a hundredth of a core.
+  /// The gap between batches of joins in a large cluster, per member. A batch takes a few ms, so under 1% of a core.
   static let newsGapPerMember: Duration = .milliseconds(5)
   static let newsGapMax: Duration = .seconds(1)
-  /// Between two words of the leader to nodes that follow from outside; each change is told at once besides, and so is who comes back.
+  /// The interval of the leader's announcements to observers. Changes and returning nodes also trigger one at once.
   static let headInterval: Duration = .seconds(3)
-  /// Without a word for this long a follower knows no leader, should membership not have called that one dead before.
+  /// An observer forgets its leader after this much silence, unless membership declares it dead sooner.
   static let leaderSilence: Duration = .seconds(10)
-  /// Bytes of a request to catch up: a head and two numbers.
+  /// The size limit of a catch-up request, which holds only a log position and two numbers.
   static let catchUpRequestBytesMax = 128
-  /// After each response to a worker node's pull, and for its size: 25 MB a second take a small part of the control loop.
+  /// The pause after serving a worker node's pull, which grows with the size. 25 MB a second barely loads the control loop.
   static let pullPause: Duration = .milliseconds(2)
   static let pulledBytesPerMicrosecond = 25
-  /// Between two looks whether the voters are the right ones.
+  /// The interval between checks of the voter set.
   static let voterInterval: Duration = .milliseconds(500)
   /// Entries that a learner may lack when it becomes a voter.
   static let learnerLagMax: UInt64 = 64
   /// How long a proposal waits while too few voters are alive: longer than a failover, shorter than a person would wait.
   static let quorumTimeout: Duration = .seconds(3)
-  /// Owners whose certificate chains are remembered as good: twice the members, the present and the next certificate of each.
+  /// The size of the cache of verified chains: twice the members, for each one's current and next certificate.
   static let verifiedChainsMax = 8_192
-  /// Parsed certificates of CAs that the log has no more: a few kB each, and dropping them looks at all.
+  /// The most removed CAs kept in the parsed certificate cache. Each takes a few kB, and evicting them scans the cache.
   static let removedAnchorsParsedMax: Int = 64
-  /// Seconds by which a wall clock may be off before its node issues nothing: new certificates are back-dated by this much, so whoever
-  /// issues them further ahead is refused, further behind they end too soon.
+  /// The clock skew in seconds beyond which a node stops issuing certificates. They are back-dated by this much, so a faster
+  /// clock's would be rejected, and a slower clock's would expire too soon.
   static let clockErrorSeconds = TLSLimits.certificateBackdateSeconds
 
-  /// Bytes of a backup: the largest state, and its head.
+  /// The size limit of a backup: the largest Raft snapshot plus the backup's header.
   public static let backupBytesMax = RaftLimits.snapshotBytesMax + 4_096
-  /// Bytes of a name in a backup's head.
+  /// The most bytes of a name in a backup's header.
   static let backupTextBytesMax = 256
-  /// From a change of the members until their addresses are stored: nodes that start together make one write.
+  /// The delay before saving member addresses after a change, so that nodes starting together cause a single write.
   static let addressBookDelay: Duration = .milliseconds(100)
-  /// Nodes that a join token names, so that one of them is there.
+  /// The most contact nodes listed in a join token, enough that one of them should be reachable.
   static let tokenContactsMax = 8
-  /// Digits of a join token: that many contacts with longest names.
+  /// The maximum length of a join token, enough for `tokenContactsMax` contacts with the longest names.
   static let tokenTextBytesMax = 4_096
   /// Bytes of the file with the join secret.
   public static let secretFileBytesMax = 4_096
-  /// Join secrets that may come into force, kept at once.
+  /// The most pending join secrets that are kept during rotations.
   static let preparedSecretsMax = 4
 }

@@ -1,21 +1,21 @@
 import Primitives
 
-/// Facts of this node alone that outlive the process.
+/// The keys of the node-local values that persist across restarts.
 public enum StoredFact {
   /// The highest incarnation this node used.
   public static let incarnation = "incarnation"
   /// The control state as last applied, to serve from while no voter is reachable.
   public static let controlState = "control-state"
-  /// There once the node has left for good: it stays out until somebody says otherwise.
+  /// Present once the node has left permanently. It then stays out of the cluster until told otherwise.
   public static let departure = "departure"
-  /// All registry rows in one value, which versions up to 0.3.0 write when they stop. It is dropped when `RowStore` is next written,
-  /// so where it exists, it is the newer of the two.
-  public static let registryRows = "registry-rows"
+  /// All registry entries in one value, as versions up to 0.3.0 write on shutdown. The next `RegistryStore` write deletes it, so
+  /// if it exists it is the newer copy.
+  public static let registryEntries = "registry-rows"
   /// Where the other members were last seen.
   static let addressBook = "address-book"
-  /// The settings of the cluster file when the log last had its edits.
+  /// The cluster file's settings as of the last time its edits were committed to the log.
   public static let fileSettings = "file-settings"
-  /// There once the log has had `hardened` of the cluster file.
+  /// Present once the cluster file's `hardened` setting has been committed to the log.
   public static let hardened = "hardened"
   /// The record of calls at the last reload, as JSON.
   public static let recordedCalls = "recorded-calls"
@@ -25,9 +25,9 @@ public enum StoredFact {
   public static let workloads = "workloads"
   /// The gateways that were added by command, as JSON.
   public static let gateways = "gateways"
-  /// On a border: its rows about other sites, for a start while those are silent.
   public static let attachedUnits: String = "attached-units"
-  public static let borderRows: String = "border-rows"
+  /// A border node's registry entries for other sites, so that it can start while those sites are unreachable.
+  public static let borderEntries: String = "border-rows"
 
   public static func bytes(_ number: UInt64) -> [UInt8] {
     var writer = ByteWriter(reserving: 8)

@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// Lets work that walks or tells all members be done once for a burst of causes. Confined to its loop.
+/// Coalesces a burst of triggers into one run of work that scans or notifies all members. Confined to its loop.
 final class Throttle {
   private let loop: EventLoop
   private var last: Instant?

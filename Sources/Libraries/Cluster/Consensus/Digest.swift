@@ -23,7 +23,7 @@ public struct Digest: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension Digest {
-  /// Of the whole bytes.
+  /// Computes the SHA-256 of the bytes.
   public init(of bytes: [UInt8]) {
     var computation = DigestComputation()
     let whole = bytes.count / 64 * 64

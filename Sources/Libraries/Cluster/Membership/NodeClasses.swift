@@ -1,9 +1,9 @@
 import Primitives
 
-/// The classes of nodes by the log, from the first worker token on. A node of neither class is believed as little as a worker.
+/// The control and worker nodes in the log, once a worker token exists. Unknown nodes are trusted no more than workers.
 public struct NodeClasses: Hashable, Sendable {
   public struct WorkerNode: Hashable, Sendable {
-    /// The IP address at which a control node has seen its link.
+    /// The IP address from which a control node saw this worker connect.
     public let host: String
     /// `NAMESPACE` or `NAMESPACE/ACCOUNT`.
     let grants: Set<String>
@@ -13,7 +13,7 @@ public struct NodeClasses: Hashable, Sendable {
       self.grants = grants
     }
 
-    func mayHost(_ row: WorkloadRow) -> Bool {
+    func mayHost(_ row: WorkloadRegistryEntry) -> Bool {
       grants.contains(row.namespace.string) || grants.contains("\(row.namespace)/\(row.serviceAccount)")
     }
   }

@@ -4,13 +4,13 @@ import SnapshotModel
 
 /// The virtual hosts of one port and the table made of them.
 struct CachedPortTable {
-  /// By host, with the index in the table; none when earlier ones have all of its domains.
+  /// The virtual hosts by host, with their table index. The index is nil if earlier hosts own all its domains.
   private var members: [String: (virtualHost: CachedVirtualHost, place: Int?)] = [:]
   /// The host at each index of the table.
   private var hosts: [String] = []
-  /// Hosts that want a domain which another one wants, too, each with its rank among them: the first has it.
+  /// Hosts that compete for a domain, each with its rank. The first one wins.
   private var rivals: [String: Int] = [:]
-  /// By host, of those that have some.
+  /// The findings of each host that has any.
   private var reported: [String: [Finding]] = [:]
   private(set) var table: RouteTable.PortTable
 
@@ -28,12 +28,12 @@ struct CachedPortTable {
     for (rank, rival) in virtualHosts.filter({ collected.rivals.contains($0.name) }).enumerated() { rivals[rival.host] = rank }
   }
 
-  /// In no order.
+  /// The virtual hosts, in unspecified order.
   var virtualHosts: [CachedVirtualHost] { members.values.map(\.virtualHost) }
   var isEmpty: Bool { members.isEmpty }
   var findings: [Finding] { reported.keys.sorted(by: HostName.isMoreSpecific).flatMap { reported[$0] ?? [] } }
 
-  /// Puts a virtual host in the place of the one that has its name and domains. False when there is none.
+  /// Replaces the virtual host that has the same name and domains. Returns false if there is none.
   mutating func replace(_ virtualHost: CachedVirtualHost) -> Bool {
     guard let (old, place) = members[virtualHost.host], old.domains == virtualHost.domains else { return false }
     if old === virtualHost { return true }
@@ -43,8 +43,7 @@ struct CachedPortTable {
     return true
   }
 
-  /// Adds, replaces or removes the virtual host of a host. False when that takes the order of all hosts, since two want one domain;
-  /// nothing is changed then.
+  /// Adds, replaces or removes a virtual host. Returns false without changes if a domain conflict needs a full rebuild.
   mutating func put(_ virtualHost: CachedVirtualHost?, as revised: RevisedHost) -> Bool {
     let isRival = rivals[revised.host] != nil
     if isRival && revised.isRenamed { return false }
@@ -69,8 +68,8 @@ struct CachedPortTable {
     reported[gone] = nil
   }
 
-  /// This table with the routes of `virtualHosts`, when their names and domains are the same and rivals stand in the same order; nil
-  /// otherwise.
+  /// Returns this table with the routes of `virtualHosts`. Nil if their names or domains differ, or if hosts that compete for a
+  /// domain have changed order.
   func adopting(_ virtualHosts: [CachedVirtualHost]) -> CachedPortTable? {
     guard virtualHosts.count == members.count,
       rivals.isEmpty || virtualHosts.compactMap({ rivals[$0.host] }).elementsEqual(0..<rivals.count)

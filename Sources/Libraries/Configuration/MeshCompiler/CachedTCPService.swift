@@ -1,9 +1,9 @@
 import SnapshotModel
 
-/// One service port for opaque connections, with everything that decided it.
+/// The compiled TCP routing for one service port, with the inputs that it was compiled from.
 final class CachedTCPService: Sendable {
   let service: TCPService
-  /// Names and addresses that clients write for it.
+  /// The host names and addresses by which clients can reach the service.
   let names: [String]
   let rules: VirtualServiceIndex.Entry?
   let dependencies: DestinationDependencies

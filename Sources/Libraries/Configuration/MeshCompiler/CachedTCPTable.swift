@@ -2,13 +2,13 @@ import SnapshotModel
 
 /// The services of one port and the table made of them.
 struct CachedTCPTable {
-  /// As the table has them.
+  /// The services, in the same order as in the compiled table.
   private var services: [CachedTCPService]
   /// Indices by host.
   private var places: [String: Int] = [:]
-  /// Hosts whose order counts: two want one name, or they stand for many addresses.
+  /// Hosts whose order matters, because they compete for a name or cover many addresses.
   private var rivals: Set<String> = []
-  /// False once a service has come or gone in place.
+  /// False once a service has been added or removed incrementally.
   private var isInOrder = true
   var table: TCPRouteTable.PortTable
 
@@ -35,7 +35,7 @@ struct CachedTCPTable {
 
   func isMade(of others: [CachedTCPService]) -> Bool { isInOrder && services.elementsEqual(others, by: ===) }
 
-  /// Adds, replaces or removes the service of a host. False when that takes the order of all hosts; nothing is changed then.
+  /// Adds, replaces or removes a service. Returns false without changes if host ordering requires a full rebuild.
   mutating func put(_ new: CachedTCPService?, as revised: RevisedHost) -> Bool {
     let place = places[revised.host]
     if let new, let place, !revised.isRenamed, new.service.recognition == services[place].service.recognition {

@@ -2,8 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// One virtual host with everything that decides it, so that its routes can be compiled when a request needs them, and it is known
-/// when others have to take their place.
+/// A virtual host with all its inputs, so that its routes can be compiled lazily and invalidated when the inputs change.
 final class CachedVirtualHost: Sendable {
   let host: String
   let port: UInt16
@@ -11,7 +10,7 @@ final class CachedVirtualHost: Sendable {
   let content: Lazy<HostRoutes>
   /// The rules its routes are compiled from, in their order.
   let rules: [VirtualServiceIndex.Entry]
-  /// Where the destinations of the rules lead.
+  /// The resolved destinations of the rules.
   let dependencies: DestinationDependencies
   let findings: [Finding]
 
@@ -40,10 +39,10 @@ final class CachedVirtualHost: Sendable {
     findings = dependencies.haveUnresolved ? Self.unresolved(content.peek.routes, dependencies) : []
   }
 
-  /// Istio's naming.
+  /// The virtual host's name in Istio's format.
   var name: String { "\(host):\(port)" }
 
-  /// Destinations of routes that lead nowhere.
+  /// Returns findings for the route destinations that do not resolve to a cluster.
   private static func unresolved(_ routes: [Route], _ dependencies: DestinationDependencies) -> [Finding] {
     var result: [Finding] = []
     for route in routes {

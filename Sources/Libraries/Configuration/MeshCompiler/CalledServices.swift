@@ -2,16 +2,15 @@ import Primitives
 import SnapshotModel
 
 extension ClusterPool {
-  /// Tells workloads of this node where the services are that their proxy calls for them.
+  /// Resolves the clusters of the services that the proxy itself calls on behalf of this node's workloads.
   ///
   /// - Parameters:
   ///   - gateways: call in the name of their workload.
   ///   - leaving: policies for calls that leave the mesh, of all workloads.
-  ///   - known: hosts that the mesh has given addresses, which outlive their workloads.
   ///   - metrics: are sent in the name of any of the workloads.
   mutating func findCalledServices(
     for workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ leaving: inout [Int: AccessPolicies],
-    _ clients: [LocalClient], known: [String: String], metrics: [TelemetryReceiver], domain: String
+    _ clients: [LocalClient], metrics: [TelemetryReceiver], domain: String
   ) {
     let asked = leaving.values.flatMap(\.askedServices)
     for index in workloads.indices {
@@ -25,12 +24,9 @@ extension ClusterPool {
       let key = self.workloads.entries[workloads[index].workload].record.key
       guard let scope = clients.first(where: { $0.key == key })?.scope else { continue }
       for service in services.sorted(by: { "\($0)" < "\($1)" }) {
-        guard let cluster = cluster(of: service, client: scope, domain) else {
-          if known[service.host] != nil, catalog.byHost[service.host] == nil { workloads[index].absentServices.insert(service) }
-          continue
-        }
+        guard let cluster = cluster(of: service, client: scope, domain) else { continue }
         workloads[index].calledServices[service] = cluster
-        // Who decides about calls cannot decide about those that ask it to.
+        // An external authorizer cannot authorize the check calls that are sent to it.
         guard let behind = inputs[cluster]?.service else { continue }
         if var own = leaving[behind] ?? leaving[AccessPolicies.otherServices], own.askedServices.contains(service) {
           own.stopAsking(service)
@@ -40,13 +36,13 @@ extension ClusterPool {
         workloads[index].access.stopAsking(service)
         for key in workloads[index].accessByService.keys { workloads[index].accessByService[key]?.stopAsking(service) }
         workloads[index].patches?.stopAsking(service)
-        // What it is told would be a call to tell of, and so on.
+        // Do not report calls to a telemetry receiver to that receiver, or each report would cause another.
         workloads[index].telemetry?.server.stopTelling(service)
       }
     }
   }
 
-  /// For the mesh's own calls it does not matter what a service is exported to, nor what a Sidecar shows.
+  /// Resolves a service that the proxy itself calls. Such calls ignore `exportTo` and Sidecar scoping.
   private mutating func cluster(of service: CalledService, client: ClientScope, _ domain: String) -> ClusterIndex? {
     // Istio's own default address of Zipkin leaves out the domain: `zipkin.istio-system:9411`.
     let shared = [service.host, "\(service.host).svc.\(domain)"].first { !catalog.services(named: $0).isEmpty }

@@ -1,14 +1,14 @@
 import MeshObjects
 
-/// The clients whose view is compiled: a namespace, and the labels that some rule asks for.
+/// Identifies clients that share a route table: their namespace, and those labels that some rule matches on.
 struct ClientScope: Hashable {
   var namespace: String
   var labels: [String: String]
   /// Gateways see everything, whatever a Sidecar says.
   var isGateway = false
-  /// The `egress` of the client's Sidecar whose own listener this is about; nil: all that the client sees.
+  /// The index of the Sidecar `egress` listener being compiled, or nil for everything that the client sees.
   var egress: Int?
-  /// The Gateway whose own certificate its backends are shown.
+  /// The Gateway whose client certificate is presented to backends.
   var gateway: ObjectKey?
   var clusterPatches: [MatchedClusterPatch] = []
 }

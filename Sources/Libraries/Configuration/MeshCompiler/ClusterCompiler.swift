@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Compiles clusters (Istio, DestinationRule); the same for all of them.
+/// Compiles upstream clusters from DestinationRules. All clusters share one instance.
 final class ClusterCompiler: Sendable {
   private let settings: MeshSettings
   private let policies: TrafficPolicyCompiler
@@ -83,7 +83,7 @@ final class ClusterCompiler: Sendable {
     return cluster
   }
 
-  /// By the service accounts of endpoints that are written by hand.
+  /// The identities derived from the service accounts of manually configured endpoints.
   private func identities(writtenFor entry: ServiceCatalog.Entry) -> [String] {
     var accounts = Set(entry.written.map(\.serviceAccount))
     for part in entry.parts.isEmpty ? [entry] : entry.parts {

@@ -2,12 +2,12 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Everything that a cluster is compiled from: nothing in it changes, so it does not matter when that is done, nor where.
+/// The immutable inputs of a cluster, which can therefore be compiled at any time and on any thread.
 final class ClusterInput: ClusterSource {
   let key: ClusterPool.Key
   let entry: ServiceCatalog.Entry
   let rule: DestinationRuleIndex.Merged?
-  /// The first client that asked; only its labels matter, where the key has them.
+  /// The first client that needed this cluster. Only its labels matter, and only if the cluster's key includes them.
   let client: ClientScope
   /// Index into the snapshot's services.
   let service: Int?
@@ -38,8 +38,8 @@ final class ClusterInput: ClusterSource {
       compiler: compiler)
   }
 
-  /// Compiled with the snapshot although nobody calls it: certificates for TLS that originates here are read when a snapshot is
-  /// taken into service, and who starts slowly has to be seen when it comes.
+  /// Whether the cluster must be compiled eagerly: certificates for TLS origination are read when a snapshot is activated, and
+  /// slow start must see endpoints when they appear.
   var cannotWait: Bool {
     if key.backendTLS != nil { return true }
     guard let rule else { return false }

@@ -1,11 +1,11 @@
 import MeshObjects
 import SnapshotModel
 
-/// Where the destinations of rules lead.
+/// Resolves route destinations to clusters.
 extension ClusterPool {
-  /// The destination for a client; nil when the subset is not defined by the rule in force.
+  /// Returns a client's cluster for the destination, or nil if the applicable DestinationRule lacks the subset.
   mutating func cluster(service: Int, port: Service.Port, subset: String?, client: ClientScope) -> ClusterIndex? {
-    // A workload could call the target of an exposed host past that host's guards.
+    // Only gateways may call a backend created by `expose`, or a workload could bypass the host's access controls.
     if !client.isGateway, catalog.entries[service].service.host.hasSuffix(Exposure.entryDomain) { return nil }
     let rule = rule(forService: service, client: client)
     let definition = subset.flatMap { rule?.subset($0) }
@@ -23,7 +23,7 @@ extension ClusterPool {
     return rule
   }
 
-  /// Where a client is led by a destination that a rule names.
+  /// Resolves a route's destination for a client.
   mutating func destination(_ query: DestinationQuery, client: ClientScope) -> DestinationAnswer {
     recorded?.append(query)
     destinationQueries += 1
@@ -34,7 +34,7 @@ extension ClusterPool {
     return answer
   }
 
-  /// The explicit port, else the only one of the service, else the listener's.
+  /// Resolves a destination. Without an explicit port it uses the service's only port, or else the listener's.
   private mutating func resolve(_ query: DestinationQuery, _ client: ClientScope) -> DestinationAnswer {
     guard let service = catalog.index(ofHost: query.host, seenFrom: client.namespace),
       query.isOfVirtualService || isVisible(service, to: client)

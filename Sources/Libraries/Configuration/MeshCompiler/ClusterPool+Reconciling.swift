@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// Which clusters there are.
+/// Decides which clusters exist.
 extension ClusterPool {
   /// Begins to decide which clusters these hosts need; nil: all hosts. No destination may be resolved before `reconcile`.
   mutating func beginReconciling(_ hosts: Set<String>?) {
@@ -10,7 +10,7 @@ extension ClusterPool {
     forgetAnswers()
   }
 
-  /// A client may be sent to a service, whether or not a route names it: to every port, and every subset of the rule in force.
+  /// Marks a service's clusters as needed for a client, for every port and subset, even if no route names the service.
   mutating func require(service: Int, client: ClientScope) {
     if client.isGateway, client.gateway == nil {
       for gateway in backendTLS.gateways(calling: catalog.entries[service].service.host) {
@@ -21,23 +21,27 @@ extension ClusterPool {
     }
     let rule = rule(forService: service, client: client)
     let subsets = [nil] + (rule?.subsets ?? []).map { Optional($0) }
-    for port in ports(of: catalog.entries[service]) {
+    for port in catalog.entries[service].service.routedPorts {
       for subset in subsets { require(desired(service, port: port, subset, rule, client)) }
+    }
+    for port in undeclaredPorts(of: catalog.entries[service]) {
+      for kept in subsets.map({ desired(service, port: port, $0, rule, client) }) where byKey[kept.key] != nil { require(kept) }
     }
     for port in catalog.entries[service].service.udpPorts { require(desired(service, udpPort: port.number, rule, client)) }
   }
 
-  /// With the undeclared ports that routes have named, whose clusters stay as long as the service has such ports.
-  private func ports(of entry: ServiceCatalog.Entry) -> [Service.Port] {
-    let routed = entry.service.routedPorts
-    guard entry.service.hasOtherPorts else { return routed }
-    let known = (byService[entry.id] ?? []).compactMap { inputs[$0]?.key }.filter { !$0.isUDP }.map(\.port)
-    return routed + Set(known).subtracting(routed.map(\.number)).sorted().compactMap(entry.service.port)
+  /// Returns the undeclared ports that routes have used. Their clusters stay, because not all routes record their destinations.
+  private func undeclaredPorts(of entry: ServiceCatalog.Entry) -> [Service.Port] {
+    guard entry.service.hasOtherPorts else { return [] }
+    let known = (byService[entry.id] ?? []).compactMap { inputs[$0] }.filter { input in
+      !input.key.isUDP && !input.entry.service.ports.contains { $0.number == input.key.port }
+    }
+    return Set(known.map(\.key.port)).sorted().compactMap(entry.service.port)
   }
 
   private mutating func require(_ desired: DesiredCluster) {
     guard let known = byKey[desired.key] else {
-      // A cluster that nothing needs any more may become this one.
+      // Defer adding while the service has an unused cluster, which may be reused for this one.
       if byService[desired.key.service]?.allSatisfy(used.contains) ?? true { _ = add(desired) } else { missing.append(desired) }
       return
     }
@@ -48,8 +52,8 @@ extension ClusterPool {
     }
   }
 
-  /// Adds the clusters that are missing and removes those that nothing needs. The last ones move into the gaps; one that only has
-  /// another rule in force keeps its index. Returns the hosts of those that moved: what leads there is resolved again.
+  /// Adds missing clusters and removes unused ones, moving the last into the gaps. A cluster whose only change is its rule keeps
+  /// its index. Returns the hosts of moved clusters, whose routes must be resolved again.
   mutating func reconcile() -> Set<String> {
     defer {
       reconciling = []

@@ -11,35 +11,35 @@ struct ClusterPool {
   static let passthrough: ClusterIndex = 0
 
   var clusters: ClusterTable
-  /// What each of them is compiled from; nil for what is not.
+  /// The input of each cluster, or nil for a cluster that is not compiled from one.
   var inputs: [ClusterInput?] = [nil]
   /// Clusters built since `takeChangedClusters`.
   var changedClusters: Set<ClusterIndex> = []
   private(set) var catalog: ServiceCatalog
-  /// What each client sees.
+  /// The Sidecar resources, which determine the services visible to each client.
   var sidecars = SidecarIndex([], rootNamespace: "")
   var backendTLS = GatewayAPI.BackendTLSTable([], domain: "")
   private var credentials = ClientCredentials()
   private(set) var destinationRules: DestinationRuleIndex
   var workloads: WorkloadStore
   private let compiler: ClusterCompiler
-  /// Whether the mesh compares labels of clients and endpoints wherever a rule does not say otherwise.
+  /// Whether the mesh's default locality settings rank endpoints by the client's labels.
   private let usesClientLabels: Bool
   var byKey: [Key: ClusterIndex] = [:]
   var byService: [ServiceID: [ClusterIndex]] = [:]
-  /// Addresses of names outside the mesh, as far as they are known.
+  /// The DNS results received so far for external host names.
   var names: [String: [String]] = [:]
-  /// What stands behind each service that has clusters.
+  /// The catalog entry and workloads of each service that has clusters.
   var members: [ServiceID: (entry: ServiceCatalog.Entry, workloads: [WorkloadStore.Entry], EndpointAddresses)] = [:]
   /// Hosts whose clusters are being reconciled; nil: all.
   var reconciling: Set<String>? = []
   var used: Set<ClusterIndex> = []
   var missing: [DesiredCluster] = []
-  /// Within one compilation only.
+  /// A cache of DestinationRule lookups, valid for one compilation.
   var ruleByScope: [ScopeKey: DestinationRuleIndex.Merged?] = [:]
   var answers: [ClientScope: [DestinationQuery: DestinationAnswer]] = [:]
   var recorded: [DestinationQuery]?
-  /// Counts since the beginning: clusters built, those of them that were compiled at once, and destinations resolved.
+  /// Running totals of the clusters built, the clusters compiled eagerly, and the destinations resolved.
   private(set) var built = 0
   private(set) var warmed = 0
   var destinationQueries = 0
@@ -52,15 +52,15 @@ struct ClusterPool {
     let port: UInt16
     let subset: String?
     let rule: String?
-    /// Only where priorities depend on the client's labels.
+    /// The client's labels, set only if endpoint priorities depend on them.
     let clientLabels: [String: String]?
-    /// Of a BackendTLSPolicy, else with the credentials that a DestinationRule names.
+    /// The TLS settings from a BackendTLSPolicy, or else from a DestinationRule's credentials.
     let backendTLS: UpstreamTLS?
-    /// Of the EnvoyFilters that select the client.
+    /// The cluster settings from the EnvoyFilters that select the client.
     var patches: [ClusterSetting] = []
     var isUDP = false
 
-    /// Few differ in the rest.
+    /// Hashes only some fields, because few keys differ in the others.
     func hash(into hasher: inout Hasher) {
       hasher.combine(service.host)
       hasher.combine(port)
@@ -72,7 +72,7 @@ struct ClusterPool {
     let client: ClientScope
   }
 
-  /// A destination as some client is led to it.
+  /// A cluster that some client needs.
   struct DesiredCluster {
     let key: Key
     let rule: DestinationRuleIndex.Merged?
@@ -90,7 +90,7 @@ struct ClusterPool {
     changedClusters = [Self.passthrough]
   }
 
-  /// Envoy's spelling of a destination.
+  /// The cluster's name in Envoy's format.
   static func name(host: String, port: UInt16, subset: String?, isUDP: Bool = false) -> String {
     "outbound|\(port)\(isUDP ? "/udp" : "")|\(subset ?? "")|\(host)"
   }
@@ -170,7 +170,7 @@ struct ClusterPool {
     return found
   }
 
-  /// What has been called stays ready to be called.
+  /// Replaces a cluster, compiling the new one eagerly if the old one was in use.
   mutating func replace(_ index: ClusterIndex, with input: ClusterInput) {
     let isInUse = clusters.isMade(index)
     built += 1
@@ -182,12 +182,12 @@ struct ClusterPool {
 
   // MARK: Names outside the mesh
 
-  /// Names whose addresses are endpoints of clusters that are built, in their order.
+  /// The DNS names that must be resolved to supply the endpoints of existing clusters.
   var namesToResolve: [String] {
     func isResolved(_ id: ServiceID) -> Bool { byService[id] != nil && catalog.index(of: id).map(catalog.isAlias) == false }
     let needed = catalog.byResolvedName.filter { $0.value.contains(where: isResolved) }.keys.sorted()
     guard needed.count > CompilerLimits.resolvedNamesMax else { return needed }
-    // The names of older services keep their places.
+    // Over the limit, keep the names of the oldest services.
     let aged: [(created: UInt64, name: String)] = needed.map { name in
       let ages = (catalog.byResolvedName[name] ?? []).compactMap { catalog.index(of: $0) }.map { catalog.entries[$0].created }
       return (ages.min() ?? .max, name)
@@ -195,7 +195,7 @@ struct ClusterPool {
     return aged.sorted { $0 < $1 }.prefix(CompilerLimits.resolvedNamesMax).map(\.name).sorted()
   }
 
-  /// Takes the addresses of names. Returns the services whose endpoints they are.
+  /// Stores DNS results, and returns the services whose endpoints they are.
   mutating func use(names: [String: [String]]) -> Set<ServiceID> {
     let old = self.names
     if names == old { return [] }
@@ -216,7 +216,7 @@ struct ClusterPool {
     return changes
   }
 
-  /// Tells the clusters of a service its index, which may be that of one that has gone.
+  /// Updates the service index in a service's clusters. The index may be reused from a removed service.
   private mutating func renumber(_ service: Int) {
     for index in byService[catalog.entries[service].id] ?? [] {
       guard let input = inputs[index], input.service != service else { continue }
@@ -227,7 +227,7 @@ struct ClusterPool {
     }
   }
 
-  /// Returns the hosts and wildcards whose rules are other than they were.
+  /// Returns the hosts and wildcards whose rules have changed.
   mutating func update(destinationRules changed: Set<ObjectKey>, _ objects: ConfigStore) -> Set<String> {
     defer { forgetAnswers() }
     return destinationRules.update(changed, objects)
@@ -248,7 +248,7 @@ struct ClusterPool {
     forgetAnswers()
   }
 
-  /// What is found out for one compilation is not kept for the next.
+  /// Clears the caches that are valid for only one compilation.
   mutating func forgetAnswers() {
     ruleByScope = [:]
     answers = [:]
@@ -265,7 +265,7 @@ struct ClusterPool {
     }
   }
 
-  /// The services that have the names of these as endpoints.
+  /// Returns the services that use these services' host names as endpoints.
   private func naming(_ services: some Sequence<ServiceID>) -> Set<ServiceID> {
     catalog.byResolvedName.isEmpty ? [] : Set(services.flatMap { catalog.byResolvedName[$0.host] ?? [] })
   }

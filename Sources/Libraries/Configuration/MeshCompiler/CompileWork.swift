@@ -1,13 +1,13 @@
-/// What one compilation took, in counts that do not depend on the machine.
+/// Machine-independent counters of the work done by one compilation.
 public struct CompileWork: Sendable, Hashable {
-  /// Destinations that are new or other than before. They are compiled when they are called.
+  /// The number of new or changed clusters. They are compiled on first use.
   public var clustersBuilt = 0
-  /// Those of them that were compiled at once, because the earlier ones are in use.
+  /// The number of clusters compiled eagerly because their previous versions were in use.
   public var clustersWarmed = 0
-  /// Virtual hosts that are new or other than before, and those of them that were compiled at once.
+  /// The numbers of new or changed virtual hosts, and of those that were compiled eagerly.
   public var hostsCompiled = 0
   public var hostsWarmed = 0
-  /// Destinations of rules that were resolved, from memory or anew.
+  /// The number of route destinations resolved, including cache hits.
   public var destinationQueries = 0
   /// Virtual hosts that were looked at, changed or not.
   public var hostsVisited = 0
@@ -30,7 +30,7 @@ public struct CompileWork: Sendable, Hashable {
     var work = CompileWork()
     work.clustersBuilt = clustersBuilt - earlier.clustersBuilt
     work.clustersWarmed = clustersWarmed - earlier.clustersWarmed
-    // Counts of gateways that are gone went with them.
+    // Clamp at zero, because removing a gateway also removes its counts.
     work.hostsCompiled = max(0, hostsCompiled - earlier.hostsCompiled)
     work.hostsWarmed = max(0, hostsWarmed - earlier.hostsWarmed)
     work.destinationQueries = destinationQueries - earlier.destinationQueries

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// What routes are compiled from, beside the pool's catalog and rules.
+/// The inputs for compiling routes, other than the services and DestinationRules in `ClusterPool`.
 struct RouteSources {
   @Shared var settings: MeshSettings
   let compiler: RouteCompiler
@@ -34,20 +34,20 @@ struct CompiledRoutes {
     let scope: ClientScope
   }
 
-  /// What has no effect.
+  /// Findings about configuration that has no effect.
   var findings: [Finding] {
     clients.indices.flatMap { conflicts[$0] + (caches[clients[$0]]?.findings ?? []) } + gatewayFindings
   }
 
-  /// Virtual hosts made so far, and those of them that were compiled at once.
+  /// Running totals of the virtual hosts created, and of those compiled eagerly.
   var hostsCompiled: Int { formerly.compiled + allCaches.reduce(0) { $0 + $1.compiled } }
   var hostsWarmed: Int { formerly.warmed + allCaches.reduce(0) { $0 + $1.warmed } }
   var hostsVisited: Int { allCaches.reduce(0) { $0 + $1.visited } }
   private var allCaches: [VirtualHostCache] { Array(caches.values) + Array(gatewayCaches.values) }
-  /// The same of clients that are gone.
+  /// The `hostsCompiled` and warmed counts of clients that no longer exist.
   private var formerly = (compiled: 0, warmed: 0)
 
-  /// Compiles again what these entries, old ones and new ones, decide, and what else is invalidated; all else is taken over.
+  /// Recompiles whatever these old and new entries affect, and anything else invalidated. The rest is reused.
   mutating func update(
     _ local: inout [LocalClient], _ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation, _ sources: RouteSources,
     pool: inout ClusterPool
@@ -84,7 +84,7 @@ struct CompiledRoutes {
     }
   }
 
-  /// Clients in the order of the workloads, each once.
+  /// Assigns one route table to each distinct client scope, in workload order.
   private mutating func assignTables(_ local: inout [LocalClient]) {
     clients = []
     var tables: [ClientScope: Int] = [:]
@@ -100,7 +100,7 @@ struct CompiledRoutes {
     }
   }
 
-  /// False unless the clients are those of before, in another order.
+  /// Reorders the existing tables if only the order of the clients has changed. Otherwise returns false.
   private mutating func reorderTables(of before: [ClientScope]) -> Bool {
     let places = clients.compactMap(before.firstIndex)
     guard places.count == clients.count, places.count == before.count else { return false }
@@ -117,7 +117,7 @@ struct CompiledRoutes {
     }
   }
 
-  /// Decides which clusters there are before any destination is resolved. Returns hosts that lead elsewhere by that.
+  /// Reconciles the clusters before destinations are resolved. Returns the hosts whose clusters moved as a result.
   private func reconcileClusters(_ compilers: [MeshRouteCompiler], _ invalidation: Invalidation, _ pool: inout ClusterPool)
     -> Set<String>
   {
@@ -137,7 +137,7 @@ struct CompiledRoutes {
     return pool.reconcile()
   }
 
-  /// Puts the table of a client together anew; what is still valid is taken over into it.
+  /// Rebuilds a client's route table, reusing the parts that are still valid.
   private mutating func compile(
     _ index: Int, _ compiler: MeshRouteCompiler, _ invalidated: Set<String>?, _ peer: VirtualHostCache?,
     _ sources: RouteSources, _ pool: inout ClusterPool
@@ -152,7 +152,7 @@ struct CompiledRoutes {
     conflicts[index] = compiler.virtualServices.findings
   }
 
-  /// Compiles only the invalidated hosts of a client. False when there is more to it, and its tables have to be put together anew.
+  /// Recompiles only a client's invalidated hosts. Returns false if its tables need a full rebuild.
   private mutating func revise(
     _ index: Int, _ compiler: MeshRouteCompiler, _ edited: [VirtualServiceIndex.Entry], _ invalidated: Set<String>,
     _ renamed: [String: Set<UInt16>], _ sources: RouteSources, _ pool: inout ClusterPool
@@ -172,7 +172,7 @@ struct CompiledRoutes {
     }
   }
 
-  /// A client before this one whose caches may be shared: of the same namespace, because names are the same there.
+  /// Returns an earlier client whose caches can be shared, preferably in the same namespace, where names resolve alike.
   private func peer(of index: Int) -> ClientScope? {
     let peers = clients[..<index]
     return peers.first { $0.namespace == clients[index].namespace } ?? peers.first
@@ -200,9 +200,13 @@ struct CompiledRoutes {
       var found = gatewayCaches[client, default: VirtualHostCache()].sharing(with: nil, invalidated: invalidated) { cache in
         compiler.compile(servers, &cache, pool: &pool, findings: &gatewayFindings)
       }
+      if invalidated != [] { gatewayCaches[client]?.httpRoutes = [:] }
       if let gatewayAPI = sources.gatewayAPI {
+        let rules = GatewayAPI.HTTPRouteCompiler(
+          gatewayAPI, sources.settings, reusing: gatewayCaches[client]?.httpRoutes ?? [:])
         let added = compiler.compile(
-          gatewayAPI, owning: sources.owningGateways, beside: servers, pool: &pool, findings: &gatewayFindings)
+          gatewayAPI, owning: sources.owningGateways, beside: servers, rules, pool: &pool, findings: &gatewayFindings)
+        gatewayCaches[client]?.httpRoutes = rules.cache
         let shared = SharedPorts(addresses: compiler.site.addresses, teams: sources.settings.teams)
         found = shared.join(found, added)
       }

@@ -1,21 +1,20 @@
-/// What the compiler keeps at most.
+/// The compiler's resource limits.
 enum CompilerLimits {
-  /// Names outside the mesh whose addresses are endpoints, and are kept known.
+  /// The most external DNS names that are kept resolved as endpoints.
   static let resolvedNamesMax = 4_096
-  /// Headers with claims that one login reserves at other Gateways. Every request at a gateway is searched for each.
+  /// The most claim headers that one login policy reserves on other Gateways. Every gateway request is scanned for each.
   static let claimHeadersMax: Int = 32
-  /// Identities in whose name a node tries to fetch one JWKS from a service of the mesh. They share the time of one attempt.
+  /// The most workload identities that a node tries when fetching a JWKS from a mesh service. They share one timeout.
   static let keyCallersMax = 8
-  /// Destinations whose answers are remembered for one kind of client: beyond it they are looked up anew.
+  /// The most resolved destinations cached for one kind of client. Further ones are resolved each time.
   static let answersMax = 65_536
-  /// Destinations of one virtual host that are searched one by one: beyond it they get an index.
+  /// The most destinations per virtual host that are searched linearly. With more, an index is built.
   static let searchedDestinationsMax = 256
-  /// Bytes of routes that stand behind the hosts of other Gateways, on all ports of one workload: as much as the default budget.
+  /// The most bytes of routes copied to other Gateways' hosts, across one workload's ports. It equals the default budget.
   static let sharedRouteBytesMax = 512 << 20
-  /// Hosts that may come, go or get other names in one snapshot and still be changed in place. Each wildcard among them has all
-  /// wildcards of its port indexed again, so beyond it tables are put together anew.
+  /// The most hosts that one snapshot adds, removes or renames incrementally. Each wildcard reindexes all wildcards on its port,
+  /// so beyond this the tables are rebuilt.
   static let renamedHostsMax = 256
-  /// How long a route waits for the service that decides about its requests: the Gateway API names no time, and a client would not wait
-  /// for longer.
+  /// The timeout for a route's external authorizer. The Gateway API specifies none, and clients would not wait longer.
   static let externalAuthTime: Duration = .seconds(10)
 }

@@ -14,15 +14,15 @@ final class VersionedObject: Sendable {
   static func isOlder(_ a: VersionedObject, _ b: VersionedObject) -> Bool { StoredObject.isOlder(a.stored, b.stored) }
 }
 
-/// The objects of a configuration by kind, as far as they fit the budget.
+/// The configuration objects by kind, limited to those that fit the `CompileBudget`.
 struct ConfigStore: Sendable {
   private var byKind: [ObjectKind: [ObjectKey: VersionedObject]] = [:]
-  /// Oldest first, for kinds that nothing of has changed since they were asked for.
+  /// A cache of each kind's objects, oldest first, which is dropped when an object of the kind changes.
   private var byAge: [ObjectKind: [VersionedObject]] = [:]
   private var lastVersion: UInt64 = 0
 
   private(set) var budget: CompileBudget
-  /// Objects that do not fit, as they are written; `byKind` has their fallbacks.
+  /// The original objects that exceed the compile budget. `byKind` holds their fail-closed substitutes.
   private var leftOut: [ObjectKey: StoredObject] = [:]
 
   init(domain: String) { budget = CompileBudget(domain: domain) }
@@ -32,14 +32,14 @@ struct ConfigStore: Sendable {
 
   subscript(_ key: ObjectKey) -> VersionedObject? { byKind[key.kind]?[key] }
 
-  /// The object as it was given, whether it fits or not.
+  /// Returns the original object, even if it exceeds the compile budget.
   func written(_ key: ObjectKey) -> StoredObject? { leftOut[key] ?? self[key]?.stored }
 
-  /// False when the object is held already, just so.
+  /// Returns false if an identical object is already stored.
   mutating func put(_ object: StoredObject) -> Bool {
     if written(object.key) == object { return false }
     leftOut[object.key] = nil
-    // An Ingress pays for what is made of it.
+    // Objects generated from an Ingress are already charged to that Ingress.
     if !IngressRules.made(object.key) { budget.put(object) }
     hold(object)
     return true
@@ -54,7 +54,7 @@ struct ConfigStore: Sendable {
     return true
   }
 
-  /// Leaves out the objects that do not fit, and takes back those that do again. Returns both.
+  /// Excludes objects that exceed the compile budget and restores those that fit again. Returns the keys of both.
   mutating func applyBudget() -> [ObjectKey] {
     budget.settle()
     let admitted = leftOut.filter { budget.leftOut[$0.key] == nil }

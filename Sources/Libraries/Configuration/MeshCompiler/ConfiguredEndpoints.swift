@@ -2,27 +2,27 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// An endpoint that an object of the configuration puts behind a service.
+/// A service endpoint declared by a WorkloadEntry, Endpoints or EndpointSlice object.
 struct ConfiguredEndpoint: Sendable, Hashable {
   let address: String
-  /// By the name of the service's port.
+  /// The endpoint's port numbers, keyed by the name of the service port.
   let ports: [String: UInt16]
-  /// Whether a port that is not named goes to the service's target port.
+  /// Whether a service port that is missing from `ports` falls back to the service's `targetPort`.
   let usesTargetPorts: Bool
   let labels: [String: String]
   let locality: Locality
   let weight: UInt32
   let isReady: Bool
-  /// Of a WorkloadEntry; empty: it names none.
+  /// The WorkloadEntry's service account, or empty if it has none.
   var serviceAccount = ""
-  /// Its label in DNS, below a headless Service; empty: it has none.
+  /// The endpoint's DNS label under a headless Service, or empty if it has none.
   var hostname = ""
 
-  /// Its port behind a port of a service; nil where it has none.
+  /// Returns the endpoint's port for a service port, or nil if it has none.
   func port(named name: String, target: UInt16) -> UInt16? { ports[name] ?? (usesTargetPorts ? target : nil) }
 }
 
-/// WorkloadEntries, Endpoints and EndpointSlices of a configuration, by the services they stand behind.
+/// Indexes the WorkloadEntry, Endpoints and EndpointSlice objects by the services that they back.
 struct ConfiguredEndpoints {
   /// The key by which services find an object: a Service's name, or a label of a WorkloadEntry.
   enum Group: Hashable {
@@ -41,7 +41,7 @@ struct ConfiguredEndpoints {
   private var sources: [ObjectKey: Source] = [:]
   private var members: [Group: Set<ObjectKey>] = [:]
 
-  /// Takes an object as it is now, nil when it is gone. Returns the groups that it was or is in.
+  /// Updates an object, or removes it if nil. Returns the index groups that it belonged to before or belongs to now.
   mutating func update(_ key: ObjectKey, to object: VersionedObject?) -> [Group] {
     let before = sources[key]?.groups ?? []
     for group in before {
@@ -98,11 +98,11 @@ struct ConfiguredEndpoints {
     }
   }
 
-  /// The same entry when nothing stands behind it, else one of its own.
+  /// Returns a copy of the entry with its configured endpoints, or the entry itself if it has none.
   func adding(to entry: ServiceCatalog.Entry) -> ServiceCatalog.Entry {
     if sources.isEmpty || entry.span != nil { return entry }
     let service = entry.service
-    // A team chooses no address for the callers of other namespaces.
+    // A team may not choose endpoint addresses for callers in other namespaces.
     if teams.contains(service.namespace), !entry.exportTo.isSubset(of: [service.namespace]) { return entry }
     let selector = entry.selector
     let candidates = Self.groups(selector, in: service.namespace).map { members[$0] ?? [] }.min { $0.count < $1.count }
@@ -117,7 +117,7 @@ struct ConfiguredEndpoints {
 }
 
 extension EndpointCompiler {
-  /// Endpoints that objects of the configuration put behind a service's port.
+  /// Returns a service port's endpoints from WorkloadEntry, Endpoints and EndpointSlice objects.
   func configuredEndpoints(_ entry: ServiceCatalog.Entry, port index: Int) -> [Labelled] {
     guard index < entry.span?.localPorts ?? .max else { return [] }
     let port = entry.service.ports[index]

@@ -1,17 +1,17 @@
 import MeshObjects
 import SnapshotModel
 
-/// Secrets that gateway servers name, as the gateway workload's namespace holds them (Istio, `credentialName`).
+/// Resolves the `credentialName` of Istio Gateway servers to Secrets in the gateway workload's namespace.
 struct CredentialIndex {
   struct Credential {
     var source: ServerTLS.Source
-    /// Whose clients are trusted, where the Secret says.
+    /// The CA certificates for verifying clients, if the Secret has any.
     var authorities: [UInt8]?
   }
 
   private var secrets: [String: Secret] = [:]
   private let namespace: String
-  /// Names carry namespaces, and where there is no such Secret, the gateway's of that name counts.
+  /// Whether names include a namespace, falling back to the Secret of that name in the gateway's namespace.
   private let fallsBack: Bool
 
   init(_ objects: [StoredObject], namespace: String) {
@@ -22,7 +22,7 @@ struct CredentialIndex {
     fallsBack = false
   }
 
-  /// For Gateways made of Ingresses, which name `namespace/name`: the Secret of that namespace, else of the gateway's.
+  /// Creates an index for Ingresses, which looks for a Secret in the Ingress's namespace and then in the gateway's.
   init(ofIngressesIn objects: [StoredObject], gateway namespace: String) {
     for stored in objects {
       if case .secret(let secret) = stored.object.spec { secrets["\(stored.key.namespace)/\(stored.key.name)"] = secret }
@@ -49,13 +49,13 @@ struct CredentialIndex {
       source: .material(certificate: certificate, key: key), authorities: secret.authorities ?? authorities(named: name))
   }
 
-  /// Of the Secret `<name>-cacert`, or of the one named so itself.
+  /// The CA certificates from the Secret `<name>-cacert`, or else from the Secret `name`.
   func authorities(named name: String) -> [UInt8]? { (secrets["\(name)-cacert"] ?? secrets[name])?.authorities }
 }
 
-/// Credentials that DestinationRules name, as the namespace of the calling workload holds them (Istio, DestinationRule).
+/// Resolves the `credentialName` of DestinationRules to credentials in the calling workload's namespace.
 struct ClientCredentials {
-  /// As PEM, which all clusters share.
+  /// A credential's PEM strings, shared by all clusters that use it.
   private struct Texts {
     let authorities: String?
     let certificateChain: String?
@@ -74,7 +74,7 @@ struct ClientCredentials {
     }
   }
 
-  /// What a rule with `credentialName` comes to; nil where it has none, or none that this client may use: then connections fail.
+  /// Resolves a rule's `credentialName`. Nil if there is no credential that this client may use, so connections fail.
   ///
   /// Gateways use what any rule names; other workloads only rules that are for them alone (`workloadSelector`).
   func tls(

@@ -13,7 +13,7 @@ enum DefaultGatewayService {
     record.isNodeGateway && record.service == nil && record.name == name.name && record.namespace == name.namespace
   }
 
-  /// Empty for any other service that registrations imply.
+  /// Returns the default gateway Service's selector. It is empty for other services implied by workload registrations.
   static func selector(of service: Service, among workloads: [WorkloadRecord]) -> [String: String] {
     let isThis = service.name == name.name && service.namespace == name.namespace
     return isThis && !workloads.contains { $0.service == name.name } ? gateway.labels : [:]

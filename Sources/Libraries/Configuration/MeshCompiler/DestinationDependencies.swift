@@ -1,10 +1,10 @@
 import MeshObjects
 
-/// Destinations that something compiled leads to, and where each led: it is valid while they lead there.
+/// The destinations that compiled routes depend on. The routes stay valid while each resolves to the same result.
 struct DestinationDependencies: Sendable {
   private let known: [(query: DestinationQuery, answer: DestinationAnswer)]
 
-  /// Only where there are many: every destination of the rules is looked up.
+  /// An index, built only for many destinations, because each destination in the rules is looked up.
   private let index: Index?
 
   private final class Index: Sendable {
@@ -23,27 +23,27 @@ struct DestinationDependencies: Sendable {
     index = known.count > CompilerLimits.searchedDestinationsMax ? Index(known) : nil
   }
 
-  /// Of what has no rules.
+  /// Creates an empty set, for a host without rules.
   init() {
     known = []
     index = nil
   }
 
-  /// Where a destination leads that is among them.
+  /// The recorded resolution of one of these destinations.
   subscript(_ query: DestinationQuery) -> DestinationAnswer {
     if let answer = index?.answers[query] ?? known.first(where: { $0.query == query })?.answer { return answer }
     let name = ClusterPool.name(host: query.host, port: query.port ?? query.listenerPort, subset: query.subset)
     return DestinationAnswer(cluster: nil, name: name)
   }
 
-  /// Hosts whose requests lead to the cluster of that name, or would if there were one.
+  /// Returns the destination hosts that resolve to this cluster name, whether or not the cluster exists.
   func hosts(ofCluster name: String) -> [String] {
     index?.hostsByCluster[name] ?? known.filter { $0.answer.name == name }.map(\.query.host)
   }
 
   var haveUnresolved: Bool { known.contains { $0.answer.cluster == nil } }
 
-  /// Whether each still leads where it did.
+  /// Whether every destination still resolves to the same result.
   ///
   /// - Parameter hosts: those that may lead elsewhere than before; nil: all.
   func areValid(for client: ClientScope, _ pool: inout ClusterPool, invalidated hosts: Set<String>?) -> Bool {
@@ -57,7 +57,7 @@ struct DestinationDependencies: Sendable {
 
 /// The reverse of `DestinationDependencies`: for each destination host, the hosts whose routes lead there.
 struct DependentHosts {
-  /// Counted, since a host has routes on several ports.
+  /// The dependent hosts are reference-counted, because a host can have routes on several ports.
   private var byDestination: [String: [String: Int]] = [:]
 
   /// - Parameter isService: every service leads to itself, which is not recorded.

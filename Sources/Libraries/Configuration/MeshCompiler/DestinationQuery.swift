@@ -1,19 +1,19 @@
 import SnapshotModel
 
-/// A destination as a rule names it, its host resolved.
+/// A route's destination, with its host name fully qualified.
 struct DestinationQuery: Hashable {
   var host: String
   var subset: String?
-  /// As written.
+  /// The port that the route specifies, if any.
   var port: UInt16?
-  /// Where the request entered.
+  /// The port on which the request arrived.
   var listenerPort: UInt16
-  /// A Sidecar that imports a VirtualService imports its destinations with it, though not under their own names.
+  /// Whether a VirtualService names this destination. A Sidecar importing it may route there, but not call the host directly.
   var isOfVirtualService = false
   var isUDP = false
 }
 
-/// Where a destination leads; no cluster when the host, port or subset does not exist.
+/// A resolved route destination. It has no cluster if the host, port or subset does not exist.
 struct DestinationAnswer: Hashable {
   var cluster: ClusterIndex?
   var name: String

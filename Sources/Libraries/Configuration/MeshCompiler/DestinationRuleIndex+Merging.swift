@@ -1,7 +1,7 @@
 import MeshObjects
 
 extension DestinationRuleIndex {
-  /// What one or several rules for a host say together. Compared by identity: made anew when one of the rules changes.
+  /// The merged result of the rules for one host. It is compared by identity, and recreated when a rule changes.
   final class Merged: Sendable {
     /// `namespace/name` of the first rule.
     let name: String
@@ -40,7 +40,7 @@ extension DestinationRuleIndex {
     var subsets: [DestinationRule.Subset]
   }
 
-  /// Merges a rule into the first one that the same clients see.
+  /// Merges a DestinationRule into the first existing rule that is visible to the same clients.
   static func add(_ rule: Draft, _ key: ObjectKey, to rules: inout [Draft]) -> [Finding] {
     let first = rules.firstIndex { $0.exportTo == rule.exportTo && $0.workloadSelector == rule.workloadSelector }
     guard let first else {

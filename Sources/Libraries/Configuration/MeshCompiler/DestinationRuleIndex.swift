@@ -10,7 +10,7 @@ struct DestinationRuleIndex: Sendable {
 
   /// The rules for one host in one namespace, in the order they apply.
   private struct Group {
-    /// What is merged here, oldest first.
+    /// The DestinationRules that are merged, oldest first.
     let objects: [VersionedObject]
     let rules: [Merged]
     let clientLabelKeys: Set<String>
@@ -23,7 +23,7 @@ struct DestinationRuleIndex: Sendable {
   private var groups: [Place: Group] = [:]
   private var places: [ObjectKey: Place] = [:]
   private var byNamespace: [String: HostIndex<[Merged]>] = [:]
-  /// Those that depend on labels of the client or on Secrets, or have something to report.
+  /// The groups that depend on client labels or Secrets, or that have findings.
   private var special: [Place: Group] = [:]
 
   init(settings: MeshSettings) { self.settings = settings }
@@ -42,7 +42,7 @@ struct DestinationRuleIndex: Sendable {
 
   private var rootNamespace: String { settings.rootNamespace }
 
-  /// Takes these objects as they are now. Returns the hosts and wildcards whose rules are other than they were.
+  /// Applies the changed objects, and returns the hosts and wildcards whose rules have changed.
   mutating func update(_ changed: Set<ObjectKey>, _ objects: ConfigStore) -> Set<String> {
     var members: [Place: [VersionedObject]] = [:]
     for key in changed {

@@ -2,13 +2,13 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// The namespaces that are discovered (`discoverySelectors`), and what lies in the others.
+/// Applies `discoverySelectors`, and retains the objects and workloads of the excluded namespaces.
 struct DiscoveryFilter: Sendable {
   var namespaces = DiscoveredNamespaces()
   private(set) var objects: [ObjectKey: StoredObject] = [:]
   private(set) var workloads: [String: WorkloadRecord] = [:]
 
-  /// What says which namespaces are seen comes first, so that nothing has to be looked at twice.
+  /// Puts the objects that determine namespace discovery first, so that one pass is enough.
   static func ordered(_ objects: [StoredObject]) -> [StoredObject] {
     let leads = { (stored: StoredObject) in stored.key.kind == .namespace || stored.key == MeshConfiguration.key }
     return objects.filter(leads) + objects.filter { !leads($0) }
@@ -18,7 +18,7 @@ struct DiscoveryFilter: Sendable {
 
   mutating func exclude(_ object: StoredObject) { objects[object.key] = object }
   mutating func exclude(_ workload: WorkloadRecord) { workloads[workload.key] = workload }
-  /// nil when it was not left out.
+  /// Removes and returns an excluded object. Returns nil if it was not excluded.
   @discardableResult mutating func forget(_ key: ObjectKey) -> StoredObject? {
     objects.isEmpty ? nil : objects.removeValue(forKey: key)
   }
@@ -26,7 +26,7 @@ struct DiscoveryFilter: Sendable {
     workloads.isEmpty ? nil : workloads.removeValue(forKey: key)
   }
 
-  /// What was left out and is discovered now, in the order of keys.
+  /// The previously excluded objects and workloads that are now discovered, in key order.
   var included: (objects: [StoredObject], workloads: [WorkloadRecord]) {
     (
       objects.values.filter { namespaces.contains($0.key) }.sorted { $0.key < $1.key },
@@ -36,7 +36,7 @@ struct DiscoveryFilter: Sendable {
     )
   }
 
-  /// One for each namespace that is not seen although something lies in it.
+  /// A finding for each non-empty namespace that is not discovered.
   var findings: [Finding] {
     var counts: [String: (objects: Int, workloads: Int)] = [:]
     for key in objects.keys { counts[key.namespace, default: (0, 0)].objects += 1 }

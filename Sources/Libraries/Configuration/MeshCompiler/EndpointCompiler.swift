@@ -2,13 +2,13 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Resolves the addresses that the endpoints of a service are written with.
+/// Resolves the addresses of a service's manually configured endpoints.
 struct EndpointAddresses: Sendable {
-  /// Addresses of names outside the mesh, as far as they are known.
+  /// The DNS results received so far for external host names.
   var names: [String: [String]] = [:]
   /// Workloads whose applications listen on an address.
   var members: [String: [WorkloadStore.Entry]] = [:]
-  /// Names that are those of services of the mesh, which no name server outside knows.
+  /// The endpoint addresses that are host names of mesh services, which external DNS cannot resolve.
   var services: [String: (entry: ServiceCatalog.Entry, members: [WorkloadStore.Entry], addresses: EndpointAddresses)] = [:]
 }
 
@@ -44,7 +44,7 @@ struct EndpointCompiler {
       ($0.endpoint.key, $0.endpoint.address) < ($1.endpoint.key, $1.endpoint.address)
     }
     guard Self.discovery(of: entry) == .dns || !entry.parts.isEmpty else { return sorted }
-    // Several names, or ServiceEntries, may lead to one address.
+    // Remove duplicates, since several DNS names or ServiceEntries may resolve to the same address.
     return sorted.indices.filter { $0 == 0 || sorted[$0].endpoint.key != sorted[$0 - 1].endpoint.key }.map { sorted[$0] }
   }
 
@@ -139,7 +139,7 @@ struct EndpointCompiler {
     }
   }
 
-  /// The port of an endpoint of a ServiceEntry that stands behind a port of the service.
+  /// Returns the port of a ServiceEntry endpoint that serves the given service port.
   static func port(of endpoint: WorkloadEntry, behind entry: ServiceCatalog.Entry, port index: Int) -> UInt16 {
     let name = entry.service.ports[index].name
     return endpoint.ports.first { $0.key == name }.map { UInt16(clamping: $0.value) } ?? targetPort(of: entry, port: index)
@@ -150,8 +150,8 @@ struct EndpointCompiler {
     return entry.service.ports[index].number
   }
 
-  /// The endpoints at a written address: a workload of the mesh with the identity that is written, a Unix socket of the
-  /// caller's host, the endpoints of a service or the addresses of a name, or the address itself.
+  /// Resolves a configured address to endpoints: a mesh workload with the configured identity, a Unix socket on the caller's
+  /// host, another service's endpoints, a name's DNS results, or the address itself.
   func endpoints(
     at address: String, _ port: UInt16, of entry: ServiceCatalog.Entry, labels: [String: String], locality: Locality,
     weight: UInt32, serviceAccount: String = ""
@@ -165,7 +165,7 @@ struct EndpointCompiler {
     }
     let mode = EntryTLSMode(labels, serviceAccount: serviceAccount)
     if mode != .plain, let member = member(at: address, port) {
-      // Without an identity that can be one, nothing may be sent.
+      // If no valid identity can be formed, no traffic may be sent.
       let namespace = entry.service.namespace
       guard let place = member.place.under(serviceAccount, namespace: namespace, trustDomain: trustDomain) else { return [] }
       let isPlaced = !locality.region.isEmpty
@@ -174,7 +174,7 @@ struct EndpointCompiler {
         mesh: place.mesh, locality: isPlaced ? locality : place.locality)
       return [Labelled(endpoint: Endpoint(own, weight: weight, health: member.health), labels: labels)]
     }
-    // Mutual TLS is asked for and nobody of the mesh is there: it is not called without.
+    // Mutual TLS is required, but no mesh workload is at this address. Do not fall back to plaintext.
     if mode == .mutual { return [] }
     let resolved = Self.discovery(of: entry) == .dns ? addresses.names[address.lowercased()] ?? [address] : [address]
     return resolved.map {
@@ -196,13 +196,13 @@ struct EndpointCompiler {
     return Endpoint(place, weight: weight, health: .healthy)
   }
 
-  /// Stable over processes and releases, because rings and slow start depend on it.
+  /// Returns an endpoint key that is stable across processes and versions, as ring hashing and slow start require.
   static func key(_ text: String) -> UInt64 { FNV1a.hash(text.utf8) }
 }
 
 extension WorkloadRecord {
-  /// Which of its ports stands behind a service port: the one registered for it, the one of the same name, the Service's target, or
-  /// the only one of each.
+  /// Finds the workload port for a service port. It matches by registration, by name, by the Service's `targetPort`, or because
+  /// each side has only one port.
   package func portIndex(behind number: UInt16, named name: String, target: IntOrString?, isOnlyPort: Bool) -> Int? {
     if let declared = ports.firstIndex(where: { $0.servicePort == number }) { return declared }
     guard site == nil else { return nil }
@@ -220,9 +220,9 @@ extension WorkloadRecord {
     return Labels.match(selector, labels) || isNamed && selector.allSatisfy { says($0.value, under: $0.key) }
   }
 
-  /// Whether a workload that was registered for a service is meant by a label of the service's selector. Where it has no such label,
-  /// the service and version that it was registered with count under whatever name, and what Kubernetes' recommended labels say of how
-  /// something was deployed is nobody's business here.
+  /// Whether a workload registered for a service matches one selector label. If it lacks the label, its service name matches
+  /// under other keys, `app` and `version` substitute for Kubernetes' recommended name and version labels, and the other
+  /// recommended and Helm labels are ignored.
   private func says(_ value: String, under key: String) -> Bool {
     if let own = labels[key] { return own == value }
     switch key {
@@ -234,7 +234,7 @@ extension WorkloadRecord {
 }
 
 extension Endpoint.Place {
-  /// The place under the identity that somebody else says it has; nil when that is no identity.
+  /// Returns this location with the given service account's identity, or nil if that is not a valid identity.
   fileprivate func under(_ serviceAccount: String, namespace: String, trustDomain: String) -> Endpoint.Place? {
     guard !serviceAccount.isEmpty, var mesh else { return self }
     let identity = try? SPIFFEID.workload(trustDomain: trustDomain, namespace: namespace, serviceAccount: serviceAccount)

@@ -1,14 +1,14 @@
 import MeshObjects
 import Primitives
 
-/// How an endpoint that was written by hand is called, where nothing else says (Istio, `security.istio.io/tlsMode`).
+/// The default TLS mode for a manually configured endpoint (Istio's `tlsMode` label).
 enum EntryTLSMode {
   static let label = "security.istio.io/tlsMode"
 
   case plain
-  /// By mutual TLS where a workload of the mesh is registered there, which a service account is the sign of.
+  /// Use mutual TLS if a mesh workload is registered at the address. Having a service account selects this mode.
   case mutualIfRegistered
-  /// By mutual TLS only: the label says so.
+  /// Always use mutual TLS, as the `tlsMode` label requires.
   case mutual
 
   init(_ labels: [String: String], serviceAccount: String) {
@@ -21,7 +21,7 @@ enum EntryTLSMode {
 }
 
 extension WorkloadEntry {
-  /// What subsets and priorities compare: its own labels, and its network under the label that Istio gives it.
+  /// The labels used for subsets and failover priority: the endpoint's own, plus Istio's label for its network.
   var endpointLabels: [String: String] {
     network.isEmpty ? labels : labels.merging(["topology.istio.io/network": network]) { own, _ in own }
   }

@@ -8,7 +8,7 @@ struct FilterCompiler: Sendable {
     var namespace: String
     var target: PolicyTarget
     var binding: FilterBinding
-    /// Only for gateways, or only for other workloads; nil: for both.
+    /// True to apply only to gateways, false to apply only to other workloads, and nil for both.
     var isForGateways: Bool?
     var proxy: ProxyMatch?
     var group: Group
@@ -32,7 +32,7 @@ struct FilterCompiler: Sendable {
   private var aliases: [(namespace: String, target: PolicyTarget, cluster: AddedCluster)] = []
   private var environments = ProxyEnvironments()
   private var selection = PolicySelection(rootNamespace: "")
-  /// Of the whole mesh: every node loads them before a workload needs them.
+  /// The modules of the whole mesh. Every node preloads them before a workload needs them.
   private(set) var modules: Set<ModuleSource> = []
 
   init() {}
@@ -48,7 +48,7 @@ struct FilterCompiler: Sendable {
     modules = Set(entries.compactMap(\.binding.filter.module).filter { !$0.lacksCredentials || $0.isForWorkerNodes })
   }
 
-  /// Whether some workload may have needed clusters for those filters, and needs none for these.
+  /// Whether some workload selector had a filter in `old` that may call services, but no longer has one.
   func dropsCallers(of old: FilterCompiler) -> Bool {
     func callers(_ entries: [Entry]) -> Set<Selector> {
       Set(entries.filter(\.binding.filter.mayCallServices).map(\.selector))
@@ -80,7 +80,7 @@ struct FilterCompiler: Sendable {
         priority: written.priority.map { -$0 } ?? .max))
   }
 
-  /// `WorkloadPatches` places the code of a patch. Here it is only started for the workloads that may need it.
+  /// Loads an EnvoyFilter patch's code for the workloads that may need it. `WorkloadPatches` decides where it runs.
   private mutating func add(_ entry: PatchIndex.Entry) {
     if let cluster = entry.patch.effects[AddedCluster.self] { aliases.append((entry.namespace, entry.target, cluster)) }
     let match = entry.patch.applyTo == .extensionConfig ? PatchMatch() : entry.patch.match
@@ -121,7 +121,7 @@ struct FilterCompiler: Sendable {
       let clusters = callable[scope] ?? clusters(for: scope, of: record, &pool)
       callable[scope] = clusters
       workloads[index].filterClusters = clusters
-      // A processor cannot process the calls that ask it to.
+      // An external processor cannot process the calls that are sent to it.
       workloads[index].filters.removeAll { binding in
         guard case .processor(let processor) = binding.filter.code, let cluster = clusters[processor.cluster] else {
           return false
@@ -155,7 +155,7 @@ struct FilterCompiler: Sendable {
         }
       }
     }
-    // The code of all namespaces has one table, in which the root namespace's code has to find its own clusters.
+    // All namespaces' filters share one table of cluster names, so protect the names that the root namespace defines.
     var namesOfRoot: Set<String> = []
     for (namespace, target, alias) in aliases
     where namespace == scope.namespace || namespace == selection.rootNamespace

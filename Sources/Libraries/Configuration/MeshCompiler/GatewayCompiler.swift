@@ -13,17 +13,17 @@ struct GatewayCompiler {
   let client: ClientScope
   /// Index into `MeshSnapshot.localWorkloads`.
   let localWorkload: Int
-  /// Set where the servers are those of the last compilation: their tables are changed only where this says.
+  /// Set if the servers are unchanged since the last compilation, so that their tables are updated incrementally.
   var delta: Delta?
 
   struct Delta {
-    /// Old entries and new ones.
+    /// The old and new versions of the changed VirtualServices.
     let edited: [VirtualServiceIndex.Entry]
-    /// Hosts that may lead elsewhere than before.
+    /// Hosts whose destinations may have changed.
     let invalidated: Set<String>
   }
 
-  /// Servers that share a port: of one kind.
+  /// The Istio Gateway servers that share a port, all with the same class of protocol.
   struct Listener {
     enum Kind: String { case http = "HTTP", tls = "TLS", tcp = "TCP" }
     typealias Item = (gateway: ObjectKey, server: Gateway.Server)
@@ -51,7 +51,7 @@ struct GatewayCompiler {
   {
     if delta == nil { cache.begin() }
     defer { cache.end() }
-    var listeners: [GatewayPlace: Listener] = [:]
+    var listeners: [GatewayBinding: Listener] = [:]
     for server in servers.all { add(server, to: &listeners, &findings) }
     var result: [GatewayListener] = []
     for place in listeners.keys.sorted(by: { ($0.port, $0.bind ?? "") < ($1.port, $1.bind ?? "") }) {
@@ -79,17 +79,21 @@ struct GatewayCompiler {
     return result
   }
 
-  /// Ports of the Gateway API's Gateways, unless Istio's exclude them.
+  /// Compiles the Gateway API listeners, except those whose port is taken by an Istio Gateway.
   func compile(
-    _ topology: GatewayAPI.Topology, owning: Set<ObjectKey>, beside servers: IstioServers, pool: inout ClusterPool,
-    findings: inout [Finding]
+    _ topology: GatewayAPI.Topology, owning: Set<ObjectKey>, beside servers: IstioServers,
+    _ compiler: GatewayAPI.HTTPRouteCompiler, pool: inout ClusterPool, findings: inout [Finding]
   ) -> [GatewayListener] {
     let gatewayAPI = GatewayAPI.ListenerCompiler(
-      topology: topology, settings: settings, localWorkload: localWorkload, site: site, owning: owning, servers: servers)
-    var listeners = gatewayAPI.compile(findings: &findings) { target, gateway in
+      topology: topology, settings: settings, localWorkload: localWorkload, site: site, owning: owning, servers: servers,
+      compiler: compiler)
+    var listeners = gatewayAPI.compile(findings: &findings) {
+      [client, certificates = topology.backendCertificates] target, gateway in
       let query = DestinationQuery(
         host: target.host, subset: nil, port: target.port, listenerPort: target.port, isUDP: target.isUDP)
-      return pool.destination(query, client: topology.scope(of: client, at: gateway))
+      var scope = client
+      if let gateway, certificates[gateway] != nil { scope.gateway = gateway }
+      return pool.destination(query, client: scope)
     }
     for (index, listener) in listeners.enumerated() {
       guard case .autoPassthrough = listener.role else { continue }
@@ -99,8 +103,8 @@ struct GatewayCompiler {
     return listeners
   }
 
-  /// The first class of protocol on a port keeps it; a later server of another class is left out.
-  private func add(_ found: IstioServers.Server, to listeners: inout [GatewayPlace: Listener], _ findings: inout [Finding]) {
+  /// Adds a server to its port. The first server fixes the port's protocol class, and later conflicting ones are dropped.
+  private func add(_ found: IstioServers.Server, to listeners: inout [GatewayBinding: Listener], _ findings: inout [Finding]) {
     let server = found.spec
     let index = found.index
     let key = found.gateway
@@ -129,14 +133,14 @@ struct GatewayCompiler {
   }
 
   /// Servers with different addresses, or sockets, share nothing (Istio, `bind`). The gateway's own address is opened anyway.
-  private func place(of server: Gateway.Server, at port: UInt16?) -> GatewayPlace {
-    guard let port else { return GatewayPlace(port: 0, bind: server.bind) }
+  private func place(of server: Gateway.Server, at port: UInt16?) -> GatewayBinding {
+    guard let port else { return GatewayBinding(port: 0, bind: server.bind) }
     let own = GatewayLabels.addresses(workload.labels)
     let isImplied =
       own.isEmpty
       ? server.bind == settings.localAddress && settings.secondAddress == nil
       : NodePorts.isEveryAddress(server.bind) || own == [server.bind ?? ""]
-    return GatewayPlace(port: port, bind: isImplied ? nil : server.bind)
+    return GatewayBinding(port: port, bind: isImplied ? nil : server.bind)
   }
 
   /// A server's port is the port of the gateway's Service when one is known: what is opened is the target port.
@@ -151,7 +155,7 @@ struct GatewayCompiler {
   }
 
   func table(
-    _ listener: Listener, among all: [Listener.Item], at opened: GatewayPlace, _ cache: inout VirtualHostCache,
+    _ listener: Listener, among all: [Listener.Item], at opened: GatewayBinding, _ cache: inout VirtualHostCache,
     pool: inout ClusterPool,
     findings: inout [Finding]
   ) -> RouteTable {
@@ -161,12 +165,12 @@ struct GatewayCompiler {
     let isDivided = servers.contains { !$0.withheld.isEmpty }
     for entry in delta?.edited ?? entries(on: listener.gateways) {
       let own = hosts(of: entry, on: servers)
-      // A withheld host gets a virtual host even without routes, or its requests would fall to the team's wildcard.
+      // A host excluded from a team's wildcard needs a virtual host even without routes, or the wildcard would serve it.
       for host in isDivided ? Array(Set(own + withheld(from: entry, within: own, on: servers))) : own {
         rules[host, default: []].append(entry)
       }
     }
-    // Every rule set sees the port it was written for: the number in the Gateway.
+    // Match VirtualServices against the port number in the Gateway, not the port that is actually opened.
     let written = listener.servers.first?.server.port ?? port
     let place = RouteCompiler.Place(client: client, gateways: Set(listener.gateways), port: written)
     let names = listener.kind == .http ? "" : listener.servers.map(\.server.portName).joined(separator: ",")
@@ -184,12 +188,12 @@ struct GatewayCompiler {
     return RouteTable(ports: [cache.table(port, found, scope: scope)], fallback: .notFound)
   }
 
-  /// The key of a table in the cache, and the place that its rules are matched against.
+  /// A table's cache key, and the context that its rules are matched against.
   private struct TableSite {
     let port: UInt16
     let scope: String
     let place: RouteCompiler.Place
-    /// The servers, where they withhold a part of a team's wildcard.
+    /// The port's servers if they exclude some hosts from a team's wildcard, and otherwise nil.
     let divided: [ServerHosts]?
   }
 
@@ -226,7 +230,7 @@ struct GatewayCompiler {
     return cache.table(site.port, scope: site.scope, adding: added, removing: removed)
   }
 
-  /// Rules that name one of these gateways, oldest first.
+  /// Returns the VirtualServices that are bound to one of these gateways, oldest first.
   func entries(on gateways: [String]) -> [VirtualServiceIndex.Entry] {
     if gateways.count == 1 { return virtualServices.byGateway[gateways[0]] ?? [] }
     var seen: Set<ObjectIdentifier> = []
@@ -234,12 +238,12 @@ struct GatewayCompiler {
       .sorted(by: VirtualServiceIndex.Entry.isOlder)
   }
 
-  /// A server's hosts, read once for all the rule sets that are held against them.
+  /// A server's hosts, parsed once for matching against all VirtualServices.
   private struct ServerHosts {
     let gateway: String
     let namespace: String
     let hosts: [ServerHost]
-    /// The parts of teams' wildcards that the port's servers give to others.
+    /// For each team's wildcard, the hosts under it that the port's servers assign to other namespaces.
     private(set) var withheld: [ServerHost: [String]] = [:]
 
     init(_ item: Listener.Item, among all: [Listener.Item] = [], teams: Set<String> = []) {
@@ -248,13 +252,13 @@ struct GatewayCompiler {
       hosts = item.server.hosts.map { ServerHost($0, namespace: item.gateway.namespace) }
       for grant in hosts where grant.host.hasPrefix("*") && grant.namespace.map(teams.contains) == true {
         let named = all.flatMap { other in other.server.hosts.map { ServerHost($0, namespace: other.gateway.namespace) } }
-        let parts = TeamReach.withheld(from: grant.host, by: named.filter { $0.namespace != grant.namespace }.map(\.host))
+        let parts = TeamScope.withheld(from: grant.host, by: named.filter { $0.namespace != grant.namespace }.map(\.host))
         if !parts.isEmpty { withheld[grant] = parts }
       }
     }
   }
 
-  /// The more specific of each pair of a rule's host and a server's host, where one covers the other.
+  /// Intersects a VirtualService's hosts with the servers' hosts, keeping the more specific of each overlapping pair.
   private func hosts(of entry: VirtualServiceIndex.Entry, on servers: [ServerHosts]) -> [String] {
     let found = servers.flatMap { isBound(entry, to: $0) ? hosts(of: entry, $0) : [] }
     return found.count < 2 ? found : Array(Set(found)).sorted()
@@ -265,7 +269,7 @@ struct GatewayCompiler {
       && Visibility.binds(entry.exportTo, gatewayIn: server.namespace, workloadIn: workload.namespace)
   }
 
-  /// Whether the rules are a team's, and the server or its gateway another's.
+  /// Whether the rules belong to a team that does not own the server or its gateway.
   private func isGuest(_ entry: VirtualServiceIndex.Entry, at server: ServerHosts) -> Bool {
     entry.isOfTeam && (server.namespace != entry.key.namespace || workload.namespace != entry.key.namespace)
   }
@@ -287,15 +291,15 @@ struct GatewayCompiler {
     return parts.filter { part in own.contains { HostName.covers($0, part) } }
   }
 
-  /// Whether a rule set names the gateway and is seen by it.
+  /// Whether the VirtualService lists this Gateway and is visible to it.
   func isBound(_ entry: VirtualServiceIndex.Entry, to item: Listener.Item) -> Bool { isBound(entry, to: ServerHosts(item)) }
 
-  /// The hosts that a rule set and a server have in common. The server name has chosen among the port's servers already.
+  /// Intersects a VirtualService's hosts with one server's. Other servers are ignored, as SNI has already chosen this one.
   func boundHosts(_ entry: VirtualServiceIndex.Entry, _ item: Listener.Item, wanted: [String]? = nil) -> [String] {
     hosts(of: entry, ServerHosts(item, among: [item], teams: settings.teams), wanted: wanted)
   }
 
-  /// Each object keeps its order. From its first alternative that matches everything on, it stands behind the others' narrower rules.
+  /// Merges several VirtualServices' routes in order. Each one's routes from its first catch-all onwards move to the end.
   private static func merged(_ objects: [[Route]]) -> [Route] {
     var first: [Route] = []
     var last: [Route] = []

@@ -2,8 +2,8 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-// A gateway behind a service is called at its own ports, as in Istio: the Gateway's server decides about TLS, and no mesh port is
-// between.
+// As in Istio, calls to a gateway's Service go directly to the gateway's own ports and bypass the node's mutual TLS port. The
+// Gateway's server determines TLS.
 
 extension WorkloadRecord {
   /// The port that a gateway opens for a port of a service in front of it.
@@ -16,7 +16,7 @@ extension WorkloadRecord {
     }
   }
 
-  /// The same for the service of its own name.
+  /// Maps a port of the service named after this gateway to the port that the gateway opens.
   func ownGatewayPort(for number: UInt16) -> UInt16 {
     isNodeGateway ? ports.first { $0.servicePort == number }?.port ?? number : number
   }
@@ -43,7 +43,7 @@ extension WorkloadStore.Entry {
 }
 
 extension Endpoint {
-  /// Takes the `sni` of a DestinationRule, by which a gateway chooses its server.
+  /// Sets the SNI from a DestinationRule's `sni`, by which the gateway selects a server.
   mutating func askGateway(for serverName: String) {
     guard var gateway = place.gateway else { return }
     gateway.serverName = serverName

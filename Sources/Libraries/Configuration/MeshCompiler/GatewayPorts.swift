@@ -14,10 +14,10 @@ public struct DisplacedPort: Sendable, Hashable {
 struct GatewayPorts {
   private struct Claim {
     let workload: WorkloadRecord
-    /// A team's gateway takes no port from another, whichever Gateway is older.
+    /// A team's gateway never takes a port from another gateway, even if its Gateway is older.
     let isOfTeam: Bool
     var listeners: [GatewayListener] = []
-    /// Of its oldest Gateway: a gateway that comes later takes no port from one that serves.
+    /// When its oldest Gateway was created. A newer gateway never takes a port from one that is already serving.
     var created = UInt64.max
 
     var rank: (Int, UInt64, Int, String) {
@@ -27,7 +27,7 @@ struct GatewayPorts {
 
   private let hosts: [String]
   private let teams: Set<String>
-  private var claims: [(place: GatewayPlace, claim: Claim)] = []
+  private var claims: [(place: GatewayBinding, claim: Claim)] = []
   private(set) var listeners: [GatewayListener] = []
   private(set) var displaced: [DisplacedPort] = []
   private(set) var findings: [Finding] = []
@@ -39,10 +39,10 @@ struct GatewayPorts {
 
   /// - Parameter created: when a Gateway was made.
   mutating func add(_ found: [GatewayListener], of workload: WorkloadRecord, created: (ObjectKey) -> UInt64?) {
-    // An Envoy opens its ports on an address of its own.
+    // An external Envoy gateway listens on its own address, so it does not compete for the node's ports.
     guard workload.isNodeGateway else { return listeners += found }
     let own = GatewayLabels.addresses(workload.labels)
-    var byPlace: [GatewayPlace: Claim] = [:]
+    var byPlace: [GatewayBinding: Claim] = [:]
     for var listener in found {
       if let key = listener.keys.first(where: { teams.contains($0.namespace) }), !listener.isGiven(to: workload, at: own) {
         findings.append(
@@ -67,9 +67,9 @@ struct GatewayPorts {
   }
 
   mutating func settle() {
-    var holders: [GatewayPlace: Claim] = [:]
+    var holders: [GatewayBinding: Claim] = [:]
     for (place, claim) in claims.sorted(by: { $0.claim.rank < $1.claim.rank }) {
-      let places = (place.bind.map { [$0] } ?? hosts).map { GatewayPlace(port: place.port, bind: $0, isUDP: place.isUDP) }
+      let places = (place.bind.map { [$0] } ?? hosts).map { GatewayBinding(port: place.port, bind: $0, isUDP: place.isUDP) }
       if let taken = places.first(where: { holders[$0].map { $0.workload.key != claim.workload.key } ?? false }),
         let holder = holders[taken]
       {
@@ -82,7 +82,7 @@ struct GatewayPorts {
     listeners.sort { ($0.port, $0.server, $0.bind ?? "") < ($1.port, $1.server, $1.bind ?? "") }
   }
 
-  private mutating func note(_ claim: Claim, at place: GatewayPlace, heldBy holder: Claim) {
+  private mutating func note(_ claim: Claim, at place: GatewayBinding, heldBy holder: Claim) {
     let reason = "the gateway \(holder.workload.namespace)/\(holder.workload.name) has this port"
     let hint =
       "give the gateway \(claim.workload.namespace)/\(claim.workload.name) an address of its own (gateway add --address)"
@@ -103,12 +103,12 @@ struct GatewayPorts {
 
 extension GatewayListener {
   fileprivate func isGiven(to gateway: WorkloadRecord, at addresses: [String]) -> Bool {
-    if isAtMovingAddress { return true }
+    if isAtVIP { return true }
     if !addresses.isEmpty { return bind.map(addresses.contains) ?? true }
     return (bind == nil || NodePorts.isEveryAddress(bind)) && gateway.ports.contains { $0.port == port }
   }
 
-  /// Of its Gateways.
+  /// The keys of its Gateways.
   package var keys: [ObjectKey] {
     gateways.enumerated().map { index, name in
       ObjectKey(

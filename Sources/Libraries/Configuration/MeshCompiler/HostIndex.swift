@@ -22,7 +22,7 @@ struct HostIndex<Value: Sendable>: Sendable {
     return nil
   }
 
-  /// Every other pattern, exact names first, the more specific before the less.
+  /// Returns all patterns not in `known`: exact names first, then wildcards from most to least specific.
   func patterns(besides known: Set<String>) -> [String] {
     exact.keys.filter { !known.contains($0) }.sorted()
       + wildcards.keys.filter { !known.contains($0) }.sorted(by: HostName.isMoreSpecific)

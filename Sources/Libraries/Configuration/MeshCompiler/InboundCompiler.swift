@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// How the applications of this node are called: what a Sidecar says of the ports that they listen on, and within which limits
+/// Compiles the inbound clusters for this node's applications, from the ports and connection limits in their Sidecar resources
 /// (Istio, Sidecar).
 struct InboundCompiler {
   let sidecars: SidecarIndex
@@ -10,7 +10,7 @@ struct InboundCompiler {
   let services: ChunkedArray<Service>
   @Shared var settings: MeshSettings
 
-  /// A destination for the port at `index`; nil when it is called as it was registered, without limits.
+  /// Returns the inbound cluster for the port at `index`, or nil if no override or limit applies to that port.
   func cluster(_ workload: LocalWorkload, _ record: WorkloadRecord, port index: Int, client: ClientScope) -> Cluster? {
     let port = record.ports[index]
     let sidecar = sidecars.scope(of: client)?.sidecar
@@ -36,7 +36,7 @@ struct InboundCompiler {
     let written = ingress.port.protocol.isEmpty ? nil : ingress.port.protocol
     var spoken = ProtocolSelection.select(
       appProtocol: written, name: ingress.port.name, number: ingress.port.number)
-    // Inside TLS that ends here are requests.
+    // HTTPS that is terminated here reaches the application as HTTP.
     if ingress.tls != nil, spoken == .https { spoken = .http }
     var cluster = made(workload, record, ingress.port.number, spoken, position: position, address, limits)
     for setting in client.clusterSettings(for: cluster.name, isInbound: true) { cluster.apply(setting) }
@@ -60,7 +60,7 @@ struct InboundCompiler {
       destinationRule: nil)
   }
 
-  /// What the service's own DestinationRule says of connections: of the port, else of the whole.
+  /// The connection settings from the service's own DestinationRule: port-level if present, otherwise top-level.
   private func rule(_ workload: LocalWorkload, port index: Int, _ client: ClientScope) -> DestinationRule.ConnectionPool? {
     guard workload.services.indices.contains(index), let service = workload.services[index], services.indices.contains(service)
     else { return nil }
@@ -72,7 +72,7 @@ struct InboundCompiler {
 }
 
 extension Sidecar.Ingress {
-  /// The port that is opened beside the mesh port.
+  /// Builds the listener for this Sidecar `ingress` entry, which is opened in addition to the node's mutual TLS port.
   func listener(
     of record: WorkloadRecord, speaks: PortProtocol, cluster: Int, _ settings: MeshSettings
   ) -> WorkloadListener {

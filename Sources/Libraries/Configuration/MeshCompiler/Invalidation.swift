@@ -1,14 +1,14 @@
-/// What a change of anything but VirtualServices may have altered.
+/// The compiled state that a change has invalidated. VirtualService changes are tracked separately.
 struct Invalidation {
-  /// Hosts that may lead elsewhere than before; nil: any.
+  /// Hosts whose destinations may have changed. Nil means all hosts.
   var hosts: Set<String>? = []
-  /// The same for clients whose Sidecar is another one: hosts that they see now and did not, or the other way round.
+  /// For each client whose Sidecar changed, the hosts that became visible or hidden.
   var hostsByClient: [ClientScope: Set<String>] = [:]
-  /// Those of `hosts` whose names, ports or clients may differ, each with all ports that it has or had.
+  /// The invalidated hosts whose names, ports or visibility may have changed, with their current and former ports.
   var renamed: [String: Set<UInt16>] = [:]
-  /// Whether this node has other workloads, among which its gateways may stand elsewhere.
+  /// Whether this node's workloads have changed, which may shift the indices of its gateways.
   var workloads = false
-  /// Whether gateways have other listeners, or other workloads are gateways.
+  /// Whether the gateways' listeners or the set of gateway workloads have changed.
   var gateways = false
 
   static let all = Invalidation(hosts: nil, gateways: true)

@@ -5,16 +5,16 @@ struct LocalClient {
   let key: String
   let scope: ClientScope
   let isGateway: Bool
-  /// What a gateway's listeners are decided by.
+  /// The labels that determine a gateway's listeners.
   let labels: [String: String]
   let ports: [WorkloadRecord.Port]
   /// Index into the tables; set when routes are compiled.
   var table = 0
-  /// The listeners of its own that its Sidecar opens, each with a table.
+  /// The dedicated egress listeners from the workload's Sidecar, each with its own route table.
   var egress: [Egress] = []
 
   struct Egress {
-    /// Index into the Sidecar's.
+    /// An index into the Sidecar's `egress` list.
     let egress: Int
     let scope: ClientScope
     var table = 0

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// What the workloads of this node are to its proxy: their identities, ports, listeners and the destinations behind them.
+/// Compiles this node's workloads for the proxy: their identities, ports, listeners and inbound clusters.
 struct LocalWorkloadCompiler {
   let workloads: WorkloadStore
   let catalog: ServiceCatalog
@@ -23,7 +23,7 @@ struct LocalWorkloadCompiler {
       if record.isNodeGateway { record.ports = [] }
       var candidates = catalog.services(of: record)
       candidates += promoted.filter { !candidates.contains($0) && isFormerVersion(record, of: catalog.entries[$0]) }
-      // The first service of a port stands for it, which is neither for a name that spans sites nor for one that a check grants.
+      // The first service is the port's primary one, so put cross-site services and the workload's extra service names last.
       let further = Set(record.serviceNames.dropFirst())
       func isSecondary(_ index: Int) -> Bool {
         catalog.entries[index].span != nil || further.contains(catalog.entries[index].service.name)
@@ -33,7 +33,7 @@ struct LocalWorkloadCompiler {
       let behind = fronts.map(\.first)
       for (port, service) in behind.enumerated() {
         guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
-        // `run` says HTTP where nobody says anything: a service that is declared HTTP/2 knows better.
+        // `run` defaults to HTTP when no protocol is given, so a service's declared `http2` takes precedence.
         let spoken = catalog.entries[service.service].service.ports.first { $0.number == service.port }?.protocol
         if let spoken, spoken.isHTTP2 { record.ports[port].protocol = spoken }
       }
@@ -50,7 +50,7 @@ struct LocalWorkloadCompiler {
         if services.count > 1 { workload.sharedPorts[port.port] = services }
       }
       workload.udpServices = catalog.udpServices(of: record, among: candidates)
-      // Only a service that selects a workload opens a port of it to datagrams.
+      // A workload's port accepts UDP only if a service selects that workload.
       for front in written where front.isUDP && workload.udpServices[front.port]?.contains(front.service) == false {
         workload.udpServices[front.port]?.append(front.service)
       }
@@ -75,7 +75,8 @@ struct LocalWorkloadCompiler {
     return (own, clusters, listeners.findings)
   }
 
-  /// Their old version stays behind them for the calls that other sites have under way, and send until they hear of the promotion.
+  /// Exported services that keep their old version after a canary promotion, for calls that other sites have in flight or send
+  /// before learning of it.
   private var promotedExports: [Int] {
     exported.compactMap { catalog.index(of: $0.id(in: settings.domain)) }
       .filter { catalog.entries[$0].release?.former.isEmpty == false }.sorted()
@@ -90,7 +91,7 @@ struct LocalWorkloadCompiler {
     catalog.entries[service].isExportable && catalog.entries[service].registeredName.map(exported.contains) == true
   }
 
-  /// The services, each with its port, that each port of a workload stands behind.
+  /// Maps each of a workload's ports to the services and service ports that target it.
   private func servicesBeforePorts(_ record: WorkloadRecord, among candidates: [Int]) -> [[(service: Int, port: UInt16)]] {
     record.ports.indices.map { port in
       candidates.compactMap { index in

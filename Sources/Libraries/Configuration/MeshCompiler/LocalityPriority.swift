@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Which endpoints are preferred by where they are (Istio, DestinationRule).
+/// Assigns endpoint priorities for locality load balancing (Istio, DestinationRule).
 ///
 /// Priorities act only together with outlier detection, without which a failing near endpoint would keep all traffic, or where
 /// the service itself asks for it (`traffic-distribution`); `distribute` always does, and then there are no priorities.
@@ -34,14 +34,14 @@ struct LocalityPriority {
     if let order = setting?.failoverPriority, !order.isEmpty {
       let matching = order.prefix { Self.labelMatches($0, clientLabels, labelled.labels) }.count
       let rank = order.count - matching
-      // With both, regions decide among endpoints of one rank.
+      // If both `failoverPriority` and `failover` are set, locality breaks ties within a rank.
       return setting?.failover.isEmpty ?? true ? rank : rank * 5 + distance(labelled.endpoint.locality)
     }
     if prefersSameNode, labelled.endpoint.isLocal { return -1 }
     return distance(labelled.endpoint.locality)
   }
 
-  /// 0: the client's own place; 4: a region that it does not fail over to.
+  /// Ranges from 0 for the client's own locality to 4 for a region that it does not fail over to.
   private func distance(_ locality: Locality) -> Int {
     guard locality.region == client.region else {
       guard let target = setting?.failover.first(where: { $0.from == client.region })?.to else { return 3 }
@@ -51,7 +51,7 @@ struct LocalityPriority {
     return locality.subzone == client.subzone ? 0 : 1
   }
 
-  /// `key` compares both sides' values, of which none is a value, too; `key=value` fixes what the endpoint must have.
+  /// `key` compares the client's and endpoint's values, with two missing ones equal. `key=value` requires that endpoint value.
   private static func labelMatches(_ label: String, _ client: [String: String], _ endpoint: [String: String]) -> Bool {
     let parts = label.split(separator: "=", maxSplits: 1).map(String.init)
     guard let key = parts.first else { return false }
@@ -82,7 +82,7 @@ struct LocalityPriority {
     return result.sorted { ($0.key, $0.address) < ($1.key, $1.address) }
   }
 
-  /// `*`, or parts equal from the left, each of which may be `*`.
+  /// Whether a locality matches a pattern, comparing region, zone and subzone in order. `*` matches anything.
   private static func matches(_ pattern: String, _ locality: Locality) -> Bool {
     let parts = pattern.split(separator: "/", omittingEmptySubsequences: false)
     return zip(parts, [locality.region, locality.zone, locality.subzone]).allSatisfy { $0 == "*" || $0 == $1 }

@@ -43,7 +43,7 @@ enum MatchCompiler {
     return result
   }
 
-  /// A claim of a token, written `@request.auth.claims.a.b`, or `@request.auth.claims[a][b]` where names have dots; nil of a header.
+  /// Parses a JWT claim key, `@request.auth.claims.a.b` or `@request.auth.claims[a][b]`. Nil for an ordinary header.
   private static func claim(_ key: String) -> [String]? {
     let prefix = "@request.auth.claims"
     guard key.hasPrefix(prefix) else { return nil }
@@ -62,13 +62,13 @@ enum MatchCompiler {
   }
 }
 
-/// Header operations: lower-case names in byte order; operations on the authority are taken out.
+/// Compiles header operations, with names lower-cased and sorted. Changes to the authority are extracted separately.
 struct HeaderCompiler {
   let operations: HeaderOperations
-  /// What `set` or `add` of `host` or `:authority` asks for; `set` beats `add`.
+  /// The new authority from a `set` or `add` of `host` or `:authority`. `set` takes precedence.
   let authority: [UInt8]?
 
-  /// For destinations: the authority as a `set` of `:authority`.
+  /// The operations with the authority rewrite included as a `set` of `:authority`, for use on a route destination.
   var withAuthority: HeaderOperations {
     guard let authority else { return operations }
     var copy = operations
@@ -98,7 +98,7 @@ struct HeaderCompiler {
     fields.map { (name: $0.key.lowercased(), value: $0.value) }.sorted { ($0.name, $0.value) < ($1.name, $1.value) }
   }
 
-  /// A field and what its value is made of.
+  /// Compiles a header's name and value format.
   static func field(_ pair: (name: String, value: String)) -> HeaderOperations.Field {
     HeaderOperations.Field(name: pair.name, written: pair.value)
   }

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// A service that a client sees, with every name and address that the client may write for it.
+/// A service that is visible to a client, with all the host names and addresses by which the client can reach it.
 struct VisibleService {
   /// Index into the catalog's entries.
   let index: Int
@@ -16,13 +16,13 @@ final class MeshRouteCompiler {
   let client: ClientScope
   /// The scope of the client's Sidecar; nil: everything that is exported.
   let scope: SidecarIndex.Scope?
-  /// Rules of the mesh that this client sees.
+  /// The mesh VirtualServices that are visible to this client.
   let virtualServices: VisibleVirtualServices
   /// Routes of the Gateway API, where there are any.
   private let gatewayAPI: GatewayAPI.Topology?
   private let compiler: RouteCompiler
 
-  /// A host that is not in the registry is honoured on this port only.
+  /// The only port on which VirtualServices apply to a host that has no service.
   private static let unregisteredPort = VirtualServiceIndex.Entry.ruledPort
 
   init(_ client: ClientScope, _ sources: RouteSources, catalog: ServiceCatalog) {
@@ -50,15 +50,15 @@ final class MeshRouteCompiler {
 
   // MARK: What some rules decide
 
-  /// Hosts for which these entries, old ones or new ones, decide something for this client, those that are invalidated, and those whose
-  /// requests are led there; nil when the entries decide more than the requests of single hosts.
+  /// The hosts to recompile for this client: those that the old or new entries affect, the invalidated ones, and those that route
+  /// to them. Nil if the entries affect more than individual hosts' requests.
   func hosts(
     decidedBy entries: [VirtualServiceIndex.Entry], invalidated: Set<String>, renamed: [String: Set<UInt16>],
     _ cache: VirtualHostCache
   ) -> [RevisedHost]? {
     var found = invalidated.union(cache.hosts(dependingOn: invalidated))
     for entry in entries where entry.isForMesh {
-      // Server names are looked at on whole ports.
+      // SNI routing applies to whole ports, so it cannot be updated host by host.
       guard !entry.routesConnections else { return nil }
       for host in entry.hosts where virtualServices.admits(entry, for: host) {
         guard !host.hasPrefix("*") else { return nil }
@@ -66,13 +66,13 @@ final class MeshRouteCompiler {
       }
     }
     if virtualServices.hasWildcards {
-      // Rules for a wildcard stand by themselves only while they cover no service.
+      // A wildcard's rules get their own virtual host only while they cover no service.
       found.formUnion(renamed.keys.flatMap(HostName.wildcards).filter { virtualServices[$0] != nil })
     }
     return found.sorted().map { RevisedHost(host: $0, service: service($0).map(named), ports: renamed[$0]) }
   }
 
-  /// The service of just this host that the client sees, if any.
+  /// Returns the service with exactly this host name that is visible to the client, if any.
   private func service(_ host: String) -> Int? {
     guard let found = catalog.index(ofHost: host, seenFrom: client.namespace), catalog.entries[found].service.host == host,
       isVisible(found)
@@ -80,7 +80,7 @@ final class MeshRouteCompiler {
     return found
   }
 
-  /// Services of these hosts that the client sees, or is led to by its rules; nil: of all hosts.
+  /// Returns the services of these hosts (all if nil) that the client sees or that its VirtualServices route to.
   func services(of hosts: Set<String>?) -> [Int] {
     let seen = hosts.map { $0.compactMap(service).sorted() } ?? visible
     guard scope != nil else { return seen }
@@ -88,14 +88,13 @@ final class MeshRouteCompiler {
     return seen + routed.filter { !isVisible($0) }.sorted()
   }
 
-  /// Compiles the routes of these hosts again, within a table that stays as it is otherwise. False when that is not enough, and the
-  /// table has to be put together anew.
+  /// Recompiles these hosts' routes in place. Returns false if the table needs a full rebuild.
   func revise(_ hosts: [RevisedHost], _ table: inout RouteTable, _ cache: inout VirtualHostCache, pool: inout ClusterPool)
     -> Bool
   {
     for revised in hosts {
       var now = Dictionary(revised.service.map { compiled($0, &cache, &pool) } ?? []) { first, _ in first }
-      // Rules give a service port 80, and take it away.
+      // Always check port 80, because VirtualServices can add it to a service or remove it.
       let ports = Set(now.keys).union(revised.ports ?? []).union([Self.unregisteredPort])
       for port in ports where now[port] == nil { cache.forget(revised.host, port: port) }
       if revised.service == nil || revised.isRenamed {
@@ -120,7 +119,7 @@ final class MeshRouteCompiler {
   /// Services that are exported to the client and that its Sidecar lets it see.
   var visible: [Int] { catalog.visible(from: client.namespace).filter(isVisible) }
 
-  /// The same with their names, own services first, so that short names and shared addresses go to them.
+  /// The visible services with their names. The client's namespace goes first, to win short names and shared addresses.
   var named: [VisibleService] {
     let visible = visible
     func isOwn(_ index: Int) -> Bool { catalog.entries[index].service.namespace == client.namespace }
@@ -160,7 +159,7 @@ final class MeshRouteCompiler {
         queries: { [own] + (virtualService.map { compiler.queries($0.http, at: place) } ?? []) },
         compile: { [compiler] answers in
           let routes = virtualService.map { compiler.routes($0.http, at: place) { answers[$0] } } ?? []
-          // A rule set that says nothing about this port leaves the service as it is.
+          // If the VirtualService has no routes for this port, use the service's default route.
           return routes.isEmpty ? [compiler.defaultRoute(answers[own])] : routes
         })
       return (port.number, virtualHost)
@@ -188,7 +187,7 @@ final class MeshRouteCompiler {
     RouteCompiler.Place(client: client, gateways: [GatewayName.mesh], port: port)
   }
 
-  /// Names a client may write for a service (Istio, general rules).
+  /// Returns the domains by which a client can address a service (Istio, general rules).
   private static func domains(
     of service: Service, client: ClientScope, domain: String, _ catalog: ServiceCatalog
   ) -> [String] {
@@ -207,7 +206,7 @@ final class MeshRouteCompiler {
     return names + service.addresses.flatMap(VirtualAddress.names)
   }
 
-  /// Tells such virtual hosts from those of services, which answer with the service where their rules say nothing.
+  /// Distinguishes unregistered hosts from services, whose virtual hosts fall back to the service if no rule applies.
   private static let unregisteredScope = "unregistered"
 
   private func addUnregistered(
@@ -228,7 +227,7 @@ final class MeshRouteCompiler {
     return scope?.admits(host, namespace: entry.key.namespace, port: Self.unregisteredPort) ?? true ? entry : nil
   }
 
-  /// The virtual host of rules for a host without a service; nil when none of them is for this client.
+  /// Builds the virtual host for a VirtualService host that has no service. Nil if no rule applies to this client.
   private func unregistered(
     _ host: String, _ entry: VirtualServiceIndex.Entry, _ cache: inout VirtualHostCache, _ pool: inout ClusterPool
   ) -> CachedVirtualHost? {

@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// Facts about the mesh and about the node that compiles: what the node was started with, and what Istio's MeshConfig says.
 public struct MeshSettings: Sendable, Hashable {
-  /// What snapshots hold as it is.
+  /// The settings that are copied into snapshots unchanged.
   public var snapshot: SnapshotSettings
   public var trustDomain: String
   public var domain: String {
@@ -13,21 +13,21 @@ public struct MeshSettings: Sendable, Hashable {
   }
   public var rootNamespace = "istio-system"
   public var localAddress: String
-  /// Of the other family, on a dual-stack host.
+  /// The node's address in the other IP family, on a dual-stack host.
   public var secondAddress: String?
   public var localLocality: Locality
-  /// Ports that gateways leave alone; nil: nobody says.
+  /// The node's own ports, which gateways must not open. Nil if unknown.
   public var nodePorts: NodePorts?
-  /// Whether only the root namespace and its own can put policies on the node's gateway by a selector.
+  /// Whether only the root namespace and the gateway's own namespace may select the node's gateway in policies.
   public var isolatesTenants = false
-  /// Namespaces whose objects reach no further than `TeamReach` lets them.
+  /// The namespaces delegated to teams, whose objects' effects are restricted by `TeamScope`.
   public var teams: Set<String> = []
   public var outboundPolicy = OutboundPolicy.allowAny
-  /// Whether endpoints of the mesh are called by mTLS where nothing says how.
+  /// Whether auto mTLS is on, so that mesh endpoints are called over mutual TLS unless configured otherwise.
   public var usesAutoMTLS = true
   public var keepAlive: TCPKeepAlive?
   public var upgradesHTTP1 = false
-  /// Fills the blocks that a DestinationRule leaves out.
+  /// The mesh-wide defaults for the traffic policy sections that a DestinationRule omits.
   public var trafficPolicy: DestinationRule.Blocks?
   public var locality: DestinationRule.LocalitySetting?
   public var exportTo = ExportDefaults()
@@ -35,11 +35,11 @@ public struct MeshSettings: Sendable, Hashable {
   public var callsLocalhost = false
   /// Selects the namespaces that the mesh sees, by their labels; empty: all.
   public var discoverySelectors: [GatewayAPI.Selector] = []
-  var clusterLocalHosts: ClusterLocalHosts = .init()
+  var clusterLocalHosts = ClusterLocalHosts()
   var authorizers: [String: ExternalAuthorizer] = [:]
   var telemetry = TelemetryDefaults()
-  /// `accessLogFile` is written.
-  var hasAccessLogFile = false
+  /// The log that `accessLogFile` names.
+  var fileLog: RequestLog?
 
   public enum OutboundPolicy: String, Sendable, Hashable { case allowAny, registryOnly }
 
@@ -54,7 +54,7 @@ public struct MeshSettings: Sendable, Hashable {
 }
 
 extension MeshSettings {
-  /// These settings with what a MeshConfig says instead. The trust domain stays: identities were issued under it.
+  /// Returns these settings overridden by a MeshConfig, except the trust domain, under which identities were issued.
   func applying(_ written: MeshConfiguration?) -> MeshSettings {
     guard let written else { return self }
     var settings = self
@@ -73,24 +73,14 @@ extension MeshSettings {
     settings.clusterLocalHosts = written.clusterLocalHosts
     settings.authorizers = written.authorizers
     settings.telemetry = written.telemetry
-    settings.hasAccessLogFile = written.hasAccessLogFile
+    if written.hasAccessLogFile, let file = written.accessLog.file {
+      settings.fileLog = RequestLog(.file(file), format: written.accessLog.format)
+    }
     return settings
   }
 
-  /// What a MeshConfig asks for that a node cannot change while it runs.
-  func findings(of written: MeshConfiguration?) -> [Finding] {
-    guard let domain = written?.trustDomain, domain != trustDomain else { return [] }
-    return [
-      Finding(
-        severity: .warning, code: Finding.Code.notEnforced, object: MeshConfiguration.key.description,
-        path: .root / "data" / "mesh",
-        reason: "trustDomain \(domain) is ignored: identities are issued under \(trustDomain)",
-        hint: "set trustDomain in cluster.json before the first start, or: mesh-node site domain NAME")
-    ]
-  }
-
-  /// Nil for a namespace that is no team's.
-  func reach(of namespace: String) -> TeamReach? { TeamReach(namespace, among: teams, domain: domain) }
+  /// Returns the restrictions on a team's namespace, or nil if the namespace is not delegated to a team.
+  func reach(of namespace: String) -> TeamScope? { TeamScope(namespace, among: teams, domain: domain) }
 
   func isLocal(_ record: WorkloadRecord) -> Bool { record.node == snapshot.localNode && record.site == nil }
 
@@ -100,7 +90,7 @@ extension MeshSettings {
     return record.address.contains(":") ? "::1" : "127.0.0.1"
   }
 
-  /// Keys of client labels that decide how near an endpoint is, where the mesh says so for every service.
+  /// The client label keys in the mesh-wide `failoverPriority` setting.
   var clientLabelKeys: Set<String> { Set((locality?.failoverPriority ?? []).map { String($0.prefix { $0 != "=" }) }) }
 }
 
@@ -125,14 +115,14 @@ extension SnapshotSettings {
 }
 
 extension RetryPolicy {
-  /// `retries` as written, over a policy that says what is left out; nil leaves that one.
+  /// Applies `retries` over `base`, which supplies the omitted fields. Nil keeps `base` unchanged.
   init(_ written: VirtualService.Retries?, over base: RetryPolicy) {
     self = base
     guard let written else { return }
     attempts = max(0, written.attempts)
     perTryTimeout = written.perTryTimeout.flatMap { $0 > .zero ? $0 : nil }
     if let retryOn = written.retryOn {
-      let words = RetryWords.parse(retryOn)
+      let words = RetryOnNames.parse(retryOn)
       conditions = words.conditions
       implied = []
       statusCodes = words.statusCodes

@@ -24,11 +24,15 @@ struct NameCompiler {
       } else if names.services[id.host]?.namespace == id.namespace {
         names.services[id.host] = nil
       }
+      if id.namespace == MeshNames.service(ofHost: id.host, domain: domain)?.namespace {
+        let record = entry.flatMap { $0.service.needsPortRecord ? PortRecord(of: $0.service).name : nil }
+        if names.portRecords[id.host] != record { names.portRecords[id.host] = record }
+      }
       changedHosts.insert(id.host)
     }
     let zones: [String] = [".svc.\(domain)", ExportedService.suffix]
     for host in changedHosts {
-      let address = catalog.byHost[host] == nil && zones.contains(where: host.hasSuffix) ? allocated[host] : nil
+      let address = !catalog.isDefined(host) && zones.contains(where: host.hasSuffix) ? allocated[host] : nil
       if names.unclaimed[host] != address { names.unclaimed[host] = address }
     }
     changedServices = []
@@ -77,7 +81,7 @@ private struct InstanceCompiler: Sendable {
   let written: KubernetesService
   let members: [WorkloadStore.Entry]
 
-  /// Of a DNS name, and so of a host that gets an address.
+  /// The maximum length of a DNS name. A longer host gets no virtual IP.
   private static let hostBytesMax = 253
 
   var instances: [ServiceInstance] { (registered + configured).sorted { $0.hostname < $1.hostname } }

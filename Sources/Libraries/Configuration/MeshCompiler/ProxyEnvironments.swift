@@ -19,7 +19,7 @@ struct ProxyEnvironments: Sendable {
       let variables = variables(of: store.entries[workloads[local].workload].record, selection)
       workloads[local].telemetry?.client.tracing?.receiver?.detectResource(in: variables)
       workloads[local].telemetry?.server.tracing?.receiver?.detectResource(in: variables)
-      // A change starts the script anew.
+      // Changing the environment restarts the script.
       for index in workloads[local].filters.indices {
         if case .lua(let source) = workloads[local].filters[index].filter.code, source.contains("getenv") {
           workloads[local].filters[index].filter.environment = variables
@@ -28,7 +28,7 @@ struct ProxyEnvironments: Sendable {
     }
   }
 
-  /// The oldest ProxyConfig of the mesh, of the namespace and of the workload count, the narrower before the wider.
+  /// Merges the oldest mesh, namespace and workload ProxyConfigs. More specific ones take precedence.
   private func variables(of record: WorkloadRecord, _ selection: PolicySelection) -> [String: String] {
     let levels = [(selection.rootNamespace, false), (record.namespace, false), (record.namespace, true)]
     var variables: [String: String] = [:]

@@ -1,9 +1,9 @@
-/// A host whose places in the tables of a client are compiled again, while all others stay as they are.
+/// A host whose entries in a client's tables are recompiled incrementally.
 struct RevisedHost {
   let host: String
-  /// nil: the client sees no service of it.
+  /// The host's service, or nil if none is visible to the client.
   let service: VisibleService?
-  /// Where its names, ports or clients may differ, all ports that it has or had; else nil.
+  /// All the host's current and former ports if its names, ports or clients may have changed, and otherwise nil.
   let ports: Set<UInt16>?
 
   var isRenamed: Bool { ports != nil }

@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// Compiles the `http[]` rules that apply to one proxy and port into routes (Istio, VirtualService).
 final class RouteCompiler: Sendable {
-  /// The proxy whose table this is: static conditions are decided against it.
+  /// Describes the proxy that routes are compiled for, so that static match conditions are evaluated at compile time.
   struct Place: Sendable {
     let client: ClientScope
     /// `mesh`, or the gateways served, `namespace/name`.
@@ -53,7 +53,7 @@ final class RouteCompiler: Sendable {
       responseHeaders: HeaderCompiler.response(written.headers.response))
   }
 
-  /// Conditions on where the request enters. `gateways` replaces the object's list and switches the source conditions off.
+  /// Evaluates a match's static conditions. Its `gateways` override the VirtualService's and disable source conditions.
   private func applies(_ match: VirtualService.HTTPMatch, _ namespace: String, at place: Place) -> Bool {
     if let port = match.port, port != place.port { return false }
     if !match.gateways.isEmpty {
@@ -83,7 +83,7 @@ final class RouteCompiler: Sendable {
     return .forward(destinations)
   }
 
-  /// A destination as it is asked for; an unwritten port is the only one of the service, else the listener's.
+  /// Builds the lookup for a route's destination. The port defaults to the service's only one, or else the listener's.
   func query(_ written: VirtualService.Destination, _ namespace: String, at place: Place) -> DestinationQuery {
     DestinationQuery(
       host: HostName.resolve(written.host, namespace: namespace, domain: settings.domain), subset: written.subset,
@@ -106,7 +106,7 @@ final class RouteCompiler: Sendable {
     return policy.attempts > 0 ? policy : nil
   }
 
-  /// The route of a service that no rule claims: everything to the service.
+  /// Returns the route for a service without a VirtualService, which sends all requests to that service.
   func defaultRoute(_ target: DestinationAnswer) -> Route {
     Route(
       name: "default", origin: nil, matches: [],
@@ -115,7 +115,7 @@ final class RouteCompiler: Sendable {
 
   // MARK: Policies that need nothing but what is written
 
-  /// 0–100 with a grain of 0.0001.
+  /// Converts a percentage from 0 to 100 to parts per million.
   static func partsPerMillion(_ percentage: Double) -> UInt32 {
     UInt32(min(1_000_000, max(0, (percentage * 10_000).rounded())))
   }

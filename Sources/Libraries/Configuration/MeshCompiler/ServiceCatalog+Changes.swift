@@ -3,17 +3,17 @@ import Primitives
 import SnapshotModel
 
 extension ServiceCatalog {
-  /// A service as it is now; nil when it is gone.
+  /// A service's new catalogue entry, which is nil if the service was removed.
   typealias Update = (id: ServiceID, entry: Entry?)
 
   struct Changes {
-    /// Hosts that are other than before, and every name for them.
+    /// The changed hosts and all their aliases.
     var hosts: Set<String> = []
-    /// Those of them whose names, ports or clients may differ, each with all ports that it has or had.
+    /// The changed hosts whose names, ports or clients may differ, with all their current and former ports.
     var renamed: [String: Set<UInt16>] = [:]
-    /// Indices that have another entry, or none any more.
+    /// The indices whose entry was replaced or removed.
     var indices: Set<Int> = []
-    /// The entries that came and those that went.
+    /// The entries that were added or removed.
     var entries: [Entry] = []
   }
 
@@ -41,7 +41,7 @@ extension ServiceCatalog {
       changes.hosts.insert(id.host)
       if let old, let entry, old.isNamedAlike(entry) { continue }
       changes.renamed[id.host, default: []].formUnion(old?.service.routedPorts.map(\.number) ?? [])
-      // An alias is among the names of what it stands for.
+      // An alias is one of its target's names, so the target counts as renamed too.
       for target in both.compactMap(\.aliasTarget) where changes.renamed[target] == nil { changes.renamed[target] = [] }
     }
     for host in withAliases(withTargets(Set(changes.renamed.keys))) {
@@ -52,12 +52,12 @@ extension ServiceCatalog {
     return changes
   }
 
-  /// These hosts and all that they are aliases of.
+  /// Returns these hosts plus the targets of any that are ExternalName aliases.
   private func withTargets(_ hosts: Set<String>) -> Set<String> {
     following(hosts) { host in (byHost[host] ?? []).compactMap { entries[$0].aliasTarget } }
   }
 
-  /// These hosts and every name that stands for one of them, whoever may use it.
+  /// These hosts and all their aliases, regardless of visibility.
   func withAliases(_ hosts: Set<String>) -> Set<String> {
     following(hosts) { host in (aliases[host] ?? []).map { entries[$0].service.host } }
   }
@@ -70,7 +70,7 @@ extension ServiceCatalog {
     return found
   }
 
-  /// Hosts that these hosts and wildcards cover, and every name for them.
+  /// Returns the service hosts that match these names and wildcards, plus all their aliases.
   func hosts(coveredBy patterns: Set<String>) -> Set<String> {
     let wildcards = patterns.filter { $0.utf8.first == ASCII.asterisk }
     var found = patterns.filter { byHost[$0] != nil }

@@ -44,7 +44,7 @@ extension ServiceCatalog {
     host: String, _ entry: ServiceEntry, _ stored: StoredObject, _ settings: MeshSettings
   ) -> Entry {
     let ports = entry.ports.filter { $0.protocol != "UDP" }
-    // A block of one address is that address, as in Istio.
+    // As in Istio, treat a CIDR block that contains a single address as that address.
     let addresses = entry.addresses.map { $0.utf8.contains(ASCII.slash) ? AddressBlock($0)?.description ?? $0 : $0 }
     var service = Service(
       host: host, name: host, namespace: stored.key.namespace, origin: .serviceEntry,
@@ -67,7 +67,7 @@ extension ServiceCatalog {
       subjectAltNames: entry.subjectAltNames, distribution: TrafficDistribution(stored.object.meta.annotations, nil))
   }
 
-  /// The service that exists because workloads were registered under its name; its ports are the union of their rows'.
+  /// The service implied by the workloads registered under its name. Its ports are the union of theirs.
   static func implied(
     _ name: WorkloadStore.ServiceName, by workloads: [WorkloadStore.Entry], _ infrastructure: GatewayAPI.Infrastructure?,
     _ settings: MeshSettings
@@ -79,7 +79,7 @@ extension ServiceCatalog {
     for workload in workloads {
       for port in workload.record.ports {
         let number = port.servicePort ?? port.port
-        // Where workloads differ, the first in the order of keys says what the port speaks.
+        // If workloads disagree, the first in key order determines the port's protocol.
         if let known = ports[number], !workload.record.precedes(known.of.record) { continue }
         ports[number] = (Service.Port(number: number, name: port.name, protocol: port.protocol), workload)
       }

@@ -3,32 +3,32 @@ import Primitives
 import SnapshotModel
 
 extension ServiceCatalog {
-  /// One service. Compared by identity: an entry is made anew when what it comes from changes.
+  /// One service. Entries are compared by identity, and recreated whenever their source changes.
   final class Entry: Sendable {
     let service: Service
-    /// What the ports of `service` lead to, in the same order.
+    /// The target port for each port of `service`, in the same order.
     let targets: [IntOrString?]
     let source: Source
-    /// Namespaces that see it: names and `*`; resolved, so `.` is the own namespace's name.
+    /// The namespaces to which the service is exported, or `*`. `.` is already resolved to the service's namespace.
     let exportTo: Set<String>
-    /// The object that defines it; nil: registrations do.
+    /// The object that defines the service, or nil if it is implied by registered workloads.
     let definition: ObjectKey?
     let created: UInt64
     /// SANs for upstream TLS when a DestinationRule gives none.
     let subjectAltNames: [String]
-    /// Endpoints that other objects of the configuration put behind it.
+    /// The service's endpoints from WorkloadEntry, Endpoints and EndpointSlice objects.
     let written: [ConfiguredEndpoint]
     /// Which endpoints the service wants to be preferred.
     let distribution: TrafficDistribution?
-    /// One client always goes to one endpoint where no rule says how to choose (`sessionAffinity: ClientIP`).
+    /// Whether the Service has `sessionAffinity: ClientIP`, which applies unless a DestinationRule sets a load balancer.
     let isSticky: Bool
-    /// Servers of Istio's Gateways with one of its ports listen at the target port.
+    /// Whether an Istio Gateway server that names one of this Service's ports listens on the corresponding `targetPort`.
     let translatesGatewayPorts: Bool
-    /// Where several ServiceEntries define it: each of them, the first of all first.
+    /// If several ServiceEntries define the service, each of them in order of precedence.
     let parts: [Entry]
-    /// Of a Service with a Canary. `source` has the primary's selector.
+    /// Set for a Service with a Canary. `source` then has the primary's selector.
     let release: ServiceRelease?
-    /// Of a service that exports and imports imply.
+    /// Set for a cross-site service that exports and imports imply.
     let span: SharedServices.Span?
 
     init(
@@ -52,7 +52,7 @@ extension ServiceCatalog {
       parts = []
     }
 
-    /// The same with something else instead.
+    /// Copies an entry with some fields replaced.
     init(
       _ other: Entry, service: Service? = nil, targets: [IntOrString?]? = nil, subjectAltNames: [String]? = nil,
       written: [ConfiguredEndpoint]? = nil, parts: [Entry]? = nil
@@ -75,7 +75,7 @@ extension ServiceCatalog {
 
     var id: ServiceID { ServiceID(host: service.host, namespace: service.namespace) }
 
-    /// Whether clients see the same names and ports, whatever stands behind them.
+    /// Whether both entries present the same names and ports to clients, regardless of their endpoints.
     func isNamedAlike(_ other: Entry) -> Bool {
       aliasTarget == other.aliasTarget && created == other.created && exportTo == other.exportTo && service == other.service
     }
@@ -112,17 +112,17 @@ extension ServiceCatalog.Entry: ServiceDefinition {
     service.origin == .serviceEntry ? nil : WorkloadStore.ServiceName(namespace: service.namespace, name: service.name)
   }
 
-  /// The label by which a selector of it is indexed.
+  /// Returns the label under which a selector is indexed.
   func firstLabel(of selector: [String: String]) -> WorkloadStore.LabelValue? {
     selector.min { $0.key < $1.key }.map {
       WorkloadStore.LabelValue(namespace: service.namespace, key: $0.key, value: $0.value)
     }
   }
 
-  /// Those of its selector and of its canary's.
+  /// The labels that index the service's selector and its canary's selector.
   var indexLabels: Set<WorkloadStore.LabelValue> { Set([selector, release?.candidate ?? [:]].compactMap(firstLabel)) }
 
-  /// Names whose addresses are its endpoints, each in lower case.
+  /// The lower-case DNS names that are resolved to obtain this service's endpoints.
   var resolvedNames: Set<String> {
     if !parts.isEmpty { return parts.reduce(into: Set(names(written.map(\.address)))) { $0.formUnion($1.resolvedNames) } }
     switch source {
@@ -137,13 +137,13 @@ extension ServiceCatalog.Entry: ServiceDefinition {
 
   var selectsWorkloads: Bool { if case .workloads = source { true } else { false } }
 
-  /// Those that have to be looked up.
+  /// Returns the addresses that are DNS names and need resolving.
   private func names(_ addresses: [String]) -> [String] {
     if case .entry(let entry) = source, entry.resolution != .dns { return [] }
     return addresses.map { $0.lowercased() }.filter { NameForm.isHost($0) && !AddressForm.isAddress($0) }
   }
 
-  /// Addresses of endpoints that mutual TLS is written for.
+  /// The addresses of endpoints that are configured for mutual TLS.
   var memberAddresses: Set<String> {
     var found = written.filter { EntryTLSMode($0.labels, serviceAccount: $0.serviceAccount) != .plain }.map(\.address)
     for case .entry(let entry) in parts.isEmpty ? [source] : parts.map(\.source) {

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Names a service in every revision.
+/// A service's identity, which is stable across configuration revisions.
 struct ServiceID: Hashable, Comparable {
   let host: String
   let namespace: String
@@ -15,30 +15,30 @@ struct ServiceID: Hashable, Comparable {
 
 /// Every service of the mesh with what stands behind it, from Services, ServiceEntries and registrations (Istio, protocol selection).
 struct ServiceCatalog {
-  /// One for each host and namespace, in no order: the last one takes the index of one that goes.
+  /// One entry per host and namespace, unordered. Removing an entry moves the last one into its index.
   private(set) var entries: [Entry] = []
-  /// Their services, as snapshots have them.
+  /// The `Service` of each entry, in the form that snapshots store.
   private(set) var services = ChunkedArray<Service>()
-  /// In the order of namespaces.
+  /// The entry indices for each host, sorted by namespace.
   private(set) var byHost: [String: [Int]] = [:]
   private var byName: [WorkloadStore.ServiceName: [Int]] = [:]
   /// By the first label of the selector.
   private var bySelector: [WorkloadStore.LabelValue: [Int]] = [:]
-  /// Services whose endpoints are the addresses of a name, unless they are aliases of a service.
+  /// The services whose endpoints come from DNS, keyed by the name to resolve. Aliases of mesh services are excluded.
   private(set) var byResolvedName: [String: [ServiceID]] = [:]
-  /// Services with written endpoints that may be workloads of the mesh, by address.
+  /// The services with manually configured endpoints that may be mesh workloads, keyed by endpoint address.
   private(set) var byMemberAddress: [String: [ServiceID]] = [:]
-  /// Services that are another name for a host, whether that has a service or not.
+  /// The ExternalName services, keyed by their target host, which need not be a mesh service.
   private(set) var aliases: [String: [Int]] = [:]
   /// Services that are headless or have no address.
   private(set) var addressless: Set<Int> = []
-  /// By where they lead.
+  /// The routes to manually configured endpoints, keyed by their target.
   private(set) var writtenRoutes: [WrittenRoute.Target: [WrittenRoute]] = [:]
   let teams: Set<String>
 
   init(teams: Set<String> = []) { self.teams = teams }
 
-  /// Puts an entry in the place of the one of its id, or after all others. Returns its index.
+  /// Replaces the entry with the same id, or appends it. Returns its index.
   mutating func put(_ entry: Entry) -> Int {
     guard let index = index(of: entry.id) else {
       entries.append(entry)
@@ -93,7 +93,7 @@ struct ServiceCatalog {
   /// By host, then namespace.
   func sorted(_ indices: some Sequence<Int>) -> [Int] { indices.sorted { entries[$0].service.precedes(entries[$1].service) } }
 
-  /// Services that may have the endpoints of a group.
+  /// Returns the services that may use this group of configured endpoints, matched by Service name or selector label.
   func services(for group: ConfiguredEndpoints.Group) -> [Int] {
     switch group {
     case .service(let name): byName[name] ?? []
@@ -121,7 +121,7 @@ struct ServiceCatalog {
     }
   }
 
-  /// Services that a workload stands behind, in their order.
+  /// Returns the services of which the workload is an endpoint.
   func services(of record: WorkloadRecord) -> [Int] {
     var found: Set<Int> = []
     for name in record.serviceNames {
@@ -144,18 +144,18 @@ struct ServiceCatalog {
 
   /// One service for each host that a client in `namespace` sees, in the order of hosts.
   func visible(from namespace: String) -> [Int] {
-    // What an alias stands for is met under its own name.
+    // Skip aliases, because their targets are listed under their own names.
     sorted(entries.indices.filter { index(ofHost: entries[$0].service.host, seenFrom: namespace) == $0 })
   }
 
-  /// The entry of a service of just this host and namespace.
+  /// Returns the index of the service with exactly this host and namespace.
   func index(of id: ServiceID) -> Int? { byHost[id.host]?.first { entries[$0].service.namespace == id.namespace } }
 
   private func isVisible(_ index: Int, from namespace: String) -> Bool { Visibility.allows(entries[index].exportTo, namespace) }
 }
 
 extension Dictionary {
-  /// Takes an element out of the list of a key, and the key with its last element.
+  /// Removes an item from a key's list, and removes the key once its list is empty.
   mutating func remove<Item: Equatable>(_ item: Item, at key: Key) where Value == [Item] {
     self[key]?.removeAll { $0 == item }
     if self[key]?.isEmpty == true { self[key] = nil }

@@ -2,8 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Every definition of a service in the configuration and the registry, made once, and what they come to: one entry for each host
-/// of a namespace.
+/// Caches all service definitions from the configuration and registry, and merges them into one entry per host and namespace.
 ///
 /// Entries are compared by identity, so each stays the same one as long as all that it comes from does.
 struct ServiceDefinitions {
@@ -12,27 +11,30 @@ struct ServiceDefinitions {
 
   /// Virtual addresses that were allocated, by host.
   private(set) var allocated: [String: String] = [:]
-  /// By the keys of their Services.
+  /// The canary releases, keyed by Service.
   var releases: [ObjectKey: ServiceRelease] = [:]
   /// All definitions of each service.
   private var byID: [ServiceID: [Entry]] = [:]
   private var byObject: [ObjectKey: [ServiceID]] = [:]
   private var implied: [WorkloadStore.ServiceName: Entry] = [:]
+  private var remembered: RememberedServices
   private var written = ConfiguredEndpoints()
-  /// Entries that several definitions were joined to.
+  /// The merged entries of services that have several definitions.
   private var joined: [ServiceID: Entry] = [:]
-  /// Entries that other objects put endpoints behind, and what they are without.
+  /// Entries that get endpoints from other objects, both without and with those endpoints.
   private var extended: [ServiceID: (bare: Entry, entry: Entry)] = [:]
   /// Definitions that have no effect.
   private var ignored: [ServiceID: [Finding]] = [:]
-  /// Services that may be other than the catalog has them.
+  /// Services whose catalog entries may be out of date.
   private var stale: Set<ServiceID> = []
+
+  init(domain: String) { remembered = RememberedServices(domain: domain) }
 
   var findings: [Finding] { ignored.sorted { $0.key < $1.key }.flatMap(\.value) }
 
   var hasChanges: Bool { !stale.isEmpty }
 
-  /// Takes the workloads that are registered under a name.
+  /// Sets the service entry implied by the workloads that are registered under this name.
   mutating func imply(_ name: WorkloadStore.ServiceName, as entry: Entry?) {
     let old = implied[name]
     let isAlike =
@@ -42,14 +44,14 @@ struct ServiceDefinitions {
     replace(old.map { [$0.id] } ?? [], of: nil, with: entry.map { [$0] } ?? [])
   }
 
-  /// Takes what exports and imports imply for a host.
+  /// Sets the entry that exports and imports imply for a host.
   mutating func derive(_ id: ServiceID, as entry: Entry?) {
     guard entry != nil || byID[id]?.contains(where: { $0.span != nil }) == true else { return }
     byID[id] = (byID[id] ?? []).filter { $0.span == nil } + [entry].compactMap(\.self)
     stale.insert(id)
   }
 
-  /// Takes changed objects.
+  /// Updates the definitions for changed configuration objects.
   mutating func update(_ keys: Set<ObjectKey>, _ objects: ConfigStore, _ catalog: ServiceCatalog, _ settings: MeshSettings) {
     written.teams = settings.teams
     var groups: Set<ConfiguredEndpoints.Group> = []
@@ -57,13 +59,24 @@ struct ServiceDefinitions {
       groups.formUnion(written.update(key, to: objects[key]))
       let made = objects[key].map { ServiceCatalog.entries(of: $0.stored, settings, release: releases[key]) } ?? []
       replace(byObject[key] ?? [], of: key, with: made)
+      for (ids, change) in [(byObject[key] ?? [], -1), (made.map(\.id), 1)] {
+        for case let own? in ids.map({ remembered.id(of: $0.host) }) {
+          remembered.count(change, definitionsOf: own.host)
+          stale.insert(own)
+        }
+      }
       byObject[key] = made.isEmpty ? nil : made.map(\.id)
     }
     stale.formUnion(groups.flatMap(catalog.services(for:)).map { catalog.entries[$0].id })
   }
 
-  /// Takes virtual addresses by host. A service that loses its address waits for a new one.
+  /// Applies allocated and freed virtual IPs, by host. A service that loses its address waits for a new one.
   mutating func use(allocated more: [String: String], freed: [String], _ catalog: ServiceCatalog) {
+    for name in freed + more.keys {
+      remembered.set(name, isAllocated: more[name] != nil)
+      // A service retained after losing its last workload matters only while nothing else defines it.
+      if let id = remembered.id(of: name), byID[id] == nil { stale.insert(id) }
+    }
     for host in freed {
       guard let address = allocated.removeValue(forKey: host) else { continue }
       for id in (catalog.byHost[host] ?? []).map({ catalog.entries[$0].id }) {
@@ -75,6 +88,14 @@ struct ServiceDefinitions {
       stale.formUnion((catalog.byHost[host] ?? []).map { catalog.entries[$0].id })
     }
   }
+
+  mutating func use(discovered: DiscoveredNamespaces) {
+    remembered.discovered = discovered
+    stale.formUnion(allocated.keys.compactMap(remembered.id).filter { byID[$0] == nil })
+  }
+
+  /// Returns the entry without endpoints that remains after a service has lost its last workload.
+  func absent(_ id: ServiceID) -> Entry? { allocated[id.host].flatMap { remembered.entry(id, at: $0) } }
 
   /// - Parameter definition: nil for what registrations imply.
   private mutating func replace(_ old: [ServiceID], of definition: ObjectKey?, with new: [Entry]) {
@@ -90,7 +111,7 @@ struct ServiceDefinitions {
       let all = (byID[id] ?? []).map { $0.withAddress(allocated[id.host]) }
       byID[id] = all.isEmpty ? nil : all
       let known = extended.removeValue(forKey: id)
-      return (id, join(all, as: id).map { extend($0, after: known) })
+      return (id, join(all, as: id).map { extend($0, after: known) } ?? absent(id))
     }
   }
 
@@ -118,7 +139,7 @@ struct ServiceDefinitions {
 }
 
 extension ServiceCatalog.Entry {
-  /// A Service replaces the ports that its workloads declare. It keeps what their nodes know besides.
+  /// A Service overrides the ports that its workloads declare, but keeps the other facts from their registrations.
   fileprivate func taking(fromRegistrations implied: ServiceCatalog.Entry?) -> ServiceCatalog.Entry {
     guard let implied = implied?.service, implied.hasOtherPorts || implied.isInReplacement, selectsWorkloads else {
       return self
@@ -139,7 +160,7 @@ extension ServiceCatalog.Entry {
       hint: isEntry ? "write the same in both, and they are joined" : nil, hosts: [service.host])
   }
 
-  /// The ports and endpoints of all parts. Of a port that several have, the first says what it speaks.
+  /// Merges the ports and endpoints of all parts. The first part with a port determines its protocol.
   fileprivate convenience init(joining parts: [ServiceCatalog.Entry]) {
     var service = parts[0].service
     var targets = parts[0].targets

@@ -2,15 +2,15 @@ import MeshObjects
 
 /// Which services each client workload sees (Istio, Sidecar).
 struct SidecarIndex: Sendable {
-  /// What one Sidecar lets one client see.
+  /// The hosts that a Sidecar resource makes visible to one client.
   struct Scope: Sendable {
     let sidecar: Sidecar
     private let clientNamespace: String
-    /// The hosts of each `egress`; of one alone, for the table of its own listener.
+    /// The hosts of every `egress` entry, or of only one when compiling that entry's own listener.
     private let hosts: [[Sidecar.Host]]
-    /// Those of an `egress` with a port, which are all that the port carries.
+    /// The hosts of `egress` entries that have a port. Only those hosts are reachable on that port.
     private var byPort: [UInt16: [[Sidecar.Host]]] = [:]
-    /// What all other ports carry.
+    /// The hosts that are reachable on all other ports.
     private var others: [[Sidecar.Host]] = []
 
     fileprivate init(_ sidecar: Sidecar, clientNamespace: String, egress: Int?) {
@@ -32,14 +32,14 @@ struct SidecarIndex: Sendable {
       hosts.isEmpty || hosts.contains { admits($0, host, namespace) }
     }
 
-    /// Whether the routes for a host are imported. Those for a wildcard are as soon as one of its hosts is.
+    /// Whether the Sidecar imports a host's routes. A wildcard's routes are imported if any host under it is.
     func importsRoutes(for host: String, namespace: String) -> Bool {
       admits(host, namespace: namespace)
         || host.hasPrefix("*")
           && hosts.contains { list in list.contains { HostName.covers(host, $0.name) && admits(list, $0.name, namespace) } }
     }
 
-    /// Whether it is on a port.
+    /// Whether the host is visible on this port.
     func admits(_ host: String, namespace: String, port: UInt16) -> Bool {
       hosts.isEmpty || (byPort[port] ?? others).contains { admits($0, host, namespace) }
     }
@@ -71,15 +71,15 @@ struct SidecarIndex: Sendable {
   }
 
   var isEmpty: Bool { items.isEmpty }
-  /// Keys of the labels that tell clients apart.
+  /// The label keys that any Sidecar's workload selector uses.
   var clientLabelKeys: Set<String> { Set(items.flatMap { ($0.sidecar.workloadSelector ?? [:]).keys }) }
 
-  /// The one whose selector matches, else the namespace's, else the mesh's; nil: everything exported is visible.
+  /// Returns the scope of the client's Sidecar: by selector, else the namespace's, else the mesh's. Nil means unrestricted.
   func scope(of client: ClientScope) -> Scope? {
     chosen(for: client).map { Scope($0.sidecar, clientNamespace: client.namespace, egress: client.egress) }
   }
 
-  /// Whether a client has the same Sidecar, or none, in both.
+  /// Whether both indexes select the same Sidecar, or none, for this client.
   func agrees(with other: SidecarIndex, on client: ClientScope) -> Bool {
     chosen(for: client)?.version == other.chosen(for: client)?.version
   }

@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// Changes of the configuration.
 extension SnapshotCompiler {
-  /// Takes an object, new or changed.
+  /// Adds or updates a configuration object.
   public mutating func put(_ object: StoredObject) {
     if object.key.kind == .namespace, discovery.namespaces.use(object.object.meta.labels, of: object.key.name) {
       applyDiscovery(to: object.key.name)
@@ -23,7 +23,7 @@ extension SnapshotCompiler {
     if discovery.forget(key) == nil { drop(key) }
   }
 
-  /// Takes the one setting of the cluster file that changes under a running node.
+  /// Updates tenant isolation, the only cluster file setting that can change while the node runs.
   public mutating func use(isolatesTenants: Bool) {
     guard base.isolatesTenants != isolatesTenants else { return }
     base.isolatesTenants = isolatesTenants
@@ -58,7 +58,7 @@ extension SnapshotCompiler {
     if key == MeshConfiguration.key { adoptConfiguration() }
   }
 
-  /// Objects that were stored by a version without the budget, or come back by a rollback, have passed no check.
+  /// Enforces the budget here too, because objects from older versions or from a rollback were never checked against it.
   mutating func applyBudget() {
     for key in objects.applyBudget() {
       markChanged(key)
@@ -66,8 +66,9 @@ extension SnapshotCompiler {
     }
   }
 
-  /// Leaves out what is not discovered any more, and takes what is now: in one namespace, or in all.
+  /// Drops objects that are no longer discovered, and adds newly discovered ones, in one namespace or in all.
   private mutating func applyDiscovery(to namespace: String? = nil) {
+    definitions.use(discovered: discovery.namespaces)
     let excluded = objects.keys.filter { key in
       (namespace ?? key.namespace) == key.namespace && !discovery.namespaces.contains(key) && !madeOfIngresses.contains(key)
     }
@@ -91,10 +92,11 @@ extension SnapshotCompiler {
     }
   }
 
-  /// The mesh's own settings are part of everything, so all that was compiled under others is left behind.
+  /// The mesh settings affect everything, so changing them discards all compiled state.
   private mutating func adoptConfiguration() {
     let configuration = MeshConfiguration.of(objects[MeshConfiguration.key]?.stored.object)
-    if base.applying(configuration) == settings, base.findings(of: configuration) == settingsFindings { return }
+    defer { settingsFindings = configuration?.findings(underTrustDomain: base.trustDomain) ?? [] }
+    if base.applying(configuration) == settings { return }
     var fresh = SnapshotCompiler(base, under: configuration, id: id)
     fresh.objects = objects
     fresh.logins.stored = logins.stored
@@ -105,7 +107,7 @@ extension SnapshotCompiler {
     fresh.changedDefinitions = Set(objects.keys.filter { ServiceDefinitions.kinds.contains($0.kind) })
     fresh.changedPolicies = Set(
       objects.keys.filter { [.peerAuthentication, .authorizationPolicy, .requestAuthentication].contains($0.kind) })
-    // What follows is no sequence to what went before.
+    // Skip a number, so that the next snapshot is not treated as an increment of the previous one.
     fresh.number = number + 1
     fresh.pool.workloads = pool.workloads
     fresh.pool.workloads.use(fresh.settings)
@@ -119,10 +121,10 @@ extension SnapshotCompiler {
     fresh.discovery.namespaces.selectors = fresh.settings.discoverySelectors
     let selectsAnew = fresh.discovery.namespaces.selectors != discovery.namespaces.selectors
     self = fresh
-    if selectsAnew { applyDiscovery() }
+    if selectsAnew { applyDiscovery() } else { definitions.use(discovered: discovery.namespaces) }
   }
 
-  /// Makes these all the objects there are.
+  /// Replaces all objects.
   public mutating func replace(objects new: [StoredObject]) {
     let keys = Set(new.map(\.key))
     let known = objects.keys.filter { !madeOfIngresses.contains($0) } + discovery.objects.keys
@@ -130,7 +132,7 @@ extension SnapshotCompiler {
     for object in DiscoveryFilter.ordered(new) { put(object) }
   }
 
-  /// Ingresses are followed in the words of Istio's objects; a Service says which numbers its ports' names have.
+  /// Marks the translation of Ingresses into Istio objects as stale. Services matter because they resolve named ports.
   private mutating func markIngresses(_ key: ObjectKey) {
     let isRelevant = key.kind == .ingress || key.kind == .ingressClass || key.kind == .service || key == AdoptedClasses.key
     if isRelevant && (key.kind == .ingress || objects.kinds.contains(.ingress)) { ingressesAreStale = true }
@@ -166,15 +168,15 @@ extension SnapshotCompiler {
     case .securityPolicy: break
     case .telemetry: changed.insert(.telemetry)
     case .envoyFilter, .proxyConfig, .wasmPlugin, .trafficExtension: changed.insert(.policies)
-    case .gatewayClass, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute,
-      .referenceGrant, .backendTLSPolicy, .namespace:
+    case .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute: changedRoutes.insert(key)
+    case .gatewayClass, .kubernetesGateway, .listenerSet, .referenceGrant, .backendTLSPolicy, .namespace:
       changed.insert(.gatewayAPI)
     case .ipAddressPool, .l2Advertisement: changed.insert(.gatewayAPI)
     case .configMap: changed.formUnion(key == GatewayScope.key ? [.gateways] : [.gatewayAPI, .policies])
     case .issuer, .clusterIssuer, .certificate: break
-    // Ingresses are compiled as the objects that they are made into.
+    // Ingresses are compiled through the Istio objects into which they are translated.
     case .workloadGroup, .serviceAccount, .ingress, .ingressClass: break
-    // The record of its release is compiled.
+    // A Canary is compiled through its release record instead.
     case .canary: break
     }
   }

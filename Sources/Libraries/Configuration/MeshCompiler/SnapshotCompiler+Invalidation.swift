@@ -3,7 +3,7 @@ import SnapshotModel
 
 /// What a change invalidates.
 extension SnapshotCompiler {
-  /// Services that registrations imply, where those have changed.
+  /// Updates the services implied by workload registrations that have changed.
   mutating func updateImplied() {
     if changed.contains(.gateways) { changedServiceNames.insert(DefaultGatewayService.name) }
     if changed.contains(.gatewayAPI) { changedServiceNames.formUnion(gatewayServiceNames) }
@@ -30,17 +30,18 @@ extension SnapshotCompiler {
     return GatewayAPI.Placement(gateway, key, of: object) { objects[$0]?.stored.object }.infrastructure
   }
 
-  /// Takes changed objects other than VirtualServices. Returns what is compiled from them.
+  /// Applies changed objects other than VirtualServices, and returns what they invalidate.
   mutating func updateSources() -> Invalidation {
     defer {
       changed = []
       changedDestinationRules = []
+      changedRoutes = []
     }
     var invalidation = Invalidation.nothing
     let patterns = changedDestinationRules.isEmpty ? [] : pool.update(destinationRules: changedDestinationRules, objects)
     let services =
       definitions.hasChanges || sharedServices.hasChanges || !changedDefinitions.isEmpty ? updateCatalog(&invalidation) : []
-    // Rules may be for services that come with them.
+    // Match against the updated catalog, because a rule may arrive together with its service.
     if !patterns.isEmpty { invalidation.add(hosts: pool.catalog.hosts(coveredBy: patterns)) }
     if changed.contains(.sidecars) { updateSidecars(&invalidation) }
     if changed.contains(.policies) {
@@ -69,10 +70,21 @@ extension SnapshotCompiler {
       pool.use(credentials: ClientCredentials(objects.oldestFirst(.secret).map(\.stored)))
       invalidation.add(hosts: pool.catalog.hosts(coveredBy: pool.destinationRules.hostsWithCredentials))
     }
-    return changed.subtracting([.policies, .telemetry]).isEmpty || !updateGatewayAPI() ? invalidation : .all
+    let areRoutesAlone = changed.subtracting([.policies, .telemetry]).isEmpty
+    if areRoutesAlone, changedRoutes.isEmpty { return invalidation }
+    let wereOfGateways = changedRoutesAreOfGateways
+    guard updateGatewayAPI() else { return invalidation }
+    invalidation.gateways = true
+    return areRoutesAlone && wereOfGateways && changedRoutesAreOfGateways ? invalidation : .all
   }
 
-  /// A service that a Sidecar hides has clusters only while some rule leads there.
+  /// Whether the changed routes affect only gateways, and no mesh route table.
+  private var changedRoutesAreOfGateways: Bool {
+    guard let gatewayAPI else { return false }
+    return !gatewayAPI.meshAttachments.values.joined().contains { changedRoutes.contains(gatewayAPI.routes[$0.route].key) }
+  }
+
+  /// Invalidates destinations that a Sidecar hides, since they have clusters only while a VirtualService routes to them.
   func invalidateHiddenDestinations(of edited: [VirtualServiceIndex.Entry], _ invalidation: inout Invalidation) {
     guard !sidecars.isEmpty, !edited.isEmpty else { return }
     let scoped = routes.clients.compactMap { client in sidecars.scope(of: client).map { (client.namespace, $0) } }
@@ -87,7 +99,7 @@ extension SnapshotCompiler {
     invalidation.add(hosts: pool.catalog.withAliases(hidden))
   }
 
-  /// A Sidecar concerns the workloads that it is for, and of their hosts those that it shows or hides.
+  /// A changed Sidecar invalidates, for the workloads that it selects, the hosts that become visible or hidden.
   private mutating func updateSidecars(_ invalidation: inout Invalidation) {
     let other = SidecarIndex(objects.oldestFirst(.sidecar), rootNamespace: settings.rootNamespace, teams: settings.teams)
     for client in routes.clients where !other.agrees(with: sidecars, on: client) {
@@ -107,12 +119,13 @@ extension SnapshotCompiler {
     pool.use(sidecars: other)
   }
 
-  /// False while there are no objects of the Gateway API. Their routes have no dependencies of their own, so that any change may
-  /// concern them.
+  /// Rebuilds the Gateway API topology, or returns false if that API is unused. Its routes do not track their dependencies, so
+  /// any change may affect them.
   private mutating func updateGatewayAPI() -> Bool {
     let isUsed = objects.kinds.contains { $0.group == GatewayAPI.group }
     if !isUsed && gatewayAPI == nil { return false }
-    let relevant = objects.oldestFirst(objects.kinds.subtracting([.virtualService, .destinationRule])).map(\.stored)
+    let unread: [ObjectKind] = [.virtualService, .destinationRule, .authorizationPolicy, .securityPolicy, .envoyFilter]
+    let relevant = objects.oldestFirst(objects.kinds.subtracting(unread)).map(\.stored)
     gatewayAPI =
       isUsed
       ? GatewayAPI.Topology(objects: relevant, services: pool.catalog.services, domain: settings.domain, teams: settings.teams)
@@ -129,7 +142,7 @@ extension SnapshotCompiler {
     for (key, placement) in gatewayAPI?.placements ?? [:] {
       let isRemembered = placement.ownHosts(domain: settings.domain).contains {
         definitions.allocated[$0] != nil && definitions.allocated[MeshNames.gatewayMark + $0] != nil
-          && pool.catalog.byHost[$0] == nil
+          && !pool.catalog.isDefined($0)
       }
       let labelled = pool.workloads.indices(in: key.namespace, selector: [GatewayLabels.gatewayName: key.name])
       let isRunning = labelled.contains {
@@ -141,7 +154,7 @@ extension SnapshotCompiler {
     return found != owningGateways
   }
 
-  /// Returns the indices of the catalog that have another entry, or none any more.
+  /// Returns the catalog indices whose entry was replaced or removed.
   private mutating func updateCatalog(_ invalidation: inout Invalidation) -> Set<Int> {
     definitions.update(changedDefinitions, objects, pool.catalog, settings)
     changedDefinitions = []
@@ -154,7 +167,7 @@ extension SnapshotCompiler {
     dns.changedServices.formUnion(changes.entries.map(\.id))
     invalidation.add(hosts: changes.hosts)
     invalidation.renamed = changes.renamed
-    // The Service of a gateway says which ports it opens.
+    // A gateway's Service determines the ports that it opens, so a changed Service may affect gateways.
     let gateways = pool.workloads.local.values.map { pool.workloads.entries[$0].record }.filter(\.isGateway)
     if gateways.contains(where: { gateway in changes.entries.contains { EndpointCompiler.selects($0, gateway) } }) {
       invalidation.gateways = true

@@ -2,9 +2,9 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Changes of the registry, and addresses that others look up or allocate.
+/// Applies registry changes, DNS results and virtual IP allocations.
 extension SnapshotCompiler {
-  /// Takes a workload, new or changed.
+  /// Adds or updates a workload.
   public mutating func put(_ workload: WorkloadRecord) { put(workload, key: workload.key) }
 
   mutating func put(_ workload: WorkloadRecord, key: String) {
@@ -21,7 +21,7 @@ extension SnapshotCompiler {
     guard let earlier = pool.workloads.put(workload, key: key) else { return }
     for record in earlier { markServices(of: record) }
     markServices(of: workload)
-    // Most changes are of health alone, which no service selects by.
+    // Most updates change only the workload's health, which does not affect which services select it.
     var old = earlier.first
     old?.health = workload.health
     if !pool.catalog.entries.isEmpty, old != workload { fronts.invalidate(workload: key) }
@@ -38,9 +38,9 @@ extension SnapshotCompiler {
     for record in earlier { markServices(of: record) }
   }
 
-  /// Makes these all the workloads of this site.
+  /// Replaces all workloads of this site.
   public mutating func replace(workloads new: [WorkloadRecord]) {
-    // Each key is written once: it is what takes the time.
+    // Build each key only once, because that is the expensive part.
     let keys = new.map(\.key)
     let known =
       pool.workloads.entries.filter { $0.record.site == nil }.map(\.record.key) + pool.workloads.refused.keys.sorted()
@@ -52,7 +52,7 @@ extension SnapshotCompiler {
     for index in keys.indices.sorted(by: { keys[$0] < keys[$1] }) { put(new[index], key: keys[index]) }
   }
 
-  /// By team.
+  /// The quota multiplier of each team's namespace.
   public var quotaFactors: [String: Int] {
     Dictionary(
       uniqueKeysWithValues: settings.teams.map {
@@ -60,26 +60,28 @@ extension SnapshotCompiler {
       })
   }
 
-  /// Names outside the mesh whose addresses are endpoints of what is compiled.
+  /// The external DNS names that must be resolved to supply cluster endpoints.
   public var namesToResolve: [String] { pool.namesToResolve }
 
-  /// Those of the whole mesh, as compiled last: their keys are wanted before a workload that they are for is here.
+  /// The JWT rules of the whole mesh from the last compilation, so that their keys are fetched before a workload needs them.
   public var tokenRules: [TokenRule] { access.tokenRules }
 
-  /// The services of the mesh that publish the keys of those rules.
+  /// The mesh services that serve the JWKS for `tokenRules`.
   public var keyServers: [TokenRule.KeySource: [KeyServer]] { keys.servers }
 
-  /// Takes the `jwks_uri` that issuers in the mesh have named.
+  /// Sets the `jwks_uri` values discovered from issuers that run in the mesh.
   public mutating func use(keyLocations: [TokenRule.KeySource: HTTPURL]) { keys.locations = keyLocations }
 
-  /// Takes the addresses of such names. One that is not known stands for itself: whoever connects looks it up.
+  /// Sets the DNS results for `namesToResolve`. An unresolved name stays a name, and is resolved when connecting.
   public mutating func use(names: [String: [String]]) { changedServices.formUnion(pool.use(names: names)) }
 
-  /// Takes virtual addresses that were allocated since the last call, by host, and hosts that have lost theirs.
+  /// Applies the virtual IPs that were allocated or freed since the last call, by host.
   public mutating func use(allocated: [String: String], freed: [String] = []) {
     definitions.use(allocated: allocated, freed: freed, pool.catalog)
     dns.changedHosts.formUnion(Array(allocated.keys) + freed)
-    for host in Array(allocated.keys) + freed { sharedServices.invalidate(host: host, domain: settings.domain) }
+    for name in Array(allocated.keys) + freed {
+      sharedServices.invalidate(host: PortRecord(name: name)?.host ?? name, domain: settings.domain)
+    }
   }
 
   mutating func markServices(of record: WorkloadRecord) {

@@ -8,7 +8,7 @@ extension SnapshotCompiler {
     if exchange(&sharedServices.ownSite, with: site) != site { sharedServices.invalidateAll() }
   }
 
-  /// Makes these all the imports there are.
+  /// Replaces all imported services.
   ///
   /// - Parameter imports: in the order of the sites' names.
   public mutating func use(imports: [ImportedService]) {
@@ -24,7 +24,7 @@ extension SnapshotCompiler {
     }
   }
 
-  /// As compiled last. An export without a service has no ports.
+  /// The exported services from the last compilation. An export without a service has no ports.
   public var exports: [ExportedService] {
     sharedServices.exported.map { name in
       var exported = ExportedService(namespace: name.namespace, name: name.name, ports: [], workloads: [])
@@ -38,7 +38,7 @@ extension SnapshotCompiler {
     }.sorted { ($0.namespace, $0.name) < ($1.namespace, $1.name) }
   }
 
-  /// The same in the order in which they get room. It follows from the objects alone, so it outlasts a reload.
+  /// The exports in the order in which they get quota. The order depends only on the objects, so it survives a reload.
   public var exportsInTurn: [ExportedService] {
     let aged: [(created: UInt64, service: ExportedService)] = exports.map {
       (objects[ObjectKey(kind: .serviceExport, namespace: $0.namespace, name: $0.name)]?.stored.created ?? .max, $0)
@@ -50,7 +50,7 @@ extension SnapshotCompiler {
 }
 
 extension ExportedService {
-  /// A site has about 1 KiB for each of its exports, so a larger one takes the room of several.
+  /// The quota slots that this export takes. Each slot is about 1 KiB, so a larger export takes several.
   fileprivate var places: Int {
     var bytes: Int = id.utf8.count + ports.reduce(0) { $0 + 12 + $1.name.utf8.count }
     for workload in workloads {
@@ -63,7 +63,7 @@ extension ExportedService {
 }
 
 extension WorkloadRecord {
-  /// Nil without a port behind its node's mesh port, where alone callers of other sites are admitted.
+  /// Returns nil unless a port is reachable through the node's mesh port, the only one that admits other sites.
   fileprivate func exported(behind entry: ServiceCatalog.Entry) -> ExportedService.Workload? {
     let numbers: [UInt16] = entry.service.ports.indices.map { index in
       let port: Port? = EndpointCompiler.target(of: entry, port: index, in: self).map { ports[$0] }
@@ -71,7 +71,8 @@ extension WorkloadRecord {
     }
     guard !isGateway, numbers.contains(where: { $0 != 0 }) else { return nil }
     return ExportedService.Workload(
-      name: name, node: node, serviceAccount: serviceAccount, labels: labels, locality: locality.description, weight: weight,
+      name: name, node: node, serviceAccount: serviceAccount, labels: exportedLabels, locality: locality.description,
+      weight: weight,
       health: health(inService: entry.service.name), ports: numbers)
   }
 }
@@ -87,9 +88,24 @@ extension ImportedService {
         serviceAccount: workload.serviceAccount, labels: workload.labels, address: "\(workload.node).\(site.name)",
         meshAddress: SiteRoute.dummyAddress, meshPort: 0, ports: ports, locality: Locality(parsing: workload.locality),
         weight: workload.weight, health: workload.health == .healthy && !site.isReachable ? .unreachable : workload.health)
+      record.labels.merge(record.derivedLabels) { own, _ in own }
       record.labels[RemoteSite.label] = site.name.string
       record.site = site
       return record
     }
+  }
+}
+
+extension WorkloadRecord {
+  fileprivate var derivedLabels: [String: String] {
+    let keys = [CanonicalLabels.nameKey, CanonicalLabels.revisionKey]
+    let canonical = CanonicalLabels(of: name, labels.filter { !keys.contains($0.key) })
+    return Dictionary(uniqueKeysWithValues: zip(keys, [canonical.name, canonical.revision]))
+  }
+
+  /// The labels to export. Those that the other site can derive are omitted, as they would count against its label limit.
+  fileprivate var exportedLabels: [String: String] {
+    let derived = derivedLabels
+    return labels.filter { derived[$0.key] != $0.value }
   }
 }

@@ -3,8 +3,8 @@ import Primitives
 import SnapshotModel
 
 extension MeshSnapshot {
-  /// Compiles the configuration and the registry as this node sees them, from nothing. Equal inputs give snapshots that
-  /// decide alike on every node.
+  /// Compiles this node's view of the configuration and the registry from scratch. Equal inputs yield snapshots that behave the
+  /// same on every node.
   ///
   /// The findings say what in the state has no effect: shadowed hosts, conflicting ports, destinations that do not exist.
   public static func compile(
@@ -17,44 +17,46 @@ extension MeshSnapshot {
   }
 }
 
-/// Compiles one snapshot after another: what a change does not touch is taken over from the last one.
+/// Compiles snapshots incrementally, reusing whatever a change does not affect.
 ///
 /// Give it the changes, then ask for a snapshot. A compiler that was given the same state in other steps makes snapshots that
 /// decide alike; only the order of clusters and workloads may differ.
 public struct SnapshotCompiler: Sendable {
-  /// What the node was started with, and with it what the mesh's own configuration says.
+  /// `base` holds the node's start-up settings, and `settings` adds the MeshConfig to them.
   @Shared var base: MeshSettings
   @Shared var settings: MeshSettings
-  let settingsFindings: [Finding]
+  var settingsFindings: [Finding] = []
   let id: UInt64
   var number: UInt64 = 0
 
   var objects: ConfigStore
   var discovery = DiscoveryFilter()
   var changed = Changed.first
-  /// Objects that Ingresses were made into.
+  /// The Istio objects that were generated from Ingresses.
   var madeOfIngresses: Set<ObjectKey> = []
   var ingressesAreStale = false
   var changedVirtualServices: Set<ObjectKey> = []
   var changedDestinationRules: Set<ObjectKey> = []
-  /// Objects that define services or put endpoints behind them.
+  /// The changed Gateway API routes.
+  var changedRoutes: Set<ObjectKey> = []
+  /// The changed objects that define services or their endpoints.
   var changedDefinitions: Set<ObjectKey> = []
-  /// Objects that say who may call whom.
+  /// The changed security policies.
   var changedPolicies: Set<ObjectKey> = []
 
   /// Services whose endpoints have changed.
   var changedServices: Set<ServiceID> = []
   var changedServiceNames: Set<WorkloadStore.ServiceName> = []
-  /// The services of Gateways' own gateways, which depend on `infrastructure`.
+  /// The services of dedicated gateway workloads, which depend on their Gateway's `infrastructure`.
   var gatewayServiceNames: Set<WorkloadStore.ServiceName> = []
 
-  var definitions = ServiceDefinitions()
-  var sharedServices: SharedServices = .init()
+  var definitions: ServiceDefinitions
+  var sharedServices = SharedServices()
   private(set) var virtualServices: VirtualServiceIndex
   var sidecars: SidecarIndex
   var access: AccessCompiler
   var keys = KeyServerCompiler()
-  var logins: LoginCompiler = .init()
+  var logins = LoginCompiler()
   var telemetry: TelemetryCompiler
   var routePatches = PatchCompiler()
   var patches: PatchIndex { routePatches.index }
@@ -65,26 +67,26 @@ public struct SnapshotCompiler: Sendable {
   var gatewayAPI: GatewayAPI.Topology?
   var gatewayObjects: [StoredObject] = []
   var owningGateways: Set<ObjectKey> = []
-  /// Holds the workloads, too: one owner, so that a change copies nothing.
+  /// The upstream clusters. The pool is also the sole owner of the workloads, so that updates avoid copy-on-write.
   var pool: ClusterPool
   var fronts = WorkloadFronts()
   var routes = CompiledRoutes()
   private let compiler: RouteCompiler
 
   private var local: [LocalClient] = []
-  /// What the latest compilation took.
+  /// The work counters of the latest compilation.
   public private(set) var work = CompileWork()
 
   struct Changed: OptionSet {
     let rawValue: UInt8
-    /// Services and what is written to stand behind them.
+    /// Services and their manually configured endpoints.
     static let catalog = Changed(rawValue: 1)
     static let sidecars = Changed(rawValue: 2)
     static let gateways = Changed(rawValue: 4)
     static let secrets = Changed(rawValue: 8)
-    /// Objects of the Gateway API, and what only they refer to.
+    /// Gateway API objects, and the objects that only they refer to.
     static let gatewayAPI = Changed(rawValue: 16)
-    /// Objects that select workloads. They are applied to those of this node, which every snapshot compiles; no route depends on them.
+    /// Policies that select workloads. Every snapshot reapplies them to the local workloads, and no route depends on them.
     static let policies = Changed(rawValue: 32)
     static let telemetry = Changed(rawValue: 64)
     static let first: Changed = [.catalog, .sidecars, .gateways, .secrets, .gatewayAPI, .policies, .telemetry]
@@ -97,8 +99,8 @@ public struct SnapshotCompiler: Sendable {
     let settings = base.applying(configuration)
     self.base = base
     self.settings = settings
-    settingsFindings = base.findings(of: configuration)
     self.id = id
+    definitions = ServiceDefinitions(domain: settings.domain)
     objects = ConfigStore(domain: settings.domain)
     virtualServices = VirtualServiceIndex(settings: settings)
     sidecars = SidecarIndex([], rootNamespace: settings.rootNamespace)
@@ -108,7 +110,7 @@ public struct SnapshotCompiler: Sendable {
     compiler = RouteCompiler(settings: settings)
   }
 
-  /// The snapshot of all that was given, and what in it has no effect.
+  /// Compiles a snapshot, and returns it with findings about configuration that has no effect.
   public mutating func compile(revision: UInt64, registryVersion: UInt64) -> (snapshot: MeshSnapshot, findings: [Finding]) {
     let before = CompileWork(pool, routes)
     applyBudget()
@@ -155,9 +157,7 @@ public struct SnapshotCompiler: Sendable {
     shared.meshHop = listenerPatches.meshHop
     shared.secretParameters = logins.secretParameters
     shared.metricReceivers = telemetry.metricReceivers
-    pool.findCalledServices(
-      for: &own, gateways, &leaving, local, known: definitions.allocated, metrics: shared.metricReceivers,
-      domain: settings.domain)
+    pool.findCalledServices(for: &own, gateways, &leaving, local, metrics: shared.metricReceivers, domain: settings.domain)
     keys.update(
       access.tokenRules, callers: { [local] in KeyServerCompiler.Verifier.all(own, local, gateways, leaving: leaving) },
       settings,
@@ -216,23 +216,23 @@ public struct SnapshotCompiler: Sendable {
     return compiler.compile(local)
   }
 
-  /// Ports that gateways of this node leave to others, as compiled last.
+  /// The ports that a gateway could not open because another gateway on this node has them, as of the last compilation.
   public var displacedPorts: [DisplacedPort] { routes.displacedPorts }
-  public var movingAddresses: [MovingAddress] { gatewayAPI?.movingAddresses ?? [] }
+  public var movingAddresses: [GatewayVIP] { gatewayAPI?.movingAddresses ?? [] }
 
   /// The services that a namespace sees.
   public func services(seenFrom namespace: String) -> [Service] {
     pool.catalog.visible(from: namespace).map { pool.catalog.entries[$0].service }
   }
 
-  /// Who may call the workload `<namespace>/<name>@<node>`, whatever node that is.
+  /// Returns the access policies of the workload `<namespace>/<name>@<node>`, which may be on any node.
   ///
   /// - Parameter service: that is called, an index into the snapshot's services.
   public func access(toWorkload key: String, as service: Int?) -> AccessPolicies {
     pool.workloads.record(key).map { access.policies(of: $0, as: service) } ?? AccessPolicies()
   }
 
-  /// Whether some caller would be refused by a port of a workload that does not run.
+  /// Whether policies would refuse some caller at this port if the workload were running.
   public func restrictsAccess(to record: WorkloadRecord, port: UInt16) -> Bool {
     ([nil] + pool.catalog.services(of: record)).map { access.policies(of: record, as: $0) }.contains {
       $0.mutualTLS.holds(forPort: port) || !$0.requests.isEmpty || !$0.connections.isEmpty

@@ -6,7 +6,7 @@ import SnapshotModel
 extension GatewayCompiler {
   /// One listener for each TLS server of a port.
   func secureListeners(
-    _ listener: Listener, at place: GatewayPlace, _ cache: inout VirtualHostCache, pool: inout ClusterPool,
+    _ listener: Listener, at place: GatewayBinding, _ cache: inout VirtualHostCache, pool: inout ClusterPool,
     findings: inout [Finding]
   ) -> [GatewayListener] {
     var claimed: Set<String> = []
@@ -37,7 +37,7 @@ extension GatewayCompiler {
   }
 
   /// A TCP port has one server: the oldest.
-  func plainListener(_ listener: Listener, at place: GatewayPlace, pool: inout ClusterPool) -> [GatewayListener] {
+  func plainListener(_ listener: Listener, at place: GatewayBinding, pool: inout ClusterPool) -> [GatewayListener] {
     guard let item = listener.servers.first else { return [] }
     let routes = tcpRoutes(item, pool: &pool)
     return [self.listener(item, at: place, role: .tcp(routes))]
@@ -47,7 +47,7 @@ extension GatewayCompiler {
     Listener(kind: .tls, gateways: ["\(item.gateway.namespace)/\(item.gateway.name)"], servers: [item])
   }
 
-  private func listener(_ item: Listener.Item, at place: GatewayPlace, role: GatewayListener.Role) -> GatewayListener {
+  private func listener(_ item: Listener.Item, at place: GatewayBinding, role: GatewayListener.Role) -> GatewayListener {
     var result = GatewayListener(
       port: place.port, gateways: alone(item).gateways, localWorkload: localWorkload,
       table: RouteTable(ports: [], fallback: .notFound))
@@ -58,7 +58,7 @@ extension GatewayCompiler {
   }
 
   private func role(
-    of item: Listener.Item, at place: GatewayPlace, pool: inout ClusterPool, findings: inout [Finding]
+    of item: Listener.Item, at place: GatewayBinding, pool: inout ClusterPool, findings: inout [Finding]
   ) -> GatewayListener.Role? {
     guard let tls = item.server.tls else { return nil }
     switch tls.mode {
@@ -108,7 +108,7 @@ extension GatewayCompiler {
     RouteCompiler.Place(client: client, gateways: ["\(item.gateway.namespace)/\(item.gateway.name)"], port: item.server.port)
   }
 
-  /// Only the first rule set with a fitting `tcp[]` rule counts.
+  /// Compiles a server's TCP routes. Only the first VirtualService with a matching `tcp[]` rule is used.
   private func tcpRoutes(_ item: Listener.Item, pool: inout ClusterPool) -> [TCPRoute] {
     for entry in entries(on: alone(item).gateways) where isBound(entry, to: item) && !boundHosts(entry, item).isEmpty {
       let routes = opaque.routes(entry, at: place(item), pool: &pool)
@@ -156,7 +156,7 @@ extension ServerTLS {
     }
     tls.subjectAltNames = written.subjectAltNames
     tls.publicKeyHashes = written.publicKeyHashes
-    // With or without colons, as OpenSSL and sha256sum print them.
+    // Accept hashes with or without colons, as OpenSSL and sha256sum print them.
     tls.certificateHashes = written.certificateHashes.map { $0.lowercased().filter { $0 != ":" } }
     let isLeastUnsaid = written.minVersion == nil || written.minVersion == .automatic
     if written.minVersion == .tls13 || isLeastUnsaid && defaults.needsTLS13 { tls.minimum = .tls13 }

@@ -30,7 +30,7 @@ final class TCPRouteCompiler {
     self.gatewayAPI = gatewayAPI
   }
 
-  /// For the same client as a compiler of requests.
+  /// Creates a TCP route compiler for the same client as an HTTP route compiler.
   convenience init(_ other: MeshRouteCompiler, _ sources: RouteSources) {
     self.init(
       catalog: other.catalog, virtualServices: sources.virtualServices, settings: sources.settings, compiler: sources.compiler,
@@ -62,14 +62,13 @@ final class TCPRouteCompiler {
       }, isRegistryOnly: !settings.allowsAny(within: scope))
   }
 
-  /// Compiles these hosts again, within a table that stays as it is otherwise. False when that is not enough, and the table has to be put
-  /// together anew.
+  /// Recompiles these hosts in place. Returns false if the table needs a full rebuild.
   func revise(_ hosts: [RevisedHost], _ table: inout TCPRouteTable, _ cache: inout TCPServiceCache, pool: inout ClusterPool)
     -> Bool
   {
     let visibleRules = VisibleVirtualServices(index: virtualServices, client: client, scope: scope)
     for revised in hosts {
-      // Rules give a service port 80, and take it away.
+      // Always check port 80, because VirtualServices can add it to a service or remove it.
       let ruled = VirtualServiceIndex.Entry.ruledPort
       let hadRuled = cache.has(revised.host, port: ruled)
       var now: [UInt16: Port] = [:]
@@ -77,7 +76,7 @@ final class TCPRouteCompiler {
       if client.egress != nil, hadRuled != (now[ruled] != nil) { return false }
       for port in Set(now.keys).union(revised.ports ?? []).union(hadRuled ? [ruled] : []) {
         let service = now[port]?.services.first
-        // The listener of an `egress` leads to the first service of its port, so there the order counts.
+        // A Sidecar `egress` listener forwards to the first service on its port, so the order of services matters there.
         if client.egress != nil, revised.isRenamed, service != nil || cache.has(revised.host, port: port) { return false }
         guard cache.put(service, as: revised, port: port, in: &table) else { return false }
       }
@@ -85,7 +84,7 @@ final class TCPRouteCompiler {
     return true
   }
 
-  /// Rules of the mesh that this client sees and that look at server names, oldest first.
+  /// The mesh VirtualServices with SNI routes that are visible to this client, oldest first.
   private var meshEntries: [VirtualServiceIndex.Entry] {
     let visible = VisibleVirtualServices(index: virtualServices, client: client, scope: scope)
     return virtualServices.entries.filter { !$0.tls.isEmpty && visible.imports($0) }
@@ -132,7 +131,7 @@ final class TCPRouteCompiler {
     return CachedTCPService(service, names: names, rules: nil, dependencies: DestinationDependencies())
   }
 
-  /// A service itself.
+  /// The destination query for the service itself.
   private func query(_ target: Service, _ port: UInt16) -> DestinationQuery {
     DestinationQuery(host: target.host, subset: nil, port: port, listenerPort: port)
   }
@@ -141,7 +140,7 @@ final class TCPRouteCompiler {
     RouteCompiler.Place(client: client, gateways: [GatewayName.mesh], port: port)
   }
 
-  /// `tls[]` rules stand on the ports they name, else on those where their hosts speak TLS, else on 443.
+  /// `tls[]` rules apply to the ports that they name, else to their hosts' TLS ports, else to 443.
   private func addServerNames(
     of entry: VirtualServiceIndex.Entry, _ visible: [VisibleService], to ports: inout [UInt16: Port], _ pool: inout ClusterPool
   ) {
@@ -164,7 +163,7 @@ final class TCPRouteCompiler {
 // MARK: - Rules, at the mesh and at gateways
 
 extension TCPRouteCompiler {
-  /// The `tcp[]` rules that fit a place.
+  /// The `tcp[]` rules that apply to this proxy and port.
   func routes(_ entry: VirtualServiceIndex.Entry, at place: RouteCompiler.Place, pool: inout ClusterPool) -> [TCPRoute] {
     entry.tcp.enumerated().flatMap { index, rule -> [TCPRoute] in
       let fitting = rule.match.filter { applies($0, entry, at: place) }
@@ -178,7 +177,7 @@ extension TCPRouteCompiler {
     }
   }
 
-  /// The `tls[]` rules that fit a place, by server name; at a gateway only names that one of its `hosts` covers.
+  /// The `tls[]` rules for this proxy and port, by SNI. A gateway gets only the names that its `hosts` cover.
   func serverNames(
     _ entry: VirtualServiceIndex.Entry, at place: RouteCompiler.Place, within hosts: [String]?, pool: inout ClusterPool
   )
@@ -200,7 +199,7 @@ extension TCPRouteCompiler {
     return result
   }
 
-  /// Conditions on where the connection enters; unlike HTTP's, `gateways` and the source's all hold together.
+  /// Checks where the connection enters. Unlike for HTTP, both `gateways` and the source conditions must match.
   private func applies(
     _ match: VirtualService.ConnectionConditions, _ entry: VirtualServiceIndex.Entry, at place: RouteCompiler.Place
   )
@@ -232,6 +231,6 @@ extension TCPRouteCompiler {
 }
 
 extension PortProtocol {
-  /// Declared as HTTP: opaque rules do not stand on such ports.
+  /// Whether the port is explicitly declared as HTTP, so that TCP and TLS rules do not apply to it.
   var isDeclaredHTTP: Bool { isHTTP && self != .auto }
 }

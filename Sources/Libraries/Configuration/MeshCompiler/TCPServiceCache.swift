@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// The service ports of one client: what a change does not touch is taken over, as in `VirtualHostCache`.
+/// Caches one client's compiled TCP service ports, reusing those that a change does not affect, like `VirtualHostCache`.
 struct TCPServiceCache {
   struct Key: Hashable {
     let host: String
@@ -10,17 +10,17 @@ struct TCPServiceCache {
   }
   private(set) var known: [Key: CachedTCPService] = [:]
   private(set) var dependents = DependentHosts()
-  /// The entries of the previous compilation, during the current one.
+  /// The previous compilation's entries, kept for reuse while the current compilation runs.
   private var last: [Key: CachedTCPService] = [:]
   private(set) var tables: [UInt16: CachedTCPTable] = [:]
   private var lastTables: [UInt16: CachedTCPTable] = [:]
   /// The entries of another client, so that equal ones are stored once.
   var peers: [Key: CachedTCPService] = [:]
   var peerTables: [UInt16: CachedTCPTable] = [:]
-  /// Hosts and wildcards that rules by server name are written for or lead to.
+  /// The hosts and wildcards that SNI rules match or route to.
   var serverNameHosts: Set<String> = []
 
-  /// Hosts that may lead elsewhere than they did for the services that are known; nil: all.
+  /// Hosts whose destinations may have changed since the services were cached. Nil means all hosts.
   var invalidated: Set<String>? = []
 
   /// Begins a compilation of all services: those that are not used until `end` are forgotten.
@@ -37,7 +37,7 @@ struct TCPServiceCache {
     lastTables = [:]
   }
 
-  /// Whether rules by server name may stand on other ports or lead elsewhere when these hosts change.
+  /// Whether a change to these hosts may alter the ports or destinations of SNI rules.
   func hasServerNames(dependingOn hosts: Set<String>) -> Bool {
     serverNameHosts.contains { pattern in
       pattern.hasPrefix("*") ? hosts.contains { HostName.covers(pattern, $0) } : hosts.contains(pattern)
@@ -52,7 +52,7 @@ struct TCPServiceCache {
     dependents.replace(old?.dependencies, with: service?.dependencies, of: key.host, isService: true)
   }
 
-  /// The service port for connections; the last one while it is valid.
+  /// Returns the compiled TCP service port, reusing the cached one while it is valid.
   ///
   /// - Parameters:
   ///   - query: the service itself, where everything goes that no rule has.
@@ -75,7 +75,7 @@ struct TCPServiceCache {
     }
     let (routes, queries) = pool.recording { pool in rules.map { body($0, &pool) } ?? [] }
     let own = pool.destination(query, client: client)
-    // Most services have no rules, and few are ever called.
+    // Compile lazily, because most services have no rules and few are ever called.
     let content = Lazy { TCPRoutes(routes + [TCPRoute(to: own)]) }
     var made = TCPService(host: service.host, protocol: service.declaration(of: port), address: address, content: content)
     made.takeAddresses(of: service)
@@ -97,7 +97,7 @@ struct TCPServiceCache {
     return true
   }
 
-  /// The table of a port; the last one when its services are the same.
+  /// Returns a port's table, reusing the cached one if its services are unchanged.
   mutating func table(_ port: UInt16, _ services: [CachedTCPService], _ serverNames: [ServerNameRoute])
     -> TCPRouteTable.PortTable
   {
@@ -110,7 +110,7 @@ struct TCPServiceCache {
 }
 
 extension TCPService {
-  /// Takes what stands for a service besides its first address.
+  /// Adds the service's addresses other than its first.
   mutating func takeAddresses(of service: Service) {
     blocks = service.blocks
     recognition = service.recognition(on: `protocol`)
@@ -129,7 +129,7 @@ extension Service {
 }
 
 extension TCPRoute {
-  /// Everything to one destination.
+  /// Creates a route that sends all connections to one destination.
   init(to target: DestinationAnswer) {
     self.init(origin: nil, destinations: [WeightedDestination(cluster: target.cluster, clusterName: target.name, weight: 1)])
   }

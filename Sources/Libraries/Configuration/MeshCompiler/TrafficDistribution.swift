@@ -1,4 +1,4 @@
-/// Preference for near endpoints that a service asks for itself, without outlier detection (Istio, labels and annotations).
+/// A service's preference for nearby endpoints, which needs no outlier detection (Istio, labels and annotations).
 enum TrafficDistribution: String {
   case close = "PreferClose"
   case sameZone = "PreferSameZone"
@@ -6,7 +6,7 @@ enum TrafficDistribution: String {
 
   private static let annotation = "networking.istio.io/traffic-distribution"
 
-  /// By the annotation, or else as Kubernetes' own field says.
+  /// Reads Istio's annotation, falling back to the Service's `trafficDistribution` field.
   init?(_ annotations: [String: String], _ field: String?) {
     guard let written = annotations[Self.annotation] ?? field else { return nil }
     self.init(rawValue: written)

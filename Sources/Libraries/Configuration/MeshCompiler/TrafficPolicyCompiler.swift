@@ -6,7 +6,7 @@ import SnapshotModel
 struct TrafficPolicyCompiler {
   @Shared var settings: MeshSettings
 
-  /// The blocks in force: subset's port, subset over destination's port, destination's port, destination.
+  /// Returns the effective traffic policy. The precedence is subset port, subset, destination port, then destination.
   static func blocks(_ rule: DestinationRuleIndex.Merged?, subset: DestinationRule.Subset?, port: UInt16)
     -> DestinationRule.Blocks
   {
@@ -54,7 +54,7 @@ struct TrafficPolicyCompiler {
     _ own: DestinationRule.ConnectionPool?, budget: DestinationRule.RetryBudget? = nil
   ) -> ConnectionPoolPolicy {
     let written = own ?? settings.trafficPolicy?.connectionPool
-    // Istio hands only positive limits on; zero leaves the default.
+    // As in Istio, only positive limits apply, and zero means the default.
     func limit(_ value: Int?) -> Int? { value.flatMap { $0 > 0 ? $0 : nil } }
     var policy = ConnectionPoolPolicy(
       maxConnections: limit(written?.maxConnections),
@@ -116,6 +116,6 @@ extension DestinationRule.Blocks {
 }
 
 extension DestinationRule.ClientTLS {
-  /// A file that cannot exist stands for a credential we have no source for: connections fail closed (Istio, DestinationRule).
-  fileprivate var missingFile: String? { credentialName.map { "credential:\($0)" } }
+  /// A nonexistent file name for an unavailable credential, so that connections fail closed (Istio, DestinationRule).
+  fileprivate var missingFile: String? { credentialName.map { UpstreamTLS.missingCredential + $0 } }
 }

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// The virtual hosts of one proxy: those of the last compilation are taken over where nothing that they depend on has changed.
+/// Caches one proxy's virtual hosts, reusing those whose inputs have not changed since the last compilation.
 struct VirtualHostCache {
   private struct Key: Hashable {
     let scope: String
@@ -14,23 +14,24 @@ struct VirtualHostCache {
     let port: UInt16
   }
   private var known: [Key: CachedVirtualHost] = [:]
-  /// The entries of the previous compilation, during the current one.
+  /// The previous compilation's entries, kept for reuse while the current compilation runs.
   private var last: [Key: CachedVirtualHost] = [:]
   private var tables: [TableKey: CachedPortTable] = [:]
   private var lastTables: [TableKey: CachedPortTable] = [:]
   /// The entries of another client, so that equal ones are stored once.
   private var peers: [Key: CachedVirtualHost] = [:]
   private var peerTables: [TableKey: CachedPortTable] = [:]
-  /// Virtual hosts made since the beginning, and those of them that were compiled at once.
+  /// Running totals of the virtual hosts created, and of those compiled eagerly.
   private(set) var compiled = 0
   private(set) var warmed = 0
-  /// Virtual hosts that were asked for, whether they had changed or not.
+  /// The number of virtual host lookups, including cache hits.
   private(set) var visited = 0
   private var dependents = DependentHosts()
-  /// False before the first compilation, and where two tables have one scope and port, so that only the second is known.
+  /// Whether every table is cached. False before the first compilation, or if two tables share a scope and port.
   private(set) var knowsAllTables = false
   var tcp = TCPServiceCache()
-  /// Hosts that may lead elsewhere than they did for the virtual hosts that are known; nil: all.
+  var httpRoutes: GatewayAPI.HTTPRouteCompiler.Cache = [:]
+  /// Hosts whose destinations may have changed since the virtual hosts were cached. Nil means all hosts.
   private var invalidated: Set<String>? = []
 
   /// Begins a compilation of all virtual hosts: those that are not used until `end` are forgotten.
@@ -48,7 +49,7 @@ struct VirtualHostCache {
     lastTables = [:]
   }
 
-  /// Takes over from another client what holds for this one, too, while `body` runs.
+  /// While `body` runs, reuses another client's cache entries that are also valid for this one.
   ///
   /// - Parameter invalidated: hosts that may lead elsewhere than before; nil: all.
   mutating func sharing<Result>(
@@ -71,7 +72,7 @@ struct VirtualHostCache {
     return body(&self)
   }
 
-  /// Names of the virtual hosts that lead to one of these hosts, besides the services of those hosts themselves.
+  /// Returns the virtual hosts that route to any of these hosts, other than those hosts' own services.
   func hosts(dependingOn hosts: Set<String>) -> Set<String> {
     dependents.hosts(leadingTo: hosts).union(tcp.dependents.hosts(leadingTo: hosts))
   }
@@ -87,7 +88,7 @@ struct VirtualHostCache {
     known[Key(scope: scope, host: host, port: port)]?.rules ?? []
   }
 
-  /// The table of a gateway's port with some virtual hosts more or less.
+  /// Returns a gateway port's table with some virtual hosts added or removed.
   mutating func table(_ port: UInt16, scope: String, adding added: [CachedVirtualHost], removing removed: Set<String>)
     -> CachedPortTable
   {
@@ -105,7 +106,7 @@ struct VirtualHostCache {
     tables.keys.sorted { ($0.port, $0.scope) < ($1.port, $1.scope) }.flatMap { tables[$0]?.findings ?? [] }
   }
 
-  /// The table of a port as it was, changed where virtual hosts have changed.
+  /// Returns a port's cached table, updated for the virtual hosts that have changed.
   mutating func table(_ port: UInt16, _ virtualHosts: [CachedVirtualHost], scope: String = "") -> RouteTable.PortTable {
     let key = TableKey(scope: scope, port: port)
     let made =
@@ -115,7 +116,7 @@ struct VirtualHostCache {
     return made.table
   }
 
-  /// Puts a virtual host of a gateway in the place of the one of its name.
+  /// Replaces the gateway's virtual host of the same name.
   mutating func replace(_ virtualHost: CachedVirtualHost, port: UInt16, scope: String) {
     _ = tables[TableKey(scope: scope, port: port)]?.replace(virtualHost)
   }
@@ -135,7 +136,7 @@ struct VirtualHostCache {
     return true
   }
 
-  /// The virtual host of a name and port; the last one while it is valid.
+  /// Returns the virtual host for a name and port, reusing the cached one while it is valid.
   ///
   /// - Parameters:
   ///   - scope: what `compile` reads of the proxy that may change; virtual hosts of different scopes are different ones.
@@ -166,7 +167,7 @@ struct VirtualHostCache {
     let dependencies = DestinationDependencies(queries(), for: client, &pool)
     let content = Lazy { HostRoutes(compile(dependencies)) }
     if earlier?.content.isMade == true {
-      // A host that has been called stays compiled.
+      // Compile eagerly if the previous version of this host was in use.
       warmed += 1
       _ = content.value
     }

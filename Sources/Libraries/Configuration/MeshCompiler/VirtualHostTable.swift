@@ -6,11 +6,10 @@ struct VirtualHostTable {
   private var virtualHosts: [VirtualHost] = []
   private var exact = NameIndex()
   private var wildcards: [String: Int] = [:]
-  /// Names of the virtual hosts that have won or lost a domain.
+  /// The names of the virtual hosts that are involved in a domain conflict.
   private(set) var rivals: Set<String> = []
 
-  /// Adds a virtual host; a domain that an earlier one claimed stays with that one. Returns its index, nil when nothing
-  /// is left for it.
+  /// Adds a virtual host without the domains that earlier ones claimed. Returns its index, or nil if no domain is left.
   @discardableResult mutating func add(name: String, domains: [String], content: Lazy<HostRoutes>) -> Int? {
     let index = virtualHosts.count
     var free: [String] = []
@@ -36,9 +35,9 @@ struct VirtualHostTable {
   }
 }
 
-/// Changes in place, which cost what the domains of one virtual host cost.
+/// Incremental updates, whose cost is proportional to the domains of one virtual host.
 extension RouteTable.PortTable {
-  /// The virtual host that has just this name or wildcard.
+  /// Returns the index of the virtual host that has exactly this domain or wildcard.
   func owner(of domain: String) -> Int? {
     guard domain.hasPrefix("*") else { return exact[Array(domain.utf8)] }
     return wildcards.first { $0.suffix.elementsEqual(domain.utf8.dropFirst()) }?.virtualHost

@@ -2,7 +2,7 @@ import MeshObjects
 import SnapshotModel
 
 extension VirtualServiceIndex {
-  /// The rules of one object. Compared by identity: an entry is made anew when what it comes from changes.
+  /// One VirtualService's rules. Entries are compared by identity, and recreated whenever their source changes.
   final class Entry: Sendable {
     let key: ObjectKey
     let created: UInt64
@@ -14,22 +14,22 @@ extension VirtualServiceIndex {
     let isOfTeam: Bool
     /// False for a team's rules with a destination outside its namespace.
     let leadsOnlyHome: Bool
-    /// False for a team's rules that hold, in the mesh, only for its own workloads.
+    /// False for a team's VirtualService whose mesh routes apply only to that team's own workloads.
     let isForOtherClients: Bool
     let http: [Rule]
     let tls: [VirtualService.TLSRoute]
     let tcp: [VirtualService.TCPRoute]
     let findings: [Finding]
-    /// Objects that it takes rules from, whether they exist or not.
+    /// The delegate VirtualServices that this one refers to, including missing ones.
     let delegates: Set<ObjectKey>
-    /// Keys of the labels that some match asks of the client.
+    /// The client label keys that any match tests.
     let clientLabelKeys: Set<String>
-    /// Whether some match asks who the client is.
+    /// Whether any match has a condition on the source workload.
     let dependsOnClient: Bool
-    /// Whether some match is for the mesh's calls to `ruledPort`.
+    /// Whether any match applies to mesh traffic on port 80 (`ruledPort`).
     private let matchesRuledPort: Bool
 
-    /// The one port on which rules take requests for a host that has no service there (Istio, VirtualService).
+    /// The only port on which rules apply to a host that has no service on that port (Istio, VirtualService).
     static let ruledPort: UInt16 = 80
 
     init(
@@ -71,7 +71,7 @@ extension VirtualServiceIndex {
       }
     }
 
-    /// The ports of a service that these rules are for, with port 80 where they match it and the service has none.
+    /// Returns the service's ports that this VirtualService covers, adding port 80 if it matches that and the service lacks it.
     func ports(of service: Service) -> [Service.Port] {
       guard matchesRuledPort, !service.ports.contains(where: { $0.number == Self.ruledPort }) else {
         return service.routedPorts
@@ -79,7 +79,7 @@ extension VirtualServiceIndex {
       return service.routedPorts + [Service.Port(number: Self.ruledPort, name: "http", protocol: .http)]
     }
 
-    /// The hosts that its rules lead to; none unless it is for the mesh.
+    /// Returns the destination hosts of the routes. Empty unless the VirtualService is bound to `mesh`.
     func meshDestinations(domain: String) -> Set<String> {
       guard isForMesh else { return [] }
       var found: Set<String> = []
@@ -96,20 +96,20 @@ extension VirtualServiceIndex {
 
     var isForMesh: Bool { gateways.contains(GatewayName.mesh) }
     var isForGateways: Bool { gateways.contains { $0 != GatewayName.mesh } }
-    /// Whether it decides connections that are not read as HTTP.
+    /// Whether the VirtualService has `tcp` or `tls` routes.
     var routesConnections: Bool { !tls.isEmpty || !tcp.isEmpty }
 
     static func isOlder(_ a: Entry, _ b: Entry) -> Bool {
       (a.created, a.key.name, a.key.namespace) < (b.created, b.key.name, b.key.namespace)
     }
   }
-  /// One route with the namespace whose short names it uses.
+  /// One route, with the namespace in which its short host names are resolved.
   struct Rule: Sendable {
     var route: VirtualService.HTTPRoute
     var namespace: String
     var origin: RouteOrigin
   }
-  /// The rules of the mesh for one host.
+  /// The mesh VirtualServices for one host.
   struct HostRules: Sendable {
     let host: String
     /// Oldest first; never empty.

@@ -9,16 +9,16 @@ struct VirtualServiceIndex: Sendable {
   private(set) var byHost = HostIndex<HostRules>()
   /// Entries for each gateway, oldest first.
   private(set) var byGateway: [String: [Entry]] = [:]
-  /// Entries of the mesh by the hosts that they lead to.
+  /// The mesh VirtualServices, keyed by the destination hosts of their routes.
   private(set) var byDestination: [String: [Entry]] = [:]
-  /// How many entries ask the client for each label.
+  /// For each client label key, the number of entries that match on it.
   private var labelKeys: [String: Int] = [:]
-  /// Entries with something to report.
+  /// The entries that have validation findings.
   private var reporting: [ObjectKey: Entry] = [:]
   /// Hosts that more than one object names.
   private(set) var conflictingHosts: Set<String> = []
   private var byKey: [ObjectKey: Entry] = [:]
-  /// Who takes rules from an object.
+  /// For each delegate, the VirtualServices that delegate to it.
   private var users: [ObjectKey: Set<ObjectKey>] = [:]
   @Shared var settings: MeshSettings
 
@@ -29,7 +29,7 @@ struct VirtualServiceIndex: Sendable {
 
   func isCurrent(_ entry: Entry) -> Bool { byKey[entry.key] === entry }
 
-  /// Takes these objects as they are now, and what takes rules from them. Returns every entry that was or is made of them.
+  /// Updates these objects and those that delegate to them. Returns all their old and new entries.
   mutating func update(_ changed: Set<ObjectKey>, _ objects: ConfigStore) -> [Entry] {
     let affected = changed.reduce(into: changed) { $0.formUnion(users[$1] ?? []) }
     var gone: [Entry] = []
@@ -52,10 +52,10 @@ struct VirtualServiceIndex: Sendable {
     return gone + made
   }
 
-  /// Above so many changes at once the whole is sorted anew.
+  /// With more changes than this at once, all entries are sorted again instead of updated in place.
   private static let placedMax = 64
 
-  /// Where an entry stands among all, or would.
+  /// The entry's index or insertion point in `entries`.
   private func place(of entry: Entry) -> Int { entries.partitionPoint { Entry.isOlder($0, entry) } }
 
   private mutating func removeFromIndexes(_ gone: [Entry]) {

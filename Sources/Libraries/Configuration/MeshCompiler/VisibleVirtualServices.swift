@@ -1,7 +1,7 @@
 import MeshObjects
 import Primitives
 
-/// The rules of the mesh as one client sees them: of several objects for one host the oldest has it.
+/// The mesh's VirtualServices as one client sees them. If several name a host, the oldest wins.
 final class VisibleVirtualServices {
   let index: VirtualServiceIndex
   let client: ClientScope
@@ -14,18 +14,18 @@ final class VisibleVirtualServices {
     self.scope = scope
   }
 
-  /// The rules written for just this host or wildcard.
+  /// The VirtualService for exactly this host or wildcard.
   subscript(_ pattern: String) -> VirtualServiceIndex.Entry? { index.byHost[pattern].flatMap(first) }
 
   /// The rules for a host: its own, else those of the most specific wildcard.
   func value(covering host: String) -> VirtualServiceIndex.Entry? { index.byHost.first(covering: host, first) }
 
-  /// Every other host and wildcard that has rules, exact names first, the more specific before the less.
+  /// Returns the VirtualService hosts not in `known`: exact names first, then wildcards from most to least specific.
   func patterns(besides known: Set<String>) -> [String] { index.byHost.patterns(besides: known).filter { self[$0] != nil } }
   var isEmpty: Bool { index.byHost.isEmpty }
   var hasWildcards: Bool { index.byHost.hasWildcards }
 
-  /// Whether the client sees what an entry says of a host.
+  /// Whether the VirtualService's routes for this host are visible to the client.
   func admits(_ entry: VirtualServiceIndex.Entry, for host: String) -> Bool {
     entry.isForMesh && Visibility.allows(entry.exportTo, client.namespace)
       && (entry.isForOtherClients || entry.key.namespace == client.namespace)
@@ -34,7 +34,7 @@ final class VisibleVirtualServices {
 
   func imports(_ entry: VirtualServiceIndex.Entry) -> Bool { entry.hosts.contains { admits(entry, for: $0) } }
 
-  /// Those of some hosts, or of all, that the rules which the client sees lead to.
+  /// The destination hosts of the rules that the client sees, restricted to `hosts` if given.
   func destinations(among hosts: Set<String>?) -> [String] {
     (hosts.map(Array.init) ?? Array(index.byDestination.keys)).filter {
       index.byDestination[$0]?.contains(where: imports) == true
@@ -45,7 +45,7 @@ final class VisibleVirtualServices {
     rules.entries.first { admits($0, for: rules.host) }
   }
 
-  /// Objects that have lost a host to an older one.
+  /// Findings for VirtualServices that are ignored for a host because an older one also names it.
   var findings: [Finding] {
     index.conflictingHosts.sorted().flatMap { host -> [Finding] in
       let seen = (index.byHost[host]?.entries ?? []).filter { admits($0, for: host) }

@@ -1,6 +1,6 @@
 import SnapshotModel
 
-/// The services that have a workload in common with another one.
+/// Tracks the services that share a workload with another service.
 ///
 /// Which of them a call was for, only its sender knows; so it says that, but only where there is a question. Selectors do not tell:
 /// two that have no label in common can select one workload. So this goes by the workloads, and looks only at those that a change
@@ -8,16 +8,16 @@ import SnapshotModel
 struct WorkloadFronts {
   /// Indices into the catalog's entries.
   private(set) var sharing: Set<Int> = []
-  /// Workloads that were looked at since the beginning.
+  /// The running total of workloads examined.
   private(set) var visited = 0
   /// The services of each workload that has several, by its key.
   private var byWorkload: [String: Set<ServiceID>] = [:]
-  /// How many of those workloads each service has.
+  /// For each service, the number of workloads that it shares with other services.
   private var counts: [ServiceID: Int] = [:]
   private var staleWorkloads: Set<String> = []
   private var staleIndices: Set<Int> = []
 
-  /// Takes note of a workload that has come, gone or changed.
+  /// Marks a workload that was added, removed or changed as stale.
   mutating func invalidate(workload key: String) { staleWorkloads.insert(key) }
 
   /// Takes note of changed services.
@@ -29,7 +29,7 @@ struct WorkloadFronts {
     var met: Set<ObjectIdentifier> = []
     for versions in Dictionary(grouping: changes.entries, by: \.id).values {
       for workload in Self.workloads(concernedBy: versions, catalog, store) {
-        // Where all services are new, a workload that is met once has only one.
+        // On the first pass all services are new, so a workload seen only once has only one service.
         if isFirst, met.insert(ObjectIdentifier(workload)).inserted { continue }
         staleWorkloads.insert(workload.record.key)
       }
@@ -51,7 +51,7 @@ struct WorkloadFronts {
     }
     for index in staleIndices {
       let isSharing = index < catalog.entries.count && counts[catalog.entries[index].id] != nil
-      // Snapshots hold the set: a write copies it.
+      // Write only on a change, because snapshots share the set and a write would copy it.
       if isSharing != sharing.contains(index) { sharing.formSymmetricDifference([index]) }
     }
     visited += staleWorkloads.count
@@ -59,7 +59,7 @@ struct WorkloadFronts {
     staleIndices = []
   }
 
-  /// Empty where it has only one. A gateway of a node is called at its own ports, where no service is named.
+  /// Empty if the workload has only one service, or is a node's gateway, which is called directly without a service name.
   private static func sharedServices(of record: WorkloadRecord, _ catalog: ServiceCatalog) -> Set<ServiceID> {
     if record.isNodeGateway || record.site != nil { return [] }
     let selecting = catalog.services(of: record)

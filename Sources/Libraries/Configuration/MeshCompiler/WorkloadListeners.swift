@@ -10,12 +10,12 @@ import SnapshotModel
 struct WorkloadListeners {
   @Shared var settings: MeshSettings
   private(set) var findings: [Finding] = []
-  /// Who has an address: two workloads of a node cannot.
+  /// The workload that owns each listener address. Two workloads on a node cannot share one.
   private var taken: [String: String] = [:]
 
   init(settings: MeshSettings) { self.settings = settings }
 
-  /// The listeners of `egress` that a client has.
+  /// Returns the dedicated listeners from the `egress` entries of a client's Sidecar.
   func egress(
     of client: LocalClient, sidecar: Sidecar?, tables: [RouteTable], tcp: [TCPRouteTable]
   ) -> [WorkloadListener] {
@@ -35,13 +35,13 @@ struct WorkloadListeners {
     }
   }
 
-  /// Where applications of this node call what is theirs alone. Nodes that share a machine have a loopback address each.
+  /// The loopback address for this node's private listeners. Nodes on the same machine each have their own.
   private var loopback: String {
     let own = settings.localAddress
     return own.hasPrefix("127.") ? own : own.utf8.contains(ASCII.colon) ? "::1" : "127.0.0.1"
   }
 
-  /// The listeners that are opened; an address that another workload has is left out, and said.
+  /// Returns the listeners to open. One whose address belongs to another workload is skipped and reported.
   mutating func claim(_ listeners: [WorkloadListener], for workload: String) -> [WorkloadListener] {
     listeners.filter { listener in
       let address = "\(listener.bind) \(listener.port)"
@@ -61,15 +61,15 @@ struct WorkloadListeners {
 }
 
 extension Sidecar.Egress {
-  /// It carries its hosts whatever their ports are: without a port, as a proxy, and at a Unix socket (Istio, Sidecar).
+  /// Whether the entry covers all ports of its hosts: it has no port, is a proxy, or is a Unix socket (Istio, Sidecar).
   var isForEveryPort: Bool { port.map { $0.number == 0 || $0.protocol == Sidecar.Port.proxy } ?? true }
 
-  /// Whether applications reach it by an address of its own.
+  /// Whether this Sidecar entry needs a dedicated listening socket.
   var opensListener: Bool { port != nil && !isUDP && (bind != nil || captureMode == .none) }
 
   fileprivate enum Speech { case proxy, http, tls, opaque }
 
-  /// What clients speak; without a word about it, HTTP where one of its hosts does.
+  /// The listener's protocol. If none is declared, it is HTTP when any of its hosts uses HTTP.
   fileprivate func speaks(_ table: RouteTable) -> Speech {
     guard let port else { return .opaque }
     switch port.protocol {

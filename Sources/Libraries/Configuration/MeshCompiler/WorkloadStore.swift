@@ -2,16 +2,16 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// The workloads of the registry, each with what every snapshot needs of it made once.
+/// The registry's workloads, each with precomputed data that every snapshot needs.
 struct WorkloadStore {
   final class Entry: Sendable {
     let record: WorkloadRecord
     let identity: SPIFFEID
-    /// In the order of the record's ports; none for a gateway of a node.
+    /// The endpoint location for each of the record's ports, in order. Empty for a node's gateway.
     let places: [Endpoint.Place]
-    /// For all of its undeclared ports, where those are reached.
+    /// The endpoint location for all undeclared ports, if they are reachable.
     let otherPorts: Endpoint.Place?
-    /// Of a gateway that this node can call.
+    /// Set for a gateway that this node can call.
     let gateway: (address: String, index: WorkloadIndex)?
 
     init(_ record: WorkloadRecord, _ identity: SPIFFEID, at address: String, index: WorkloadIndex, isLocal: Bool) {
@@ -56,16 +56,16 @@ struct WorkloadStore {
   /// Workloads that are left out and why, by key.
   private(set) var refused: [String: (record: WorkloadRecord, why: Finding)] = [:]
   private var byService: [ServiceName: [WorkloadIndex]] = [:]
-  /// The workloads of other sites are in this index alone: no selector of this site finds them.
+  /// Workloads imported from other sites. They are indexed only here, so local selectors never match them.
   private var byImport: [ServiceName: [WorkloadIndex]] = [:]
   private var byLabel: [LabelValue: [WorkloadIndex]] = [:]
   private var byAddress: [String: [WorkloadIndex]] = [:]
-  /// Equal values are kept once: replicas have the same labels and account.
+  /// Interned values, since the replicas of a workload share their labels and service account.
   private var labels: [[String: String]: [String: String]] = [:]
   private var identities: [String: SPIFFEID] = [:]
   @Shared private var settings: MeshSettings
 
-  /// Distinct label maps and identities that are shared; beyond it they start anew.
+  /// The most interned label maps and identities. Beyond this, the tables are cleared.
   private static let sharedValues = 8_192
 
   init(settings: MeshSettings) { self.settings = settings }
@@ -81,12 +81,12 @@ struct WorkloadStore {
     return shortest.filter { Labels.match(selector, entries[$0].record.labels) }
   }
 
-  /// Workloads whose applications listen on an address, in the order of their keys: of several the first is meant.
+  /// Returns the workloads that listen on an address, sorted by key. If there are several, the first takes precedence.
   func entries(at address: String) -> [Entry] {
     (byAddress[address] ?? []).map { entries[$0] }.sorted { $0.record.key < $1.record.key }
   }
 
-  /// Workloads behind a service, in the order of their indices; not its canary's, which only a split may lead to.
+  /// Returns a service's workloads in index order. Canary workloads are excluded, as only a traffic split may reach them.
   func members(of entry: ServiceCatalog.Entry) -> [Entry] {
     let all = membersWithCanary(of: entry)
     guard let release = entry.release else { return all }
@@ -118,8 +118,7 @@ struct WorkloadStore {
 
   // MARK: Changing
 
-  /// Takes the mesh's settings as they are now: they say where applications of this node are called, and under which
-  /// trust domain.
+  /// Updates the mesh settings, which determine local applications' addresses and the trust domain.
   mutating func use(_ settings: MeshSettings) {
     if settings.trustDomain != self.settings.trustDomain {
       let records: [WorkloadRecord] = entries.map(\.record) + refused.values.map(\.record)
@@ -134,7 +133,7 @@ struct WorkloadStore {
     }
   }
 
-  /// Takes a workload, new or changed. Returns the earlier records that this replaces or moves; nil when nothing changed.
+  /// Adds or updates a workload. Returns the records that were replaced or moved, or nil if nothing changed.
   mutating func put(_ record: WorkloadRecord, key: String) -> [WorkloadRecord]? {
     let known = table.index(ofKey: Array(key.utf8))
     if let known, entries[known].record == record { return nil }
@@ -220,7 +219,7 @@ struct WorkloadStore {
     return map
   }
 
-  /// The identity of a workload; nil, and a finding, when it can have none.
+  /// Returns a workload's SPIFFE id. If no valid id can be formed, records a finding and returns nil.
   private mutating func identity(of record: WorkloadRecord, _ key: String) -> SPIFFEID? {
     let account = "\(record.site?.trustDomain ?? "")/\(record.namespace)/\(record.serviceAccount)"
     if let known = identities[account] { return known }
@@ -240,7 +239,7 @@ struct WorkloadStore {
     }
   }
 
-  /// The text of an identity, the same bytes as a neighbour's where there is one.
+  /// Returns the identity as a string, sharing storage with that of `known` where possible.
   private func principal(_ identity: SPIFFEID, like known: WorkloadIndex?) -> String {
     if let known, entries[known].identity == identity { return table[known].principal }
     guard let last = entries.last, last.identity == identity else { return identity.description }
@@ -264,23 +263,18 @@ extension WorkloadRecord {
 }
 
 extension WorkloadFacts {
-  /// Canonical names as Istio derives them from labels (Istio, labels and annotations).
   fileprivate init(_ record: WorkloadRecord, _ identity: SPIFFEID, principal: String) {
-    let labels = record.labels
-    let app = labels["app"] ?? labels["app.kubernetes.io/name"] ?? ""
-    let version = labels["version"] ?? labels["app.kubernetes.io/version"] ?? ""
+    let canonical = CanonicalLabels(of: record.name, record.labels)
     self.init(
       name: record.name, namespace: record.namespace, node: record.node, serviceAccount: record.serviceAccount,
-      principal: principal, app: app, version: version,
-      canonicalService: labels["service.istio.io/canonical-name"] ?? (app.isEmpty ? record.name : app),
-      canonicalRevision: labels["service.istio.io/canonical-revision"] ?? (version.isEmpty ? "latest" : version), labels: labels
-    )
+      principal: principal, app: canonical.app, version: canonical.version, canonicalService: canonical.name,
+      canonicalRevision: canonical.revision, labels: record.labels)
     service = record.service
     site = record.site?.name
     isGateway = record.isGateway && record.site == nil
     nodeAddresses = record.nodeAddresses
     floatingAddresses = record.floatingAddresses
-    // With any other address, a node could attract the whole mesh's calls to a host that is not its own.
+    // Accept only the node's own addresses, or it could direct the mesh's traffic to a host that it does not own.
     if nodeAddresses.contains(record.address) || floatingAddresses.contains(record.address), !record.isNodeGateway {
       hostPorts = record.ports
     }

@@ -2,13 +2,13 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-// A service also leads to workloads that it does not select: by a WorkloadEntry or an endpoint with a workload's address, and by an
-// endpoint with the name of another service. Such calls do not leave the mesh, so only the workload's node can apply its policies.
+// A service can reach workloads outside its selector: a WorkloadEntry or endpoint may have a workload's address, and an endpoint
+// may name another service. Such calls do not leave the mesh, so only the workload's node can apply its policies.
 
-/// From a port of a service to an endpoint that is written, and may be of the mesh.
+/// A link from a service port to a manually configured endpoint that may be inside the mesh.
 struct WrittenRoute: Hashable {
   struct Target: Hashable {
-    /// Of the service. Policies of another namespace have no say at a workload: their issuers of tokens would count there.
+    /// The service's namespace. Other namespaces' policies must not apply to a workload, or it would trust their JWT issuers.
     let namespace: String
     /// An address, or a host in lower case.
     let address: String
@@ -21,13 +21,13 @@ struct WrittenRoute: Hashable {
   let target: Target
 }
 
-/// A service that leads to a port of a workload by a written endpoint.
+/// A service that reaches a workload's port through a manually configured endpoint.
 struct WrittenFront {
   /// An index into the catalog's entries.
   let service: Int
   let port: UInt16
   let isUDP: Bool
-  /// The service whose name the endpoint has; nil: it has the workload's address.
+  /// The service that the endpoint names, or nil if the endpoint has the workload's address.
   let through: Int?
 }
 
@@ -70,7 +70,7 @@ extension ServiceCatalog.Entry {
 }
 
 extension ServiceCatalog {
-  /// In the order of their services.
+  /// Returns the services that reach this workload through manually configured endpoints, in service order.
   ///
   /// - Parameter selecting: the services that select the workload.
   func writtenFronts(of record: WorkloadRecord, selectedBy selecting: [Int]) -> [WrittenFront] {

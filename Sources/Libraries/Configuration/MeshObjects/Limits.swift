@@ -1,6 +1,6 @@
 import Primitives
 
-/// What configuration may cost before it is accepted. Beyond a limit the source is refused with a finding that names it.
+/// Resource limits for configuration input. A source that exceeds one is rejected with a finding that names the limit.
 public enum ConfigLimits {
   /// Bytes of one source (a file or a request body). Kubernetes accepts 3 MiB a request; a whole sample set is 100 KiB.
   public static let sourceBytesMax = 4 << 20
@@ -9,12 +9,13 @@ public enum ConfigLimits {
   /// Nodes of one source after aliases are expanded: bounds memory at about 100 bytes each, so a small file cannot
   /// grow to gigabytes ("billion laughs").
   public static let nodesMax = 500_000
-  /// Bytes that the aliases of one source stand for, and as a multiple of the source (Kubernetes: 100 times its values).
+  /// The most bytes that a source's YAML aliases may expand to, absolutely and relative to its size (Kubernetes: 100 times its
+  /// values).
   static let aliasedBytesMax = 8 << 20
   static let aliasGrowthMax = 200
   /// Bytes of all objects of one change: more than a cluster stores.
   static let changeBytesMax = 64 << 20
-  /// Names that a hint lists.
+  /// The most names listed in an error's hint.
   static let hintNamesMax = 32
   /// Bytes of one scalar: a direct response body of 1 MB in base64, with room.
   public static let scalarBytesMax = 2 << 20
@@ -25,19 +26,18 @@ public enum ConfigLimits {
   public static let documentsMax = 20_000
   /// Findings kept for one document, and errors of one source before the rest of it is left unread.
   public static let findingsMax = 500
-  /// Names of one namespace that are compared for a hint; among more there is none.
+  /// The most names in a namespace to search for a spelling hint. With more, no hint is given.
   static let hintCandidatesMax = 500
-  /// Objects that a change is analyzed together with when it is applied: some analyzers compare each with each. Of more,
-  /// `analyze` tells by itself.
+  /// The most objects analysed with a change on `apply`, as some analyzers are quadratic. Beyond that, use `analyze`.
   static let analyzedMax = 1_000
-  /// Namespaces with workloads from which each destination of a mesh-wide route is looked up: the work is their product.
+  /// The most client namespaces in which a mesh-wide route's destinations are checked. The cost is namespaces × destinations.
   static let clientNamespacesMax: Int = 256
-  /// Findings of one analyzer, and bytes of the reason of one: some are about pairs of items, and list all that are involved.
+  /// The most findings per analyzer, and bytes per reason. Some findings cover pairs of items and list all those involved.
   static let analysisFindingsMax = 20_000
   static let reasonBytesMax = 2_000
-  /// Combinations of namespace, host and port that an analyzer compares: each object multiplies its own.
+  /// The most combinations of namespace, host and port that an analyzer compares. One object can produce very many.
   static let analyzedPlacesMax = 100_000
-  /// Warnings and remarks kept for one change set; what follows is left out, and that is said.
+  /// The most warnings and notes kept for one change set. Further ones are dropped, with a notice.
   public static let remarksMax = 5_000
   /// Bytes of a direct response body (Istio: error above 1 MB, warning above 100 kB).
   public static let directResponseBytesMax = 1_000_000
@@ -46,13 +46,13 @@ public enum ConfigLimits {
   public static let subdomainBytesMax = 253
   /// Bytes of the path of a Unix socket (`sun_path`, with room for the NUL).
   public static let socketPathBytesMax = 107
-  /// Of a key set that stands in a policy: real ones have a handful of keys and some 30 KiB, with certificates.
+  /// Limits for a JWKS that is inline in a policy. Real ones have a handful of keys and about 30 KiB with certificates.
   static let keySet = JSONValue.Limits(bytes: 512 * 1024, depth: 16, values: 20_000)
-  /// SPIFFE bundles that are fetched (`caCertificates[].spiffeBundleUrl`): with 128 authorities each, half of what workloads trust.
+  /// The most SPIFFE bundles to fetch (`caCertificates[].spiffeBundleUrl`). At 128 CAs each, they fill half of a trust bundle.
   public static let trustBundleURLsMax = 16
-  /// A body that the proxy holds for an authorizer or a filter (`maxRequestBytes`, `per_connection_buffer_limit_bytes`): people
-  /// write up to this for uploads. A node's own budget for all such bodies bounds its memory.
+  /// The largest body that may be buffered for an authorizer or a filter (`maxRequestBytes`,
+  /// `per_connection_buffer_limit_bytes`). Users set this much for uploads. A per-node budget bounds the actual memory.
   static let heldBodyBytesMax = 1 << 30
-  /// Each busy connection has a timer at this interval.
+  /// The shortest reporting interval, since each busy connection runs a timer at that interval.
   static let reportingIntervalMin: Duration = .seconds(1)
 }

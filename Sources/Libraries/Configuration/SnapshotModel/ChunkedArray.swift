@@ -15,12 +15,11 @@ public struct ChunkedArray<Element: Sendable>: RandomAccessCollection, Sendable 
   @inlinable public var endIndex: Int { total }
   @inlinable public subscript(_ index: Int) -> Element { chunks[index >> Self.shift][index & Self.mask] }
 
-  /// As `Array.lend`.
+  /// Passes an element to `body` without copying it, like `Array.lend`.
   @inlinable @inline(__always) public func lend<Result>(at index: Int, to body: (Element) -> Result) -> Result {
     chunks.lend(at: index >> Self.shift) { $0.lend(at: index & Self.mask, to: body) }
   }
 
-  /// Puts another element in the place of an existing one.
   public mutating func replace(at index: Int, with element: Element) {
     chunks[index >> Self.shift][index & Self.mask] = element
   }
@@ -50,7 +49,7 @@ public struct ChunkedArray<Element: Sendable>: RandomAccessCollection, Sendable 
   }
 }
 
-/// Chunks that two copies share are not looked into.
+/// Comparison skips the chunks that both arrays share.
 extension ChunkedArray: Equatable where Element: Equatable {}
 
 extension ChunkedArray: ExpressibleByArrayLiteral {

@@ -1,8 +1,8 @@
 /// The address that an application sees as the client of calls through the mesh. A label of the workload chooses it.
 public enum ClientAddress: String, Sendable, CaseIterable {
-  /// That of the caller's host where capture allows it, else the node's. Never loopback.
+  /// The address of the caller's host if capture allows it, or else the node's. Never loopback.
   case caller
-  /// The one that the application listens on. The default on loopback, where applications usually admit no other.
+  /// The application's own listening address. The default on loopback, where applications usually accept no other.
   case local
 
   public static let label = "mesh-node/client-address"

@@ -17,7 +17,7 @@ public struct Cluster: Sendable {
   public var connectionPool: ConnectionPoolPolicy
   public var outlierDetection: OutlierPolicy?
   public var tls: UpstreamTLS
-  /// The DestinationRule in force, `namespace/name`, for people.
+  /// The `namespace/name` of the effective DestinationRule, for display only.
   public var destinationRule: String?
   /// Connections begin with a PROXY header.
   public var proxyProtocol: ProxyProtocolVersion?
@@ -25,12 +25,12 @@ public struct Cluster: Sendable {
   public var targetPort: UInt16?
   /// With `originalDestination`: the client's authority or server name is resolved, whatever address it has called (DYNAMIC_DNS).
   public var resolvesRequestedName = false
-  /// Its port is one of the service's `udpPorts`.
+  /// Whether the cluster's port is one of the service's `udpPorts`.
   public var isUDP = false
-  /// Set while a canary gets a share of its requests.
+  /// The traffic split while a canary release receives part of the cluster's requests.
   public var release: ReleaseSplit?
 
-  /// The name that Istio's clients ask for in mutual TLS.
+  /// The SNI that Istio's clients send for this cluster in mutual TLS.
   public static func serverName(host: String, port: UInt16, subset: String?) -> String {
     "outbound_.\(port)_.\(subset ?? "")_.\(host)"
   }
@@ -38,8 +38,8 @@ public struct Cluster: Sendable {
   public enum Discovery: Sendable, Hashable {
     /// Endpoints are the ones listed.
     case listed
-    /// Each address that a name of an endpoint has is an endpoint; a name that is not resolved yet stands for all of its own
-    /// (Envoy's STRICT_DNS).
+    /// Each resolved address of a name is an endpoint; an unresolved name is a placeholder for its addresses (Envoy's
+    /// STRICT_DNS).
     case dns
     /// `endpoints[].address` is a name: new connections go to the first address of its latest answer (LOGICAL_DNS).
     case logicalDNS

@@ -21,7 +21,7 @@ public struct ClusterName: Sendable {
     self.host = host
   }
 
-  /// The parts of a name. One of another form counts as a host.
+  /// Parses a cluster name. A name in any other format is treated as just a host.
   public static func parts(of name: String) -> ClusterName { ClusterName(name) ?? ClusterName(host: name) }
 
   public static func host(of name: String) -> String { parts(of: name).host }

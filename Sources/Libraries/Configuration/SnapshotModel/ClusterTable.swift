@@ -11,33 +11,33 @@ public struct ClusterTable: Sendable {
 
   public init(_ clusters: some Sequence<Cluster>) { cells = ChunkedArray(clusters.map { ClusterCell($0) }) }
 
-  /// An address, so that who reads a field counts no references to the others. It is good while the table is.
+  /// Accessed by pointer, so that reading one field does not retain the others. Valid as long as the table lives.
   public subscript(_ index: Int) -> Cluster {
     @inlinable @inline(__always) unsafeAddress { cells.lend(at: index) { $0.made } }
   }
 
-  /// The cluster if a request has needed it, or if it could not wait for one.
+  /// Returns the cluster only if it is already compiled, whether on demand or eagerly.
   public func ifInUse(_ index: Int) -> Cluster? { cells[index].isMade ? self[index] : nil }
 
-  /// The cluster for who only looks.
+  /// Returns the cluster for inspection, without marking it as in use.
   public func peek(_ index: Int) -> Cluster { cells[index].peek }
 
-  /// Whether both tables share the cluster at an index, which is so while nothing of it changes.
+  /// Whether both tables hold the same cluster instance at an index, which means that it is unchanged.
   public func shares(_ index: Int, with other: ClusterTable) -> Bool {
     index < cells.count && index < other.cells.count && cells[index] === other.cells[index]
   }
 
-  /// The name of a cluster, called or not.
+  /// The name of a cluster, whether or not it has been compiled.
   public func name(_ index: Int) -> String { cells[index].name }
 
-  /// The cluster of a name, where it stood before or elsewhere.
+  /// Finds a cluster by name, trying its previous index first.
   public func index(named name: String, near index: Int) -> Int? {
     if index < cells.count, self.name(index) == name { return index }
     return cells.firstIndex { $0.name == name }
   }
 }
 
-/// Not a collection: what goes over all of a collection by index would call every cluster.
+/// Not a `Collection`, because iterating by index would compile and keep every cluster.
 extension ClusterTable: Sequence {
   public var count: Int { cells.count }
   public var indices: Range<Int> { 0..<cells.count }
@@ -50,7 +50,7 @@ extension ClusterTable: Sequence {
   public func makeIterator() -> Iterator { Iterator(cells: cells.makeIterator()) }
 }
 
-/// What a cluster is compiled from. Nothing that it reads changes, so it does not matter when that is done, nor where.
+/// The input from which a cluster is compiled. It is immutable, so compilation can happen at any time, on any thread.
 package protocol ClusterSource: AnyObject, Sendable {
   var name: String { get }
   func cluster() -> Cluster
@@ -70,7 +70,7 @@ extension ClusterTable {
     cells.replace(at: index, with: ClusterCell(source, isInUse: isInUse))
   }
 
-  /// The same cluster under another index of its service, as `source` has it.
+  /// Updates a cluster's service index and source after its service has moved to another index.
   package mutating func renumber(at index: Int, service: Int, _ source: any ClusterSource) {
     guard cells[index].isMade else { return replace(at: index, with: source, isInUse: false) }
     var cluster = cells[index].made.pointee
@@ -82,12 +82,12 @@ extension ClusterTable {
   package mutating func remove(at index: Int) { cells.swapRemove(at: index) }
 }
 
-/// A cluster, or what it is compiled from when it is called.
+/// Holds a cluster, or the source from which it is compiled on first use.
 @usableFromInline final class ClusterCell: Sendable {
-  /// Where the cluster is; 0 until it is made, and never changed after that.
+  /// A pointer to the cluster; 0 until it is compiled, and constant afterwards.
   @usableFromInline let place: Atomic<UInt>
   private let making = Mutex(())
-  /// nil for a cluster that was given as it is.
+  /// nil for a cluster that was supplied already compiled.
   private let source: (any ClusterSource)?
 
   init(_ cluster: Cluster, source: (any ClusterSource)? = nil) {
@@ -132,7 +132,7 @@ extension ClusterTable {
     return cluster
   }
 
-  /// The cluster for who only looks.
+  /// The cluster for inspection, without marking it as in use.
   var peek: Cluster {
     if let known { return known.pointee }
     guard let source else { preconditionFailure("a cluster is given, or what it is compiled from") }

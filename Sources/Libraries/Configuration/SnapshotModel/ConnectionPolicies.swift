@@ -15,7 +15,7 @@ public struct LoadBalancerPolicy: Sendable, Hashable {
   public struct Warmup: Sendable, Hashable {
     public var duration: Duration
     public var minimumPercent: Double
-    /// 1 grows evenly, more grows faster at first.
+    /// The slow start curve: 1 ramps up linearly, and larger values ramp up faster at first.
     public var aggression: Double
     public init(duration: Duration, minimumPercent: Double = 10, aggression: Double = 1) {
       self.duration = duration
@@ -25,7 +25,7 @@ public struct LoadBalancerPolicy: Sendable, Hashable {
   }
   public enum HashKey: Sendable, Hashable {
     case header([UInt8]), sourceAddress, queryParameter([UInt8])
-    /// `attributes`: further ones of a cookie that is made, each `name` or `name=value`.
+    /// `attributes`: extra attributes of a generated cookie, each `name` or `name=value`.
     case cookie(name: [UInt8], path: String, ttl: Duration?, attributes: [String] = [])
   }
   public init(algorithm: Algorithm = .leastRequest, warmup: Warmup? = nil) {
@@ -34,7 +34,7 @@ public struct LoadBalancerPolicy: Sendable, Hashable {
   }
 }
 
-/// nil = unlimited, or Istio's default. Enforced per cluster per node.
+/// Connection pool limits, enforced per cluster and node. A nil limit means unlimited, or Istio's default.
 public struct ConnectionPoolPolicy: Sendable, Hashable {
   public var maxConnections: Int?
   public var connectTimeout: Duration
@@ -48,10 +48,10 @@ public struct ConnectionPoolPolicy: Sendable, Hashable {
   /// Opaque connections: time after which they are ended, busy or not.
   public var maxConnectionDuration: Duration?
   public var keepAlive: TCPKeepAlive?
-  /// Requests at once on one HTTP/2 connection, beside what its peer allows.
+  /// The maximum number of concurrent streams per HTTP/2 connection. The peer's own limit also applies.
   public var maxConcurrentStreams: Int?
   public var http2KeepAlive: HTTP2KeepAlive?
-  /// When the destination is called by HTTP/2 although its port does not say so.
+  /// When to use HTTP/2 upstream even though the port does not declare it.
   public var http2 = HTTP2Use.byPort
   /// Concurrent retries allowed as a share of the requests; takes the place of `maxRetries`.
   public var retryBudget: RetryBudget?
@@ -62,7 +62,7 @@ public struct ConnectionPoolPolicy: Sendable, Hashable {
   public struct RetryBudget: Sendable, Hashable {
     public var percent: Double
     public var minConcurrency: Int
-    /// How long ago requests began that count; nil: those under way.
+    /// The window in which started requests count towards the budget; nil counts the requests in flight.
     public var interval: Duration?
     public init(percent: Double = 20, minConcurrency: Int = 3, interval: Duration? = nil) {
       self.percent = percent
@@ -98,7 +98,7 @@ public struct TCPKeepAlive: Sendable, Hashable {
   }
 }
 
-/// When a silent HTTP/2 connection is asked for a sign of life, and how long that may take (Istio, `http2KeepAlive`).
+/// The interval and timeout of PINGs on an idle HTTP/2 connection (Istio, `http2KeepAlive`).
 public struct HTTP2KeepAlive: Sendable, Hashable {
   public var interval: Duration
   public var timeout: Duration
@@ -125,7 +125,7 @@ public struct OutlierPolicy: Sendable, Hashable {
   public var minHealthPercent: Int
   /// Statuses that count as errors, sorted; empty: 5xx, and of those 502–504 as errors of a gateway.
   public var errorCodes: [UInt16] = []
-  /// Share of an endpoint's requests, in percent, that ejects it when so many fail within an interval; nil: none does.
+  /// The percentage of failed requests within an interval at which an endpoint is ejected; nil disables this.
   public var failurePercentage: Int?
   public init(
     consecutive5xx: Int? = 5, consecutiveGatewayErrors: Int? = nil, consecutiveLocalOriginFailures: Int? = nil,
@@ -144,14 +144,17 @@ public struct OutlierPolicy: Sendable, Hashable {
 
 /// How the connection to an endpoint is secured (Istio, DestinationRule).
 public indirect enum UpstreamTLS: Sendable, Hashable {
+  /// The prefix of a placeholder file name for a Secret that the caller does not have.
+  public static let missingCredential: String = "credential:"
+
   /// Mesh endpoints: mTLS with workload identities; others: plaintext.
   case automatic
   case disabled
-  /// With the calling workload's certificate. The names are for servers that are no registered workloads; without `subjectAltNames`,
-  /// every certificate that the mesh trusts will do.
+  /// Mutual TLS with the calling workload's certificate. The names apply to servers that are not registered workloads. Without
+  /// `subjectAltNames`, any certificate that the mesh trusts is accepted.
   case istioMutual(serverName: String = "", subjectAltNames: [String] = [])
-  /// Verify the server against `caCertificates` (a file, or PEM itself) or the system's trust store. SNI defaults to the request's host.
-  /// `revocations`: a file of certificates that were taken back.
+  /// Verify the server against `caCertificates` (a file or inline PEM) or the system's trust store. SNI defaults to the request's
+  /// host. `revocations` is a CRL file.
   case simple(
     serverName: String?, subjectAltNames: [String], caCertificates: String?, insecureSkipVerify: Bool,
     revocations: String? = nil)

@@ -1,14 +1,14 @@
-/// The labels by which a container's node passes on what the engine knows. Earlier versions take them for any label.
+/// Labels by which a node publishes the container engine's state. Earlier versions treat them as ordinary labels.
 public enum ContainerLabels {
-  /// The engine does not call it healthy, but it listens. It gets calls where its service has no healthy endpoint.
+  /// Marks a container that listens but is not reported healthy. It gets calls if its service has no healthy endpoint.
   public static let lastResort: String = "mesh-node.io/last-resort"
-  /// A container of its service is being replaced, so calls wait for an endpoint.
+  /// Marks a service whose container is being replaced, so that requests wait for a new endpoint.
   public static let replacement: String = "mesh-node.io/replacement"
-  /// How long they wait. Docker gives a container ten seconds to stop.
+  /// How long requests wait for the replacement container. Docker gives a container ten seconds to stop.
   public static let replacementWait: Duration = .seconds(30)
   private static let aliasPrefix: String = "alias.mesh-node.io/"
 
-  /// Of a further name that its service has within its project.
+  /// The label key for an alias of the container's service within its project.
   public static func key(ofAlias name: String) -> String { aliasPrefix + name }
 
   public static func aliases(in labels: [String: String]) -> [String] {

@@ -2,14 +2,14 @@ import Primitives
 
 /// Workload × port (or an external address), as one cluster uses it.
 public struct Endpoint: Sendable, Hashable {
-  /// What is the same in every cluster: kept once.
+  /// The address and identity, which are stored once and shared by all clusters.
   public private(set) var place: Place
   private var priorityLevel: UInt16
   public var weight: UInt32
   /// Share of the endpoint's locality when localities share by weight (`distribute`); 0 when they do not.
   public var localityShare: UInt32 = 0
   public var health: EndpointHealth
-  /// nil unless its cluster has a `release`.
+  /// The endpoint's side of a canary release; nil unless its cluster has a `release`.
   public var side: ReleaseSide?
 
   /// 0 is nearest (Istio, locality load balancing); all 0 without outlier detection.
@@ -32,18 +32,18 @@ public struct Endpoint: Sendable, Hashable {
   public var mesh: MeshRoute? { place.mesh }
   public var locality: Locality { place.locality }
 
-  /// Where an endpoint is and who it is.
+  /// An endpoint's address and identity.
   public final class Place: Sendable, Hashable {
     /// Stable over snapshots and nodes: a hash of node, workload, namespace and port, or of the external address.
     public let key: UInt64
-    /// Tells its connections from those to the other ports that have the same `key`.
+    /// Separates this endpoint's pooled connections from those to other ports with the same `key`.
     public let poolKey: UInt64
     /// Where the application listens (reachable directly when `isLocal` or external).
     public let address: String
     public let port: UInt16
     /// Index into `MeshSnapshot.workloads`; nil for external endpoints.
     public let workload: WorkloadIndex?
-    /// On the node that compiled this snapshot: the hop is taken in process.
+    /// Whether the endpoint is on this node, so that the proxy-to-proxy hop happens in process.
     public let isLocal: Bool
     /// For mesh endpoints: the owning node's mesh port, and the server name that selects the workload there,
     /// `<port>.<workload>.<namespace>.workload.mesh`.
@@ -80,7 +80,7 @@ public struct Endpoint: Sendable, Hashable {
 
   /// How a gateway is called where a DestinationRule says ISTIO_MUTUAL.
   public struct GatewayRoute: Sendable, Hashable {
-    /// The gateway's certificate has to have it.
+    /// The identity that the gateway's certificate must have.
     public var identity: SPIFFEID
     public var serverName: String
     public init(identity: SPIFFEID, serverName: String) {
@@ -90,17 +90,17 @@ public struct Endpoint: Sendable, Hashable {
   }
 
   public struct MeshRoute: Sendable, Hashable {
-    /// In front of the server name of a UDP port.
+    /// The prefix of the SNI name that selects a UDP port.
     public static let udpPrefix = "udp-"
 
     public var address: String
     public var port: UInt16
     public var serverName: String
-    /// What the server's certificate must say.
+    /// The identity that the server's certificate must have.
     public var identity: SPIFFEID
     /// The workload has the label of `LegacyHTTP`.
     public var isLegacyHTTP = false
-    /// False where the workload's own Envoy or gRPC listens there, or nobody does, as the way leads through borders.
+    /// Whether the peer is a node's proxy, rather than a workload's own Envoy or gRPC server or a cross-site border.
     public var isOfNode = true
     public var site: SiteRoute?
 

@@ -1,16 +1,16 @@
-/// The labels by which a workload's node tells the others of its part in a failover. Earlier versions take them for any label.
+/// Labels by which a node publishes a workload's role in a failover. Earlier versions treat them as ordinary labels.
 public enum FailoverLabels {
   /// Connections to the workload end when it turns unhealthy.
   public static let endsConnections: String = "mesh-node.io/ends-connections"
   private static let servicePrefix: String = "service.mesh-node.io/"
 
-  /// Of a further service that the workload belongs to. Its value is the result of the service's check.
+  /// The label key for an additional service of the workload. Its value is the result of that service's health check.
   public static func key(ofService name: String) -> String { servicePrefix + name }
   public static func value(isPassing: Bool) -> String { isPassing ? "healthy" : "unhealthy" }
-  /// Only a node writes these.
+  /// Whether the label holds a health check result. Only a node writes such labels.
   public static func isResult(_ key: String) -> Bool { key.hasPrefix(servicePrefix) }
 
-  /// By service, whether its check passes.
+  /// Whether the health check passes, by service name.
   public static func results(in labels: [String: String]) -> [String: Bool] {
     var results: [String: Bool] = [:]
     for (key, text) in labels where isResult(key) {
@@ -21,13 +21,13 @@ public enum FailoverLabels {
 }
 
 extension WorkloadRecord {
-  /// The service that it was registered with, and those that it has checks for.
+  /// The workload's services: the one that it registered with, and those for which it has health checks.
   public var serviceNames: [String] {
     guard let service else { return [] }
     return checkedServices.isEmpty ? [service] : [service] + checkedServices.keys.filter { $0 != service }
   }
 
-  /// As an endpoint of a service of its namespace.
+  /// The workload's health as an endpoint of the named service in its namespace.
   public func health(inService name: String) -> EndpointHealth {
     checkedServices[name] == false && (health == .healthy || health == .unreachable) ? .unhealthy : health
   }

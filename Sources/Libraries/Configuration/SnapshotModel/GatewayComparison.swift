@@ -1,6 +1,8 @@
+import Primitives
+
 /// The gateways of one node, compiled before and after a change.
 public struct GatewayVersions: Sendable {
-  /// Where listeners without an address of their own are open.
+  /// The default addresses for listeners that have no bind address.
   public let addresses: [String]
   public let before: MeshSnapshot
   public let after: MeshSnapshot
@@ -12,25 +14,25 @@ public struct GatewayVersions: Sendable {
   }
 }
 
-/// What a change does to those who come in at gateways.
+/// How a change affects the clients of gateways.
 public struct GatewayComparison: Codable, Sendable {
-  /// Something that a request had to pass, and no longer has to.
+  /// A check or processing step that applied to a request before the change, and no longer does.
   public struct Loss: Codable, Sendable, Hashable {
     public enum Kind: Codable, Sendable, Hashable {
-      /// It keeps some clients out.
+      /// An access control that rejects some clients.
       case accessControl
       /// A login, or its list of users.
       case login
-      /// It keeps a client's header from the application.
+      /// The removal of a client's header before it reaches the application.
       case removal(header: String)
-      /// It changes how requests are served, such as compression or a rule that answers 404.
+      /// A setting that affects how requests are served, such as compression or a rule that returns 404.
       case setting
     }
 
     public let kind: Kind
-    /// As `Kind namespace/name`.
+    /// The object that defined the check, as `Kind namespace/name`.
     public let owner: String
-    /// What it is, such as `the login`.
+    /// The display name of the check, such as `the login`.
     public let name: String
 
     public init(_ kind: Kind, owner: String, name: String) {
@@ -44,19 +46,19 @@ public struct GatewayComparison: Codable, Sendable {
     public var words: String { "\(name) of \(owner)" }
   }
 
-  /// Pages of one host that are served with less than before.
+  /// The pages of one host that lose a check or setting through the change.
   public struct Gain: Codable, Sendable, Hashable {
-    /// More would hide the end of the sentence.
+    /// The most URLs listed in a message; more would obscure the end of the sentence.
     private static let urlsShownMax: Int = 4
 
     public let host: String
     public var urls: [String] = []
-    /// Who can reach them afterwards, such as `everyone`.
+    /// Who can reach the URLs after the change, such as `everyone`.
     public let audience: String
     public var losses: [Loss]
-    /// The Gateways that served them before, as `namespace/name`.
+    /// The Gateways that served the URLs before the change, as `namespace/name`.
     public let gateways: [String]
-    /// The SecurityPolicy that decides about them afterwards.
+    /// The SecurityPolicy that applies to the URLs after the change.
     public var login: String?
 
     public init(host: String, audience: String, losses: [Loss], gateways: [String]) {
@@ -66,19 +68,17 @@ public struct GatewayComparison: Codable, Sendable {
       self.gateways = gateways
     }
 
-    public var pages: String {
-      let more = urls.count - Self.urlsShownMax
-      return urls.prefix(Self.urlsShownMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
-    }
+    public var pages: String { urls.listed(atMost: Self.urlsShownMax) }
   }
 
-  /// Who has a name at one port: with TLS a Gateway, as `namespace/name`, and without it a route, as `Kind namespace/name`.
+  /// The owner of a host name on one port: with TLS a Gateway, as `namespace/name`, and otherwise a route, as `Kind
+  /// namespace/name`.
   public struct Holder: Codable, Sendable, Hashable {
     public let isSecure: Bool
     public let host: String
     public let before: String?
     public let after: String?
-    /// Afterwards only a wildcard covers the name.
+    /// Whether only a wildcard host matches the name after the change.
     public let fallsToWildcard: Bool
 
     public init(isSecure: Bool, host: String, before: String?, after: String?, fallsToWildcard: Bool) {
@@ -92,11 +92,11 @@ public struct GatewayComparison: Codable, Sendable {
 
   public var gains: [Gain] = []
   public var holders: [Holder] = []
-  /// By a route that names the host, one of its pages that no port serves any more.
+  /// For each route of the host, an example URL that is no longer served on any port.
   public var closedPages: [String: String] = [:]
   /// The route objects that no gateway serves any more, as `Kind namespace/name`.
   public var withdrawnRoutes: [String] = []
-  /// A sentence for each service that is open at a host that was asked about, and guarded at another.
+  /// A message for each service that is unprotected at a queried host but protected at another.
   public var unguardedNames: [String] = []
   /// False where there were too many routes and policies to compare them all.
   public var isComplete: Bool = true

@@ -1,10 +1,10 @@
 import Primitives
 
-/// Where a gateway listens: what listeners have in common that share a port.
-public struct GatewayPlace: Sendable, Hashable {
+/// The address and port that a gateway binds, which several listeners may share.
+public struct GatewayBinding: Sendable, Hashable {
   public var port: UInt16
   public var bind: String?
-  /// UDP has port numbers of its own.
+  /// Whether the port is UDP, and so distinct from the TCP port with the same number.
   public var isUDP: Bool
 
   public init(port: UInt16, bind: String? = nil, isUDP: Bool = false) {
@@ -13,7 +13,7 @@ public struct GatewayPlace: Sendable, Hashable {
     self.bind = bind
   }
 
-  /// How the place is said to people: the socket, or the port, with its address where it is not the node's.
+  /// The display name: the socket or the port, with its address if that is not the node's.
   public var name: String {
     let suffix = isUDP ? "/udp" : ""
     guard let bind else { return "\(port)\(suffix)" }
@@ -27,24 +27,24 @@ public struct GatewayListener: Sendable {
   public var port: UInt16
   /// Gateways merged here, `namespace/name`: those of the Gateway API and then Istio's, each oldest first.
   public var gateways: [String]
-  /// Of those of the Gateway API, in the same order. Istio's have none.
+  /// The classes of the Gateway API Gateways in `gateways`, in the same order. Istio Gateways have none.
   public var classes: [String] = []
-  /// Of the same Gateways: the labels by which policies select each.
+  /// For each Gateway API Gateway, the labels by which policies select it.
   public var podLabels: [[String: String]] = []
-  /// Whose the routes of `table` are, where Gateways share the listener: indices into `gateways`, by virtual host and route.
-  /// The virtual hosts of Istio's Gateways come last, and have no entry.
+  /// The owner of each route in `table` on a shared listener: indices into `gateways`, by virtual host and route. The virtual
+  /// hosts of Istio Gateways come last and have no entry.
   public var owners: [[Int]] = []
   /// The gateway workload (identity and facts): index into `MeshSnapshot.localWorkloads`.
   public var localWorkload: Int
-  /// Its `ports` has exactly one entry, for this port.
+  /// The route table. Its `ports` has exactly one entry, for this listener's port.
   public var table: RouteTable
   /// Hosts answered with a redirect to https; lower case.
   public let httpsRedirectHosts: [String]
-  /// The same for looking up.
+  /// `httpsRedirectHosts`, indexed for lookup.
   public var redirectHosts: HostSet
-  /// What the port speaks. Listeners of TLS servers share a port, one for each server.
+  /// How connections are handled. Each TLS server has its own listener, and several may share a port.
   public var role = Role.http
-  /// Server names that lead to a TLS server.
+  /// The SNI patterns that select this TLS server.
   public var serverNames: [ServerNamePattern] = []
   /// At a port without TLS, the host names of its servers and listeners.
   package var plainHosts: [String] = []
@@ -52,22 +52,22 @@ public struct GatewayListener: Sendable {
   public var server = ""
   /// The address to open, or `unix://` with a path; nil: the node's address.
   public var bind: String?
-  /// `bind` is an address that moves between nodes.
-  public var isAtMovingAddress = false
-  public var place: GatewayPlace { GatewayPlace(port: port, bind: bind, isUDP: role.isUDP) }
+  /// Whether `bind` is a gateway VIP.
+  public var isAtVIP = false
+  public var place: GatewayBinding { GatewayBinding(port: port, bind: bind, isUDP: role.isUDP) }
   /// Every connection begins with a PROXY header; one without is closed.
   public var expectsProxyProtocol = false
-  /// From the patches of EnvoyFilters, in their order.
+  /// The settings from EnvoyFilter patches, in patch order.
   public var settings: [ListenerSetting] = []
-  /// Nil where no BackendTrafficPolicy bears on it.
+  /// The compression and response overrides; nil if no BackendTrafficPolicy applies to this listener.
   public var responses: ResponsePolicyTable?
-  /// The hosts of `expose`, at which no client's forwarded headers are believed; nil where there is none.
+  /// The hosts published with `expose`, on which clients' forwarded headers are never trusted; nil if there are none.
   public var exposedHosts: HostSet?
-  /// Declared GRPC-WEB: what browsers speak is translated for whatever the routes lead to.
+  /// Whether the port is declared GRPC-WEB, so that gRPC-Web is translated to gRPC for all destinations.
   public var translatesGRPCWeb = false
-  /// Who may pass, whichever Gateway's route is taken.
+  /// The access policies that apply to all routes, whichever Gateway they belong to.
   public var access = AccessPolicies()
-  /// Who may take the routes of each of `gateways`, where their policies differ; else empty.
+  /// The access policies for each entry of `gateways`. Empty unless the Gateways' policies differ.
   public var accessByGateway: [AccessPolicies] = []
 
   public init(port: UInt16, gateways: [String], localWorkload: Int, table: RouteTable, httpsRedirectHosts: [String] = []) {
@@ -81,11 +81,11 @@ public struct GatewayListener: Sendable {
 }
 
 extension GatewayListener {
-  /// The names and wildcards that its Gateways have given it.
+  /// The host names and wildcards that this listener serves.
   public var hostNames: [String] { role.isTLS ? serverNames.map(\.text) : plainHosts }
   public var hasIstioGateways: Bool { gateways.count > classes.count }
 
-  /// The Gateways that a route passes.
+  /// The Gateways that a route belongs to, given its entry in `owners`.
   ///
   /// - Parameter owner: its entry of `owners`, if it has one.
   public func gateways(ofOwner owner: Int?) -> [String] {
@@ -93,17 +93,17 @@ extension GatewayListener {
     return hasIstioGateways && !classes.isEmpty ? Array(gateways[classes.count...]) : gateways
   }
 
-  /// What connections of a gateway server are taken for.
+  /// How a gateway server treats its connections.
   public enum Role: Sendable {
-    /// Plaintext HTTP by `table`.
+    /// Routes plaintext HTTP using `table`.
     case http
-    /// TLS ends here; HTTP by `table`.
+    /// Terminates TLS, and routes HTTP using `table`.
     case https(ServerTLS)
-    /// TLS ends here; what is inside goes by these routes.
+    /// Terminates TLS, and forwards the decrypted stream by these TCP routes.
     case tls(ServerTLS, [TCPRoute])
-    /// TLS is not looked into: by server name.
+    /// Passes TLS through, routing by SNI.
     case passthrough([ServerNameRoute])
-    /// The mesh's mutual TLS goes on to a workload: clusters by their server name, `outbound_.PORT_.SUBSET_.HOST`.
+    /// AUTO_PASSTHROUGH: passes mesh mTLS through to the cluster selected by the SNI `outbound_.PORT_.SUBSET_.HOST`.
     case autoPassthrough([String: ClusterIndex])
     case tcp([TCPRoute])
     /// Flows of datagrams, which are routed like connections.
@@ -112,7 +112,7 @@ extension GatewayListener {
     public var isUDP: Bool { if case .udp = self { true } else { false } }
     public var isPlainHTTP: Bool { if case .http = self { true } else { false } }
     public var isHTTPS: Bool { if case .https = self { true } else { false } }
-    /// The settings of TLS that ends here.
+    /// The TLS settings, if this listener terminates TLS.
     public var terminated: ServerTLS? {
       switch self {
       case .https(let tls), .tls(let tls, _): tls

@@ -1,8 +1,8 @@
 import Primitives
 
-/// The parts of a node's host that its cluster file opens to objects.
+/// The host resources that a node's cluster file permits configuration objects to access.
 public struct HostGrants: Sendable, Hashable {
-  /// In place of a namespace.
+  /// The wildcard that matches every namespace.
   public static let everyNamespace = "*"
 
   public var fileRoots = PathRoots()
@@ -13,12 +13,12 @@ public struct HostGrants: Sendable, Hashable {
   public init() {}
 }
 
-/// Says which objects are held to the grants: all of a hardened cluster, and those in the namespaces of teams.
+/// Selects the objects that `HostGrants` restricts: all objects in a hardened cluster, and those of teams.
 public struct HostConfinement: Sendable, Hashable {
   public var grants: HostGrants
   public var isHardened: Bool
   public var teams: Set<String>
-  /// Needs no leave for scripts and local endpoints.
+  /// The root namespace needs no grant for scripts and local endpoints.
   public var rootNamespace = "istio-system"
 
   public init(_ grants: HostGrants = HostGrants(), isHardened: Bool = false, teams: Set<String> = []) {

@@ -12,7 +12,7 @@ public struct LocalRateLimit: Sendable, Hashable {
     }
   }
 
-  /// A bucket for the requests that make this descriptor. An entry without a value stands for each value by itself.
+  /// A bucket for the requests that produce this descriptor. An entry without a value gives each value its own bucket.
   public struct Descriptor: Sendable, Hashable {
     public var entries: [RateLimitDomain.Level.Entry]
     public var bucket: Bucket
@@ -24,32 +24,32 @@ public struct LocalRateLimit: Sendable, Hashable {
 
   public var bucket: Bucket
   public var descriptors: [Descriptor] = []
-  /// A request with a bucket of `descriptors` takes from `bucket`, too.
+  /// Whether a request that matches a descriptor also consumes a token from the default `bucket`.
   public var alwaysTakesUsualToken = true
-  /// The latest values that keep their buckets, for each descriptor without a value.
+  /// How many recently seen values keep their buckets, for each descriptor without a value.
   public var valuesMax = 20
-  /// In place of the rules of routes.
+  /// Descriptor rules that replace those of the routes.
   public var rules: [RateLimitDescriptorRule] = []
   public var stage = 0
   public var hostRules = HostRules.override
-  /// Share of requests that are counted, and share of refusals that are carried out.
+  /// The fraction of requests that the limit checks, and the fraction for which it is enforced.
   public var enabledPartsPerMillion: UInt32
   public var enforcedPartsPerMillion: UInt32
   public var status: UInt16
-  /// On refusals.
+  /// Headers added to rate-limited responses.
   public var responseHeaders: [HeaderOperations.Field]
   /// Adds `x-ratelimit-limit`, `-remaining` and `-reset` to responses.
-  public var addsStanding: Bool
+  public var addsRateLimitHeaders: Bool
 
   public init(
     bucket: Bucket, enabledPartsPerMillion: UInt32 = 1_000_000, enforcedPartsPerMillion: UInt32 = 1_000_000,
-    status: UInt16 = 429, responseHeaders: [HeaderOperations.Field] = [], addsStanding: Bool = false
+    status: UInt16 = 429, responseHeaders: [HeaderOperations.Field] = [], addsRateLimitHeaders: Bool = false
   ) {
     self.bucket = bucket
     self.enabledPartsPerMillion = enabledPartsPerMillion
     self.enforcedPartsPerMillion = enforcedPartsPerMillion
     self.status = status
     self.responseHeaders = responseHeaders
-    self.addsStanding = addsStanding
+    self.addsRateLimitHeaders = addsRateLimitHeaders
   }
 }

@@ -1,21 +1,23 @@
 import Primitives
 
-/// The part of the mesh's DNS zone that route tables do not have.
+/// The DNS data of the mesh that cannot be derived from the route tables.
 public struct MeshNames: Sendable {
-  /// Services that are more than a virtual address with TCP ports, by host.
+  /// The services that are headless, have an `externalName` or have non-TCP ports, by host.
   public var services: [String: NamedService] = [:]
-  /// Virtual addresses in the mesh's domain whose host is no service: of services whose workloads have all gone, and of instances.
+  /// Allocated virtual addresses whose host has no definition: those of removed services, instances and port records.
   public var unclaimed: [String: String] = [:]
-  /// The hosts of services behind which a Gateway's own gateway runs.
+  /// The hosts of the services that are backed by a Gateway's dedicated gateway workloads.
   public var gatewayHosts: Set<String> = []
-  /// By index into `MeshSnapshot.tcp`.
+  /// For services without a Service object, the encoded `PortRecord` name, by host.
+  public var portRecords: [String: String] = [:]
+  /// The DNS view of each client workload, keyed by its index in `MeshSnapshot.tcp`.
   public var clients: [Int: Client] = [:]
-  /// Something is exported or imported. Until then, `clusterset.local` is left to the name servers.
+  /// Whether any service is exported or imported. If not, `clusterset.local` queries go to the upstream name servers.
   public var hasClusterSet: Bool = false
 
   public struct Client: Sendable {
     public let namespace: String
-    /// Whether its Sidecar shows it a host of a namespace; nil without a Sidecar.
+    /// Tests whether the client's Sidecar imports a host from a namespace; nil if it has no Sidecar.
     public let sees: (@Sendable (_ host: String, _ namespace: String) -> Bool)?
 
     public init(namespace: String, sees: (@Sendable (String, String) -> Bool)? = nil) {
@@ -29,19 +31,14 @@ public struct MeshNames: Sendable {
   /// `ServiceInstance.addressHost` of all instances.
   public var instanceHosts: [String] { services.values.flatMap { $0.instances?.value.all.compactMap(\.addressHost) ?? [] } }
 
-  /// The table of addresses is all that outlives a workload. An entry with this prefix says that the rest of its host was one of
-  /// `gatewayHosts`; its address is not used.
+  /// The prefix of address table entries that remember that a host was in `gatewayHosts`. They are stored there because only that
+  /// table outlives a workload. Their addresses are unused.
   public static let gatewayMark = "_gateway."
 
-  /// The hosts of `unclaimed` that are left of a Gateway's own gateways.
+  /// The hosts in `unclaimed` that once belonged to a Gateway's dedicated gateway workloads.
   public var absentGatewayHosts: Set<String> { Set(unclaimed.keys.filter { unclaimed[Self.gatewayMark + $0] != nil }) }
 
-  public func unclaimedHost(at address: [UInt8]) -> String? {
-    guard address.count == 4, address[0] == 240, let text = AddressForm.text(of: address) else { return nil }
-    return unclaimed.first { $0.value == text }?.key
-  }
-
-  /// The service that a host of `unclaimed` is left of; nil for that of an instance.
+  /// The service to which a host in `unclaimed` belonged; nil for the host of an instance.
   public static func service(ofHost host: String, domain: String) -> (name: String, namespace: String)? {
     let suffix = ".svc.\(domain)"
     let labels = host.dropLast(suffix.count).split(separator: ".")
@@ -65,7 +62,7 @@ public final class NamedService: Sendable {
   }
 
   public let namespace: String
-  /// Namespaces that see it, or `*`.
+  /// The namespaces to which the service is visible, or `*`.
   public let exportTo: Set<String>
   public let addresses: [String]
   public let ports: [Port]
@@ -91,15 +88,15 @@ public final class ServiceInstances: Sendable {
   public init(_ all: [ServiceInstance]) { self.all = all }
 }
 
-/// A workload or a written endpoint behind a headless Service.
+/// A workload or a manually configured endpoint of a headless Service.
 public struct ServiceInstance: Sendable {
-  /// The label in front of the Service's name; no other workload of the Service has it.
+  /// The DNS label that precedes the Service's name. It is unique among the Service's workloads.
   public var hostname: String
   /// The name and the key of its workload.
   public var workload: (name: String, key: String)?
-  /// Its own address, or its node's for an application on loopback; empty where both are loopback.
+  /// The instance's address, or its node's if it listens on loopback. Empty if the node's is loopback too.
   public var address: [UInt8]
-  /// Where `address` does not lead to it alone: the host under which it gets a virtual address.
+  /// The host under which the instance gets a virtual address, if `address` does not identify it uniquely.
   public var addressHost: String?
   public var isReady: Bool
   /// The ports of its SRV records, by name.
@@ -112,7 +109,7 @@ public struct ServiceInstance: Sendable {
     self.ports = ports
   }
 
-  /// Calls to loopback are never captured, so the first other address stands for an application.
+  /// Returns the first non-loopback address, because traffic to loopback is never captured.
   public static func capturedAddress(among addresses: [String]) -> [UInt8]? {
     addresses.compactMap { AddressForm.parse($0) }.first { address in !loopback.contains { $0.contains(address) } }
   }

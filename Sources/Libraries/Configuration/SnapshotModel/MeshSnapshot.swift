@@ -7,15 +7,15 @@ import Primitives
 public final class MeshSnapshot: Sendable {
   /// The configuration revision this was compiled from; 0 before any configuration.
   public let revision: UInt64
-  /// Counts registry states on this node; two snapshots with the same revision may differ in it.
+  /// A node-local counter of registry changes. It can differ between snapshots with the same `revision`.
   public let registryVersion: UInt64
   public let settings: SnapshotSettings
-  /// In no order: a service keeps its index, but for the last one, which takes that of one that goes. See `servicesInOrder`.
+  /// Unordered. Indices are stable, except that the last service takes the index of a removed one. See `servicesInOrder`.
   public let services: ChunkedArray<Service>
-  /// Those of them that are headless or have no address.
+  /// The indices of the services that are headless or have no address.
   public let addressless: Set<Int>
   public let names: MeshNames
-  /// Services whose workloads may stand behind another one, too: requests have to say which they are for.
+  /// Services that may share workloads with another service, so that requests must name the one they are for.
   public let sharing: Set<Int>
   /// Destinations of routes: service × port × subset, and pass-through. Index = `ClusterIndex`.
   public let clusters: ClusterTable
@@ -27,15 +27,16 @@ public final class MeshSnapshot: Sendable {
   public let tcp: [TCPRouteTable]
   /// Workloads of this node, gateway workloads included.
   public let localWorkloads: [LocalWorkload]
-  /// How ports of local workloads are called, where it is said; `LocalWorkload.inbound` has the indices.
+  /// The inbound clusters of explicitly configured local ports; `LocalWorkload.inbound` has the indices.
   public let inbound: [Cluster]
   /// Ports this node opens as a gateway, sorted by port.
   public let gateways: [GatewayListener]
   /// Ports that Envoy gateways of this node open.
   public let envoyGateways: [GatewayListener]
-  /// Who may call services from here when the call leaves the mesh: by index into `services`, or `AccessPolicies.otherServices`.
+  /// The egress access policies for traffic that leaves the mesh, keyed by index into `services` or by
+  /// `AccessPolicies.otherServices`.
   public let leaving: [Int: AccessPolicies]
-  /// What differs from the snapshot that was compiled before this one; nil: anything may.
+  /// The changes since the previous snapshot; nil if anything may have changed.
   public let changes: SnapshotChanges?
 
   public convenience init(
@@ -76,7 +77,7 @@ public final class MeshSnapshot: Sendable {
     }
     envoyGateways = gateways.filter(isOfEnvoy)
     let gateways = gateways.filter { !isOfEnvoy($0) }
-    // In front of every gateway stands something that begins connections with a PROXY header (`gatewayTopology`).
+    // `gatewayTopology` can declare that every gateway is behind a proxy that sends a PROXY header.
     self.gateways =
       settings.proxy.expectsProxyProtocol
       ? gateways.map { listener in
@@ -93,12 +94,12 @@ extension MeshSnapshot {
   /// Indices of all services by host, then namespace: alike on every node.
   public var servicesInOrder: [Int] { services.indices.sorted { services[$0].precedes(services[$1]) } }
 
-  /// The index of the first service in that order that is wanted.
+  /// The index of the first service in `servicesInOrder` that satisfies `isWanted`.
   public func firstService(where isWanted: (Service) -> Bool) -> Int? {
     services.indices.filter { isWanted(services[$0]) }.min { services[$0].precedes(services[$1]) }
   }
 
-  /// The index of the service `NAMESPACE/NAME`. This site's own comes before the one of all sites.
+  /// The index of the service `NAMESPACE/NAME`. The local service takes precedence over the cross-site one.
   public func service(withID id: String) -> Int? {
     func has(_ service: Service) -> Bool { "\(service.namespace)/\(service.name)" == id }
     return firstService { has($0) && $0.origin != .serviceImport } ?? firstService(where: has)
@@ -106,11 +107,12 @@ extension MeshSnapshot {
 
   /// Hosts of services and of their instances that wait for a virtual address.
   public var hostsAwaitingAddress: [String] {
-    addressless.map { services[$0] }.filter(\.awaitsAddress).map(\.host)
-      + (names.instanceHosts + names.gatewayHosts.map { MeshNames.gatewayMark + $0 }).filter { names.unclaimed[$0] == nil }
+    let marks: [String] = names.gatewayHosts.map { MeshNames.gatewayMark + $0 }
+    return addressless.map { services[$0] }.filter(\.awaitsAddress).map(\.host)
+      + (names.instanceHosts + names.portRecords.values + marks).filter { names.unclaimed[$0] == nil }
   }
 
-  /// Where a service of another snapshot stands in this one; nil when it is gone.
+  /// Maps a service's index in another snapshot to its index in this one; nil if the service was removed.
   public func index(ofService index: Int, in other: MeshSnapshot) -> Int? {
     let service = other.services[index]
     func isSame(_ own: Service) -> Bool { own.host == service.host && own.namespace == service.namespace }
@@ -124,11 +126,11 @@ extension MeshSnapshot {
         a.identity == b.identity && a.address == b.address && a.access == b.access && a.accessByService == b.accessByService
       }
       && gateways.elementsEqual(other.gateways) { a, b in
-        a.place == b.place && a.server == b.server && a.access == b.access && a.accessByGateway == b.accessByGateway
+        a.place == b.place && a.server == b.server && a.access == b.access && a.accessWithoutLogins == b.accessWithoutLogins
       }
   }
 
-  /// On requests to this node's workloads and gateways, and from here to others.
+  /// All JWT rules for this node's workloads, gateways and outgoing requests.
   public var tokenRules: [TokenRule] {
     let all =
       localWorkloads.flatMap { [$0.access] + $0.accessByService.values } + gateways.flatMap { [$0.access] + $0.accessByGateway }
@@ -144,19 +146,19 @@ public struct LocalWorkload: Sendable, Hashable {
   public var identity: SPIFFEID
   public var address: String
   public var ports: [WorkloadRecord.Port]
-  /// The service that each port stands behind, in the order of `ports`: an index into `MeshSnapshot.services`.
+  /// For each entry of `ports`, the service that targets it, as an index into `MeshSnapshot.services`.
   public var services: [Int?]
-  /// All services in front of each port that has several, by the port's number.
+  /// For each port number that several services target, all of those services.
   public var sharedPorts: [UInt16: [Int]] = [:]
-  /// The services in front of each port that takes datagrams, too.
+  /// The services that target each UDP port.
   public var udpServices: [UInt16: [Int]] = [:]
-  /// The service that it was registered with, an index into the snapshot's; it stands for its undeclared ports.
+  /// The index of the service that the workload registered with, which also covers its undeclared ports.
   public var ownService: Int?
   /// The ports that other trust domains may call: those behind an exported service.
   public var exportedPorts: [UInt16] = []
   /// The port of each of `services`, in the same order.
   public var servicePorts: [UInt16?] = []
-  /// How each port is called, in the same order: an index into `MeshSnapshot.inbound`; nil, or nothing here: as it was registered.
+  /// For each port, an index into `MeshSnapshot.inbound`. If it is nil or missing, the port is called as registered.
   public var inbound: [Int?] = []
   /// Index into `MeshSnapshot.outbound`.
   public var outbound: Int
@@ -164,26 +166,24 @@ public struct LocalWorkload: Sendable, Hashable {
   public var outboundPort: UInt16?
   public var isGateway: Bool
   public var health: EndpointHealth
-  /// Of its HTTP filters and routes; nil where no EnvoyFilter has any for it.
+  /// The patches to the workload's HTTP filters and routes; nil if no EnvoyFilter has any for it.
   public var patches: WorkloadPatches?
   /// Further ports that its Sidecar opens.
   public var listeners: [WorkloadListener] = []
   /// The settings of its listeners, in the order of the patches. Those of a gateway are in its `GatewayListener`.
   public var listenerPatches: [MatchedSettings] = []
-  /// Who may call it.
+  /// The access policies for inbound traffic.
   public var access = AccessPolicies()
-  /// The same by the service that is called, an index into `MeshSnapshot.services`, where that makes a difference; else empty. A call
-  /// that says for none of its services is one of `AccessPolicies.otherServices`.
+  /// The access policies by called service (an index into `MeshSnapshot.services`); empty if they do not differ. A call that
+  /// names none of the services uses `AccessPolicies.otherServices`.
   public var accessByService: [Int: AccessPolicies] = [:]
-  /// nil: as the mesh has it for everybody.
+  /// nil means the mesh-wide telemetry settings.
   public var telemetry: WorkloadTelemetry?
-  /// Where the services are that the proxy asks for it.
+  /// The clusters of the services that the proxy itself calls on this workload's behalf.
   public var calledServices: [CalledService: ClusterIndex] = [:]
-  /// Those among them that the mesh has had, and that are gone with their last workload.
-  public var absentServices: Set<CalledService> = []
   /// Its plug-ins, scripts and external processors, in the order in which requests pass them.
   public var filters: [FilterBinding] = []
-  /// The clusters that those may call, by Istio's names.
+  /// The clusters that the filters may call, by their Istio names.
   public var filterClusters: [String: ClusterIndex] = [:]
 
   public init(

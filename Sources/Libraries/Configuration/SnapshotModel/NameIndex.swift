@@ -12,7 +12,7 @@ public struct NameIndex: Sendable {
     var value: Int32 = -1
   }
 
-  /// Open addressing with linear probing: a power of two, at most half of them taken.
+  /// The slots, for open addressing with linear probing. Their count is a power of two, and at most half are used.
   private var slots = ChunkedArray(repeatElement(Slot(), count: 8))
   public private(set) var count = 0
 

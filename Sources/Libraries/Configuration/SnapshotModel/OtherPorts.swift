@@ -1,17 +1,17 @@
-/// Says that a workload's node guards every port on which the workload listens, and how callers of the mesh reach the undeclared ones.
+/// Marks a workload whose node enforces policy on every port it listens on, and says how mesh clients reach its undeclared ports.
 ///
 /// Tables, clusters and server names have the one port `number` for all of those. A call gets its real port with its endpoint.
 public enum OtherPorts: String, Sendable, Codable {
-  /// No call of the mesh is led there, as for a container of `docker compose run`.
+  /// Mesh calls never reach the undeclared ports, as for a container of `docker compose run`.
   case guarded
-  /// By its host's address, and by its service's name if that declares a port. It shares the host's network.
+  /// A host-network workload, reached by its host's address, and by its service's name if that declares a port.
   case addressed
-  /// By its service's name, and on its own host by its address. It is a container.
+  /// A container, reached by its service's name and, from its own host, by its address.
   case named
 
-  /// Only a node writes it. Earlier versions take it for any label.
+  /// Only a node writes this label. Earlier versions treat it as an ordinary label.
   public static let label: String = "mesh-node.io/other-ports"
-  /// `attach --protocol tcp` writes it: nobody looks for HTTP on those ports, such as in the data connections of FTP.
+  /// Set by `attach --protocol tcp`. It disables HTTP detection on undeclared ports, such as FTP's data ports.
   public static let opaqueLabel: String = "mesh-node.io/other-ports-opaque"
   public static let number: UInt16 = 0
 
@@ -23,7 +23,7 @@ public enum OtherPorts: String, Sendable, Codable {
 
   public static func declaration(in labels: [String: String]) -> PortProtocol { labels[opaqueLabel] == nil ? .auto : .tcp }
 
-  /// Splits a server name of the mesh port into its port, and the name that stands for the other ports of the same workload.
+  /// Splits a mesh SNI name into its port and the SNI name that represents the workload's undeclared ports.
   public static func split(serverName: [UInt8]) -> (port: UInt16, name: [UInt8])? {
     let digits = serverName.prefix { $0 != UInt8(ascii: ".") }
     let text = String(decoding: digits, as: UTF8.self)
@@ -36,20 +36,20 @@ extension Service {
   /// The ports that have routes.
   public var routedPorts: [Port] { ports + [port(OtherPorts.number)].compactMap(\.self) }
 
-  /// A declared port, or any other where the workloads have those.
+  /// Returns a declared port, or an undeclared one if the workloads accept calls on those.
   public func port(_ number: UInt16) -> Port? {
     ports.first { $0.number == number } ?? otherPorts.map { Port(number: number, name: "", protocol: $0) }
   }
 
-  /// It exists only so that calls to the addresses of workloads without a declared port have a cluster.
+  /// Whether this is a hidden service, which only gives a cluster to calls by IP to workloads with no declared port.
   public var isUnlisted: Bool { origin == .registration && ports.isEmpty && !allocatesAddress }
 }
 
 extension Endpoint {
-  /// A Unix socket has no port either.
+  /// Whether the endpoint stands for undeclared ports. The port alone does not tell, as a Unix socket has none either.
   public var isForOtherPorts: Bool { place.port == OtherPorts.number && place.mesh != nil }
 
-  /// An endpoint of the other ports, at the port that was called.
+  /// Copies an endpoint that stands for undeclared ports, filling in the port that was called.
   ///
   /// - Parameter isTunnel: its CONNECT names the port, so all ports can share a connection.
   public func at(_ port: UInt16, isTunnel: Bool) -> Endpoint {

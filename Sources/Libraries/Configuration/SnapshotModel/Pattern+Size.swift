@@ -1,8 +1,8 @@
 extension Pattern {
-  /// About the instructions of RE2's program for an expression, told from its text: compiling it would cost what is to be bounded.
+  /// Estimates the size of an RE2 program from the pattern's text, since compiling would incur the cost being limited.
   package static func instructions(estimatedFor source: String) -> Int {
     let most = Int(PatternLimits.programMax)
-    /// Sums of the groups that are open, and of the innermost one with its last item.
+    /// Instruction counts of the enclosing groups, and of the innermost group and its last item.
     var outer: [Int] = []
     var sum = 0
     var last = 0
@@ -37,7 +37,7 @@ extension Pattern {
         let bounds = rest.prefix { $0 != UInt8(ascii: "}") }
         rest = rest.dropFirst(bounds.count + 1)
         let counts = bounds.split(separator: UInt8(ascii: ",")).compactMap { Int(Substring($0)) }
-        // Without a count it is text, or the name of a class, which may still be repeated.
+        // Braces without a count are literal text or a class name, which may still be repeated.
         guard let count = counts.max() else {
           sum += 2 * bounds.count
           continue

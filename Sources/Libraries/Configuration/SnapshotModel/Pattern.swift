@@ -61,7 +61,7 @@ public final class Pattern: Sendable {
     return fits ? nil : Self.text(message)
   }
 
-  /// An expression for just this text.
+  /// Escapes the text into a regular expression that matches it literally.
   public static func quoted(_ text: String) -> String {
     var quoted = ""
     for scalar in text.unicodeScalars {

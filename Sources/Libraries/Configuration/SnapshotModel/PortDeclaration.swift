@@ -1,5 +1,5 @@
 extension Service {
-  /// What a port speaks as far as somebody has said so (Istio, protocol selection); `auto` where what comes has to tell.
+  /// The declared protocol of a port (Istio, protocol selection); `auto` if it must be detected from the traffic.
   ///
   /// `mesh-node run` says `http` unless it is told otherwise. That is no declaration: a database may stand behind it.
   public func declaration(of port: Port) -> PortProtocol {
@@ -8,7 +8,7 @@ extension Service {
 }
 
 extension LocalWorkload {
-  /// The same of one of the workload's own ports: by the Service in front of it, or as it was registered.
+  /// The declared protocol of a workload's port, taken from the Service in front of it or from its registration.
   public func declaration(ofPort index: Int, behind all: ChunkedArray<Service>) -> PortProtocol {
     if services.indices.contains(index), servicePorts.indices.contains(index), let service = services[index],
       all.indices.contains(service), let port = all[service].ports.first(where: { $0.number == servicePorts[index] })

@@ -1,20 +1,20 @@
-/// What holds for every proxy of the mesh (Istio, `defaultConfig`), as far as it is read.
+/// The supported part of the mesh-wide proxy defaults (Istio, `defaultConfig`).
 public struct ProxyDefaults: Hashable, Sendable {
-  /// Proxies in front of a gateway whose `x-forwarded-for` entries are believed.
+  /// The number of proxies in front of a gateway whose `x-forwarded-for` entries are trusted.
   public var trustedProxies: Int?
   public var gatewayClientCertificate: ForwardedClientCertificate?
   public var expectsProxyProtocol = false
   public var headers = Headers()
-  /// How long requests under way may take when a node stops.
+  /// How long in-flight requests may take when a node stops.
   public var terminationDrain: Duration?
   /// How long connections of a listener that is gone may last.
   public var drain: Duration?
-  /// At gateways.
+  /// How gateways treat header names with underscores.
   public var underscores = HeadersWithUnderscores.allow
 
   public init() {}
 
-  /// `proxyHeaders`: which fields the proxy writes.
+  /// `proxyHeaders`: which headers the proxy writes.
   public struct Headers: Hashable, Sendable {
     public var server: String?
     public var keepsServer = false
@@ -23,11 +23,11 @@ public struct ProxyDefaults: Hashable, Sendable {
     public var leavesOutDebug = false
     public var clientCertificate: ForwardedClientCertificate?
     public var certificateDetails = CertificateDetails()
-    /// Whether the host before a rewrite is told in `x-forwarded-host`.
+    /// Whether the host from before a rewrite is sent in `x-forwarded-host`.
     public var tellsHost = false
-    /// Whether gateways tell their port in `x-forwarded-port`.
+    /// Whether gateways send their port in `x-forwarded-port`.
     public var tellsPort = false
-    /// Whether HTTP/1 names are written as their sender wrote them, however they came here (`preserveHttp1HeaderCase`).
+    /// Whether HTTP/1 header names keep their original case, even across hops (`preserveHttp1HeaderCase`).
     public var preservesCase = false
 
     public init() {}
@@ -38,9 +38,9 @@ public struct ProxyDefaults: Hashable, Sendable {
     public var subject = true
     public var dns = true
     public var uri = true
-    /// The certificate itself; nil: at gateways.
+    /// Whether to include the certificate itself; nil means only at gateways.
     public var certificate: Bool?
-    /// All certificates that the client showed, at gateways.
+    /// Whether gateways include the client's whole certificate chain.
     public var chain = false
 
     public init() {}

@@ -1,4 +1,4 @@
-/// Ports of a host that lead to a container's. A label of the workload tells each, such as `mesh-node/published-8088: "80"`.
+/// Host ports that are published for a container. Each is recorded in a workload label, such as `mesh-node/published-8088: "80"`.
 public enum PublishedPorts {
   private static let labelPrefix = "mesh-node/published-"
 

@@ -2,16 +2,16 @@ import Primitives
 import Synchronization
 import Telemetry
 
-/// The workloads of a service during a release: the promoted ones, and the new ones.
+/// The two groups of a service's workloads during a canary release: the primary and the canary.
 public enum ReleaseSide: UInt8, Sendable {
   case primary, canary
 }
 
-/// How a cluster shares its requests between the sides of a release.
+/// How a cluster splits its requests between the primary and the canary.
 public final class ReleaseSplit: Sendable {
   /// The canary's percentage, from 1 to 99.
   public let weight: Int
-  /// `v2`
+  /// The canary's version name, such as `v2`.
   public let canaryName: String
   private let slowAfter: Duration?
   private let counts: ReleaseCounts
@@ -23,7 +23,7 @@ public final class ReleaseSplit: Sendable {
     self.counts = counts
   }
 
-  /// Counts one attempt at the side that was chosen: a retry that succeeds at the primary must not hide the canary's failure.
+  /// Counts each attempt for the side that served it, so that a successful retry at the primary cannot hide a canary failure.
   ///
   /// - Parameters:
   ///   - duration: until the response began; nil for a connection.
@@ -34,7 +34,7 @@ public final class ReleaseSplit: Sendable {
     counts.sides.withLock { $0[Int(side.rawValue)].add(answer, bucket: bucket, isSlow: isSlow) }
   }
 
-  /// Takes the time of an attempt that has no response yet.
+  /// Records the elapsed time of an attempt that has no response yet.
   public func count(_ side: ReleaseSide, waiting time: Duration) {
     counts.sides.withLock { $0[Int(side.rawValue)].durations[Self.bucket(of: time)] &+= 1 }
   }
@@ -44,7 +44,7 @@ public final class ReleaseSplit: Sendable {
   }
 }
 
-/// The attempts of all workers and clusters of a node at one release, since they were last taken.
+/// A node's attempt counts for one release, over all workers and clusters, since they were last collected.
 public final class ReleaseCounts: Sendable {
   public struct Side: Sendable {
     public private(set) var attempts: UInt32 = 0
@@ -52,7 +52,7 @@ public final class ReleaseCounts: Sendable {
     public private(set) var slow: UInt32 = 0
     public private(set) var redirects: UInt32 = 0
     public private(set) var rejections: UInt32 = 0
-    /// Of the attempts that have not failed, in the buckets of `RequestMetrics.durationScale`.
+    /// The durations of attempts that did not fail, in the buckets of `RequestMetrics.durationScale`.
     public fileprivate(set) var durations: [UInt64] = Array(repeating: 0, count: RequestMetrics.buckets)
 
     fileprivate mutating func add(_ answer: AnswerClass, bucket: Int?, isSlow: Bool) {

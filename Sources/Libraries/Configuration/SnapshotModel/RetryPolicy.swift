@@ -7,7 +7,7 @@ public struct RetryPolicy: Sendable, Hashable {
   public var statusCodes: [UInt16]
   public var avoidPreviousHosts: Bool
   public var remoteLocalities: Bool
-  /// The conditions that come from the default and that nobody has written. They never make a POST run twice.
+  /// The conditions that come from the default rather than from configuration. They never cause a POST to run twice.
   public var implied: RetryConditions
   /// Back-off base; the maximum is ten times it, with full jitter.
   public var backoff: Duration
@@ -27,11 +27,11 @@ public struct RetryPolicy: Sendable, Hashable {
     self.backoff = backoff
   }
 
-  /// Two retries on what never reached the application (Istio's default, retry.go).
+  /// Istio's default (retry.go): two retries for requests that never reached the application.
   public static let istioDefault = RetryPolicy(
     attempts: 2, conditions: [.connectFailure, .refusedStream, .grpcUnavailable, .grpcCancelled, .retriableStatusCodes],
     implied: [.connectFailure, .refusedStream, .grpcUnavailable, .grpcCancelled])
-  /// Before the application has seen a request, it is sent again twice (Istio, retry.go).
+  /// Istio's inbound default (retry.go): two retries if the connection is reset before the request is sent.
   public static let istioInboundDefault = RetryPolicy(attempts: 2, conditions: .resetBeforeRequest)
 }
 

@@ -17,7 +17,7 @@ public struct Route: Sendable {
   public var requestHeaders: HeaderOperations
   public var responseHeaders: HeaderOperations
   public var session: SessionPersistence?
-  /// Whom to ask about its requests first, in this order.
+  /// The external authorizers that must allow a request first, in this order.
   public var authorizers: [RouteAuthorizer] = []
 
   public init(
@@ -46,7 +46,7 @@ extension Route {
   /// The hosts of its destinations.
   public var services: [String] { destinations.map { ClusterName($0.clusterName)?.host ?? $0.clusterName } }
 
-  /// The status with which it turns all its requests away; nil for a route that does not.
+  /// The status with which the route rejects all requests; nil if it does not reject them.
   public var refusalStatus: UInt16? {
     if case .directResponse(let status, _) = action { return status >= 400 ? status : nil }
     guard let fault, fault.abortPartsPerMillion >= 1_000_000, let abort = fault.abort else { return nil }
@@ -54,7 +54,7 @@ extension Route {
     return 403
   }
 
-  /// It keeps some requests from the application, which another route must not let through.
+  /// Whether the route blocks some requests, which must then not reach the application by another route.
   var isGuard: Bool { refusalStatus != nil || !authorizers.isEmpty || destinations.contains { !$0.authorizers.isEmpty } }
 }
 
@@ -63,14 +63,14 @@ public struct RouteOrigin: Sendable, Hashable, Codable, CustomStringConvertible 
   public var kind: String
   public var namespace: String
   public var name: String
-  /// Index in the list.
+  /// The rule's index in the object's `http`, `tcp` or `tls` list.
   public var rule: Int
   /// `http`, `tcp` or `tls`.
   public var list: String
   /// Set for a rule of a delegate.
   public var root: Root? = nil
 
-  /// The VirtualService that has delegated.
+  /// The root VirtualService that delegated to this route.
   public struct Root: Sendable, Hashable {
     public let namespace: String
     public let name: String
@@ -97,7 +97,7 @@ public struct RouteOrigin: Sendable, Hashable, Codable, CustomStringConvertible 
 }
 
 public enum RouteAction: Sendable {
-  /// Never empty. One destination: its weight is ignored. More: weights above 0 only.
+  /// Forwards to one or more destinations. A sole destination's weight is ignored; otherwise all weights are positive.
   case forward([WeightedDestination])
   case redirect(RedirectPolicy)
   case directResponse(status: UInt16, body: [UInt8])
@@ -106,12 +106,12 @@ public enum RouteAction: Sendable {
 public struct WeightedDestination: Sendable {
   /// nil when the host, port or subset does not exist: 503 NC.
   public var cluster: ClusterIndex?
-  /// The name it has or would have.
+  /// The cluster's name, even if the cluster does not exist.
   public var clusterName: String
   public var weight: UInt32
   public var requestHeaders: HeaderOperations
   public var responseHeaders: HeaderOperations
-  /// Whom to ask about what goes here, after those of the route.
+  /// The external authorizers for this destination, called after those of the route.
   public var authorizers: [RouteAuthorizer] = []
   public init(
     cluster: ClusterIndex?, clusterName: String, weight: UInt32, requestHeaders: HeaderOperations = .none,

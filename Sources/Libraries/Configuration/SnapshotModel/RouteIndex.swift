@@ -1,9 +1,9 @@
 import Primitives
 
-/// The alternatives of a virtual host's routes by what they ask of the path, so that a request meets only those that its path
-/// can fulfil, in the order in which they were written.
+/// Indexes a virtual host's route matches by path, so that a request is tested only against those that its path can satisfy, in
+/// their configured order.
 public final class RouteIndex: Sendable {
-  /// One alternative; `match` is nil for a route without conditions.
+  /// One match of a route. `match` is nil for a route without conditions.
   public struct Alternative: Sendable {
     public let route: Int
     public let match: Int?
@@ -15,17 +15,17 @@ public final class RouteIndex: Sendable {
   }
 
   private let alternatives: [Alternative]
-  /// Exact paths, case folded, with where their alternatives are in `groups`.
+  /// Maps each case-folded exact path to the index of its matches in `groups`.
   private let exact: ByteTable<Int>
   private let groups: [[Int32]]
   private let prefixes: PrefixTree
-  /// Alternatives that look at the path by a pattern, or not at all.
+  /// The matches that test the path by regular expression, or do not test it.
   private let others: [Int32]
 
-  /// Fewer alternatives are as fast one after the other.
+  /// With fewer alternatives than this, a linear scan is as fast as the index.
   private static let alternativesMin = 8
 
-  /// nil when looking at one after the other is as good.
+  /// Returns nil if a linear scan would be as fast.
   public init?(_ routes: [Route]) {
     let count = routes.reduce(0) { $0 + max(1, $1.matches.count) }
     guard count >= Self.alternativesMin else { return nil }
@@ -60,8 +60,7 @@ public final class RouteIndex: Sendable {
     self.others = others
   }
 
-  /// Calls `body` with the alternatives that `path` can fulfil, in their order, until it returns true. Returns the one it ended
-  /// with.
+  /// Calls `body` in order with each match that `path` could satisfy, and returns the first match for which `body` returns true.
   public func first(for path: Span<UInt8>, where body: (Alternative) -> Bool) -> Alternative? {
     let group = exact[path]
     let prefix = prefixes.longest(of: path)
@@ -88,17 +87,12 @@ public final class RouteIndex: Sendable {
 
   /// The first number of an ascending list that is at least `floor`.
   private static func first(of numbers: [Int32], from floor: Int32) -> Int32? {
-    var low = 0
-    var high = numbers.count
-    while low < high {
-      let middle = (low + high) / 2
-      if numbers[middle] < floor { low = middle + 1 } else { high = middle }
-    }
+    let low = numbers.partitionPoint { $0 < floor }
     return low < numbers.count ? numbers[low] : nil
   }
 }
 
-/// Prefixes in order, each with the next shorter one that it begins with: the prefixes of a path are a chain of these.
+/// Sorted path prefixes, each linked to its longest stored prefix, so that all prefixes of a path form a chain.
 struct PrefixTree: Sendable {
   struct Node: Sendable {
     let prefix: [UInt8]
@@ -121,13 +115,8 @@ struct PrefixTree: Sendable {
 
   /// The longest prefix that `path` begins with, whatever its case.
   func longest(of path: Span<UInt8>) -> Int? {
-    // The last one that is not greater than the path begins with every prefix of it that there is.
-    var low = 0
-    var high = nodes.count
-    while low < high {
-      let middle = (low + high) / 2
-      if Self.isGreater(nodes[middle].prefix, path) { high = middle } else { low = middle + 1 }
-    }
+    // Binary search for the last entry not greater than the path. Every stored prefix of the path is a prefix of it too.
+    let low = nodes.partitionPoint { !Self.isGreater($0.prefix, path) }
     var found: Int? = low > 0 ? low - 1 : nil
     while let node = found, !Self.begins(path, with: nodes[node].prefix) { found = nodes[node].parent }
     return found

@@ -50,7 +50,7 @@ public enum StringMatch: Sendable, Hashable {
 public struct FieldMatch: Sendable, Hashable {
   public var name: [UInt8]
   public var match: StringMatch
-  /// What is meant instead of a header: a claim of the request's token, from the outside in. The name begins with `@` then.
+  /// The path to a JWT claim that is matched instead of a header, outermost first. `name` then begins with `@`.
   public let claim: [String]
 
   public init(name: [UInt8], match: StringMatch, claim: [String] = []) {

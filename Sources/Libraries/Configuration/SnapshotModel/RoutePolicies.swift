@@ -9,9 +9,9 @@ public struct HeaderOperations: Sendable, Hashable {
   public var add: [Field]
   public struct Field: Sendable, Hashable {
     public var name: [UInt8]
-    /// As it was written, where it has a format.
+    /// The literal value, or the source text of `format` if there is one.
     public var value: [UInt8]
-    /// What the value is made of, where it is not the same for every message.
+    /// The format that produces the value, if it varies by message.
     public var format: CommandFormat?
     public init(name: [UInt8], value: [UInt8], format: CommandFormat? = nil) {
       self.name = name

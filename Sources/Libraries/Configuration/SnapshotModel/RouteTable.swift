@@ -23,7 +23,7 @@ public struct RouteTable: Sendable {
     public var exact: NameIndex
     /// Wildcard suffixes such as `.example.com`, longest first; the bare `*` has an empty suffix and comes last.
     public private(set) var wildcards: [(suffix: [UInt8], virtualHost: Int)] = []
-    /// The same for looking up.
+    /// `wildcards`, indexed for lookup.
     public private(set) var suffixes = SuffixIndex([])
 
     public init(port: UInt16, virtualHosts: [VirtualHost], exact: NameIndex, wildcards: [(suffix: [UInt8], virtualHost: Int)]) {
@@ -46,7 +46,7 @@ public struct RouteTable: Sendable {
     self.fallback = fallback
   }
 
-  /// Exact name first, then the longest wildcard, then `*`. It is no method of `PortTable`, which each call would copy.
+  /// Tries the exact name, the longest wildcard, then `*`. As a `PortTable` method, it would copy the table per call.
   ///
   /// - Parameter index: of the port in `ports`.
   public func virtualHost(for host: Span<UInt8>, onPort index: Int) -> Int? {
@@ -73,7 +73,7 @@ public struct VirtualHost: Sendable {
 
   /// The routes in the form that requests use.
   @inlinable public var compiled: HostRoutes { content.value }
-  /// For people: routes that no request has needed are compiled for this look only.
+  /// The routes for display. Routes that no request has needed are compiled without being cached.
   public var routes: [Route] { content.peek.routes }
   /// Whether a request has needed the routes.
   public var isInUse: Bool { content.isMade }
@@ -83,9 +83,9 @@ public struct VirtualHost: Sendable {
 public final class HostRoutes: Sendable {
   /// First match wins.
   public let routes: [Route]
-  /// Which routes a path can fulfil; nil where there are few.
+  /// An index of the routes by path; nil if there are too few routes to need one.
   public let index: RouteIndex?
-  /// Some route has an access control of its own, so a request is judged once its route is final.
+  /// Whether some route has its own access control, so that a request is authorized once its route is final.
   public let isGuarded: Bool
 
   public init(_ routes: [Route], isGuarded: Bool = false) {

@@ -12,7 +12,7 @@ public struct ServerNameRoute: Sendable {
 public struct ServerNamePattern: Sendable, Hashable {
   /// As written, in lower case.
   public let text: String
-  /// What a name has to end in, or has to be.
+  /// The exact name or, for a wildcard, the required suffix.
   private let bytes: [UInt8]
   private let isWildcard: Bool
 
@@ -22,7 +22,7 @@ public struct ServerNamePattern: Sendable, Hashable {
     bytes = Array(isWildcard ? text.utf8.dropFirst() : text.utf8.dropFirst(0))
   }
 
-  /// `*` admits every name and none; `*.suffix` one or more labels before the suffix.
+  /// `*` matches any name, or a missing one; `*.suffix` needs at least one label before the suffix.
   public func admits(_ name: [UInt8]) -> Bool {
     guard isWildcard else { return name == bytes }
     return bytes.isEmpty || name.count > bytes.count && name.suffix(bytes.count).elementsEqual(bytes)

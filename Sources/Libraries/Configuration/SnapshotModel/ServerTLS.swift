@@ -1,4 +1,4 @@
-/// How a gateway port proves who it is and what it asks of clients (Istio, Gateway `tls`).
+/// A gateway server's TLS settings: its certificates and its client verification (Istio, Gateway `tls`).
 public struct ServerTLS: Sendable, Hashable {
   /// Where certificate and key come from.
   public enum Source: Sendable, Hashable {
@@ -7,7 +7,7 @@ public struct ServerTLS: Sendable, Hashable {
     case files(certificate: String, key: String)
     /// PEM of a Secret.
     case material(certificate: [UInt8], key: [UInt8])
-    /// There is none: handshakes fail, and this is why.
+    /// No certificate is available, so handshakes fail. The value is the reason.
     case missing(String)
   }
   public enum Authorities: Sendable, Hashable {
@@ -21,14 +21,14 @@ public struct ServerTLS: Sendable, Hashable {
     public static func < (a: Version, b: Version) -> Bool { a.rawValue < b.rawValue }
   }
 
-  /// One, or one for each kind of key.
+  /// A single certificate, or one for each key type.
   public var sources: [Source]
   public var clientCertificate: ClientCertificate
-  /// A client whose certificate is not trusted is let in, and counts as one without.
+  /// Whether a client with an untrusted certificate is accepted, and treated as having no certificate.
   public var acceptsUnverified = false
-  /// Whose clients are trusted.
+  /// The CAs that verify client certificates.
   public var authorities: Authorities?
-  /// Names of which a client's certificate must hold one; empty: any that is trusted.
+  /// A client certificate must have one of these SANs. If the list is empty, any trusted certificate is accepted.
   public var subjectAltNames: [String]
   /// Base64 of SHA-256 of a client's public key; empty: any.
   public var publicKeyHashes: [String]
@@ -40,12 +40,12 @@ public struct ServerTLS: Sendable, Hashable {
   public var cipherSuites: [String]
   /// OpenSSL's names of groups for key exchange, best first; empty: the default.
   public var curves: [String] = []
-  /// Lists of client certificates that were taken back.
+  /// The revocation lists (CRLs) for client certificates.
   public var revocations: Authorities?
-  /// As written; empty: what the server speaks.
+  /// The configured ALPN protocols; empty means those that the server supports.
   public var applicationProtocols: [String] = []
 
-  /// What a handshake offers of the protocols that the server speaks; an opaque one may speak anything.
+  /// The ALPN protocols to offer, given those that the server supports. An opaque server may offer any.
   public func offered(_ spoken: [String]) -> [String] {
     if applicationProtocols.isEmpty { return spoken }
     return spoken.isEmpty ? applicationProtocols : applicationProtocols.filter(spoken.contains)

@@ -1,6 +1,6 @@
 import Primitives
 
-/// A name with ports that workloads stand behind.
+/// A service: a host name with ports, backed by workloads.
 public struct Service: Sendable, Hashable {
   /// Fully qualified, lower case: `reviews.default.svc.cluster.local`.
   public var host: String
@@ -9,11 +9,11 @@ public struct Service: Sendable, Hashable {
   public var namespace: String
   public var origin: Origin
   public var ports: [Port]
-  /// Only gateways send datagrams to them.
+  /// The UDP ports, which only gateways forward to.
   public var udpPorts: [UDPPort] = []
   /// Virtual addresses, when allocated or written.
   public var addresses: [String]
-  /// Blocks of addresses that stand for it: connections meant for one of them are its own.
+  /// CIDR blocks of the service: connections to any address in them belong to it.
   public var blocks: [AddressBlock] = []
   public var isExternal: Bool
   /// Whether it gets a virtual address when none is written.
@@ -22,8 +22,12 @@ public struct Service: Sendable, Hashable {
   public var isHeadless = false
   /// Whether an allocated address comes with one of IPv6.
   public var isDualStack = false
-  /// How long new calls wait while no endpoint takes them.
+  /// How long new requests wait while the service has no available endpoint.
   public var endpointWait: Duration?
+  /// Whether the service is only remembered, because no object or workload defines it any more.
+  public var isAbsent: Bool = false
+  /// The service is absent, and no record of its ports is left.
+  public var isBareName: Bool { isAbsent && ports.isEmpty }
   /// One of its containers is being replaced.
   public var isInReplacement: Bool = false
   /// Its workloads take calls at undeclared ports too; see `OtherPorts`.
@@ -50,7 +54,7 @@ public struct Service: Sendable, Hashable {
   public struct UDPPort: Sendable, Hashable {
     public var number: UInt16
     public var name: String
-    /// The endpoints' port, by its number or by its name; neither: `number`.
+    /// The target port, by number or by name. If neither is set, it equals `number`.
     public var target: UInt16?
     public var targetName: String?
     public init(number: UInt16, name: String, target: UInt16? = nil) {
@@ -72,7 +76,7 @@ public struct Service: Sendable, Hashable {
     self.isExternal = isExternal
   }
 
-  /// How long a call waits now; nil where it fails at once.
+  /// How long a request currently waits for an endpoint; nil if it fails immediately.
   public var waitLimit: Duration? { endpointWait ?? (isInReplacement ? ContainerLabels.replacementWait : nil) }
 
   /// Whether its name resolves to no address of its own.

@@ -1,13 +1,13 @@
-/// Sessions that stay with the endpoint their first request went to (Gateway API, `sessionPersistence`). A class, so that routes
-/// without one carry one word.
+/// Sticky session settings (Gateway API, `sessionPersistence`). This is a class so that it costs routes without session
+/// persistence only one pointer.
 public final class SessionPersistence: Sendable {
   /// What carries a session from request to request.
   public enum Carrier: Sendable, Hashable {
     case cookie(path: String)
-    /// The proxy tells it in a response field, and clients send it back in a request field of the same name.
+    /// The proxy sends the session in a response header, and clients return it in a request header of the same name.
     case header
   }
-  /// Of the cookie; of the field in lower case.
+  /// The name of the cookie, or the lower-case name of the header.
   public let name: [UInt8]
   public let carrier: Carrier
   /// How long a session lasts at most, in whole seconds.

@@ -1,10 +1,10 @@
-/// How a snapshot differs from the one its compiler made before, for those who keep state beside it.
+/// The differences from the compiler's previous snapshot, so that derived state can be updated incrementally.
 ///
 /// Holds only for a reader who has the snapshot numbered `number - 1` of the same compiler.
 public struct SnapshotChanges: Sendable, Hashable {
-  /// Tells compilers apart, so that numbers of different ones are never taken for a sequence.
+  /// Identifies the compiler instance, so that sequence numbers of different compilers are never compared.
   public let compiler: UInt64
-  /// Counts the snapshots of the compiler.
+  /// The snapshot's sequence number within its compiler.
   public let number: UInt64
   /// Clusters that are new at their index or have other content, sorted. All others are the same values at the same indices.
   public let clusters: [ClusterIndex]
@@ -15,7 +15,7 @@ public struct SnapshotChanges: Sendable, Hashable {
     self.clusters = clusters
   }
 
-  /// Whether whoever has `other` need only look at what is listed here.
+  /// Whether these changes directly follow `other`, so that they can be applied incrementally.
   public func follows(_ other: SnapshotChanges?) -> Bool {
     guard let other else { return false }
     return other.compiler == compiler && other.number &+ 1 == number

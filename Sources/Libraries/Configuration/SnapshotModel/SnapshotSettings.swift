@@ -1,29 +1,29 @@
 import Primitives
 import Telemetry
 
-/// What proxies need to know of the mesh and of their node, whatever they are asked for.
+/// The mesh-wide and node-wide proxy settings that apply to all traffic.
 public struct SnapshotSettings: Sendable, Hashable {
   public var cluster: String
   public var localNode: NodeName
-  /// Below it stand the names of services; nobody else has names there.
+  /// The DNS domain reserved for service names.
   public var domain = "cluster.local"
   public var connectTimeout: Duration = .seconds(10)
   public var defaultRetry = RetryPolicy.istioDefault
-  /// Of requests to the applications of this node.
+  /// The retry policy for requests to this node's applications.
   public var inboundRetry = RetryPolicy.istioInboundDefault
   public var pathNormalization = PathNormalizationMode.byDefault
-  /// Of TLS with others than the mesh's workloads.
+  /// The defaults for TLS with peers outside the mesh.
   public var tlsDefaults = TLSDefaults()
   public var workloadTLS = WorkloadTLS()
-  /// How long a connection may be silent until it is taken for opaque; nil: for ever.
+  /// How long a connection may stay silent before it is treated as opaque TCP; nil means no limit.
   public var protocolDetectionTimeout: Duration?
-  /// How long a name's answer is good for that says nothing of it itself.
+  /// How long to cache a DNS response that has no TTL of its own.
   public var dnsRefreshRate: Duration = .seconds(60)
-  /// nil: as the node was started.
+  /// nil keeps the access log settings that the node was started with.
   public var accessLog: AccessLog?
-  /// Who is sent the metrics of the node.
+  /// The receivers to which the node pushes its metrics.
   public var metricReceivers: [TelemetryReceiver] = []
-  /// Whether the node's page of metrics has those of its applications, too.
+  /// Whether the node's metrics endpoint also includes the metrics of its applications.
   public var mergesApplicationMetrics = true
   public var proxy = ProxyDefaults()
   public var meshHop = MeshHopSettings()
@@ -34,11 +34,11 @@ public struct SnapshotSettings: Sendable, Hashable {
     self.localNode = localNode
   }
 
-  /// What a mesh adds to how its workloads speak TLS with each other.
+  /// The mesh-wide settings for mutual TLS between workloads.
   public struct WorkloadTLS: Sendable, Hashable {
     /// Trust domains whose identities are taken for the mesh's own.
     public var aliases: Set<String> = []
-    /// Besides the mesh's own.
+    /// CAs that are trusted in addition to the mesh's own.
     public var authorities: [TrustedAuthority] = []
     /// OpenSSL's names of groups for key exchange; empty: the default.
     public var curves: [String] = []
@@ -49,9 +49,9 @@ public struct SnapshotSettings: Sendable, Hashable {
 
 /// Where requests are logged, and how.
 public struct AccessLog: Hashable, Sendable {
-  /// nil: not written; empty: off.
+  /// The log file; nil if it is not configured, and empty if logging is disabled.
   public var file: String?
-  /// Istio's line, or one's own.
+  /// Istio's default format, or a custom one.
   public var format: AccessLogFormat
   /// Where else requests are logged, when several providers are used.
   public var others: [AccessLog] = []
@@ -62,7 +62,7 @@ public struct AccessLog: Hashable, Sendable {
   }
 }
 
-/// For TLS with others than the mesh's workloads, where nothing else is written (`tlsDefaults`).
+/// The default settings for TLS with peers outside the mesh (`tlsDefaults`).
 public struct TLSDefaults: Hashable, Sendable {
   /// OpenSSL's names for TLS 1.2.
   public var cipherSuites: [String] = []
@@ -73,15 +73,15 @@ public struct TLSDefaults: Hashable, Sendable {
   public init() {}
 }
 
-/// An authority that workloads trust besides the mesh's own (`caCertificates`).
+/// A CA that workloads trust in addition to the mesh's own (`caCertificates`).
 public struct TrustedAuthority: Hashable, Sendable {
   public var source: Source
-  /// Whose members it may name; empty: the mesh's own and its aliases'.
+  /// The trust domains for which the CA may issue identities; empty means the mesh's own and its aliases.
   public var trustDomains: [String]
 
   public enum Source: Hashable, Sendable {
     case pem(String)
-    /// Whatever the SPIFFE bundle there holds at the time.
+    /// The CAs currently in the SPIFFE bundle at this URL.
     case bundle(HTTPURL)
   }
 
@@ -92,7 +92,7 @@ public struct TrustedAuthority: Hashable, Sendable {
 }
 
 extension [TrustedAuthority] {
-  /// Where the SPIFFE bundles among them are, each once.
+  /// The distinct URLs of the SPIFFE bundles among these CAs.
   public var bundleURLs: [HTTPURL] {
     let urls = compactMap { authority -> HTTPURL? in
       if case .bundle(let url) = authority.source { url } else { nil }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Wildcard host names by what they end in. The cost of a look-up depends on how many lengths they have, not on how many they are.
+/// Indexes wildcard hosts by suffix. Lookup cost depends on the number of distinct suffix lengths, not of entries.
 public struct SuffixIndex: Sendable {
   /// Keys in lower case; `*` has the empty key.
   private let values: ByteTable<Int>
@@ -25,7 +25,7 @@ public struct SuffixIndex: Sendable {
     lengths = dotted.keys.sorted(by: >).map { Length(count: $0, isDotted: dotted[$0] ?? false) }
   }
 
-  /// The value of the longest suffix before which something stands in `host`.
+  /// The value for the longest suffix that matches `host` without being all of it.
   public func value(for host: Span<UInt8>) -> Int? {
     var lookups = 0
     return value(for: host, lookups: &lookups)
@@ -43,13 +43,13 @@ public struct SuffixIndex: Sendable {
   }
 }
 
-/// Host names and wildcards, of which one is looked up without looking at the others.
+/// A set of host names and wildcards, with lookup that needs no scan.
 public struct HostSet: Sendable {
   private let exact: ByteTable<Bool>
   private let suffixes: SuffixIndex
   public let isEmpty: Bool
 
-  /// The most specific pattern decides, and of two equal ones that of `patterns`.
+  /// The most specific pattern decides membership. On a tie, `patterns` wins over `others`.
   ///
   /// - Parameter patterns: in lower case; `*.example.com` stands for what ends in `.example.com`, `*` for everything.
   public init(_ patterns: [String], except others: [String] = []) {
@@ -63,7 +63,7 @@ public struct HostSet: Sendable {
 
   public func contains(_ host: Span<UInt8>) -> Bool { exact[host] ?? (suffixes.value(for: host) == 1) }
 
-  /// A wildcard counts as a name whose first label is `*`.
+  /// Whether the set contains the name. A wildcard argument is treated as a name whose first label is `*`.
   public func covers(_ name: String) -> Bool {
     let bytes = Array(name.utf8)
     return contains(bytes.span)

@@ -24,8 +24,8 @@ public struct TCPRouteTable: Sendable {
     private var blocks: [(block: AddressBlock, service: Int)]
     /// The service that takes the connections to all unknown addresses.
     public private(set) var catchAll: Int?
-    /// Services that are recognized by server name; those of them that have no address, or rules of their own; those that are
-    /// recognized by authority, and by address; and all ServiceEntries.
+    /// Service counts: those matched by SNI; the subset of those with no address or with their own rules; those matched by
+    /// authority; those matched by address; and all ServiceEntries.
     private var counts = (named: 0, onlyNamed: 0, byAuthority: 0, byAddress: 0, entries: 0)
 
     public init(port: UInt16, services: [TCPService], hosts: NameIndex, serverNames: [ServerNameRoute]) {
@@ -48,7 +48,7 @@ public struct TCPRouteTable: Sendable {
       if service.address.isEmpty || !service.serverNames.isEmpty { counts.onlyNamed += change }
     }
 
-    /// Adds a service that has no blocks and is no catch-all. `hosts` is left as it is, here and below.
+    /// Adds a service that has no CIDR blocks and is not the catch-all. This and the next methods do not update `hosts`.
     package mutating func append(_ service: TCPService) {
       count(service, by: 1)
       services.append(service)
@@ -87,8 +87,8 @@ public struct TCPRouteTable: Sendable {
       return nil
     }
 
-    /// Whether the server name of a connection to an unknown address has to be read. Where unknown addresses may be called, a service
-    /// with a virtual address is not worth the wait: its clients are given that address.
+    /// Whether to wait for the SNI of a connection to an unknown address. With ALLOW_ANY, services with a virtual address do not
+    /// justify the wait, because their clients connect to that address.
     public func recognizesServerNames(isRegistryOnly: Bool) -> Bool { (isRegistryOnly ? counts.named : counts.onlyNamed) > 0 }
 
     public var recognizesAuthorities: Bool { counts.byAuthority > 0 }

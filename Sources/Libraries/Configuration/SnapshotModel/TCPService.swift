@@ -14,10 +14,10 @@ public struct TCPService: Sendable {
   public var serverNames: [ServerNameRoute]
   /// Blocks of addresses that stand for the service.
   public var blocks: [AddressBlock] = []
-  /// Set for a ServiceEntry. The clients of one without written addresses may have resolved its host to any address.
+  /// How connections are matched to a ServiceEntry. Without `addresses`, its clients may connect to any address.
   public var recognition: Recognition?
 
-  /// The sign by which a connection is taken for one to this service (Istio, ServiceEntry `addresses`).
+  /// How a connection is recognised as destined for this service (Istio, ServiceEntry `addresses`).
   public enum Recognition: Sendable, Hashable {
     case serverName, authority
     /// The port alone: plain TCP names no host.
@@ -45,7 +45,7 @@ public struct TCPService: Sendable {
     self.content = content
   }
 
-  /// In order; the first that fits has the connection. Never empty: the last one is the service itself.
+  /// The routes in order; the first match wins. The last one is always the default route to the service.
   public var routes: [TCPRoute] { content.value.routes }
 }
 
@@ -59,9 +59,9 @@ public final class TCPRoutes: Sendable {
 public struct TCPRoute: Sendable {
   /// Which object and rule it came from; nil for a service's own route.
   public var origin: RouteOrigin?
-  /// Where the connection must be meant for; empty: anywhere.
+  /// The destination subnets to match; empty matches any destination.
   public var subnets: [AddressBlock]
-  /// Never empty. One destination: its weight is ignored. More: weights above 0 only.
+  /// One or more destinations. A sole destination's weight is ignored; otherwise all weights are positive.
   public var destinations: [WeightedDestination]
 
   public init(origin: RouteOrigin?, subnets: [AddressBlock] = [], destinations: [WeightedDestination]) {

@@ -1,4 +1,4 @@
-/// A port that a Sidecar opens for a workload beside those it has anyway (Istio, Sidecar `egress` and `ingress`).
+/// An additional listener that a Sidecar opens for a workload (Istio, Sidecar `egress` and `ingress`).
 public struct WorkloadListener: Sendable, Hashable {
   /// An IP address, or `unix://` with a path.
   public var bind: String
@@ -6,13 +6,13 @@ public struct WorkloadListener: Sendable, Hashable {
   public var role: Role
 
   public enum Role: Sendable, Hashable {
-    /// A proxy for the hosts of a table of its own, on all their ports (`HTTP_PROXY`).
+    /// An HTTP proxy for all ports of the hosts in the listener's own route table (`HTTP_PROXY`).
     case proxy(table: Int)
-    /// Requests that name hosts of a table of its own, all meant for this port.
+    /// HTTP requests for this port, routed by host in the listener's own route table.
     case http(table: Int)
-    /// Opaque connections to one host of a table of its own.
+    /// Opaque connections to one host in the listener's own route table.
     case tcp(table: Int, host: String)
-    /// TLS that is passed on to the host of a table of its own that the client's server name names.
+    /// TLS passthrough, routed by SNI in the listener's own route table.
     case tls(table: Int)
     /// To the workload's application: `cluster` is an index into `MeshSnapshot.inbound`.
     case inbound(speaks: PortProtocol, cluster: Int, tls: ServerTLS?)
@@ -32,7 +32,7 @@ public struct WorkloadListener: Sendable, Hashable {
     }
   }
 
-  /// Whether what comes is HTTP in plain text from its first byte.
+  /// Whether the listener receives plaintext HTTP from the first byte.
   public var isPlainHTTP: Bool {
     switch role {
     case .proxy, .http: true

@@ -5,7 +5,7 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var node: NodeName
   public var name: String
   public var namespace: String
-  /// The service named at registration (`run --service`); nil for a workload that no call is led to, and for an Envoy gateway.
+  /// The service given at registration (`run --service`); nil for a client-only workload, and for an Envoy gateway.
   public var service: String?
   public var serviceAccount: String
   public var labels: [String: String]
@@ -18,18 +18,18 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var nodeAddresses: [String] = []
   /// The floating addresses that the owning node holds.
   public var floatingAddresses: [String] = []
-  /// Further services that it belongs to, each with whether its check passes.
+  /// The workload's additional services, each with whether its health check passes.
   public var checkedServices: [String: Bool] = [:]
   public var ports: [Port]
   public var locality: Locality
   public var weight: UInt32
   public var health: EndpointHealth
   public var isGateway: Bool
-  /// Local workloads in explicit capture: the port of their outbound listener.
+  /// The outbound listener port of a local workload that uses the proxy explicitly rather than transparently.
   public var outboundPort: UInt16?
   /// Local containers: each address, with the length of its subnet.
   public var containerNetworks: [AddressBlock]?
-  /// Nil in this site. A workload of another site has a record for each of its services.
+  /// The workload's site; nil for the local site. A remote workload has one record for each of its services.
   public var site: RemoteSite?
 
   public struct Port: Sendable, Hashable {
@@ -81,7 +81,7 @@ public enum EndpointHealth: String, Sendable, Hashable, Codable {
 /// Application protocol of a port (Istio protocol selection).
 public enum PortProtocol: String, Sendable, Hashable, Codable {
   case auto, http, http2, grpc, tcp, tls, https
-  /// What browsers speak is translated for such a port's applications, which speak gRPC.
+  /// gRPC-Web requests to this port are translated to gRPC for the application.
   case grpcWeb = "grpc-web"
   /// Whether requests on the port are routed as HTTP.
   public var isHTTP: Bool { self == .http || isHTTP2 || self == .auto }
@@ -91,7 +91,7 @@ public enum PortProtocol: String, Sendable, Hashable, Codable {
 
 /// What telemetry and peers know of a workload (Istio's standard labels).
 public struct WorkloadFacts: Sendable, Hashable {
-  /// The service of a command that `mesh-node exec` runs, unless it is given another.
+  /// The default service name for commands run by `mesh-node exec`.
   public static let commandService = "exec"
 
   public var name: String
@@ -105,17 +105,17 @@ public struct WorkloadFacts: Sendable, Hashable {
   public var canonicalService: String
   public var canonicalRevision: String
   public var labels: [String: String]
-  /// One, or one of each family.
+  /// The node's address, or one for each IP family.
   public var nodeAddresses: [String] = []
   public var floatingAddresses: [String] = []
-  /// The ports at which the application listens on those addresses.
+  /// The ports on which the application listens at `nodeAddresses`.
   public var hostPorts: [WorkloadRecord.Port] = []
   /// The service named at registration.
   public var service: String?
 
   /// A gateway of this site.
   public var isGateway: Bool = false
-  /// Nil in this site.
+  /// The name of the workload's site; nil for the local site.
   public var site: DNSLabel?
   /// `<namespace>/<workload name>@<node>`, unique in the mesh.
   public var key: String { "\(namespace)/\(name)@\(keyPlace)" }

@@ -7,14 +7,14 @@ public typealias WorkloadIndex = Int
 /// An index stays while its workload does, but for the last one, which moves into the place of one that is gone.
 public struct WorkloadTable: RandomAccessCollection, Sendable {
   private var facts = ChunkedArray<WorkloadFacts>()
-  /// Places by hash of the key; the shard is the hash's low bits.
+  /// Workload positions, sharded by the low bits of the key's hash.
   private var shards: [[Place]] = [[]]
 
   private struct Place: Sendable {
     let hash: UInt32
     var index: Int32
   }
-  /// Places that a shard may have on average before there are more shards.
+  /// The average number of entries in a shard above which more shards are made.
   private static let shardPlaces = 16
 
   public init() {}
@@ -45,7 +45,6 @@ public struct WorkloadTable: RandomAccessCollection, Sendable {
     facts.append(workload)
   }
 
-  /// Puts newer facts of the same workload in place.
   package mutating func replace(at index: WorkloadIndex, with workload: WorkloadFacts) {
     facts.replace(at: index, with: workload)
   }

@@ -2,9 +2,9 @@
 ///
 /// It is published as labels of the workload, which nodes of every version pass on.
 public enum XDSRole: Sendable, Hashable {
-  /// Calls without a proxy, and is called through its node.
+  /// A proxyless gRPC client. Its inbound traffic still goes through its node.
   case grpcClient
-  /// Also terminates mutual TLS and enforces policies on its own ports.
+  /// A proxyless gRPC server, which also terminates mutual TLS and enforces policies on its own ports.
   case grpcServer
   /// Envoy takes the calls of the mesh on `meshPort`, and those of the application on `outboundPort`.
   case envoySidecar(meshPort: UInt16, outboundPort: UInt16)

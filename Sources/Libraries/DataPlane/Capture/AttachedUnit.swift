@@ -13,19 +13,19 @@ public struct AttachedUnit: Hashable, Sendable {
   private static let sliceSuffix = ".slice"
   private static let ownTemplates: [String] = ["mesh-workload@", "mesh-persistent@", "mesh-withdraw@", "mesh-container@"]
 
-  /// The peer of a captured program is its own node, which always answers.
+  /// A captured program's TCP peer is its own node, which always responds, so its TCP timeouts never fire.
   public static let noteOnTimeouts: String =
     "a program's own TCP timeouts and keepalives have no effect on its calls to workloads; "
     + "a DestinationRule's connectionPool.tcp.idleTimeout ends those that go silent"
 
   public enum Kind: String, CaseIterable, Sendable { case service, socket, timer }
 
-  /// Without `.service`, but with `.socket` or `.timer`.
+  /// The unit's name. A `.service` suffix is dropped, but `.socket` and `.timer` are kept.
   public let name: String
   public let kind: Kind
   /// The unit that runs the application. That of a socket or timer may have another name, or be a template.
   public var service: String
-  /// Its registration lasts until `detach`, as its processes or sockets may outlive the service.
+  /// Whether the workload stays registered until `detach`, because its processes or sockets may outlive the service.
   public var isPersistent: Bool = false
   /// The service's socket units that other hosts can reach. They move into its slice, which then owns their listeners.
   public var sockets: [String] = []
@@ -47,10 +47,10 @@ public struct AttachedUnit: Hashable, Sendable {
     }
   }
 
-  /// Those of this host.
+  /// All attached units of this host.
   public static var all: [AttachedUnit] { OptionsFile.names(in: optionsDirectory).compactMap { try? AttachedUnit($0) } }
 
-  /// The one whose slice this is.
+  /// The attached unit whose slice this control group is.
   public static func owning(_ group: ControlGroup) -> AttachedUnit? {
     isOwnSlice(group) ? all.first { $0.optionsFile.controlGroups.contains(group) } : nil
   }
@@ -59,25 +59,25 @@ public struct AttachedUnit: Hashable, Sendable {
     group.components.last?.split(separator: "-").last?.hasPrefix("mesh_") == true
   }
 
-  /// Whether that unit is this one, or an instance of this template.
+  /// Whether `other` is this unit, or an instance of it if it is a template.
   public func covers(_ other: some StringProtocol) -> Bool {
     unit == other || kind == .service && isTemplate && other.hasPrefix(name) && other.hasSuffix(Self.suffix)
   }
 
-  /// Whether the processes of a control group are the unit's, in whichever slice it was started. A user's units are not.
+  /// Whether a cgroup path belongs to this unit, in any slice. Units of a user's systemd instance never match.
   public func runs(in group: String) -> Bool {
     let service = group.split(separator: "/").first { !$0.hasSuffix(Self.sliceSuffix) }
     return service.map { covers(ControlGroup.unitName(String($0))) } == true
   }
 
-  /// With its suffix.
+  /// The unit's full name, including its suffix.
   public var unit: String { kind == .service ? service : name }
   /// The default of `--service`.
   public var serviceName: String { ServiceName.made(of: unit.dropLast(kind.rawValue.count + 1).prefix { $0 != "@" }) }
-  /// Holds the registration, from before the service starts until it has stopped.
+  /// The helper unit that keeps the workload registered from before the service starts until after it stops.
   public var workloadService: String { isPersistent ? persistentService : "mesh-workload@\(name)\(Self.suffix)" }
   public var persistentService: String { "mesh-persistent@\(name)\(Self.suffix)" }
-  /// Is stopped ahead of the unit, and then withdraws the workload.
+  /// The helper unit that stops before the service does, and withdraws the workload from the mesh when it stops.
   public var withdrawService: String { "mesh-withdraw@\(name)\(Self.suffix)" }
 
   public var dropInPath: String { Self.dropInPath(of: service) }
@@ -88,13 +88,13 @@ public struct AttachedUnit: Hashable, Sendable {
   private var header: String { "# Written by `mesh-node attach`, removed by `mesh-node detach \(name)`." }
   public func isForeign(_ path: String) -> Bool { path.hasSuffix(".conf") && SystemFile.text(path)?.contains(header) == false }
 
-  /// The drop-ins that were written for it, each after the file that may lie beside it.
+  /// The paths of the unit's drop-ins, each preceded by that of its optional `nsswitch.conf`.
   public var writtenPaths: [String] {
     SystemFile.names(in: Self.unitsDirectory).filter { $0.hasSuffix(".d") }.map { Self.dropInPath(of: String($0.dropLast(2))) }
       .filter { SystemFile.text($0)?.contains(header) == true }.flatMap { [Self.nameServicePath(beside: $0), $0] }
   }
 
-  /// The control groups of those of its socket units that still listen outside its slice.
+  /// The cgroups of the service's socket units that still listen outside its slice.
   public var straySockets: [ControlGroup] {
     let written = writtenPaths.compactMap { $0.split(separator: "/").dropLast().last?.dropLast(".d".count) }
     let names = Set(written + [service.dropLast(Self.suffix.count) + ".socket"]).filter { $0.hasSuffix(".socket") }
@@ -110,19 +110,19 @@ public struct AttachedUnit: Hashable, Sendable {
     public var run: [String] = []
     public var withdraw: [String] = []
     public var failsClosed = false
-    /// `nsswitch.conf` for the service, where the host's will not do.
+    /// A replacement `nsswitch.conf` for the service, if the host's is unsuitable.
     public var nameServiceSwitch: String?
     public var hidesNSCD = false
 
     public init() {}
   }
 
-  /// Contents by path.
+  /// The contents of the files to write, by path.
   public func files(_ options: Options) -> [String: String] {
     let slice = slice(below: options.slice)
     let run = ["--cgroup=\(slices(below: options.slice).joined(separator: "/"))"] + options.run
     var dropIns = [service: serviceDropIn(options), workloadService: ["[Service]", "Slice=\(slice)"]]
-    // The service's start fails for good with this one's, and after a power cut the node's peers may take minutes.
+    // If this unit times out, the service's start fails permanently, and after a power cut the node's peers may take minutes.
     if options.failsClosed { dropIns[workloadService]?.append("TimeoutStartSec=5min") }
     if !options.resourceShares.isEmpty { dropIns[slice] = ["[Slice]"] + options.resourceShares }
     if kind != .service {
@@ -144,7 +144,7 @@ public struct AttachedUnit: Hashable, Sendable {
     return files
   }
 
-  /// The service has instances, as that of a socket with `Accept=yes` has one for each connection.
+  /// Whether the service is a template unit, as for a socket with `Accept=yes`, which has an instance per connection.
   public var isTemplate: Bool { service.hasSuffix("@\(Self.suffix)") }
 
   private func serviceDropIn(_ options: Options) -> [String] {
@@ -161,7 +161,7 @@ public struct AttachedUnit: Hashable, Sendable {
   private func triggerDropIn(_ options: Options) -> [String] {
     let lines = ["[Unit]", "Wants=\(workloadService) \(withdrawService)"]
     guard kind == .socket, options.failsClosed else { return lines }
-    // Sockets open before any service starts, the node included, and would queue plain text. This one leaves that order.
+    // Sockets normally open before any service, even the node, and would queue plaintext. Opt out of that ordering.
     return lines + [
       "DefaultDependencies=no", "Requires=sysinit.target \(workloadService)", "After=sysinit.target \(workloadService)",
       "Conflicts=shutdown.target", "Before=shutdown.target",
@@ -171,7 +171,7 @@ public struct AttachedUnit: Hashable, Sendable {
   /// The slice that the service moves into.
   public func slice(below parent: String) -> String { slices(below: parent).last ?? parent }
 
-  /// From the outermost to its own. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
+  /// The slices from the outermost down to the unit's own. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
   private func slices(below parent: String) -> [String] {
     let stem = service.dropLast(Self.suffix.count + (isTemplate ? 1 : 0))
     let own = "mesh_" + stem.map { $0 == "-" ? #"\x2d"# : $0 == "@" ? #"\x40"# : String($0) }.joined()

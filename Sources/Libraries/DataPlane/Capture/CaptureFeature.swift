@@ -35,7 +35,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
     }
   }
 
-  /// Loads a rule in a network namespace of its own: it needs no privilege and leaves the host as it is.
+  /// Tests support by loading a rule in a private network namespace, which needs no privilege and changes nothing.
   public func probe() -> Support {
     let table = PacketTable(family: self == .dup ? .ip : .inet, name: "probe", isOwned: self == .ownedTables, chains: [chain])
     return switch cl_nft_try(table.definition) {
@@ -46,7 +46,8 @@ public enum CaptureFeature: CaseIterable, Sendable {
     }
   }
 
-  /// Some kernels load such rules, but match no incoming connection, or none in a system container. Only root can find that out.
+  /// Whether the kernel accepts cgroup rules but fails to match them for inbound connections or in a system container. Only root
+  /// can detect this.
   public static var missesControlGroups: Bool {
     guard Nftables.isPermitted, let group = ControlGroup(ofProcess: getpid()), !group.components.isEmpty,
       let nftables = try? Nftables(),

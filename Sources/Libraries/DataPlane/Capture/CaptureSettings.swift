@@ -2,7 +2,7 @@ import Glibc
 import Networking
 import Primitives
 
-/// The processes of the host whose traffic is one workload's.
+/// Selects the host processes whose traffic belongs to a workload.
 public enum ProcessSelector: Hashable, Sendable, CustomStringConvertible {
   case controlGroup(ControlGroup)
   case user(uid_t)
@@ -23,7 +23,7 @@ public enum ProcessSelector: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// Refuses a selector that takes in the node, which is this process, or processes that are not the requester's.
+  /// Rejects a selector that includes the node's own process, or processes that the requester does not own.
   public func authorize(for requester: PeerCredentials) throws(CaptureError) {
     let isRequesters: Bool
     switch self {
@@ -45,7 +45,7 @@ public enum ProcessSelector: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Traffic that passes the mesh by: a destination port, or the addresses of the other side.
+/// Traffic that bypasses the mesh, selected by destination port or by remote address.
 public enum Exclusion: Hashable, Sendable {
   case port(UInt16)
   case addresses(AddressBlock)
@@ -69,7 +69,7 @@ public struct Exclusions: Hashable, Sendable {
   let outbound: [Exclusion]
   let inbound: [Exclusion]
 
-  public static let none: Exclusions = .init()
+  public static let none = Exclusions()
 
   private init() {
     outbound = []
@@ -98,11 +98,11 @@ public struct HostCaptureSettings: Hashable, Sendable {
   public let selector: ProcessSelector
   public let inboundPorts: [UInt16]
   public let exclusions: Exclusions
-  /// Without a node its traffic is refused, instead of going direct.
+  /// Whether the workload's traffic is rejected while the node is down, instead of bypassing the mesh.
   public let failsClosed: Bool
   /// The control group whose listeners are captured at any port; nil where only `inboundPorts` are.
   public let guardedGroup: ControlGroup?
-  /// Set if that group has all of the workload's listeners, so that others may use its port numbers at other addresses.
+  /// The workload's address, set if `guardedGroup` has all its listeners. Others may then use its ports at other IPs.
   public var address: IPAddress?
 
   public var capturesInbound: Bool { !inboundPorts.isEmpty || guardedGroup != nil }
@@ -127,7 +127,7 @@ public struct HostCaptureSettings: Hashable, Sendable {
     }
   }
 
-  /// The part that two workloads cannot share; nil when there is none.
+  /// Describes the conflict with another workload's capture settings; nil if there is none.
   public func conflict(with other: HostCaptureSettings) -> String? {
     selector == other.selector ? "\(selector)" : inboundPorts.first(where: other.inboundPorts.contains).map { "port \($0)" }
   }

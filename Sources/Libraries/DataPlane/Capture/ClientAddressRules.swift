@@ -1,13 +1,13 @@
 import Networking
 
-/// The host's rules for the connections that the node makes to applications in the place of their clients.
+/// The nftables rules for connections that the node opens to applications on behalf of their clients.
 enum ClientAddressRules {
   private static let mark: UInt32 = TransparentProxy.mark
   private static let standIns: [(family: String, address: IPAddress)] = [
     ("ip", TransparentProxy.standIn(isV6: false)), ("ip6", TransparentProxy.standIn(isV6: true)),
   ]
 
-  /// An engine would masquerade a connection from a container's address. Only a translation ends the search for one.
+  /// A container engine would masquerade a connection from a container's address. Only an earlier NAT prevents that.
   static let sources: [String] = standIns.flatMap { family, address in
     [
       "oif \"lo\" meta mark \(mark) snat \(family) to \(family) saddr",

@@ -15,7 +15,7 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
   public init(_ path: String) throws(CaptureError) {
     let prefix = "\(Self.mountPoint ?? Self.nftablesRoot)/"
     components = path.dropFirst(path.hasPrefix(prefix) ? prefix.count : 0).split(separator: "/").map(String.init)
-    // Strings of nftables have no escapes.
+    // nftables strings have no escape sequences, so some paths cannot be quoted.
     let isQuotable = path.utf8.allSatisfy { $0 >= UInt8(ascii: " ") && $0 != UInt8(ascii: "\"") }
     guard isQuotable, path.utf8.count <= CaptureLimits.controlGroupBytesMax, !components.contains(".."),
       !components.contains(".")
@@ -40,12 +40,12 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
 
   private var directory: String { (Self.mountPoint ?? Self.nftablesRoot) + description }
 
-  /// The kernel's number for it, by which rules match; nil when it does not exist. A group that is made again has a new one.
+  /// The cgroup ID that rules match on; nil if the cgroup does not exist. A recreated cgroup gets a new ID.
   public var id: UInt64? { Self.mountPoint == nil ? nil : SystemFile.status(directory).map { UInt64($0.st_ino) } }
 
   public var owner: uid_t? { SystemFile.status(directory)?.st_uid }
 
-  /// Without those of the groups below it.
+  /// The group's own processes, excluding those of its descendants.
   public var processes: [pid_t] {
     (SystemFile.text("\(directory)/cgroup.procs") ?? "").split(separator: "\n").compactMap { pid_t($0) }
   }
@@ -55,12 +55,13 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
     "socket cgroupv2 level \(components.count) \"\(directory.dropFirst(Self.nftablesRoot.count + 1))\""
   }
 
-  /// Ends the rules that guard this group, so that `detach` finds them without a node. A path may be too long for a comment.
+  /// A comment appended to this group's rules, so that `detach` finds them without a node. It is a hash, as a path may be too
+  /// long.
   var ruleComment: String { " comment \"group \(FNV1a.hash(Array(description.utf8)))\"" }
 
   public func contains(_ other: ControlGroup) -> Bool { other.components.starts(with: components) }
 
-  /// Whether this group or one below it has this number.
+  /// Whether this cgroup or a descendant has the given ID.
   public func contains(id wanted: UInt64) -> Bool {
     var pending = [directory]
     var visited = 0
@@ -79,6 +80,6 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
     try SystemFile.write("\(getpid())", to: "\(directory)/cgroup.procs")
   }
 
-  /// A group that has processes stays.
+  /// Removes the cgroup unless it still has processes.
   public func remove() { rmdir(directory) }
 }

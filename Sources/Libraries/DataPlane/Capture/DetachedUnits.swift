@@ -1,6 +1,6 @@
 import Primitives
 
-/// Finds the services that have run since before they were detached: a service leaves the mesh's slice only when it stops.
+/// Finds detached services that have not been restarted yet. A service leaves the mesh's slice only when it stops.
 public enum DetachedUnits {
   public static var running: [String] {
     guard let root = ControlGroup.mountPoint else { return [] }

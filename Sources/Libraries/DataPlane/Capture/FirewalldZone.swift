@@ -7,7 +7,7 @@ public struct FirewalldZone: Sendable, Equatable {
   private var richRules: [Substring] = []
 
   public var interfaces: [String] { (settings["interfaces"] ?? []).map(String.init) }
-  /// Callers are in this zone by their address, whichever interface they come by.
+  /// Whether the zone matches clients by source address, regardless of the interface.
   public var hasSources: Bool { !(settings["sources"] ?? []).isEmpty }
 
   public static func all(in listing: String) -> [FirewalldZone] {
@@ -26,7 +26,7 @@ public struct FirewalldZone: Sendable, Equatable {
     return zones
   }
 
-  /// A rich rule counts for all callers.
+  /// Whether the zone allows the port. A rich rule is assumed to apply to all source addresses.
   ///
   /// - Parameter services: firewalld's services that have this port.
   public func admits(_ port: UInt16, _ transport: Transport, services: [String]) -> Bool {

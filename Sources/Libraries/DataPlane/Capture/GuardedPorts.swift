@@ -3,7 +3,7 @@ public enum GuardedPorts: String, Sendable {
   case all, declared
 
   public static let variable: String = "MESH_GUARDED_PORTS"
-  /// Earlier versions have left a service's socket units outside its slice.
+  /// Records that the socket units are in the service's slice. Earlier releases left them outside it.
   public static let socketsVariable: String = "MESH_OWNS_SOCKETS"
 
   var assignment: String { "\(Self.variable)=\(rawValue)" }

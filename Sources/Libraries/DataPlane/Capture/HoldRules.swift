@@ -7,7 +7,7 @@ import Primitives
 struct HoldRules: Sendable {
   /// The processes that share a queue.
   struct Group: Sendable {
-    /// Nil for all of the network.
+    /// Nil selects the whole network namespace.
     let selector: ProcessSelector?
     let queue: UInt16
     let exclusions: Exclusions
@@ -20,33 +20,34 @@ struct HoldRules: Sendable {
     var match: String { selector?.match ?? "meta mark != \(PrivateNetwork.mark)" }
   }
 
-  /// The first that matches decides.
+  /// The process groups. The first matching group applies.
   let groups: [Group]
   /// Whether the groups get `QueryZones`. Those share this hook: each hook costs every packet of the host.
   let separatesQueries: Bool
-  /// In containers, where scripts wait for a service by connecting to its name.
+  /// Also hold SYNs to virtual addresses. Set in containers, where scripts wait for a service by connecting to its name.
   var holdsVirtualAddresses: Bool = false
 
-  /// For the head of the NAT chain. Answers from there belong to the SYN's conntrack entry, so stateful firewalls let them in.
+  /// The reject rules at the start of the NAT chain. Replies sent from there share the SYN's conntrack entry, so stateful
+  /// firewalls accept them.
   static let refusals = [
     "meta mark \(SYNQueue.Verdict.reset.rawValue) \(Rule.newConnection) \(Rule.reset)",
     "meta mark \(SYNQueue.Verdict.unreachable.rawValue) reject with icmpx host-unreachable",
   ]
 
-  /// Other programs route by the mark and overwrite it, as for a VPN's split tunnel. So up to the last hook the packet's priority
-  /// says that it goes direct, and it gets its socket's mark back at once.
+  /// The packet priority that flags a SYN as bypassing the proxy, until the last hook. The mark cannot carry the flag, as
+  /// split-tunnel VPNs route by it and overwrite it, so the socket's mark is restored at once.
   private static let directPriority: String = "6d65:7304"
   private static let tagDirect: String =
     "meta mark \(SYNQueue.Verdict.direct.rawValue) meta priority set \(directPriority) meta mark set socket mark accept"
   static let acceptDirect: String = "meta priority \(directPriority) accept"
   static let untagDirect: String = "meta priority \(directPriority) meta priority set none"
 
-  /// Without the rules that enqueue, which `Nftables` appends to each group's chain in the form that the kernel has.
+  /// The chains without their queue rules, which `Nftables` appends in the syntax that the kernel supports.
   func chains(in family: PacketTable.Family) -> [Chain] {
     let direct =
       [family == .ip6 ? "::1" : "127.0.0.0/8"]
       + AddressBlock.virtual.filter { $0.family == family.rawValue && !holdsVirtualAddresses }.map { "\($0)" }
-    // While a node takes over, the SYN meets the tables of two processes.
+    // Skip SYNs that already have a verdict: during a reload they traverse both the old and new process's tables.
     let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.direct.rawValue)"
     // An untracked SYN is an inbound one that is being reinjected.
     let isHeld =

@@ -7,7 +7,7 @@ import Networking
 /// stored listeners' queues; it goes by itself when the service has stopped for good.
 public final class HostFirewall {
   private let nftables: Nftables
-  /// Also the name of its socket in the descriptor store.
+  /// The name of the process-owned table, and of its netlink socket in the file descriptor store.
   private let ownedName: String
 
   /// - Parameter incarnation: tells this process's table from that of the node's previous one.
@@ -52,12 +52,12 @@ public final class HostFirewall {
 
   public func hasBaseTable() throws(CaptureError) -> Bool { try nftables.tableNames().contains(HostRules.baseTableName) }
 
-  /// The resets since the last time.
+  /// Returns the STRICT-port resets counted since the previous call.
   public func takeStrictResets() -> [StrictResets] {
     [ownedName, HostRules.baseTableName].flatMap { StrictResets.take(from: $0, nftables) }
   }
 
-  /// Removes the base table and the routes. The owned table goes with this object.
+  /// Removes the base table and the routes. The kernel removes the process-owned table when this object is freed.
   public func clear() throws(CaptureError) { try Self.removeLastingParts(nftables) }
 
   /// Closes the sockets that own the tables of the node's previous processes.
@@ -67,26 +67,33 @@ public final class HostFirewall {
 
   /// Removes everything that a stopped node has left. Returns false, and changes nothing, while a node captures.
   public static func removeLeftovers() throws(CaptureError) -> Bool {
+    try unlessCapturing { nftables, _ throws(CaptureError) in try removeLastingParts(nftables) }
+  }
+
+  /// Runs `change` with the names of the host's tables. Returns false instead while a node captures.
+  private static func unlessCapturing(_ change: (Nftables, [String]) throws(CaptureError) -> Void) throws(CaptureError) -> Bool
+  {
     // Without the library or the privilege, as in a container, no node has loaded anything.
     guard Nftables.isPermitted, let nftables = try? Nftables() else { return true }
-    guard try !nftables.tableNames().contains(where: { $0.hasPrefix(HostRules.ownedTablePrefix) }) else { return false }
-    try removeLastingParts(nftables)
+    let tables = try nftables.tableNames()
+    if tables.contains(where: { $0.hasPrefix(HostRules.ownedTablePrefix) }) { return false }
+    try change(nftables, tables)
     return true
   }
 
-  /// Removes what a stopped node has left for these groups. A running node does so itself.
+  /// Removes the reject rules that a stopped node left for these cgroups. A running node removes them itself.
   public static func removeRefusals(of groups: [ControlGroup]) throws(CaptureError) {
-    guard Nftables.isPermitted, let nftables = try? Nftables(), case let tables = try nftables.tableNames(),
-      tables.contains(HostRules.baseTableName), !tables.contains(where: { $0.hasPrefix(HostRules.ownedTablePrefix) })
-    else { return }
-    let table = "table inet \(HostRules.baseTableName)"
-    let lines = try nftables.run("list \(table)").split(separator: "\n")
-    let kept = lines.filter { line in !groups.contains { line.hasSuffix($0.ruleComment) } }.joined(separator: "\n")
-    if groups.contains(where: { kept.contains($0.match) }) {
-      throw CaptureError("an earlier version has written the rules")
+    _ = try unlessCapturing { nftables, tables throws(CaptureError) in
+      guard tables.contains(HostRules.baseTableName) else { return }
+      let table = "table inet \(HostRules.baseTableName)"
+      let lines = try nftables.run("list \(table)").split(separator: "\n")
+      let kept = lines.filter { line in !groups.contains { line.hasSuffix($0.ruleComment) } }.joined(separator: "\n")
+      if groups.contains(where: { kept.contains($0.match) }) {
+        throw CaptureError("an earlier version has written the rules")
+      }
+      // Drop the rules of deleted cgroups: nftables lists them by numeric ID, which it cannot parse back.
+      try nftables.run("flush \(table)\n\(kept.replacing(#/.*cgroupv2 level \d+ \d.*/#, with: ""))\n")
     }
-    // The rule for a group that has gone is listed with a number, which nftables does not read.
-    try nftables.run("flush \(table)\n\(kept.replacing(#/.*cgroupv2 level \d+ \d.*/#, with: ""))\n")
   }
 
   private static func removeLastingParts(_ nftables: Nftables) throws(CaptureError) {

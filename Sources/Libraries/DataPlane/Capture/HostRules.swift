@@ -9,7 +9,7 @@ public struct CapturedWorkload: Hashable, Sendable {
   /// Whether a PeerAuthentication demands mutual TLS, and the ports for which the opposite holds.
   let isStrict: Bool
   let exceptions: [UInt16]
-  /// Where its Sidecar's egress listeners are open.
+  /// The addresses of the egress listeners in the workload's Sidecar.
   let egressListeners: [SocketAddress]
   /// False while its control group does not exist: nftables would refuse a rule that names it.
   public var hasProcesses = true
@@ -45,7 +45,7 @@ public struct CapturedWorkload: Hashable, Sendable {
   }
 }
 
-/// Ports of an attached unit that does not run, which other hosts must not reach, whoever listens there.
+/// The ports of a stopped attached unit. They are blocked for other hosts, even if another program listens on them.
 public struct ClosedPorts: Hashable, Sendable {
   let scopes: [InboundScope]
 
@@ -74,14 +74,15 @@ public struct HostRules: Sendable {
   public init(_ workloads: [CapturedWorkload], closing closedPorts: [ClosedPorts] = [], hasLeftovers: Bool = false) {
     self.closedPorts = closedPorts
     self.hasLeftovers = hasLeftovers
-    // The first match decides: a group before those that contain it, and groups before users.
+    // Orders workloads for first-match rules: child cgroups before their parents, and cgroups before user selectors.
     func rank(_ workload: CapturedWorkload) -> (Int, UInt16) {
       (-(workload.settings.selector.controlGroup?.components.count ?? 0), workload.outboundPort)
     }
     self.workloads = workloads.sorted { rank($0) < rank($1) }
   }
 
-  /// Leads traffic to the node, and goes with it. It repeats the base table's refusal of plain text, which a flush would lift.
+  /// The tables that redirect traffic to the node and vanish when it exits. They repeat the base table's rejection of plaintext,
+  /// which a flush would remove.
   func ownedTables(named name: String) -> Ruleset {
     let selection = workloads.filter(\.hasProcesses).map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
     let inbound = InboundRules(
@@ -107,7 +108,7 @@ public struct HostRules: Sendable {
     return Ruleset(table: table, inbound: inbound, hold: HoldRules(groups: groups, separatesQueries: true))
   }
 
-  /// Refusals that have to hold while no node runs.
+  /// The table of reject rules that must stay in effect while the node is not running.
   var baseTable: PacketTable {
     let closed = workloads.filter(\.settings.failsClosed)
     let virtual = AddressBlock.virtual.flatMap { block in
@@ -128,7 +129,7 @@ public struct HostRules: Sendable {
       Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
       Chain("time_wait", .prerouting, only: [Rule.newConnection], InboundScope.endTimeWait(for: refused)),
       inboundRefusals,
-      // After a running node has reinjected the connections that TPROXY missed.
+      // This chain runs after the one in which a running node reinjects the connections that TPROXY missed.
       Chain("closed_inbound", .beforeDelivery, only: [Rule.newConnection], inbound),
     ]
     return PacketTable(name: Self.baseTableName, isOwned: false, chains: refusals + hooked, sets: StrictResets.declarations)
@@ -143,7 +144,7 @@ public struct HostRules: Sendable {
     return Chain("workload_\(port)", nil, rules)
   }
 
-  /// A client of an outbound port or an egress listener speaks as its workload, so no other process may connect there.
+  /// Blocks other processes from a workload's outbound port and egress listeners, which confer its identity.
   private var outboundPortGuard: Chain {
     let ports = Rule.set(workloads.map(\.outboundPort))
     let outbound = (workloads.isEmpty ? [] : ["ip daddr 127.0.0.1", "ip6 daddr ::1"]).map { "\($0) tcp dport \(ports)" }

@@ -1,11 +1,11 @@
 import Networking
 import Primitives
 
-/// The connections from other hosts that a rule is about: those to some ports, or to any port at which certain sockets listen.
+/// Selects the inbound connections that a rule applies to, either by port number or by their listening socket.
 struct InboundScope: Hashable, Sendable {
   enum Kind: Hashable, Sendable {
     case ports([UInt16])
-    /// Listeners that are not the node's.
+    /// Matches only application listeners, never the node's own.
     case someListeners
     /// Every listener of the network, and so also the node's own.
     case allListeners
@@ -36,7 +36,7 @@ struct InboundScope: Hashable, Sendable {
     let spared = Set(except + exclusions.inboundPorts).sorted()
     let parts = [
       Rule.newConnection, only.map { "tcp dport \(Rule.set($0))" }, spared.isEmpty ? nil : "tcp dport != \(Rule.set(spared))",
-      // Any value, since an application's listener may be transparent too.
+      // Match any socket, transparent or not, since an application's listener may be transparent too.
       group?.match ?? "socket transparent <= 1",
     ]
     kind = group == nil ? .allListeners : .someListeners
@@ -44,8 +44,8 @@ struct InboundScope: Hashable, Sendable {
     self.exclusions = exclusions
   }
 
-  /// The scopes of a workload of the host. The numbers of its declared ports serve where a packet has no listener of its group: in an
-  /// open connection, after a SYN cookie, and while another program has the port.
+  /// The scopes of a host workload. Its declared ports are also matched by number, for packets that have no listener in its
+  /// cgroup: on an established connection, after a SYN cookie, or while another program has the port.
   ///
   /// - Parameter address: a number does not count for a listener at another address. Nil: it counts for all.
   static func all(
@@ -68,10 +68,10 @@ struct InboundScope: Hashable, Sendable {
     return scopes
   }
 
-  /// A table of one family takes no rule with an address of the other.
+  /// Whether the scope can be used in a table of this family. An IPv4 table rejects IPv6 addresses, and vice versa.
   fileprivate func fits(_ family: PacketTable.Family) -> Bool { self.family == .inet || self.family == family }
 
-  /// Of a statement for IPv4 and one for IPv6, those that its rules can have.
+  /// Given an IPv4 and an IPv6 statement, returns those that fit the scope's address family.
   func fitting(_ pair: [String]) -> [String] { zip(PacketTable.Family.single, pair).filter { fits($0.0) }.map(\.1) }
 
   private var ports: [UInt16] { if case .ports(let ports) = kind { ports } else { [] } }
@@ -97,7 +97,7 @@ struct InboundScope: Hashable, Sendable {
     return (excluded + statements).map { "iif != \"lo\" \(match) \($0)\(comment)" }
   }
 
-  /// For a chain after the capture's: applies a statement to the new connections that have not been led to a node.
+  /// Applies a statement to new connections that were not redirected to a node. Use it after the capture chain.
   func uncaptured(_ statement: String) -> [String] {
     rules(
       ["socket transparent 0", "meta priority != \(InboundRules.capturedPriority)"].map {
@@ -113,21 +113,21 @@ struct InboundScope: Hashable, Sendable {
   }
 }
 
-/// Leads connections from other hosts to the node's transparent listeners.
+/// The rules that redirect connections from other hosts to the node's transparent listeners.
 ///
 /// TPROXY in the prerouting hook misses two kinds. With `bridge-nf-call-iptables` a bridge runs that hook itself, and the kernel forgets
 /// the chosen socket afterwards. And DNAT to a captured port comes later. So the input hook reinjects the SYN of these through
 /// loopback, where TPROXY works; the connection's further packets find its socket by their addresses.
 struct InboundRules: Sendable {
-  /// On the packets that TPROXY has taken. Their socket does not tell, as an application's may be transparent too.
+  /// Tags the packets that TPROXY has captured. The socket cannot show that, as an application's may be transparent too.
   static let capturedPriority: String = "6d65:7305"
 
-  /// The node's transparent connections to applications have a foreign source on loopback, too.
+  /// Matches reinjected SYNs, but not the node's transparent connections, which also have a remote source on loopback.
   private static let reinjected =
     "iif \"lo\" ct state untracked meta mark != \(TransparentProxy.mark) fib saddr type != local"
 
   private let captured: [InboundScope]
-  /// The input hook refuses these by their socket, which TPROXY would replace with the node's.
+  /// The scopes that the input hook rejects by socket. They must skip TPROXY, which would substitute the node's socket.
   private let refused: [InboundScope]
   private let tproxy: [String]
 
@@ -153,10 +153,10 @@ struct InboundRules: Sendable {
       "inbound", .prerouting, first, only: InboundScope.packets(of: captured), InboundScope.endTimeWait(for: captured) + rules)
   }
 
-  /// For the output hook: the kernel answers the original of a reinjected SYN with a reset from port 0.
+  /// Output hook rules that drop the reset from port 0 with which the kernel answers the original of a reinjected SYN.
   var output: [String] { captured.isEmpty ? [] : ["tcp sport 0 drop"] }
 
-  /// For connections that are about to reach an application past the node. Those that cannot be reinjected are refused.
+  /// Catches connections that are about to bypass the node. Those that cannot be reinjected are rejected.
   ///
   /// - Parameter family: `dup` exists only in `ip` and `ip6`.
   func missed(in family: PacketTable.Family, reinjects: Bool) -> Chain {
@@ -170,7 +170,7 @@ struct InboundRules: Sendable {
       let signs: [String] =
         switch scope.kind {
         case .ports: isMissed
-        // An application's socket is sign enough.
+        // The scope already matches only the application's sockets, so no further test is needed.
         case .someListeners: [""]
         case .allListeners: [isMissed[0]]
         }

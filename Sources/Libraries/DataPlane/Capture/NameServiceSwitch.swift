@@ -12,7 +12,7 @@ public enum NameServiceSwitch {
   /// The host's configuration for a captured application; nil where it needs no change.
   public static var replacement: String? { SystemFile.text(path).flatMap(replacingResolved) }
 
-  /// Puts `dns` in the place of `resolve` and its action. nil when the line `hosts` does not name that.
+  /// Replaces `resolve` and its action with `dns` on the `hosts` line. Returns nil if that line has no `resolve`.
   static func replacingResolved(in text: String) -> String? {
     let key = "hosts:"
     var lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
@@ -24,13 +24,13 @@ public enum NameServiceSwitch {
     if words[place...].first?.hasPrefix("[") == true, let end = words[place...].firstIndex(where: { $0.hasSuffix("]") }) {
       words.removeSubrange(place...end)
     }
-    // resolved has also answered from /etc/hosts.
+    // Add `files` as well, because systemd-resolved also served the entries of /etc/hosts.
     words.insert(contentsOf: ["files", "dns"].filter { !words.contains($0) }, at: place)
     lines[index] = "\(key) \(words.joined(separator: " "))"
     return lines.joined(separator: "\n")
   }
 
-  /// Gives that view to the programs that the calling thread starts. It needs CAP_SYS_ADMIN, unless there is nothing to change.
+  /// Makes programs started by this thread bypass the resolver daemons. Needs CAP_SYS_ADMIN, unless nothing has to change.
   public static func bypassDaemons() throws(CaptureError) {
     if hasNSCD, access("\(nscdDirectory)/socket", F_OK) == 0 { try cover("\(nscdDirectory)/socket", with: "/dev/null") }
     guard let replacement else { return }

@@ -15,12 +15,12 @@ public struct NamespaceRules: Equatable, Sendable {
 
   private let exclusions: Exclusions
   private let inbound: InboundScope?
-  /// The tables of a container are owned, and so go with the process that has loaded them.
+  /// Whether the rules are for a container, whose tables the kernel removes when the loading process exits.
   private let isOfContainer: Bool
-  /// By virtual address, the container that gets what is not TCP: the service's name has led there without the mesh.
+  /// The container that receives non-TCP traffic for each virtual address, as it did by service name before the mesh.
   public var datagramTargets: [IPAddress: IPAddress] = [:]
 
-  /// Of a private network.
+  /// Creates the rules for a private network.
   public init() {
     exclusions = .none
     inbound = nil
@@ -42,7 +42,7 @@ public struct NamespaceRules: Equatable, Sendable {
     }
     var outbound = HoldRules.refusals + [RedirectProbe.rule, "meta mark \(PrivateNetwork.mark) accept"]
     outbound += Rule.acceptOutbound(exclusions) + datagrams + redirects[0] + redirects[1]
-    // In a private network every address is local.
+    // Exempt local destinations only in containers, because in a private network every address is local.
     let ownCalls = isOfContainer ? ["fib daddr type local accept"] : []
     outbound +=
       Rule.acceptLoopback + ownCalls + (isOfContainer ? [HoldRules.acceptDirect, Self.otherDatagrams] : []) + redirects[2]
@@ -53,18 +53,19 @@ public struct NamespaceRules: Equatable, Sendable {
       chains += firewallView + [Chain("replies", .reroute, replies + ["\(Self.isTranslated) goto as_redirected"])]
       chains.append(Chain("datagram_zones", .beforeConntrack, datagramZones))
     }
-    // A container may have sent queries before it was attached; a private network has not.
+    // Only containers need conntrack zones for DNS, since they may have sent queries before being attached.
     let hold = HoldRules(
       groups: [.init(selector: nil, queue: Port.calls[0], exclusions: exclusions, exemptions: ownCalls)],
       separatesQueries: isOfContainer, holdsVirtualAddresses: isOfContainer)
     return Ruleset(table: PacketTable(name: "mesh", isOwned: isOfContainer, chains: chains), inbound: inbound, hold: hold)
   }
 
-  /// Has no owner, so that a virtual address that a program remembers leads to its service without a node, and after `detach`.
+  /// An unowned table, so that a virtual address cached by a program still reaches its service without a node, and after
+  /// `detach`.
   public var lastingTable: String {
     let chains = [
       Chain("outbound", .withoutRedirect, byTarget("dnat ip to") { "\($0)" }),
-      // A container in several networks has sent from the address of its first.
+      // Masquerade, because a container on several networks sends from its address on the first one.
       Chain("source", .masquerade, ["ct original ip daddr \(Self.virtualV4) ip daddr != 127.0.0.0/8 masquerade"]),
     ]
     return PacketTable(name: "mesh_services", isOwned: false, chains: chains).replacement
@@ -73,13 +74,13 @@ public struct NamespaceRules: Equatable, Sendable {
   private static let virtualV4: AddressBlock = AddressBlock.virtual[0]
   private static let isTranslated: String = "ct state new ct status dnat"
 
-  /// A datagram that is dropped leaves no conntrack entry, which would keep its successors from being translated.
+  /// Drop other non-TCP packets to virtual addresses, so that no conntrack entry prevents NAT for later ones.
   private static let otherDatagrams: String = "ip daddr \(virtualV4) meta l4proto != tcp drop"
 
-  /// Also the queries for a name server that is a service.
+  /// The DNAT rules for non-TCP traffic, including DNS queries to a name server that is itself a service.
   private var datagrams: [String] { byTarget("meta l4proto != tcp dnat ip to") { "\($0)" } }
 
-  /// A conntrack entry keeps its translation while datagrams flow. With a zone for each target, a new one gets new entries.
+  /// Gives each target its own conntrack zone. Otherwise active flows would keep their NAT to the previous target.
   private var datagramZones: [String] {
     byTarget("meta l4proto != tcp ct original zone set") { "\(0x8000 | FNV1a.hash($0.bytes) & 0x7FFF)" }
   }
@@ -89,8 +90,8 @@ public struct NamespaceRules: Equatable, Sendable {
     return entries.isEmpty ? [] : ["\(statement) ip daddr map { \(entries.joined(separator: ", ")) }"]
   }
 
-  /// Shows a container's own firewall the first packet of a redirected call as it was sent. A kill switch would drop it otherwise: it
-  /// allows neither 127.0.0.1 on the original interface nor, rightly, every destination. Calls to virtual addresses go by `lo` anyway.
+  /// Lets the container's own firewall see a redirected SYN with its original destination. Otherwise a VPN kill switch would drop
+  /// it, as it does not allow 127.0.0.1 on the original interface. Traffic to virtual addresses uses `lo` anyway.
   private var firewallView: [Chain] {
     var asSent = AddressBlock.virtual.map { "ct original \($0.family) daddr \($0) accept" }
     var asRedirected: [String] = []

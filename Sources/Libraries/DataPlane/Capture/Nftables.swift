@@ -6,7 +6,7 @@ public final class Nftables {
   private let context: UnsafeMutableRawPointer
   /// The library's netlink socket. Owned tables last until its last copy is closed.
   public let socket: Int32
-  /// False when the kernel has refused the rules of `HoldRules` that enqueue.
+  /// False if the kernel rejected the `HoldRules` rules that queue SYNs.
   public private(set) var holdsSYNs = true
 
   public init() throws(CaptureError) {
@@ -53,13 +53,13 @@ public final class Nftables {
 
   private static func enqueue(_ queue: UInt16) -> String { "queue num \(queue) bypass" }
 
-  /// Some kernels have only iptables' NFQUEUE, which takes a transaction of its own.
+  /// Whether the kernel has nftables' `queue`. Some have only iptables' NFQUEUE, which needs a separate transaction.
   private lazy var hasQueue: Bool = {
     let probe = PacketTable(family: .ip, name: "mesh_probe", isOwned: false, chains: [Chain("probe", nil, [Self.enqueue(0)])])
     return (try? run(probe.definition + probe.removal)) != nil
   }()
 
-  /// Of the family `inet`.
+  /// The names of the tables in the `inet` family.
   public func tableNames() throws(CaptureError) -> [String] {
     try run("list tables inet").split(separator: "\n").compactMap {
       $0.split(separator: " ").dropFirst(2).first.map(String.init)

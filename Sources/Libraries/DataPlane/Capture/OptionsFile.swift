@@ -1,3 +1,5 @@
+import Primitives
+
 /// An `EnvironmentFile=` whose variables hold the arguments of a unit's commands.
 public struct OptionsFile: Sendable {
   private static let suffix = ".env"
@@ -60,10 +62,12 @@ public struct OptionsFile: Sendable {
   /// The further services of `--service-check`, in the namespace of `service`.
   public var checkedServices: [String] { values(of: "service-check").map { String($0.prefix { $0 != "=" }) } }
 
-  /// The name of a unit's workload, which is the last argument of its withdrawal.
+  /// The name of the unit's workload, which is the last argument of its `mesh-node withdraw` command.
   public var workload: String? { arguments(in: "WITHDRAW_OPTIONS").last }
 
-  public var privatePortLabels: [String] { values(of: "label").filter { $0.hasPrefix(PortExposure.label) }.map(String.init) }
+  public var privatePortLabels: [String] {
+    values(of: "label").filter { $0.hasPrefix(PrivatePortLabel.prefix) }.map(String.init)
+  }
 
   public var controlGroups: [ControlGroup] { values(of: "cgroup").compactMap { try? ControlGroup(String($0)) } }
 }

@@ -3,12 +3,12 @@
 /// NAT rules see only the first packet of a conntrack entry, and the entry of a query outlives its socket. In one zone, a query from a
 /// port that another program has just used would go where that program's went: past the node, or to another workload's port.
 struct QueryZones {
-  /// The first that matches decides.
+  /// The process groups. The first matching group applies.
   let groups: [HoldRules.Group]
 
   private static let chainName: String = "query_zones"
 
-  /// For a chain that is hooked before conntrack.
+  /// The rules that send DNS queries to the zone chain. They must run before conntrack.
   var entry: [String] { groups.isEmpty ? [] : ["udp dport 53 goto \(Self.chainName)"] }
 
   /// Responses stay in the default zone: their source is the workload's own port.

@@ -7,17 +7,17 @@ import Networking
 /// The output hook sees such a packet with a loopback destination, but with the interface of its original route: neither the rule that
 /// allows the original destination nor the usual one for `lo` matches it.
 public struct RedirectProbe: Sendable {
-  /// Addresses for documentation (RFC 5737, RFC 3849), to which no packet goes. Two, since a lab may have one of them on an interface
-  /// with rules of its own. Without a default route, a virtual address is tried, or else loopback.
-  public static let ofHost: RedirectProbe = .init(
+  /// Probes documentation addresses (RFC 5737, RFC 3849); no packet leaves the host. There are two, in case one is on an
+  /// interface with its own rules. Without a default route, it tries a virtual address, then loopback.
+  public static let ofHost = RedirectProbe(
     choices: [["203.0.113.254", "198.51.100.254", "2001:db8:ffff::fffe"], ["240.240.255.254"], ["127.0.0.254"]].map {
       $0.compactMap { IPAddress($0) }
     })
-  /// A container's firewall sees the destinations of calls as they were sent, so only that by way of `lo` is tried.
-  public static let ofContainer: RedirectProbe = .init(choices: [[.v4(0x7F00_00FE)]])
+  /// Probes only through `lo`, because for other traffic a container's firewall sees the original destination.
+  public static let ofContainer = RedirectProbe(choices: [[.v4(0x7F00_00FE)]])
 
   private static let mark: UInt32 = 0x6D65_7310
-  /// For a NAT chain, which keeps the port.
+  /// The NAT rule that redirects the probe to loopback, keeping its port.
   static let rule: String = "meta mark \(mark) meta l4proto tcp redirect"
 
   /// For each family, the first list that has a destination with a route is tried.
@@ -33,7 +33,7 @@ public struct RedirectProbe: Sendable {
     }
   }
 
-  /// The same with a rule of its own, in the calling thread's network.
+  /// Runs the probe before capture is set up, with its own redirect rule, in the calling thread's network namespace.
   public func blockedAddressesBeforeCapture() throws(CaptureError) -> [IPAddress] {
     let nftables = try Nftables()
     let table = PacketTable(name: "mesh_probe_\(getpid())", isOwned: true, chains: [Chain("probe", .redirect, [Self.rule])])
@@ -48,7 +48,7 @@ public struct RedirectProbe: Sendable {
     return failure.map { ![EMFILE, ENFILE].contains($0.code) } == true
   }
 
-  /// What is wrong where these addresses are blocked.
+  /// Describes the firewall problem indicated by these blocked addresses.
   public static func finding(about blocked: [IPAddress], in place: String) -> String {
     "a firewall of \(place) stops connections that are redirected to \(blocked.map(\.description).joined(separator: " and ")), "
       + "so captured calls and DNS queries fail"

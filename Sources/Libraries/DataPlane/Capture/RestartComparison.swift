@@ -22,7 +22,7 @@ public struct RestartComparison: Sendable {
     self.address = address
   }
 
-  /// The health check asks at the first port, so nothing is expected of it where that did not answer.
+  /// The health check probes the first port, so it is expected to pass only if that port was reachable.
   public var expectsHealth: Bool { declared.first.map(isReached) == true }
 
   /// The sockets of declared ports that the node cannot reach at the workload's address.

@@ -5,7 +5,7 @@ import Primitives
 
 /// The routes that capturing needs in the calling thread's network namespace. Adding and removing are idempotent.
 public enum Routes: CaseIterable, Sendable {
-  /// Without a route `connect` fails before any rule is asked. They are not local: a server on 0.0.0.0 would get the calls.
+  /// Without a route, `connect` fails before any rule runs. The routes are not local, or a server on 0.0.0.0 would get the calls.
   case virtualAddresses
   /// Keeps replies to transparent connections on this host.
   case transparentReplies

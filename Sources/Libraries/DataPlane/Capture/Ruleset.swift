@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// The tables that lead traffic to a node.
+/// The nftables tables that redirect traffic to a node.
 public struct Ruleset: Sendable {
   let table: PacketTable
   let inbound: InboundRules
@@ -28,10 +28,10 @@ struct PacketTable: Hashable, Sendable {
 
   var family = Family.inet
   let name: String
-  /// It belongs to the netlink socket that loads it: nobody else can change it, and it goes with that socket.
+  /// Whether only the netlink socket that loads the table can change it. Closing that socket then removes the table.
   let isOwned: Bool
   let chains: [Chain]
-  /// Their elements outlast a replacement.
+  /// The declarations of the table's sets, whose elements survive a replacement of the table.
   var sets = ""
 
   /// Creates the table, or appends to its chains.
@@ -42,7 +42,7 @@ struct PacketTable: Hashable, Sendable {
 
   var removal: String { "\(declaration)delete table \(family) \(name)\n" }
 
-  /// Makes commands succeed where there is no such table yet.
+  /// Declares the table, so that later commands succeed even if it did not exist.
   private var declaration: String { "table \(family) \(name) {\n\(flags)}\n" }
 
   private var flags: String { isOwned ? "  flags owner;\n" : "" }
@@ -66,7 +66,7 @@ struct Chain: Hashable {
     case prerouting = "filter hook prerouting priority mangle"
     case bridgePorts = "filter hook postrouting priority filter"
     case input = "filter hook input priority filter"
-    /// What the firewall drops must get no reset either.
+    /// Runs after the firewall, so that packets which it drops get no reset.
     case refusals = "filter hook input priority 2147483644"
     /// After the host's firewall and NAT. Only the confirmation of the conntrack entry follows, at the highest priority.
     case afterFirewall = "filter hook input priority 2147483645"
@@ -92,7 +92,7 @@ struct Chain: Hashable {
 enum Rule {
   static let acceptLoopback = ["ip daddr 127.0.0.0/8 accept", "ip6 daddr ::1 accept"]
   static let dns = "meta l4proto { tcp, udp } th dport 53"
-  /// Connection tracking that has just been turned on takes open connections for new ones. They must not be redirected.
+  /// Matches SYNs rather than `ct state new`: freshly enabled conntrack also reports established connections as new.
   static let newConnection = "tcp flags & (syn | ack) == syn"
   static let acceptOpenConnections: String = "tcp flags & (syn | ack) != syn accept"
   static let reset = "reject with tcp reset"

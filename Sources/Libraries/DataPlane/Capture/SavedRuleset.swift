@@ -1,11 +1,11 @@
-/// A file that `nft list ruleset` has written, or an operator.
+/// An nftables rules file, either saved from `nft list ruleset` or written by hand.
 ///
 /// nft loads a file in one transaction. The mesh's tables name control groups that do not exist at boot, so they would take the whole
 /// firewall with them.
 public struct SavedRuleset: Sendable {
   /// The names of the mesh's tables in it.
   public private(set) var meshTables: [String] = []
-  /// The file without those tables.
+  /// The file's contents without the mesh's tables.
   public private(set) var remainder: [UInt8] = []
   /// The patterns of its `include` statements.
   public private(set) var includes: [String] = []
@@ -32,7 +32,7 @@ public struct SavedRuleset: Sendable {
       open.depth += Self.depthChange(in: line)
       if open.depth > 0 { table = open } else if !meshTables.contains(open.name) { meshTables.append(open.name) }
     }
-    // A table without its end may run into the operator's own rules.
+    // Keep an unterminated table, because its lines may include the operator's own rules.
     remainder += table?.lines ?? []
   }
 

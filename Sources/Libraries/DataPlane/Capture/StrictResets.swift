@@ -5,7 +5,8 @@ public struct StrictResets: Hashable, Sendable {
   public let count: UInt64
 }
 
-/// The kernel counts its resets in two sets of each table that refuses plaintext: of two chains with one priority, either may be first.
+/// Every table that rejects plaintext counts its resets in two nftables sets, because chains of equal priority may run in either
+/// order.
 extension StrictResets {
   private static let sets = [
     (name: "reset_ip", family: "ip", type: "ipv4_addr"), (name: "reset_ip6", family: "ip6", type: "ipv6_addr"),
@@ -16,7 +17,7 @@ extension StrictResets {
     "  set \($0.name) { type \($0.type) . inet_service; flags dynamic, timeout; timeout 1m; size \(CaptureLimits.resetCallersMax); }\n"
   }.joined()
 
-  /// Rules of their own: with a full set the update fails, which ends its rule, and the reset has to follow all the same.
+  /// Counting has separate rules, because an update to a full set fails and ends its rule, yet the reset must still be sent.
   static let counting = sets.map { "\(Rule.newConnection) update @\($0.name) { \($0.family) saddr . tcp dport counter }" }
 
   /// Reads a table's sets and empties them.

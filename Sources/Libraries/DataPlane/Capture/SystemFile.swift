@@ -26,7 +26,7 @@ enum SystemFile {
     return stat(path, &status) == 0 ? status : nil
   }
 
-  /// Their paths. Names of control groups have backslashes, which `glob` would take for escapes.
+  /// The paths of the subdirectories. `glob` would treat the backslashes in control group names as escapes.
   static func directories(in directory: String) -> [String] {
     guard let stream = opendir(directory) else { return [] }
     defer { closedir(stream) }

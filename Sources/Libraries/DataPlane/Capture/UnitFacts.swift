@@ -28,7 +28,7 @@ public struct UnitFacts: Sendable {
     properties[name, default: []].flatMap { $0.split(separator: " ") }.map(String.init)
   }
 
-  /// Those above the unit, from the innermost. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
+  /// The slices that contain the unit, innermost first. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
   public var slices: [String] {
     let parts = self["Slice"].dropLast(".slice".count).split(separator: "-")
     return parts.indices.reversed().map { parts[...$0].joined(separator: "-") + ".slice" } + ["-.slice"]
@@ -53,7 +53,8 @@ public struct UnitFacts: Sendable {
     }.filter { $0.port != nil }
   }
 
-  /// Settings that count only among the groups of one parent, or up to the parent's own value. The service's slice needs them, too.
+  /// The resource settings that are relative to sibling cgroups or capped by the parent, and so must also be set on the service's
+  /// slice.
   public var resourceShares: [String] {
     let weights = ["CPUWeight", "CPUShares", "IOWeight", "BlockIOWeight", "MemoryLow"].flatMap { [$0, "Startup\($0)"] }
     let names = weights + ["MemoryMin", "IODeviceWeight", "BlockIODeviceWeight", "IODeviceLatencyTargetUSec"]
@@ -87,7 +88,7 @@ public struct UnitFacts: Sendable {
       + "mesh-node attach --pid $(systemctl show --value -p MainPID \(service)) --service NAME --port PORT"
   }
 
-  /// Debian's postgresql.service and openvpn.service only start and stop the instances of a template together.
+  /// Detects wrapper units, such as Debian's postgresql.service and openvpn.service, which only control template instances.
   private var wrapper: String? {
     guard commands.allSatisfy({ $0.first.map(Self.program) == "true" }) else { return nil }
     let parts = self["ConsistsOf"].split(separator: " ").filter {
@@ -98,7 +99,7 @@ public struct UnitFacts: Sendable {
     return "\(service) runs no application itself; attach \(instead)"
   }
 
-  /// A container runs in its engine's control group and network, not in those of the unit that starts it.
+  /// Detects a unit that starts a container, which runs in the engine's cgroup and network rather than the unit's.
   private var container: String? {
     for command in commands {
       guard let engine = command.map(Self.program).first(where: Self.containerEngines.contains),
@@ -118,7 +119,7 @@ public struct UnitFacts: Sendable {
     return nil
   }
 
-  /// Whatever the unit says, its running main process shows where the application is.
+  /// Detects a running main process that has escaped the unit, regardless of the unit's settings.
   private var escapedProcess: String? {
     guard let process = pid_t(self["MainPID"]), process > 0 else { return nil }
     if Self.isThisNetwork("/proc/\(process)/ns/net") == false { return inOwnNetwork("process \(process) is in it") }
@@ -129,7 +130,7 @@ public struct UnitFacts: Sendable {
       + "capture its user: mesh-node run --capture host --user NAME"
   }
 
-  /// nil when there is no such namespace.
+  /// Whether the path refers to this process's network namespace; nil if the namespace does not exist.
   private static func isThisNetwork(_ path: String) -> Bool? {
     guard let other = FileIdentity(path: path), let own = FileIdentity(path: "/proc/self/ns/net") else { return nil }
     return other == own

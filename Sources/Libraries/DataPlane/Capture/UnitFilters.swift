@@ -35,7 +35,7 @@ public struct UnitFilters: Sendable {
     return warnings
   }
 
-  /// The answers to other calls still come from the address that was called, and meet the filter.
+  /// Only calls to services escape the filter: other replies still come from the original destination address.
   private static let lostAddressLimit: String = "no longer limits which services the unit calls by name"
   private static let lostInterfaceLimit: String = "no longer limits the calls that pass the node"
   private static var virtualBlocks: String { AddressBlock.virtual.map { "\($0)" }.joined(separator: " ") }

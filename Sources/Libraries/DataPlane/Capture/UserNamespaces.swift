@@ -1,8 +1,9 @@
 import Glibc
 
-/// Private networks of users other than root need one.
+/// User namespaces, which non-root users need for private networks.
 public enum UserNamespaces {
-  /// nil for an error that has another cause. AppArmor, as on Ubuntu 24.04, lets the namespace be made and denies its use: EACCES.
+  /// Advice if the error means that user namespaces are restricted; otherwise nil. AppArmor, as on Ubuntu 24.04, allows creating
+  /// one but denies its use with EACCES.
   public static func remedy(for code: Int32, user: String) -> String? {
     guard [EPERM, EACCES, ENOSPC].contains(code) else { return nil }
     return "this host lets \(user) use no user namespaces: start it as root with --user, or allow them "

@@ -1,7 +1,7 @@
 import HTTPCodec
 import Primitives
 
-/// Field names and values the data plane writes, made ready once.
+/// The precomputed header names and values that the data plane writes.
 enum Names {
   static let connection = name(.connection)
   static let requestID = name(.requestID)
@@ -46,22 +46,22 @@ enum Names {
   static let grpc = Array("application/grpc".utf8)
   static let trailers = Array("trailers".utf8)
 
-  /// Fields with a meaning inside the mesh, or that only the proxy writes.
+  /// Headers stripped from client requests, because they are mesh-internal or only the proxy may write them.
   static let neverFromClients = KnownHeaders([
     .originalPath, .decoratorOperation, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
   ])
-  /// The same where another node names the request's span.
+  /// The headers stripped from another node's requests. A node may still name the request's span.
   static let neverFromNodes = KnownHeaders([
     .originalPath, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
   ])
-  /// Fields by which callers inside the mesh override the route for one request.
+  /// The headers by which callers inside the mesh override the route for one request.
   static let overrides = KnownHeaders([
     .upstreamTimeout, .upstreamPerTryTimeout, .retryOn, .retryGRPCOn, .maxRetries, .retriableStatusCodes, .retriableHeaderNames,
   ])
   static let neverToClients = KnownHeaders([
     .decoratorOperation, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase, .reasonPhrase,
   ])
-  /// Fields that requests carry between nodes, and nowhere else.
+  /// The headers that requests carry only between nodes.
   static let betweenNodes = KnownHeaders([.meshSource, .meshService, .headerCase])
 
   private static func line(_ known: KnownHeader, _ value: String) -> HeaderLine {

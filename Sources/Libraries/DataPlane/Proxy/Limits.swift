@@ -11,12 +11,12 @@ public enum ProxyLimits {
   /// Bytes of a response, or of HTTP/2 frames, that are read at once: a body of 64 KiB takes one read, and the buffer stays in the
   /// processor's cache. A slow client can make a worker hold as many above `outputHighWater`.
   static let bulkBufferBytes = 128 * 1024
-  /// Such buffers that a worker keeps: they are seldom held beyond one read.
+  /// The bulk buffers that a worker pools. They are seldom held beyond one read.
   static let pooledBulkBuffers = 4
-  /// Bytes of a body from which a system call of their own costs less than a copy into the output buffer.
+  /// The body size above which a direct write costs less than a copy into the output buffer.
   static let writeThroughBytes = 8 * 1024
-  /// An HTTP/1 connection that is idle from one sweep to the next gives memory back. Sweeps are this time, or so many new
-  /// connections, apart: clients that ask every few seconds would have it allocated again for each request.
+  /// Idle HTTP/1 connections free their buffers if unused between two sweeps. A sweep runs after this interval or this many new
+  /// connections. More frequent sweeps would make polling clients reallocate for each request.
   static let idleSweepInterval: Duration = .seconds(10)
   static let acceptsPerIdleSweep = 64
   /// Pairs of route and cluster whose span names a worker keeps encoded for one tracer, 600 bytes each.
@@ -27,123 +27,122 @@ public enum ProxyLimits {
   static let outputLowWater = 16 * 1024
   /// An output buffer that grew beyond this is given back when it is empty.
   static let outputKeptBytes = 32 * 1024
-  /// Request body bytes that any request may keep for another try: there may be tens of thousands.
+  /// Body bytes that any request may buffer for a retry. There may be tens of thousands of requests.
   static let retryBodyBytes = 64 * 1024
-  /// The same for a longer body, as long as there is a place for it (Envoy's `per_connection_buffer_limit_bytes`); a body beyond that makes
-  /// the request unrepeatable.
+  /// The retry buffer for a longer body, while the node's budget allows (Envoy's `per_connection_buffer_limit_bytes`). A request
+  /// with a larger body cannot be retried.
   static let longBodyBytes = 1024 * 1024
-  /// All such bodies of the node.
+  /// The node-wide budget for long bodies buffered for retries.
   static let keptBodiesBytes = 128 << 20
-  /// Bytes of PEM that a gateway tells an application of a client's certificates; escaped they are half as many again, and a
-  /// request's head has to stay within what applications read (nginx: 32 KiB in all).
+  /// Bytes of client certificate PEM that a gateway forwards to an application. Escaping adds half, and the request head must
+  /// stay within what applications accept (nginx: 32 KiB in all).
   static let toldCertificatesBytesMax = 16 * 1024
-  /// Bytes of the names that nodes tell each other of one head, where the mesh keeps their case: what browsers and applications
-  /// send takes some 300, and it has to leave room in a table of 4 KiB (RFC 7541 4.1).
+  /// Bytes of case-preserved header names that nodes exchange for one head. Typical messages need about 300, and the value must
+  /// leave room in a 4 KiB HPACK table (RFC 7541 4.1).
   static let spellingsBytesMax = 2048
-  /// Bytes of a route's own answer that a gRPC client is told as its message: clients take 8 KiB of metadata.
+  /// Bytes of a direct response sent as `grpc-message`. gRPC clients accept 8 KiB of metadata.
   static let grpcMessageBytes = 1024
-  /// Requests served in one turn from one client's pipelined bytes before others get theirs.
+  /// Pipelined requests served for one client in one event loop iteration, before yielding to others.
   static let requestsPerTurn = 64
-  /// Reads of one HTTP/2 connection, and writes of it, in one turn before others get theirs.
+  /// Reads and writes on one HTTP/2 connection in one event loop iteration, before yielding to others.
   static let readsPerTurn = 16
   static let writesPerTurn = 16
   /// Bytes of frames gathered for one write: fills a socket's buffer, and bounds what a connection holds.
   static let framesPerWrite = 128 * 1024
-  /// Bytes of frames read at once: one such write of another node, with the frame that may go beyond it.
+  /// The most frame bytes per read: another node's `framesPerWrite`, plus one frame that may overshoot it.
   static let framesPerRead: Int = framesPerWrite + 32 * 1024
   /// Requests, with their exchanges, that an HTTP/2 connection keeps for its next streams.
   static let spareStreams = 128
-  /// Requests with a longer head get HTTP/2 connections apart from the others. nginx, Netty and Tomcat take 8 KiB, as each counts
-  /// them, and end the whole connection at more.
+  /// Requests with larger headers use separate HTTP/2 connections, because nginx, Netty and Tomcat close the whole connection
+  /// when headers exceed 8 KiB by their own count.
   static let sharedHeadBytes: Int = 6 * 1024
-  /// Longer trailers of a request are not sent to such an application, since the request cannot move any more.
+  /// Longer request trailers are not sent to an HTTP/2 application, as the request can no longer change connection.
   static let sharedTrailerBytes: Int = 8 * 1024
-  /// A node of another site that was silent for so long while requests wait for it gets a PING.
+  /// How long a node in another site may be silent, with requests pending, before it is sent a PING.
   static let silenceOfSite: Duration = .seconds(2)
-  /// The borders notice a silent line or node first.
+  /// The PING timeout towards another site. It is long because the borders detect a dead link or node first.
   static let pingTimeOfSite: Duration = .seconds(30)
-  /// Once they have, this is left. With `silenceOfSite` it makes their three seconds.
+  /// The PING timeout after border nodes report a failure. Added to `silenceOfSite`, it equals their 3 s timeout.
   static let pingTimeAfterNews: Duration = .seconds(1)
-  /// A response up to this size has no reason to take longer than its head, so a release judges its whole time.
+  /// Canary analysis uses the full duration of responses up to this size, which should take no longer than their head.
   static let shortResponseBytes: UInt64 = 64 << 10
-  /// 200 Mbit/s for one stream at a round trip of 80 ms.
+  /// The stream window for cross-site connections, which allows 200 Mbit/s at a round-trip time of 80 ms.
   static let streamWindowOfSite: Int32 = 2 << 20
   /// How long connecting may take to an endpoint of another site that is known to be out of reach.
   static let connectOutOfSight: Duration = .seconds(1)
-  /// Connections of one worker, source and endpoint up to which a further one is opened for calls beside bulk streams. Each takes
-  /// its own share of a full line.
+  /// The most connections, per worker, source and endpoint, opened to keep small calls away from bulk streams. Each takes its own
+  /// share of a saturated link.
   static let connectionsBesideBulk: Int = 4
-  /// How long opening that connection may take on a full line, and the pause between two tries. Calls wait for it only while
-  /// the busy connection has no room.
+  /// The connect timeout and retry interval for a connection opened to avoid a bulk stream. Requests wait for it only while the
+  /// busy connection is full.
   static let connectBesideBulk: Duration = .seconds(10)
   /// How long a connection to another node lies idle before it is closed.
   static let meshIdle: Duration = .seconds(3600)
-  /// Stands for a timeout that a patch switches off.
+  /// An effectively infinite timeout, used when an EnvoyFilter patch disables one.
   static let withoutTimeout: Duration = .seconds(365 * 86_400)
-  /// Idle streams are looked for no more often.
+  /// The minimum interval between checks for idle streams.
   static let idleCheckMin: Duration = .milliseconds(50)
-  /// Lines in the audit log for calls that are refused: a node writes so many in a second, and a worker some more at once. A line
-  /// takes about 400 bytes, so that a flood that lasts for a day leaves 350 MB.
+  /// The rate (per node) and burst (per worker) of audit log lines for denied calls. A line takes about 400 bytes, so a day-long
+  /// flood leaves 350 MB.
   static let deniedPerSecond = 10
   static let deniedAtOnce = 100
-  /// The same for calls that a policy wants to have written: busy workloads have as many.
+  /// The audit log's rate limit for calls that match an AUDIT policy, sized for busy workloads.
   static let auditedPerSecond = 1000
   static let auditedAtOnce = 1000
-  /// Budgets of rate limits that a worker, and the node, remember having borrowed from: what is forgotten is asked for again.
+  /// The rate limit budgets whose quota a worker and the node cache. An evicted one is requested again.
   static let rateLimitBudgets = 20_000
-  /// Domains of rate limits that are counted apart: a mesh has one or two.
+  /// The most rate limit domains with separate metrics. A typical mesh has one or two.
   static let rateLimitDomains = 100
-  /// Connections accepted from one listener in one turn.
+  /// Connections accepted from one listener in one event loop iteration.
   static let acceptsPerTurn = 128
   /// Idle upstream connections a worker keeps at most, where the node has descriptors enough: as many as a burst of clients needs
   /// at once, to one endpoint or to many. Closing and opening them again costs more than keeping them, some KiB each.
   static let idleUpstreams = 16_384
   /// Bytes of output buffer that an idle upstream connection keeps: room for a request's head.
   static let idleOutputBytes = 2048
-  /// Endpoints of which a worker remembers how soon they close idle connections.
+  /// The most endpoints for which a worker remembers the server's observed idle timeout.
   static let closingTimes = 4096
   /// How long a connection to an application of this node lies idle before it is closed; applications often close theirs
   /// after 60 s, and a proxy that closes first cannot lose a request.
   static let applicationIdle: Duration = .seconds(55)
   /// An idle connection older than this is checked for a close before a request is put on it.
   static let idleCheckAfter: Duration = .milliseconds(200)
-  /// How long before a peer is expected to close an idle connection no unrepeatable request is put on it.
+  /// Non-retryable requests avoid an idle connection that the server is expected to close within this time.
   static let closeMargin: Duration = .milliseconds(100)
-  /// How long after its beginning a request without an answer is taken for a long one (a poll, a stream), which has to ask an authorizer
-  /// again when a policy names another one.
+  /// After this long without a response, a request counts as long-lived (a poll or stream), and needs authorizing again if a
+  /// policy names another authorizer.
   static let answerSoon: Duration = .seconds(10)
-  /// Addresses of which a worker remembers whether they are of this host, and for how long: an address that the host gets is heeded a
-  /// second later at most, and nobody pays for that with every connection.
+  /// The size and TTL of a worker's cache of which addresses are local. A new host address is noticed within a second, without a
+  /// lookup for each connection.
   static let hostAddresses = 1024
   static let hostAddressKnownFor: Duration = .seconds(1)
-  /// Copies under way on one worker, and bytes of their bodies; more are dropped, so that a slow mirror costs a bounded
-  /// amount and nothing to requests.
+  /// The most mirrored requests in flight on one worker, and their body bytes. Further ones are dropped, so a slow mirror has a
+  /// bounded cost and never affects requests.
   static let mirrorsMax = 1024
   static let mirrorBytesMax = 16 << 20
-  /// A worker that leaves a question open for so many looks stands still: 4 s, far more than a turn takes. Looks are counted in place
-  /// of time, so that a process which was paused as a whole does not count.
+  /// A worker that leaves a query unanswered for this many checks (4 s, far above a loop iteration) is stalled. Counting checks
+  /// instead of time excludes pauses of the whole process.
   static let stallLooks: Int = 8
   static let stallLookInterval: Duration = .milliseconds(500)
   /// How long a mirrored copy may take.
   static let mirrorTime: Duration = .seconds(15)
-  /// Calls under way on one worker to services that decide about requests: as many as a burst of clients needs when such a service
-  /// is slow.
+  /// The most calls in flight from one worker to authorizers and rate limit services: enough for a burst while one is slow.
   static let serviceCallsMax = 16_384
-  /// Such calls inside one another: an authorizer with a rate limit whose service has an authorizer makes three. Services that ask
-  /// each other in a circle end here.
+  /// The maximum nesting of service calls, which breaks cycles. For example, an authorizer whose rate limit service has an
+  /// authorizer nests three deep.
   static let serviceCallDepthMax = 6
-  /// Bytes of such a service's answer: what gRPC's clients take where nobody says otherwise.
+  /// The maximum response size of an authorizer or rate limit service, as in gRPC clients by default.
   static let serviceAnswerBytes = 4 << 20
-  /// Times that such a call is tried: enough for a server that has just gone, and its successor.
+  /// The attempts per call to an authorizer or rate limit service, enough to get past a server that was just replaced.
   static let serviceCallTries = 3
   /// How long spans, and log records, are gathered before they are sent (Envoy).
   static let spanExportPause: Duration = .seconds(5)
   static let logExportPause: Duration = .seconds(1)
-  /// Between two looks whether a receiver takes something again.
+  /// The back-off between retries to a telemetry receiver that is failing.
   static let exportRetryMin: Duration = .milliseconds(50)
   /// How long a node that stops waits for receivers to take what is left.
   static let exportFlushTime: Duration = .seconds(2)
-  /// Bytes that a receiver of a stream has not taken above which nothing is written to it.
+  /// The backlog in bytes on a stream to a telemetry receiver above which nothing more is written.
   static let exportStreamBytes = 1 << 20
   /// How long a stream to a receiver may last.
   static let exportStreamTime: Duration = .seconds(365 * 86_400)
@@ -152,96 +151,97 @@ public enum ProxyLimits {
   static let drainIdle: Duration = .seconds(1)
   /// How long an opaque connection without an idle limit is silent before its ends get TCP keepalives.
   static let idleBeforeKeepAlive: Duration = .seconds(30)
-  /// Between those keepalives. Linux gives up after nine, so the connection survives a network that is away for nine minutes.
+  /// The TCP keepalive interval. Linux gives up after nine probes, so a connection survives a nine-minute outage.
   static let idleKeepAliveSeconds: Int32 = 60
-  /// From these ages on, a workload that is withdrawn is not waited for on account of an opaque connection, or of a response.
+  /// Draining a workload does not wait for opaque connections or responses older than these ages.
   static let lastingConnection: Duration = .seconds(5)
   static let lastingResponse: Duration = .seconds(60)
-  /// Calls that wait for an endpoint of one port of a service: 100 a second through a restart of 40 s.
+  /// The most requests that wait for an endpoint of one service port: 100 per second during a 40 s restart.
   static let endpointWaitersMax: Int = 4_096
-  /// Between two tries of such a call. It also spreads them for the application that has just started.
+  /// The retry interval of a call that waits for an endpoint. It also spreads the load on a newly started application.
   static let endpointWaitInterval: Duration = .milliseconds(200)
   /// How long connections of a listener that is gone last at most (Istio's `drainDuration`).
   static let drainOfListener: Duration = .seconds(45)
   /// Pause of `accept` when the process is out of descriptors.
   static let acceptPause: Duration = .milliseconds(100)
-  /// How long what a client still sends after a final answer is swallowed, so that it can read that answer before the connection
-  /// is reset: until nothing has come for the first time, and never longer than the second (nginx, `lingering_close`).
+  /// After a final response, client input is discarded so that the client can read it before a reset: until a silence of
+  /// `lingerPause`, and for at most `lingerTime` (nginx, `lingering_close`).
   static let lingerPause: Duration = .seconds(5)
   static let lingerTime: Duration = .seconds(30)
-  /// Between two looks at an HTTP/2 connection that has sent its last frame. A peer that broke the rules gets no longer than this.
+  /// The polling interval for an HTTP/2 connection that has sent its last frame. A peer that violated the protocol gets only this
+  /// long.
   static let lingerLook: Duration = .seconds(1)
-  /// A FIN so soon after the request is a half-close rather than a client that gives up, and its probe waits for the second
-  /// duration: most responses come earlier, and reach a client that reads only once in one piece.
+  /// A FIN this soon after the request is a half-close, not an abort, so the probe byte waits for `halfCloseProbeDelay`. Most
+  /// responses come sooner, and so arrive in one piece for clients that read only once.
   static let promptHalfClose: Duration = .milliseconds(20)
   static let halfCloseProbeDelay: Duration = .milliseconds(500)
-  /// How long a reset waits for a reader that takes nothing. Its own buffer is full then, as it would be without the mesh.
+  /// How long forwarding a reset waits for a stalled reader, whose receive buffer is then full, as without the mesh.
   static let deliveryAfterReset: Duration = .seconds(30)
-  /// Between TCP keepalives on a half-closed connection. Linux forgets a closed socket after 60 s, and then resets the next one.
+  /// The TCP keepalive interval on a half-closed connection. A Linux peer that has closed resets probes after 60 s.
   static let halfCloseKeepAliveSeconds: Int32 = 10
-  /// Bytes of access-log lines gathered before they are handed to the sink within a turn.
+  /// Bytes of access log lines buffered before they are flushed within an event loop iteration.
   static let logBatchBytes = 64 * 1024
-  /// Half a TLS record. A shorter one ends what the peer has written at once.
+  /// Half a TLS record. A shorter record marks the end of one write by the peer.
   static let longRecordBytes: Int = 8 * 1024
-  /// More than one TLS record. A packet less saves more than the two calls for the cork cost.
+  /// Cork writes larger than one TLS record: saving a packet outweighs the two extra system calls.
   static let corkedRecordsBytes: Int = 16 * 1024 + 1
   /// Bytes a relay moves before other connections get their turn.
   static let relayBytesPerTurn = 1024 * 1024
   /// Bytes read at once from an opaque connection, and so what a slow receiver can make a worker hold for each direction.
   static let relayReadBytes = 128 * 1024
-  /// The recent bytes from which a relay counts as a bulk transfer. Below them, a copy costs less than the further calls of a splice.
+  /// The recent byte count above which a relay uses `splice`. Below it, copying is cheaper than the extra system calls.
   static let bulkRelayBytes: Int = 48 * 1024
-  /// Bytes asked of the kernel for a pipe; what a slow receiver can make it hold. Users may have 64 MiB in all.
+  /// The size of a `splice` pipe, and so the most that a slow receiver can pin. Linux allows each user 64 MiB in total.
   static let splicePipeBytes = 256 * 1024
   /// Pipes a worker keeps for reuse: two descriptors each.
   static let pooledPipes = 16
-  /// Attempts at the endpoints of one opaque connection: nothing of it has been sent, so all are safe.
+  /// The connect attempts for one TCP connection. Retrying is safe because no data has been sent yet.
   static let connectAttempts = 3
-  /// How long a client that could not be connected has for the first bytes of a request, to which it is answered.
+  /// After an upstream connect failure, how long to wait for the client's first bytes, so that a request can get an error
+  /// response.
   static let firstBytesAfterFailure: Duration = .seconds(1)
-  /// How long a ClientHello is waited for where the connection passes without one: a server that speaks first is called this late.
+  /// How long to wait for an optional ClientHello. Server-first protocols are delayed by this much.
   static let optionalHello: Duration = .seconds(1)
   /// A captured client of an HTTP port that is silent for longer goes to protocol detection, which counts and logs such clients.
   static let firstBytesOfCaptured: Duration = .seconds(1)
-  /// How long a server's connection is kept for a captured client whose SYN has gone on. One that has given up never arrives.
+  /// How long an upstream connection waits for a captured client whose SYN was released. A client that gave up never arrives.
   static let heldClientArrival: Duration = .seconds(2)
-  /// How long a connection to an application is reused that was made from the node's address instead of the client's.
+  /// How long to reuse an application connection that had to use the node's source address instead of the client's.
   static let hiddenClientConnection: Duration = .seconds(10)
   /// How long a connection to an undeclared port of another host waits for that host's node to say who listens there.
   static let portOwnerTimeout: Duration = .seconds(1)
-  /// How long the answer holds, so that a client with many connections asks once a second.
+  /// How long a port's owner is cached, so that a client with many connections causes one query a second.
   static let portOwnerKnownFor: Duration = .seconds(1)
-  /// How long a node that has not answered is not asked again, so that its host's other programs do not suffer from it.
+  /// How long to skip port owner queries to an unresponsive node, so that connections to its host are not delayed.
   static let portOwnerSilence: Duration = .seconds(5)
-  /// Answers that are kept: one for each port that is called within a second.
+  /// The size of the port owner cache, which has an entry for each port called within a second.
   static let portOwnersMax: Int = 4_096
-  /// Between attempts to take a queue of SYNs: the previous process soon frees it, and without the privilege it never works.
+  /// The back-off for binding the SYN queue: the previous process soon frees it, but without the privilege it never works.
   static let synQueuePauses: ClosedRange<Duration> = .milliseconds(50)...Duration.seconds(60)
   /// How often the bytes of a long opaque connection are counted (Istio's reporting interval).
   static let tcpReportInterval: Duration = .seconds(5)
-  /// Connections by which one application asks for names: programs have one for each thread at most.
+  /// The most DNS-over-TCP connections from one application. Programs use at most one for each thread.
   static let nameConnectionsMax = 256
   /// DNS queries of one workload that a worker answers before its other clients have their turn.
   static let nameQueriesPerTurn = 128
   static let nameConnectionIdle: Duration = .seconds(30)
-  /// Responses that wait for a client of such a connection. A zone transfer comes as fast as its server sends it.
+  /// Bytes of responses queued for a DNS-over-TCP client. A zone transfer arrives as fast as its server sends it.
   static let nameOutputMax = 1 << 20
   /// Names the resolver remembers; addresses kept of one answer.
   static let resolvedNames = 4096
   static let addressesPerName = 32
-  /// Bounds of the life that a name server gives to an answer: shorter ones would be asked for with every request, longer ones
-  /// outlive what they name.
+  /// The bounds on DNS TTLs: shorter ones would cause a lookup for each request, and longer ones would go stale.
   static let resolvedForMin: Duration = .seconds(1)
   static let resolvedForMax: Duration = .seconds(3600)
   /// How long after a failure a name is asked for again.
   static let unresolvedFor: Duration = .seconds(2)
-  /// Between two words of one worker that a key set lacks the key of some token, which anybody can send.
+  /// The minimum interval between a worker's reports that a JWKS lacks a token's key, since anyone can send such a token.
   static let missedKeyPause: Duration = .seconds(1)
-  /// Key sets of which that is still to be heard: a mesh has a few.
+  /// The most JWKS with a pending missing-key report. A mesh has only a few.
   static let missedKeySets = 64
 }
 
-/// Settings of the operator, which tests shorten.
+/// The proxy's operator-configurable settings. Tests use shorter timeouts.
 public struct ProxyOptions: Sendable {
   /// Time from the first byte of a head to its end (slow clients, RFC 9112).
   public var headerTimeout: Duration = .seconds(15)
@@ -249,25 +249,25 @@ public struct ProxyOptions: Sendable {
   public var idleTimeout: Duration = .seconds(3600)
   /// Time without any byte in either direction while a request or response is under way; nil = none, as in Istio's mesh.
   public var streamIdleTimeout: Duration?
-  /// Time a client may take nothing of an answer, where `streamIdleTimeout` is not set (Envoy's default for streams).
+  /// How long a client may read none of a response if `streamIdleTimeout` is unset (Envoy's stream default).
   public var stalledTimeout: Duration = .seconds(300)
   /// Time for a TLS handshake with a client.
   public var handshakeTimeout: Duration = .seconds(10)
-  /// What the node may hold; beyond it clients are turned away.
+  /// The node's resource limits, above which clients are rejected.
   public var overload = OverloadLimits.ofThisProcess()
   /// Writes one line a request to the sink when set. Called on worker threads with whole lines; must not block for long.
   public var accessLog: (@Sendable ([UInt8]) -> Void)?
   /// Writes down decisions of authorization policies, as `accessLog` does requests.
   public var auditLog: (@Sendable ([UInt8]) -> Void)?
-  /// How those lines look.
+  /// The format of access log lines.
   public var accessLogFormat = AccessLogFormat.text
   /// Further logs, while `accessLog` is set.
   public var otherAccessLogs: [AccessLogOutput] = []
-  /// Opens a file that configuration names for a log, as `accessLog` is one; nil where nothing can be written.
+  /// Opens a configured log file, and returns a sink like `accessLog`; nil if the file cannot be written.
   public var openLog: (@Sendable (_ path: String) -> (@Sendable ([UInt8]) -> Void)?)?
   /// `address:port,…` of name servers; nil: those of the system's resolver.
   public var nameServers: String?
-  /// Hears, on worker threads, when a receiver of spans or log records (`host:port`) takes nothing any more, and when it does again.
+  /// Called on worker threads when a receiver of spans or log records (`host:port`) starts failing or recovers.
   public var receiverChanged: (@Sendable (_ receiver: String, _ isFailing: Bool) -> Void)?
   /// Takes the log lines of plug-ins and scripts, on worker threads.
   public var filterLog: (@Sendable (_ line: String, _ isWarning: Bool) -> Void)?
@@ -277,7 +277,7 @@ public struct ProxyOptions: Sendable {
   public var ranOutOfMemory: (@Sendable () -> Void)?
   /// Keeps a record of who called what, from which policies are made.
   public var recordsCalls = true
-  /// Whether endpoints that are Unix sockets of this very process are refused: a client of those acts as the owner of the node.
+  /// Whether to reject endpoints that are this process's own Unix sockets, whose clients get the node owner's rights.
   public var refusesOwnSockets = true
 
   public init() {}
@@ -286,7 +286,7 @@ public struct ProxyOptions: Sendable {
   var logsAskForPast: Bool { accessLogFormat.asksForPast || otherAccessLogs.contains { $0.format.asksForPast } }
 }
 
-/// A log with lines of its own.
+/// An additional access log with its own format.
 public struct AccessLogOutput: Sendable {
   public let format: AccessLogFormat
   /// As `ProxyOptions.accessLog`.

@@ -15,17 +15,17 @@ public final class ProxyRuntime: Sendable {
   private let names: NameWatch
   private let overload: OverloadManager
   public let budgets = RateLimitBudgets()
-  public let logins: SharedLoginState = .init()
+  public let logins = SharedLoginState()
   public let foreignPorts = ForeignPorts()
   public let peers: PeerTable
-  public let portOwners: RemotePortOwners = .init()
+  public let portOwners = RemotePortOwners()
   private let filterStores = FilterStores()
-  /// Questions that were given up, and that some worker has still not answered.
+  /// The number of timed-out queries that some worker has still not answered.
   private let overdueQuestions: Atomic<Int> = Atomic(0)
   private let book = Mutex(Book())
   /// In Unix time.
   private let startedMilliseconds = wallClockMilliseconds()
-  /// Key sets that did not have the key of some token: there may be newer ones.
+  /// Emits each JWKS that lacked a token's signing key, and so may need refreshing.
   public let missedKeySets: AsyncStream<TokenRule.KeySource>
 
   private struct Book {
@@ -35,7 +35,7 @@ public final class ProxyRuntime: Sendable {
     var earlierCalls: CallReport?
   }
 
-  /// Starts so many worker threads, serving `state` but for its listeners, which `publish` opens.
+  /// Starts `count` worker threads that serve `state`. Its listeners are opened later, by `publish`.
   public init(workers count: Int, serving state: ProxyState, seed: UInt64 = UInt64.random(in: .min ... .max))
     throws(SystemError)
   {
@@ -48,7 +48,7 @@ public final class ProxyRuntime: Sendable {
     let (missed, sink) = AsyncStream.makeStream(
       of: TokenRule.KeySource.self, bufferingPolicy: .bufferingNewest(ProxyLimits.missedKeySets))
     missedKeySets = missed
-    let held = HeldConnections()
+    let held = DeferredAccepts()
     var workers: [LoopBound<Worker>] = []
     let loops = try (0..<max(1, count)).map { index throws(SystemError) in try EventLoop(name: "mesh-worker-\(index)") }
     peers = PeerTable(probingOn: loops[0])
@@ -96,7 +96,7 @@ public final class ProxyRuntime: Sendable {
     let wanted = Set(state.listeners)
     let gone = known.keys.filter { !wanted.contains($0) }
     resolver.refresh(every: state.snapshot.settings.dnsRefreshRate)
-    // The snapshot first: a new listener never meets a state that does not know it.
+    // Install the snapshot first, so that a new listener never runs with a state that lacks it.
     await onEachWorker { worker in
       if worker.index == 0 { worker.overload.use(serving.options.overload) }
       worker.install(serving)
@@ -113,7 +113,7 @@ public final class ProxyRuntime: Sendable {
         statuses.append(await open(listener, noting: &shared))
       }
     }
-    // All at once: a node that resumes opens thousands.
+    // Share the listeners in one batch, since a resuming node opens thousands.
     if !shared.isEmpty {
       await onEachWorker { [shared] worker in
         for one in shared { worker.share(one.listener, at: one.address, balance: one.balance) }
@@ -125,15 +125,17 @@ public final class ProxyRuntime: Sendable {
   }
 
   /// Why files that the served state names for TLS cannot be used, a sentence for each.
-  public var tlsProblems: [String] { book.withLock { $0.serving }?.tls.problems ?? [] }
+  public func tlsProblems(hasSecret: (Substring) -> Bool) -> [String] {
+    book.withLock { $0.serving }?.tls.problems(hasSecret: hasSecret) ?? []
+  }
 
-  /// The files of certificates, keys and revocations that are other than when they were read, as they are now.
+  /// The current stamps of the certificate, key and CRL files that have changed since they were read.
   public var changedTLSFiles: Set<FileStamp> {
     let read = book.withLock { $0.serving }?.tls.files ?? []
     return Set(read.map { FileStamp(path: $0.path) }).subtracting(read)
   }
 
-  /// A listener of which some workers have no socket.
+  /// A listener for which only some worker threads have a socket.
   private typealias SharedListener = (listener: ProxyListener, address: SocketAddress, balance: ConnectionBalancer)
 
   /// Binds a socket for each accepting worker, all to the port that the first one got; a Unix socket on the first worker alone.
@@ -169,7 +171,7 @@ public final class ProxyRuntime: Sendable {
     return ListenerStatus(listener: listener, address: bound)
   }
 
-  /// Stops accepting, but for the calls that this node's workloads make.
+  /// Closes all listeners except those for the outbound traffic of local workloads.
   public func closeIngress() async {
     await onEachWorker { worker in
       for (listener, port) in worker.ports where !port.lendsIdentity { worker.close(listener) }
@@ -188,7 +190,7 @@ public final class ProxyRuntime: Sendable {
     return await openConnections() == 0
   }
 
-  /// Ends all connections and threads, once receivers of spans and log records have what is left, if they take it soon.
+  /// Ends all connections and threads, after briefly waiting for remaining spans and log records to be exported.
   public func stop() async {
     await onEachWorker { $0.exports.flush() }
     let end = EventLoop.monotonicNow() + ProxyLimits.exportFlushTime
@@ -240,16 +242,16 @@ public final class ProxyRuntime: Sendable {
     Set(await observe { $0.filters.instances.values.compactMap(\.problem) }.joined()).sorted()
   }
 
-  /// The receivers of spans and log records that are in use and take nothing, as `host:port`.
+  /// The receivers of spans and log records that are in use and failing, as `host:port`.
   public func failingReceivers() async -> [String] { Set(await observe { $0.exports.failingReceivers }.joined()).sorted() }
 
   // MARK: Names outside the mesh
 
-  /// Keeps the addresses of these names known, and of no others. `changed` is called, on any thread, when one has others.
+  /// Sets the DNS names to keep resolved. `changed` is called, on any thread, when a name's addresses change.
   public func watch(names wanted: [String], changed: @escaping @Sendable () -> Void) { names.watch(wanted, changed: changed) }
 
-  /// The addresses of watched names, as far as they are known. Where a name has some of the family of `own`, only those: the
-  /// others may not be reachable from here.
+  /// The known addresses of the watched names. If a name has addresses in the IP family of `own`, only those are returned, since
+  /// the other family may be unreachable.
   public func addresses(ofNamesSeenFrom own: IPAddress?) -> [String: [String]] {
     names.addresses.mapValues { found in
       let fitting = found.filter { $0.isV6 == (own?.isV6 ?? false) }
@@ -263,20 +265,22 @@ public final class ProxyRuntime: Sendable {
     if let known = resolver.addresses(of: name, now: EventLoop.monotonicNow(), answer: answer) { answer(known) }
   }
 
-  /// Requests that a local workload, by `WorkloadFacts.key`, has not answered yet, and opaque connections that it has.
+  /// The number of in-flight requests and open TCP connections to a local workload, given its `WorkloadFacts.key`.
   public func requestsUnderWay(to workload: String) -> Int {
     guard let serving = book.withLock({ $0.serving }), let index = serving.localWorkload(key: workload) else { return 0 }
     return serving.activity[index].count
   }
 
-  /// Those of `requestsUnderWay` that are unlikely to end soon.
-  public func lastingCalls(to workload: String) async -> Int { await collect { $0.lastingCalls(to: workload) }.reduce(0, +) }
+  /// The number of a workload's in-flight requests and connections that are unlikely to end soon.
+  public func longLivedStreams(to workload: String) async -> Int {
+    await collect { $0.longLivedStreams(to: workload) }.reduce(0, +)
+  }
 
   /// The connections that detached workloads still have.
   public func leftoverConnections() async -> Int { await collect { $0.leftoverConnections }.reduce(0, +) }
 
-  public func lastingCalls(olderThan age: Duration) async -> Set<LastingCall> {
-    Set(await collect { LastingCall.all(at: $0, olderThan: age) }.joined())
+  public func longLivedStreams(olderThan age: Duration) async -> Set<LongLivedStream> {
+    Set(await collect { LongLivedStream.all(at: $0, olderThan: age) }.joined())
   }
 
   /// The requests that have been without a response for 10 to 20 s.
@@ -284,12 +288,12 @@ public final class ProxyRuntime: Sendable {
     await collect { UnansweredRequests.newlyUnanswered(at: $0).count }.reduce(0, +)
   }
 
-  /// A version that hangs would go unnoticed where callers wait without end.
+  /// Counts hanging requests for canary analysis. Otherwise a hung version goes unnoticed if callers have no timeout.
   public func countUnansweredForReleases() async {
     _ = await collect { for exchange in UnansweredRequests.newlyUnanswered(at: $0) { exchange.countWaitForRelease() } }
   }
 
-  /// Calls `done` once every worker has had a turn. No task is between, so a busy pool does not delay it.
+  /// Calls `done` once every worker's event loop has run. It uses no task, so a busy thread pool cannot delay it.
   public func afterEachWorkersTurn(_ done: @escaping @Sendable () -> Void) {
     let left = Atomic<Int>(workers.count)
     for worker in workers { worker.loop.post { if left.subtract(1, ordering: .relaxed).newValue == 0 { done() } } }
@@ -368,12 +372,12 @@ public final class ProxyRuntime: Sendable {
     }
   }
 
-  /// Requests that have ended, as far as they are kept.
+  /// Queries the retained records of completed requests.
   public func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
     PastRequestReport(await observe { $0.kept.latest(question) }, limit: question.limit)
   }
 
-  /// Requests that have passed since the last look.
+  /// The requests seen since the tap was last polled.
   public func tap(_ question: TapQuestion) async -> TapReport {
     TapReport(await collect { $0.kept.look(question, at: $0.loop.now) })
   }
@@ -390,22 +394,22 @@ public final class ProxyRuntime: Sendable {
 
   // MARK: Workers
 
-  /// Whether a worker stands still, whatever the cause. Each has to answer for itself.
+  /// Whether any worker is stalled, for whatever reason. Each must respond on its own thread.
   public func isStalled() async -> Bool { await observe { _ in true }.isEmpty }
 
-  public var fileSupply: FileSupply { overload.files.supply(at: EventLoop.monotonicNow()) }
-  public var memorySupply: MemorySupply { overload.memorySupply(at: EventLoop.monotonicNow()) }
+  public var descriptorPressure: DescriptorPressure { overload.files.supply(at: EventLoop.monotonicNow()) }
+  public var memoryPressure: MemoryPressure { overload.memoryPressure(at: EventLoop.monotonicNow()) }
 
   private func onEachWorker(_ body: @escaping @Sendable (Worker) -> Void) async {
     _ = await collect { body($0) }
   }
 
-  /// The answers of all workers, asked at the same time.
+  /// Runs `body` on all workers concurrently, and returns the results.
   private func collect<Result: Sendable>(_ body: @escaping @Sendable (Worker) -> Result) async -> [Result] {
     await withCheckedContinuation { ask(body, into: WorkerAnswers(of: workers.count, for: $0)) }
   }
 
-  /// As `collect`, but empty while a worker stands still: `status`, `top` and the metrics have to answer then.
+  /// Like `collect`, but returns nothing while a worker is stalled, so that `status`, `top` and metrics still respond.
   private func observe<Result: Sendable>(_ body: @escaping @Sendable (Worker) -> Result) async -> [Result] {
     guard overdueQuestions.load(ordering: .relaxed) == 0 else { return [] }
     return await withCheckedContinuation { continuation in

@@ -3,16 +3,16 @@ import Telemetry
 /// The data plane's counters.
 public struct ProxyStatistics: Sendable {
   public var counters = ProxyCounters()
-  /// False while a worker stands still. All numbers are zero then.
+  /// False while a worker is stalled; all numbers are then zero.
   public var isKnown: Bool { !connectionsByWorker.isEmpty }
   /// Client connections open now.
   public var openConnections: Int { connectionsByWorker.reduce(0, +) }
   public var connectionsByWorker: [Int] = []
-  /// Requests of clients that have begun and are not answered whole.
+  /// The number of client requests in flight.
   public var requestsUnderWay = 0
-  /// What receivers of spans and log records were sent.
+  /// The export counters of each span and log receiver.
   public var exports: [ExportStatus] = []
-  /// By worker.
+  /// A snapshot of each worker thread's metrics.
   public var readings: [MetricsReading] = []
   var dryRuns: [DryRunMetrics] = []
   var rateLimits: [[MetricFamily]] = []

@@ -8,7 +8,7 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
   case peerAuthentication
   /// A gateway takes the cookies of logins out of the request.
   case loginFields
-  /// Filters that EnvoyFilters insert before all of Istio's own.
+  /// Filters that EnvoyFilters insert before all of Istio's built-in filters.
   case firstFilters
   /// AuthorizationPolicy `CUSTOM`.
   case externalAuthorization
@@ -29,10 +29,10 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
   /// A gateway records the call for `mesh-node policy` as its policies saw it.
   case callRecord
   case otherFilters
-  /// The final route of a gateway needs no other login than the one that the request has passed.
+  /// Checks that a gateway's final route needs no login other than the one that the request has passed.
   case loginRoute
-  /// No other reading of the path leads to a route with an access control that the final route lacks.
-  case pathReadings
+  /// Checks that no variant of the path matches a route with an access control that the final route lacks.
+  case pathVariants
   /// HTTPRoute `ExternalAuth`, once the route is final.
   case routeAuthorization
 
@@ -49,21 +49,21 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
 
   fileprivate func isConfigured(by access: AccessPolicies) -> Bool {
     switch self {
-    case .peerAuthentication: access.mutualTLS != MutualTLSDemand()
+    case .peerAuthentication: access.mutualTLS != MutualTLSRequirement()
     case .externalAuthorization: !access.requests.external.isEmpty || !access.connections.external.isEmpty
     case .jwt: !access.tokens.isEmpty
     case .loginFields, .loginRoute: access.logins != nil
     case .login: access.logins?.guardsRoutes == true
     case .claimRouting: !access.tokens.isEmpty || access.logins?.guardsRoutes == true
     case .authorization: !access.requests.isEmpty || !access.connections.isEmpty || access.leavesTrace
-    // The port or the route adds these.
+    // These steps are enabled by the port or the route, not by access policies.
     case .firstFilters, .authenticationFilters, .authorizationFilters, .otherFilters, .applicationLimits, .callRecord,
-      .pathReadings, .routeAuthorization:
+      .pathVariants, .routeAuthorization:
       false
     }
   }
 
-  /// Judges a call again that `old` has admitted and that is still open.
+  /// Re-evaluates a call that `old` admitted and that is still open.
   func recheck(
     _ call: InboundCall<some RequestView>, by policies: InboundPolicies, admittedBy old: InboundPolicies?
   ) -> Admission.Refusal? {
@@ -74,17 +74,17 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
       call.request != nil && policies.lacksRequiredToken(call.facts.claims, admittedBy: old)
         ? Admission.Refusal(.tokenRefused(.missing)) : nil
     case .authorization: policies.refusal(of: call)
-    // The login depends on the route: `LoginStep` judges open requests.
+    // The login depends on the route, so `LoginStep` rechecks open requests.
     case .login, .loginRoute: nil
     // These act on a call once, when it begins.
     case .loginFields, .firstFilters, .authenticationFilters, .claimRouting, .authorizationFilters, .applicationLimits,
-      .callRecord, .otherFilters, .pathReadings, .routeAuthorization:
+      .callRecord, .otherFilters, .pathVariants, .routeAuthorization:
       nil
     }
   }
 }
 
-/// A list of steps as one word. It cannot hold them in another order than that of `AdmissionStep`.
+/// A set of steps as a bit mask, which always yields them in the order of `AdmissionStep`.
 public struct AdmissionSteps: Sendable, Hashable {
   @usableFromInline var bits: UInt32 = 0
 

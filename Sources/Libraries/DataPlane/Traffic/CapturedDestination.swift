@@ -1,15 +1,15 @@
 import Primitives
 import SnapshotModel
 
-/// What the address and port that a captured workload calls stand for. The proxy and `explain` both go by it.
+/// The service and endpoint behind a captured connection's original destination, for both the proxy and `explain`.
 public struct CapturedDestination: Sendable {
-  /// With the host and port of the service, where the address is that of one of its workloads.
+  /// The routing input. If the address belongs to a workload, it has the host and port of that workload's service.
   public var request: TCPRequest
-  /// Nil where no service has the address.
+  /// The port's declared protocol; nil if the address belongs to no service.
   public private(set) var declared: PortProtocol?
   /// The key of the endpoint that has the address.
   public private(set) var pinnedEndpoint: UInt64?
-  /// The call goes to that endpoint whatever its health, and past the rules of its service.
+  /// Whether the call goes to `pinnedEndpoint` regardless of its health, bypassing the service's routing rules.
   public private(set) var callsWorkload: Bool = false
   public private(set) var routesByAuthority: Bool = false
   /// The address is that of a workload that is not healthy.
@@ -43,6 +43,6 @@ public struct CapturedDestination: Sendable {
     isInDoubt = !match.isHealthy
   }
 
-  /// Whether the proxy reads the requests of a client that sends some. Otherwise they pass as an opaque connection.
+  /// Whether HTTP on this connection is parsed and routed per request, rather than forwarded as opaque TCP.
   public var readsRequests: Bool { routesByAuthority || declared?.isHTTP == true }
 }

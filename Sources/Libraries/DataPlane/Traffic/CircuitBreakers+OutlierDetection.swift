@@ -7,7 +7,7 @@ extension CircuitBreakers {
   var version: UInt64 { changes.load(ordering: .relaxed) }
   func changed() { changes.wrappingAdd(1, ordering: .relaxed) }
 
-  /// Counts what a try says about its host; why the host was ejected, when it was.
+  /// Records an attempt's result for its host. Returns the cause if the host was ejected.
   func report(
     _ result: HostResult, _ host: SharedHost, _ policy: @autoclosure () -> OutlierPolicy?, hosts: Int, at now: Instant
   ) -> EjectionCause? {
@@ -46,7 +46,7 @@ extension CircuitBreakers {
     let next = (now + .nanoseconds(Int64(clamping: step))).nanoseconds
     guard nextSweep.compareExchange(expected: due, desired: next, ordering: .relaxed).exchanged else { return }
     let intervals = Int(clamping: 1 + (now.nanoseconds - due) / step)
-    // A request that began under a rule may eject a host after the rule has gone.
+    // Without a policy, clear ejections: an in-flight request may eject a host after outlier detection was removed.
     for host in hosts where policy == nil ? host.forgetOutliers() : host.sweep(at: now, intervals: intervals) {
       ejected.wrappingSubtract(1, ordering: .relaxed)
       changed()
@@ -63,7 +63,7 @@ extension CircuitBreakers {
     }
   }
 
-  /// Ejections end with the rule that made them, as Envoy's do when their cluster is replaced.
+  /// Clears all ejections when the outlier policy changes, as Envoy does when a cluster is replaced.
   func restartOutlierDetection(_ hosts: [SharedHost], interval: Duration?, at now: Instant) {
     for host in hosts where host.forgetOutliers() { changed() }
     nextSweep.store((now + (interval ?? TrafficLimits.sweepInterval)).nanoseconds, ordering: .relaxed)

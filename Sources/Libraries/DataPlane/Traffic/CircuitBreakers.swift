@@ -2,20 +2,20 @@ import Primitives
 import SnapshotModel
 import Synchronization
 
-/// What a cluster carries on this node, counted by all its workers: circuit breakers, retry budget and ejections hold per
-/// node, as Envoy's hold per process.
+/// A cluster's load on this node, counted by all workers. Circuit breakers, retry budgets and ejections apply per node, as
+/// Envoy's do per process.
 public final class CircuitBreakers: Sendable {
   private let requests = Atomic<Int>(0)
   private let pending = Atomic<Int>(0)
   private let connections = Atomic<Int>(0)
   private let retries = Atomic<Int>(0)
-  /// Made when a retry budget first looks back.
+  /// Created on the first use of a retry budget with an interval.
   private let window = Mutex<RequestWindow?>(nil)
 
-  // Of outlier detection.
+  // The number of hosts that outlier detection has ejected.
   let ejected = Atomic<Int>(0)
   let nextSweep: Atomic<UInt64>
-  /// Counts changes of the hosts that may be picked; a balancer that has seen fewer reads them anew.
+  /// A version counter for the set of eligible hosts. A load balancer rebuilds its list when the counter advances.
   let changes = Atomic<UInt64>(0)
 
   init(now: Instant, interval: Duration?) {
@@ -42,7 +42,7 @@ public final class CircuitBreakers: Sendable {
     window.began(at: now, interval: interval)
   }
 
-  /// The counts now, with the requests that the budget looks back at.
+  /// The current counts, including the requests within the retry budget's interval.
   public func current(for budget: ConnectionPoolPolicy.RetryBudget?, at now: Instant) -> ClusterLoad {
     var load = current
     if let interval = budget?.interval {
@@ -53,7 +53,7 @@ public final class CircuitBreakers: Sendable {
 
   // MARK: Circuit breakers
 
-  /// Counts one more request; false when `http2MaxRequests` are under way, and nothing is counted: 503 UO.
+  /// Counts a request. Returns false without counting it if `http2MaxRequests` are in flight (503 UO).
   public func beginRequest(_ policy: ConnectionPoolPolicy) -> Bool { Self.take(requests, policy.maxRequests) }
   public func endRequest() { requests.wrappingSubtract(1, ordering: .relaxed) }
 

@@ -1,10 +1,10 @@
 import Primitives
 import SnapshotModel
 
-/// Finds the ServiceEntry for a call that a client of the proxy makes, where a captured client would reach it by its address.
+/// Finds the ServiceEntry for a request to the explicit HTTP proxy, which a captured client would reach by address.
 public enum EntryLookup {
-  /// Whether a name that no service has may stand for the `addresses` of an entry. A captured client resolves the name itself; a
-  /// client of the proxy leaves that to the node.
+  /// Whether an unknown host must be resolved to compare it with ServiceEntry `addresses`. A captured client resolves names
+  /// itself, but a client of the explicit proxy does not.
   public static func needsAddresses(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
     guard table.isRegistryOnly, request.address.isEmpty, !request.host.isEmpty, let port = table.port(request.port),
       port.recognizesAddresses, !UnexportedService.isInZone(request.host)
@@ -20,7 +20,7 @@ public enum EntryLookup {
     return port.services[index].recognition == .address
   }
 
-  /// The entry that would take a connection to the destination of a plain request which no virtual host claims.
+  /// For a plaintext request that matches no virtual host, the ServiceEntry that matches its destination as TCP.
   public static func entry(for request: TCPRequest, in table: TCPRouteTable) -> TCPService? {
     guard let port = table.port(request.port),
       let index = port.service(host: request.host, address: request.address) ?? (request.address.isEmpty ? nil : port.catchAll)

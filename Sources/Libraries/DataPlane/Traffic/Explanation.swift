@@ -8,7 +8,7 @@ public struct Explanation: Hashable, Sendable, Codable {
   public var target: String
   public var authority: String
   public var port: UInt16
-  /// The virtual host that claims the authority; nil when none does.
+  /// The virtual host that matches the authority; nil if none does.
   public var virtualHost: String?
   public var rules: [Rule]
   /// Rules after the deciding one, which were not looked at.
@@ -17,7 +17,7 @@ public struct Explanation: Hashable, Sendable, Codable {
   public var split: [Share]
   /// Policies of the deciding rule, as words.
   public var policies: [Policy]
-  /// What each workload or gateway on the request's way says to it; nil from nodes of earlier versions.
+  /// The access decision of each workload or gateway on the request's path; nil from nodes of earlier versions.
   public var access: [Access]?
   /// Rate limits of the whole mesh that the request counts towards; nil from nodes of earlier versions.
   public var rateLimits: [RateLimitView]?
@@ -29,7 +29,7 @@ public struct Explanation: Hashable, Sendable, Codable {
     /// `VirtualService default/reviews http[0]`; nil for a service's default route.
     public var origin: String?
     public var isDeciding: Bool
-    /// Why it won, or for each alternative why it lost.
+    /// Why the rule matched, or why each of its matches failed.
     public var reasons: [String]
   }
 
@@ -67,7 +67,7 @@ public struct Explanation: Hashable, Sendable, Codable {
     /// The percentage of the canary, during a release.
     public var canaryWeight: Int?
     public var canary: String?
-    /// True where it has no endpoints because calls go to the address that they name, else nil.
+    /// True if the cluster has no endpoints because it forwards to the original destination; otherwise nil.
     public var isOriginalDestination: Bool?
     /// What the route does to the headers of a request on its way here, which policies then see.
     public var requestChanges: [HeaderOperations] = []
@@ -88,13 +88,13 @@ public struct Explanation: Hashable, Sendable, Codable {
     public var isEligible: Bool
     /// True for a `LegacyHTTP` workload, else nil.
     public var isLegacyHTTP: Bool?
-    /// Nil in this site.
+    /// The endpoint's site; nil for the local site.
     public var site: String?
   }
 }
 
 extension Explanation {
-  /// Explains a request by the same functions that route it. Dice are not rolled: chances are shown as percentages.
+  /// Explains a request using the real routing code. Random choices are shown as percentages instead of being made.
   public init(_ request: some RequestView, _ context: RequestContext, in table: RouteTable, _ snapshot: MeshSnapshot) {
     method = request.text(request.methodName)
     target = request.text(request.target)
@@ -237,7 +237,7 @@ extension Explanation {
     guard areThere(.unreachable) else {
       return verdict(.noHealthyUpstream, .forward, "forwarded, but no endpoint is healthy")
     }
-    // As the balancer does: what this node has lost sight of may answer all the same.
+    // Like the load balancer, fall back to endpoints on unreachable nodes, which may still respond.
     return Verdict(
       kind: .forward, sentence: "forwarded to \(names), although no node of its endpoints is in sight", status: nil,
       flags: "-")
@@ -319,7 +319,7 @@ extension Explanation.ClusterView {
     snapshot.clusters.indices.first { snapshot.clusters.name($0) == name }.map { snapshot.clusters.peek($0) }
   }
 
-  /// The eligible endpoints, but for those that only stand by while all of a higher priority are healthy.
+  /// The eligible endpoints, excluding lower-priority ones that are unused while all higher-priority ones are healthy.
   public var endpointsInUse: [Explanation.EndpointView] {
     let eligible = endpoints.filter(\.isEligible)
     guard canary == nil, let first = eligible.map(\.priority).min(),
@@ -330,7 +330,7 @@ extension Explanation.ClusterView {
 }
 
 extension RouteMatch {
-  /// All that has to hold, in one line.
+  /// All conditions of the match, as one line of text.
   fileprivate var conditions: String {
     var parts: [String] = []
     func add(_ name: String, _ match: StringMatch?) { if let match { parts.append("\(name) \(match.words)") } }

@@ -3,11 +3,11 @@ import Primitives
 import SnapshotModel
 
 extension Explanation {
-  /// What stands before the path and host that a workload gets instead of those that were asked for.
+  /// The labels shown before a rewritten path and authority.
   static let newPath = "path becomes"
   static let newAuthority = "authority becomes"
 
-  /// Where policies are asked about the request.
+  /// A point at which policies are evaluated for the request.
   public struct Place {
     var name: String
     var policies: AccessPolicies
@@ -31,16 +31,16 @@ extension Explanation {
       self.call.facts = call.facts.with(token.claims)
     }
 
-    /// The request behind the verification, with what its token says.
+    /// The request after JWT verification, with its token's claims.
     public var admitted: (head: RequestHead?, claims: VerifiedClaims?) { (call.request, token.claims) }
   }
 
-  /// What one workload, or the gateway, says to the request.
+  /// The access decision of one workload or gateway for the request.
   public struct Access: Hashable, Sendable, Codable {
     public var place: String
     public var isAllowed: Bool
     public var reason: String
-    /// Authorizers that have to allow it, too.
+    /// The external authorizers that must also allow the request.
     public var condition: String?
     /// The AuthorizationPolicy that decides, as `namespace/name`, and the number of its rule.
     public var policy: String?
@@ -55,7 +55,7 @@ extension Explanation {
     public struct Nearest: Hashable, Sendable, Codable {
       public var policy: String
       public var rule: Int
-      /// What the request would have to be.
+      /// The conditions that the request would have to meet.
       public var conditions: [String]
       public var sentence: String
     }
@@ -74,7 +74,7 @@ extension Explanation {
 
   public mutating func add(address: String) { add("address", address) }
 
-  /// For a call that ends before any route.
+  /// Sets the verdict for a call that ends before routing.
   ///
   /// - Parameter reply: of the proxy; nil where the client gets none.
   public mutating func end(as kind: Verdict.Kind, _ sentence: String, reply: LocalReply? = nil) {
@@ -87,7 +87,7 @@ extension Explanation {
     verdict = Verdict(kind: kind, sentence: sentence, status: reply?.status, flags: reply?.flags.text ?? "-")
   }
 
-  /// Adds what the policies of some places say to the request, each by its name. Where none lets it pass, that is the verdict.
+  /// Adds the access decision of each named enforcement point. If none allows the request, the verdict is a denial.
   ///
   /// - Parameters:
   ///   - isBeforeRoutes: a gateway's own are asked first, wherever the request would lead.
@@ -111,7 +111,7 @@ extension Explanation {
       kind: .denied, sentence: "denied by \(first.place): \(first.reason)", status: first.status, flags: "-")
   }
 
-  /// Once: workloads of one service mostly say the same.
+  /// Skips duplicates, since the workloads of one service mostly have the same policies.
   private mutating func add(_ name: String, _ value: String) {
     let policy = Policy(name: name, value: value)
     if !policies.contains(policy) { policies.append(policy) }
@@ -127,7 +127,7 @@ extension GatewayListener {
 }
 
 extension Explanation.Place {
-  /// Nil where nobody has written anything about it.
+  /// The access decision; nil if no policy applies.
   fileprivate var answer: Explanation.Access? {
     if let foreignRefusal {
       return Explanation.Access(
@@ -164,7 +164,7 @@ extension Explanation.Place {
 }
 
 extension Explanation.Access {
-  /// Asks the policies of a place, and says what they answer.
+  /// Evaluates the policies of an enforcement point, and records their decision.
   mutating func decide(by policies: AuthorizationPolicies, on call: InboundCall<some RequestView>) {
     let authorizer = Authorizer(policies)
     var asked: [String] = []

@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension Explanation {
-  /// Replaces the route of a call that another site has routed: it arrives at the workloads of this cluster whatever the rules here say.
+  /// Replaces the route for a call that another site has already routed, which goes to this cluster regardless of local rules.
   public mutating func arrive(at index: ClusterIndex, _ snapshot: MeshSnapshot) {
     var cluster = ClusterView(snapshot.clusters.peek(index), snapshot)
     cluster.endpoints.removeAll { $0.site != nil }

@@ -45,7 +45,7 @@ extension Explanation {
     }
   }
 
-  /// A cluster that has none of these endpoints balances as usual. False where that holds for all.
+  /// Restricts clusters to these endpoints; a cluster with none of them is unchanged. False if no cluster has any.
   private mutating func keepOnly(_ keys: Set<UInt64>, whateverTheirHealth: Bool, _ snapshot: MeshSnapshot) -> Bool {
     var isPinned = false
     for place in clusters.indices {

@@ -4,14 +4,14 @@ import Primitives
 import SnapshotModel
 
 extension Explanation {
-  /// What the RequestAuthentications of a workload or gateway say of the request's token.
+  /// The result of checking the request's JWT against the RequestAuthentications of a workload or gateway.
   public struct Token: Hashable, Sendable, Codable {
     public var isAccepted: Bool
-    /// A sentence for each rule that has found a token; where none has, where they look.
+    /// A sentence for each rule that found a token or, if none did, the locations that they search.
     public var reasons: [String]
-    /// Of an accepted one: those that policies and routes can ask for, as they name them.
+    /// The claims of an accepted token that policies and routes can match, under the names that they use.
     public var claims: [String: String]
-    /// What clients whose token is refused get.
+    /// The HTTP status returned if the token is rejected.
     public var status: UInt16?
   }
 }
@@ -54,7 +54,7 @@ public struct TokenReport {
         claims: claims?.words ?? [:], status: refusal?.status)
   }
 
-  /// What one rule says; nil when it finds no token.
+  /// Describes the result of one JWT rule; nil if the rule finds no token.
   private static func reason(_ rule: TokenRule, _ head: RequestHead, _ keys: TokenKeys, at now: UInt64) -> String? {
     guard let text = rule.locations.lazy.flatMap({ $0.tokens(in: head) }).first else { return nil }
     let name = rule.origin.map { "RequestAuthentication \($0.namespace)/\($0.policy) jwtRules[\($0.rule)]" } ?? "a rule"
@@ -108,7 +108,7 @@ extension TokenRule.Location: CustomStringConvertible {
 }
 
 extension VerifiedClaims {
-  /// By the names that conditions give them.
+  /// The claims, keyed by the names that policy conditions use.
   fileprivate var words: [String: String] {
     var found: [String: String] = [:]
     func add(_ value: JSONValue, _ name: String) {

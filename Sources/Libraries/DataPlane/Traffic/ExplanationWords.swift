@@ -1,6 +1,6 @@
 import SnapshotModel
 
-// Words of policies and conditions as users write them.
+// Formats policies and match conditions with the names used in configuration.
 
 extension RouteMatch {
   /// Why the alternative did not match, in one line.
@@ -45,7 +45,7 @@ extension StringMatch {
 }
 
 extension RetryConditions {
-  /// `retryOn` words, in the order of their bits.
+  /// The `retryOn` condition names, in bit order.
   public var words: [String] {
     let names = [
       "5xx", "gateway-error", "reset", "reset-before-request", "connect-failure", "envoy-ratelimited", "retriable-4xx",
@@ -57,7 +57,7 @@ extension RetryConditions {
 }
 
 extension LoadBalancerPolicy.Algorithm {
-  /// The name users write.
+  /// The name used in configuration.
   public var word: String {
     switch self {
     case .leastRequest: "LEAST_REQUEST"
@@ -76,7 +76,7 @@ extension LoadBalancerPolicy.Algorithm {
 }
 
 extension UpstreamTLS {
-  /// The mode users write; `automatic` when none was written.
+  /// The TLS mode as named in configuration, or `automatic` if none is set.
   public var word: String {
     switch self {
     case .automatic: "automatic"

@@ -2,7 +2,7 @@ import Primitives
 
 /// The client's address in `x-forwarded-for` (Envoy, `xff_num_trusted_hops`).
 public enum ForwardedAddress {
-  /// The entry that the farthest of so many trusted proxies has written, or nil when there are fewer entries.
+  /// The entry added by the outermost of `hops` trusted proxies; nil if the header has too few entries.
   ///
   /// - Parameter field: the field's value, this proxy's own entry included as the last.
   public static func client(_ field: [UInt8], trusting hops: Int) -> String? {
@@ -14,7 +14,7 @@ public enum ForwardedAddress {
     return text.isEmpty ? nil : String(decoding: withoutPort(ArraySlice(text)), as: UTF8.self)
   }
 
-  /// Azure's gateways write `192.0.2.1:4711` and `[2001:db8::1]:4711`.
+  /// Strips a port, since Azure's gateways write `192.0.2.1:4711` and `[2001:db8::1]:4711`.
   private static func withoutPort(_ entry: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     var host = entry
     if let colon = entry.lastIndex(of: ASCII.colon),

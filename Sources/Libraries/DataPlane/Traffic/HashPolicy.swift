@@ -54,7 +54,7 @@ public enum HashPolicy: Hashable, Sendable {
     }
   }
 
-  /// Where the value of a cookie stands, without the quotes around it.
+  /// The byte range of a cookie's value, without surrounding quotes.
   static func cookieValue(_ name: [UInt8], of request: some RequestView, _ bytes: Span<UInt8>) -> Range<Int>? {
     var cursor = 0
     while let range = request.nextHeader(named: cookieHeader, from: &cursor) {

@@ -1,8 +1,8 @@
 import Primitives
 import SnapshotModel
 
-/// Where keys lead: a ring or a Maglev table over the endpoints of a cluster. Made from endpoint keys and weights alone, so
-/// every worker and every node gets the same; endpoints that may not be chosen are passed over without moving other keys.
+/// A consistent-hash table (ring or Maglev) over a cluster's endpoints. It depends only on endpoint keys and weights, so all
+/// workers and nodes agree. Ineligible endpoints are skipped without remapping other keys.
 final class HashTable: Sendable {
   private enum Form: Sendable {
     case ring(HashRing)
@@ -60,7 +60,7 @@ struct HashRing: Sendable {
       var replica: UInt64 = 0
       while Double(points.count) < target {
         replica += 1
-        points.append((StableHash.mix(key ^ StableHash.mix(replica)), host))
+        points.append((splitMix64(key ^ splitMix64(replica)), host))
       }
     }
     self.points = points.sorted { ($0.hash, keys[$0.host]) < ($1.hash, keys[$1.host]) }
@@ -68,12 +68,7 @@ struct HashRing: Sendable {
 
   /// The first host clockwise from `hash` that `accepts`; nil when none does.
   func host(for hash: UInt64, accepts: (Int) -> Bool) -> Int? {
-    var low = 0
-    var high = points.count
-    while low < high {
-      let middle = (low + high) / 2
-      if points[middle].hash < hash { low = middle + 1 } else { high = middle }
-    }
+    let low = points.partitionPoint { $0.hash < hash }
     for step in 0..<points.count {
       let host = points[(low + step) % points.count].host
       if accepts(host) { return host }
@@ -85,25 +80,25 @@ struct HashRing: Sendable {
 /// Maglev's lookup table: every endpoint fills it along a permutation of its own, turn by turn, so that shares are even and few
 /// entries move when endpoints come or go (Eisenbud et al., "Maglev", NSDI 2016, 3.4; weights as in Envoy's maglev_lb.cc).
 struct MaglevTable: Sendable {
-  /// Host by entry; 32 bits hold every index there can be.
+  /// The host index of each table entry, which always fits in 32 bits.
   let entries: [UInt32]
 
   /// - Parameter size: a prime above the number of endpoints.
   init(keys: [UInt64], weights: [UInt32], size: Int) {
     let size = max(2, size)
     var entries = [UInt32](repeating: .max, count: size)
-    // Built in the order of keys, so that the order of the list does not show.
+    // Sort by key, so that the table does not depend on the order of the endpoint list.
     let order = keys.indices.sorted { keys[$0] < keys[$1] }
     let heaviest = Double(weights.max() ?? 1)
-    var next = keys.map { Int(StableHash.mix($0) % UInt64(size)) }
-    let skip = keys.map { Int(StableHash.mix($0 ^ 0x6D61_676C_6576) % UInt64(size - 1)) + 1 }
+    var next = keys.map { Int(splitMix64($0) % UInt64(size)) }
+    let skip = keys.map { Int(splitMix64($0 ^ 0x6D61_676C_6576) % UInt64(size - 1)) + 1 }
     var turn = weights.map { _ in 0.0 }
     var filled = 0
     var round = 0.0
     while filled < size, !order.isEmpty {
       round += 1
       for host in order {
-        // A lighter endpoint takes its turn less often.
+        // An endpoint with a lower weight claims a table entry in fewer rounds.
         guard round * Double(weights[host]) >= turn[host] else { continue }
         turn[host] += heaviest
         while entries[next[host]] != .max { next[host] = (next[host] + skip[host]) % size }
@@ -115,13 +110,13 @@ struct MaglevTable: Sendable {
     self.entries = entries
   }
 
-  /// The entry's host; when it may not be chosen, the host of another entry that the key alone decides.
+  /// The host for a hash. If that host is not accepted, falls back to other entries, chosen deterministically by the hash.
   func host(for hash: UInt64, accepts: (Int) -> Bool) -> Int? {
     var probe = hash
     for _ in 0..<TrafficLimits.maglevProbesMax {
       let host = Int(entries[Int(probe % UInt64(entries.count))])
       if accepts(host) { return host }
-      probe = StableHash.mix(probe)
+      probe = splitMix64(probe)
     }
     let start = Int(hash % UInt64(entries.count))
     for step in entries.indices {
@@ -134,12 +129,5 @@ struct MaglevTable: Sendable {
 
 /// A hash that is the same in every process and release (FNV-1a with SplitMix64's finaliser); not against an adversary.
 enum StableHash {
-  static func mix(_ value: UInt64) -> UInt64 {
-    var z = value &+ 0x9E37_79B9_7F4A_7C15
-    z = (z ^ (z >> 30)) &* 0xBF58_476D_1CE4_E5B9
-    z = (z ^ (z >> 27)) &* 0x94D0_49BB_1331_11EB
-    return z ^ (z >> 31)
-  }
-
-  static func hash(_ bytes: Span<UInt8>) -> UInt64 { mix(FNV1a.hash(bytes)) }
+  static func hash(_ bytes: Span<UInt8>) -> UInt64 { splitMix64(FNV1a.hash(bytes)) }
 }

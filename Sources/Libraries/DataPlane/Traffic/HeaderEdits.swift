@@ -19,7 +19,7 @@ extension HeaderOperations {
     for field in add where !Self.namesAuthority(field.name) { fields.addHeader(named: field.name, value: field.value) }
   }
 
-  /// Removes what the client has sent under the names that these operations set, also where their value comes out empty.
+  /// Removes the client's values of the headers that these operations set, even if the new value expands to nothing.
   ///
   /// - Parameter inAllSpellings: for a client from outside the mesh. To remove `x_user` is no order to remove `x-user`.
   public func removeReplacedFields(from headers: inout HeaderBlock, inAllSpellings: Bool) {

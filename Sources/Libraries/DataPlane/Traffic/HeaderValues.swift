@@ -3,8 +3,7 @@ import SnapshotModel
 import Telemetry
 
 extension HeaderOperations {
-  /// These operations with every value filled in. A field whose value comes out empty is left out (Envoy,
-  /// `keep_empty_value`).
+  /// Expands the `%…%` operators in all values. Headers that expand to nothing are omitted (Envoy, `keep_empty_value`).
   public func filled(by values: some CommandValues) -> HeaderOperations {
     var room = TrafficLimits.copiedHeaderBytesMax
     func fill(_ fields: [Field]) -> [Field] {

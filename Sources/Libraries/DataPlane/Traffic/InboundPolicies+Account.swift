@@ -1,8 +1,8 @@
 import SnapshotModel
 
 extension InboundPolicies {
-  /// What the authorization policies say to a request that has been decided on; nil where there are none, and where they would not
-  /// have decided like that: something that they asked for is gone.
+  /// Re-evaluates the policies to explain a past decision. Nil without policies, or if the result differs because an attribute
+  /// that they read is gone.
   public func account(
     of call: InboundCall<some RequestView>, at place: String, isDenied: Bool
   ) -> Explanation.Access? {

@@ -3,9 +3,9 @@ import JOSE
 import Primitives
 import SnapshotModel
 
-/// A call as the workload that it is for sees it. Two references: many steps hand it on.
+/// A call as its destination workload sees it. It is only two references, because many steps pass it on.
 public struct InboundCall<Request: RequestView> {
-  /// Canonical, after all rewrites: what the application gets. Nil of an opaque connection.
+  /// The normalised request after all rewrites, as the application receives it; nil for a TCP connection.
   public var request: Request?
   public var facts: PolicyAttributes
 
@@ -19,16 +19,16 @@ public enum Admission {
   /// A request gets this response, an opaque connection is closed.
   public struct Refusal: Error, Hashable {
     public var answer: LocalReply
-    /// Instead of the answer's text, where that is not the proxy's own.
+    /// A custom body, which replaces the proxy's own reply text.
     public var body: [UInt8]?
     public var fields: [HeaderOperations.Field] = []
-    /// Set for an opaque connection whose requests might pass.
+    /// Whether HTTP requests on this denied TCP connection might still be allowed.
     public var mayAdmitRequests = false
     /// A policy has refused the call, not a limit.
     public var isDenial: Bool { answer.isDenial }
     /// Set where authorization policies have refused it.
     public var denial: AccessDenial?
-    /// Matters only at a gateway.
+    /// The owner of the access control that rejected the request. Only gateways use it.
     public var refuser: Refuser = .gateway
 
     public init(_ error: ProxyError) { answer = LocalReply(error) }
@@ -44,28 +44,28 @@ public enum Admission {
 
 /// The policies for all calls to one workload of this node, or for all that pass a listener of a gateway.
 public final class InboundPolicies: Sendable {
-  /// All that follows is made of it; reading it for a call would copy it.
+  /// The source policies. The properties below cache parts of them, to avoid a copy for each call.
   let access: AccessPolicies
-  private let mutualTLS: MutualTLSDemand
+  private let mutualTLS: MutualTLSRequirement
   private let requests: Authorizer
   private let connections: Authorizer
   private let anonymous: Lazy<Authorizer>
   private let beforeLogin: Lazy<Authorizer>
-  /// Whether policies ask for more than a decision.
+  /// Whether there are audit or dry-run results to record.
   public let leavesTrace: Bool
   private let tokens: TokenAuthentication?
   /// The steps that these policies need.
   public let steps: AdmissionSteps
-  /// Whether these, or those for some of the calls, name an external authorizer.
+  /// Whether these policies or any of their `variants` name an external authorizer.
   private let hasExternalAuthorization: Bool
   /// Whether rules look at header fields of requests.
   public let looksAtHeaders: Bool
-  /// Whether these, or those for some of the calls, want tokens verified.
+  /// Whether these policies or any of their `variants` verify tokens.
   private let verifiesSomeTokens: Bool
-  /// The policies for some of the calls, where they differ: by the called service, or the Gateway whose route is taken; else empty.
+  /// Alternative policies, keyed by the called service or by the route's Gateway. Empty if all calls share one set.
   private let variants: [Int: InboundPolicies?]
 
-  /// Nil where nothing is asked.
+  /// Returns nil if no policy applies to the workload.
   public convenience init?(_ workload: LocalWorkload, _ keys: TokenKeys = TokenKeys()) {
     self.init(workload.access, keys, variants: workload.accessByService)
   }
@@ -99,10 +99,10 @@ public final class InboundPolicies: Sendable {
     verifiesSomeTokens = tokens != nil || variants.values.contains { $0?.verifiesSomeTokens ?? false }
   }
 
-  /// With those for some of the calls.
+  /// These policies and all their `variants`.
   public var all: [InboundPolicies] { [self] + variants.values.compactMap { $0 } }
 
-  /// The policies for a call to a service; nil: it is not said for which of several.
+  /// The policies for a call to a service. Pass nil if the call does not say which of several services it is for.
   public func policies(forService service: Int?) -> InboundPolicies? {
     if variants.isEmpty { return self }
     return service.flatMap { variants[$0] } ?? variants[AccessPolicies.otherServices] ?? nil
@@ -110,7 +110,7 @@ public final class InboundPolicies: Sendable {
 
   public func name(guest: PeerIdentity) -> Bool { access.name(guest: guest) }
 
-  /// Whether they are the same for all calls.
+  /// Whether the same policies apply to all calls.
   public var areForAll: Bool { variants.isEmpty }
 
   /// The policies for a request at a listener: those of the Gateway whose route it takes.
@@ -126,13 +126,12 @@ public final class InboundPolicies: Sendable {
     return own
   }
 
-  /// Whether a port takes only callers that prove who they are.
   public func demandsMutualTLS(onPort port: UInt16) -> Bool { mutualTLS.holds(forPort: port) }
 
-  /// Whether the application gets another request than the client has sent.
+  /// Whether the policies may modify a request before the application receives it.
   public var changesRequests: Bool { steps.contains(.jwt) || steps.contains(.externalAuthorization) }
 
-  /// Whether a gateway may wait with routing until it knows the claims.
+  /// Whether a gateway may defer routing until the JWT claims are verified.
   public var verifiesTokensFirst: Bool { verifiesSomeTokens && !hasExternalAuthorization }
 
   /// Refuses a caller without an identity at a port that demands one.
@@ -162,7 +161,7 @@ public final class InboundPolicies: Sendable {
     }
   }
 
-  /// True where `refusal(of:)` would be nil and nothing has to be recorded, known without the call's attributes. False says nothing.
+  /// Fast path: true if the rule index alone shows that the request is allowed and needs no audit record. False is inconclusive.
   ///
   /// - Parameter head: stays as it is. Passed by value, the head of a request would be copied.
   public func allowsByIndex(_ head: inout RequestHead, from peer: PeerIdentity?) -> Bool {
@@ -188,7 +187,7 @@ public final class InboundPolicies: Sendable {
       denial: AccessDenial(action: rule == nil ? .allow : .deny, rule: rule))
   }
 
-  /// Whether a request that `refusal(of:)` refuses may get a redirect to HTTPS, or the response to a preflight, all the same.
+  /// Whether a denied request may still receive an HTTPS redirect or a CORS preflight response.
   public func allowsWithoutIdentity(_ call: InboundCall<some RequestView>) -> Bool {
     call.facts.claims == nil && anonymous.value.decide(call.facts, call.request).isAllowed
   }
@@ -214,8 +213,8 @@ public final class InboundPolicies: Sendable {
   /// Whether requests on a refused connection might pass.
   private var judgesRequestsApart: Bool { !access.requests.decide(like: access.connections) }
 
-  /// Verifies the token of a request, which goes on with what the application may see. Asked before the policies: what follows reads the
-  /// same request.
+  /// Verifies a request's token, and edits the request as the application will see it. It runs before authorization, so that
+  /// policies see that same request.
   ///
   /// - Parameter now: in seconds since 1970.
   public func authenticate(
@@ -258,7 +257,7 @@ public final class InboundPolicies: Sendable {
     (isRequest ? requests : connections).policies.dryRun
   }
 
-  /// Adds the CUSTOM rule to the refusal of an authorizer, which `number` names as in `ExternalCheck`.
+  /// Records the CUSTOM rule behind an authorizer's denial. `number` is the authorizer's index, as in `ExternalCheck`.
   public func attribute(_ refusal: inout Admission.Refusal, toAuthorizer number: Int, of call: InboundCall<some RequestView>) {
     refusal.mayAdmitRequests = call.request == nil && judgesRequestsApart
     guard case .ask(_, let rule) = authorizer(of: call).external(call.facts, call.request, from: number) else { return }
@@ -282,7 +281,7 @@ public final class InboundPolicies: Sendable {
     return nil
   }
 
-  /// Ends an open call that a changed authorizer has not been asked about. It is asked when the client comes again.
+  /// Ends an open call that a changed authorizer has not checked. The check happens when the client reconnects.
   func refusal(ofUnasked call: InboundCall<some RequestView>, admittedBy old: InboundPolicies?) -> Admission.Refusal? {
     let authorizer = authorizer(of: call)
     guard authorizer.policies.external != old?.authorizer(of: call).policies.external ?? [] else { return nil }
@@ -292,7 +291,7 @@ public final class InboundPolicies: Sendable {
     }
   }
 
-  /// A call is known to have had the token whose claims it carries, and those that were required when it came.
+  /// Whether an open call lacks a required JWT. Only its claims' token and those required at admission count as present.
   func lacksRequiredToken(_ claims: VerifiedClaims?, admittedBy old: InboundPolicies?) -> Bool {
     access.tokens.contains { rule in
       guard rule.isRequired else { return false }
@@ -302,7 +301,7 @@ public final class InboundPolicies: Sendable {
     }
   }
 
-  /// For a call whose authorizer nobody knows, or that has not been asked.
+  /// The refusal for a call whose authorizer is unknown or has not been consulted.
   private func unasked(_ call: InboundCall<some RequestView>, _ rule: AuthorizationRule.Origin) -> Admission.Refusal {
     Admission.Refusal(
       answer: LocalReply(.authorizerUnavailable(policy: rule.description)),
@@ -312,7 +311,7 @@ public final class InboundPolicies: Sendable {
 }
 
 extension Admission.Refusal {
-  /// RFC 6750 3, as Envoy writes it, but for the query: a token may stand there.
+  /// The `WWW-Authenticate` rejection (RFC 6750 3) in Envoy's format, without the query, which may contain a token.
   fileprivate init(_ error: TokenError, of head: RequestHead) {
     answer = LocalReply(.tokenRefused(error))
     let scheme = head.headers.value(.forwardedProto) ?? head.scheme
@@ -326,11 +325,11 @@ extension Admission.Refusal {
   private static let authenticate = Array("www-authenticate".utf8)
 }
 
-/// Within which limits an application of this node is called, by whatever way calls come; counted by all workers.
+/// The limits on calls to a local application, however they arrive. All workers share the counts.
 public final class ApplicationLimits: Sendable {
   public let pool: ConnectionPoolPolicy
   public let load: CircuitBreakers
-  /// Stable over snapshots.
+  /// Identifies the application across snapshots.
   private let key: UInt64?
 
   private init(_ pool: ConnectionPoolPolicy, _ key: UInt64?, _ load: CircuitBreakers) {
@@ -345,8 +344,8 @@ public final class ApplicationLimits: Sendable {
     return hasRoom ? nil : Admission.Refusal(.overflow)
   }
 
-  /// The limits of a snapshot's `inbound`, in its order. Ports of one application that are opened for different callers share what they
-  /// carry.
+  /// The limits for a snapshot's `inbound`, in its order. Ports that open one application to different callers share their
+  /// counts.
   ///
   /// - Parameter old: of the snapshot before; what they have counted goes on.
   public static func of(_ inbound: [Cluster], after old: [ApplicationLimits]) -> [ApplicationLimits] {

@@ -1,17 +1,17 @@
 import HTTPCodec
 
-/// The request of an inbound call as one reference: policies look at it in many steps, and every copy of a head counts references to
-/// its parts. It serves one request after another.
+/// Wraps an inbound request in one reference, since many policy steps read it and copying a head retains all its parts. It is
+/// reused for each request.
 public final class InboundRequest: RequestView {
   /// Canonical, after all rewrites.
   public private(set) var head: RequestHead
 
   public init(_ head: RequestHead = RequestHead()) { self.head = head }
 
-  /// Takes the place of the last request.
+  /// Replaces the wrapped request.
   public func hold(_ head: consuming RequestHead) { self.head = head }
 
-  /// The request goes on: a change would copy all of it while it is held here, too.
+  /// Releases the request. While it is also held here, any change to it would trigger a full copy.
   public func letGo() { head.headers = HeaderBlock() }
 
   public func withBytes<Result>(_ body: (Span<UInt8>) -> Result) -> Result {

@@ -2,7 +2,7 @@ import HTTPCodec
 import SnapshotModel
 
 extension [InsertedResponse] {
-  /// That of the first inserted route that matches.
+  /// The response of the first inserted route that matches.
   public func response(to head: RequestHead) -> Admission.Refusal? {
     let context = RequestContext(port: head.port ?? 80, isHTTPS: false)
     guard let found = head.withBytes({ bytes in first { $0.match.holds(head, context, bytes) } }) else {
@@ -15,8 +15,8 @@ extension [InsertedResponse] {
   }
 
   private func refusesOtherReading(of head: RequestHead, _ context: RequestContext) -> Bool {
-    if head.withBytes({ PathReadings.isPlain($0.extracting(head.path)) }) { return false }
-    let readings = PathReadings(of: head.headers.copy(head.path))
+    if head.withBytes({ PathVariants.isPlain($0.extracting(head.path)) }) { return false }
+    let readings = PathVariants(of: head.headers.copy(head.path))
     let refusals = filter { $0.status >= 400 }
     var read = head
     return !refusals.isEmpty && !readings.isComplete

@@ -1,20 +1,20 @@
 import Primitives
 import SnapshotModel
 
-/// An endpoint chosen for one try. It stays good when the snapshot changes while the try runs.
-public struct HostTicket: Hashable, Sendable {
+/// An endpoint chosen for one attempt. It stays valid if the snapshot changes during the attempt.
+public struct PickResult: Hashable, Sendable {
   /// Index into the endpoints of the cluster that the balancer had when it chose.
   public let index: Int
   public var key: UInt64 { host.key }
   let host: SharedHost
 
-  public static func == (a: HostTicket, b: HostTicket) -> Bool { a.index == b.index && a.key == b.key }
+  public static func == (a: PickResult, b: PickResult) -> Bool { a.index == b.index && a.key == b.key }
   public func hash(into hasher: inout Hasher) { hasher.combine(key) }
 }
 
-/// The endpoint for a try.
+/// The outcome of choosing an endpoint for an attempt.
 public enum Pick: Hashable, Sendable {
-  case endpoint(HostTicket)
+  case endpoint(PickResult)
   /// The request's own destination.
   case originalDestination
   /// 503 UH.
@@ -25,11 +25,11 @@ public enum Pick: Hashable, Sendable {
 public struct PickRequest: Sendable {
   /// From `HashPolicy`; nil without one.
   public var hash: UInt64?
-  /// Endpoint keys of earlier tries to stay away from; empty when the policy does not avoid them.
+  /// The keys of the endpoints of earlier attempts, to be avoided; empty if the retry policy does not avoid them.
   public var tried: [UInt64]
   /// A retry that may leave the nearest priority (`retryRemoteLocalities`).
   public var prefersRemote: Bool
-  /// The endpoint of the request's session, to be taken while it is fit for requests.
+  /// The endpoint of the request's sticky session, which is chosen as long as it is eligible.
   public var preferred: UInt64?
   /// Only `preferred` will do, healthy or not.
   public var insists = false
@@ -56,14 +56,14 @@ public final class LoadBalancer {
   private var hosts: [SharedHost] = []
   private var load: CircuitBreakers
   private var hashing: HashTable?
-  /// Whether `PickRequest.hash` decides.
+  /// Whether the balancer picks endpoints by `PickRequest.hash`.
   public var isSticky: Bool { hashing != nil }
   private var policy = LoadBalancerPolicy()
   private var outliers: OutlierPolicy?
   private var discovery = Cluster.Discovery.listed
   private var canaryWeight: Int?
   private var levels = PriorityLevels([], [], minHealthPercent: 0, warmup: nil, at: .zero)
-  /// The state of `load` that `levels` were made from; nil asks for new ones.
+  /// The version of `load` from which `levels` were built; nil forces a rebuild.
   private var seen: UInt64?
 
   public init(_ cluster: Cluster, _ entry: LoadTable.Entry) {
@@ -135,18 +135,13 @@ public final class LoadBalancer {
     return levels.levels.contains { $0.members.contains(host) } ? host : nil
   }
 
-  private func ticket(_ host: Int) -> Pick { .endpoint(HostTicket(index: host, host: hosts[host])) }
+  private func ticket(_ host: Int) -> Pick { .endpoint(PickResult(index: host, host: hosts[host])) }
 
   private func stickyHost(_ hash: UInt64, level: Int) -> Int? {
     let members = levels.levels[level].members
     return hashing?.host(for: hash) { host in
-      // Members ascend, and a level holds most hosts: a binary search beats a set.
-      var low = 0
-      var high = members.count
-      while low < high {
-        let middle = (low + high) / 2
-        if members[middle] < host { low = middle + 1 } else { high = middle }
-      }
+      // `members` is sorted and usually contains most hosts, so a binary search is cheaper than a set.
+      let low = members.partitionPoint { $0 < host }
       return low < members.count && members[low] == host
     }
   }
@@ -164,8 +159,8 @@ public final class LoadBalancer {
     return levels.levels[level].members[chosen]
   }
 
-  /// The power of two choices (Mitzenmacher 1996): of two different endpoints drawn by weight, the one with fewer requests a
-  /// unit of weight (Envoy's weight / active at a bias of 1); the first of equals, so that an idle cluster is shared by weight.
+  /// Power of two choices (Mitzenmacher 1996): draws two distinct endpoints by weight, and picks the one with fewer active
+  /// requests per unit of weight (Envoy's bias of 1). The first wins ties, so an idle cluster follows the weights.
   private func leastRequest(_ level: PriorityLevels.Level, _ random: inout SeededGenerator) -> Int {
     let first = level.member(at: random.below(level.totalWeight))
     let firstWeight = level.weight(at: first)
@@ -177,7 +172,7 @@ public final class LoadBalancer {
     return b < a ? second : first
   }
 
-  /// Another host than those tried: a few more draws, then whichever is left, nearest priority first; else the one at hand.
+  /// Picks a host not yet tried: a few more draws, then any that is left, nearest priority first. Falls back to `drawn`.
   private func avoid(_ tried: [UInt64], _ drawn: Int, level: Int, _ random: inout SeededGenerator) -> Int {
     var host = drawn
     for _ in 0..<TrafficLimits.reselectionsMax {
@@ -194,15 +189,15 @@ public final class LoadBalancer {
 
   // MARK: Learning
 
-  /// A try was sent to the endpoint.
-  public func started(_ ticket: HostTicket) { ticket.host.began() }
+  /// Records that an attempt was sent to the endpoint.
+  public func started(_ ticket: PickResult) { ticket.host.began() }
 
-  /// The try is over, however it ended. Once for each `started`.
-  public func finished(_ ticket: HostTicket) { ticket.host.ended() }
+  /// Records the end of an attempt, whatever its result. Call it once for each `started`.
+  public func finished(_ ticket: PickResult) { ticket.host.ended() }
 
-  /// Reports a try's result for outlier detection; circuit-breaker overflow is none. Returns the cause when the endpoint is ejected.
+  /// Reports an attempt's result for outlier detection, excluding circuit breaker overflow. Returns the cause of an ejection.
   @discardableResult
-  public func report(_ result: HostResult, _ ticket: HostTicket, now: Instant) -> EjectionCause? {
+  public func report(_ result: HostResult, _ ticket: PickResult, now: Instant) -> EjectionCause? {
     lend(&load) { $0.report(result, ticket.host, outliers, hosts: hosts.count, at: now) }
   }
 
@@ -221,7 +216,7 @@ public final class LoadBalancer {
 }
 
 extension PriorityLevels.Level {
-  /// Turn by turn; by weight when weights differ.
+  /// Round robin, weighted if the weights differ.
   fileprivate mutating func nextTurn(_ random: inout SeededGenerator) -> Int {
     guard cumulativeWeights.isEmpty else {
       if schedule == nil { schedule = EDFScheduler(weights: members.indices.map(weight), random: &random) }

@@ -2,8 +2,8 @@ import Primitives
 import SnapshotModel
 import Synchronization
 
-/// What this node knows of the clusters of one snapshot, by index. Clusters and endpoints that stay keep what is known of them,
-/// and an uncalled cluster has no entry.
+/// The runtime state of a snapshot's clusters, by index. Clusters and endpoints keep their state across snapshots, and an unused
+/// cluster has no entry.
 public struct LoadTable: Sendable {
   /// One cluster: its counts, and what is known of its hosts.
   public final class Entry: Sendable {
@@ -28,8 +28,8 @@ public struct LoadTable: Sendable {
   /// Shared by the tables of all snapshots in which the cluster is the same.
   private final class Cell: Sendable {
     let entry = AtomicLazyReference<Entry>()
-    /// The cell from before the changes of a cluster that nobody had called. A worker that is still on an earlier table may call
-    /// it yet, so the counts are kept there for all of them.
+    /// The original cell of a cluster that changed before it was ever used. A worker on an older table may still use it, so all
+    /// versions keep their counts there.
     let origin: Cell?
     private let load: AtomicLazyReference<CircuitBreakers> = AtomicLazyReference()
 
@@ -63,7 +63,8 @@ public struct LoadTable: Sendable {
     if let old { cells = old.cells }
     var leftOver = LeftOver(cells, visited: visited, count: clusters.count)
     while cells.count > clusters.count { cells.removeLast() }
-    // Clusters that stay in place go first: several rules can be in force for different clients of one destination, so names repeat.
+    // Match clusters at unchanged indices first: names can repeat, as different clients of a destination may have different
+    // rules.
     let known = visited.map { index in leftOver.isEmpty ? nil : leftOver.take(index, clusters.name(index)) }
     for (place, index) in visited.enumerated() {
       let name = clusters.name(index)
@@ -100,10 +101,10 @@ public struct LoadTable: Sendable {
     return cell.entry.load() ?? cell.makeEntry(of: cluster(), now: now)
   }
 
-  /// The entry of a cluster; nil: it was not called.
+  /// The entry of a cluster; nil if the cluster has never been used.
   public func known(_ index: ClusterIndex) -> Entry? { cells.indices.contains(index) ? cells[index].entry.load() : nil }
 
-  /// Entries of the table before whose clusters have changed or have gone from their places.
+  /// The previous table's entries whose clusters have changed, moved or been removed.
   private struct LeftOver {
     private var byIndex: [ClusterIndex: Entry] = [:]
     private var byName: [String: [ClusterIndex]] = [:]
@@ -120,7 +121,7 @@ public struct LoadTable: Sendable {
 
     var isEmpty: Bool { byIndex.isEmpty }
 
-    /// The entry in just this place, if it has the name.
+    /// Takes the entry at exactly this index, if it has this name.
     mutating func take(_ index: ClusterIndex, _ name: String) -> Entry? {
       guard let entry = byIndex[index], entry.name == name, let place = byName[name]?.firstIndex(of: index) else { return nil }
       byName[name]?.remove(at: place)
@@ -135,7 +136,7 @@ public struct LoadTable: Sendable {
   }
 }
 
-/// The hosts of a cluster and where keys lead, made when the cluster is first used: most of a large mesh never is.
+/// A cluster's hosts and consistent-hash table, built on first use, since most clusters of a large mesh are never used.
 final class ClusterMembers: Sendable {
   struct Made: Sendable {
     /// In the order of `Cluster.endpoints`.
@@ -179,7 +180,7 @@ final class ClusterMembers: Sendable {
     guard let old else { return cluster.endpoints.map { SharedHost($0, warmsSince: nil) } }
     if cluster.endpoints.elementsEqual(old, by: { $0.key == $1.key }) { return old }
     let known = Dictionary(old.map { ($0.key, $0) }) { first, _ in first }
-    // The first endpoints of a cluster have no predecessors to take over from.
+    // A cluster's first endpoints skip slow start, since no others could carry the load meanwhile.
     let warmsSince = old.isEmpty ? nil : now
     return cluster.endpoints.map { known[$0.key] ?? SharedHost($0, warmsSince: warmsSince) }
   }

@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// Why the proxy itself answers, or ends, a request. One cause, one details token.
+/// Why the proxy sends a local reply or ends a request. Each cause has its own response code details.
 public enum ProxyError: Hashable, Sendable {
   case noRoute
   case noCluster(isGatewayAPI: Bool)
@@ -24,11 +24,11 @@ public enum ProxyError: Hashable, Sendable {
   case faultAbort(FaultPolicy.Abort)
   /// An AuthorizationPolicy said no; nil when no ALLOW rule matched.
   case accessDenied(policy: String?)
-  /// An AuthorizationPolicy wants somebody asked who cannot be asked.
+  /// A CUSTOM AuthorizationPolicy names an authorizer that is not available.
   case authorizerUnavailable(policy: String)
   /// A RequestAuthentication does not accept the request's token, or wants one.
   case tokenRefused(TokenError)
-  /// A PeerAuthentication lets only callers in that prove who they are.
+  /// A STRICT PeerAuthentication rejected a caller without mutual TLS.
   case mutualTLSRequired
   case rateLimited
   case malformedRequest(token: String)
@@ -45,10 +45,10 @@ public enum ProxyError: Hashable, Sendable {
     case outOfFiles
     case noLocalPort
     case dns
-    /// The endpoint leads to the node's host, and its object lacks the right with this key of the cluster file.
+    /// The endpoint is on the node's own host, which requires the permission with this key in the cluster file.
     case notGranted(String)
 
-    /// Whether this host lacks something, so that the endpoint is not to blame.
+    /// Whether this host ran out of a resource, so that the failure does not count against the endpoint.
     public var isLocal: Bool { self == .outOfFiles || self == .noLocalPort }
 
     /// - Parameter isToNode: the connection was for the mesh port of another node.
@@ -147,7 +147,7 @@ public struct LocalReply: Hashable, Sendable {
     }
   }
 
-  /// Whether a policy on who may call whom gives it.
+  /// Whether the reply is a denial by an access policy.
   public var isDenial: Bool {
     ["rbac_", "ext_authz_", "jwt_authn_", "mutual_tls_", "login_denied", "path_denied"].contains { details.hasPrefix($0) }
   }

@@ -7,7 +7,7 @@ public struct OriginalDestination: Hashable, Sendable {
   public var host: String
   public var port: UInt16
 
-  /// Where a route has chosen the cluster, a name counts only within the cluster's own host, so that it cannot lead anywhere else.
+  /// If a route chose the cluster, the requested name must match the cluster's host, so that clients cannot reach other hosts.
   ///
   /// - Parameter isAtGateway: the client has called the gateway's address and port, so only the route knows the server's port.
   public init(host: String, port: UInt16, in cluster: Cluster, isAtGateway: Bool) {

@@ -74,7 +74,9 @@ public enum PathRewriting {
     case .fromRequestPort: port = request.port ?? context.port
     case nil: port = redirect.authority == nil && redirect.scheme == nil ? request.port : nil
     }
-    guard let port, port != (isHTTPS ? 443 : 80) else { return }
+    // Behind a balancer that ends TLS, the listener's port 80 is not the client's.
+    let isBehindBalancer = context.isHTTPS && context.port == 80 && port == 80 && request.port == nil
+    guard let port, port != (isHTTPS ? 443 : 80), !isBehindBalancer else { return }
     out.append(ASCII.colon)
     out.append(contentsOf: String(port).utf8)
   }

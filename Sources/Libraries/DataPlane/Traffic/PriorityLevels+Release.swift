@@ -2,8 +2,8 @@ import Primitives
 import SnapshotModel
 
 extension PriorityLevels {
-  /// The levels of both sides of a release, each side with its share of the load, so that a pick needs no step of its own. A side
-  /// without a usable endpoint leaves its share to the other.
+  /// Builds levels for a release's primary and canary, each with its share of the load, so that picking needs no extra step. If
+  /// one side has no usable endpoint, the other gets its share.
   ///
   /// The canary's levels come first: a hash that leads to the canary still does at a greater weight.
   init(

@@ -12,7 +12,7 @@ struct PriorityLevels {
     var cumulativeWeights: [UInt64] = []
     /// Percent of the load.
     var share = 0
-    /// Whose turn it is: a count for equal weights, else a schedule. Drawn on first use.
+    /// The round-robin position: a counter for equal weights, or else a schedule. Randomised on first use.
     var turn: UInt64?
     var schedule: EDFScheduler?
 
@@ -23,7 +23,7 @@ struct PriorityLevels {
       return cumulativeWeights[index] - (index > 0 ? cumulativeWeights[index - 1] : 0)
     }
 
-    /// Where a weight's range starts.
+    /// The sum of the weights of the members before `index`.
     func start(at index: Int) -> UInt64 {
       cumulativeWeights.isEmpty ? UInt64(index) : index > 0 ? cumulativeWeights[index - 1] : 0
     }
@@ -31,13 +31,7 @@ struct PriorityLevels {
     /// The member whose weight covers `point`, which is below the total.
     func member(at point: UInt64) -> Int {
       guard !cumulativeWeights.isEmpty else { return Int(min(point, UInt64(members.count - 1))) }
-      var low = 0
-      var high = cumulativeWeights.count - 1
-      while low < high {
-        let middle = (low + high) / 2
-        if cumulativeWeights[middle] > point { high = middle } else { low = middle + 1 }
-      }
-      return low
+      return min(cumulativeWeights.partitionPoint { $0 <= point }, cumulativeWeights.count - 1)
     }
   }
 
@@ -45,7 +39,7 @@ struct PriorityLevels {
   var levels: [Level] = []
   /// True while some priority ignores health because too few of its endpoints are healthy.
   private(set) var isPanicking = false
-  /// When the passing of time alone changes this value.
+  /// When these levels must be recomputed even if nothing but time has changed.
   var validUntil = Instant.distantFuture
 
   /// - Parameter hosts: what is known of `endpoints`, in the same order.
@@ -106,11 +100,11 @@ struct PriorityLevels {
 /// The endpoints of one priority.
 private struct Rank {
   let priority: Int
-  /// Those that count: what starts or leaves has no part in the judgement.
+  /// The endpoints that count towards the priority's health, which excludes those starting or leaving.
   var present: [Int] = []
   var usable: [Int] = []
   var isPanicking = false
-  /// Percent of all load this priority could take, with the overprovisioning factor; in panic by its size alone.
+  /// The percentage of all load that this priority can take, with overprovisioning. In panic mode, only its size counts.
   var load = 0
 
   var availability: Int { min(100, usable.count * TrafficLimits.overprovisioningPercent / max(1, present.count)) }
@@ -147,7 +141,7 @@ private struct Ranks {
     for rank in all.indices { all[rank].load = max(1, all[rank].present.count * 100 / total) }
   }
 
-  /// Without any healthy endpoint, those whose node is merely out of sight.
+  /// If no endpoint is healthy, falls back to those whose node is merely unreachable.
   mutating func useUnreachable(_ endpoints: [Endpoint], _ hosts: [SharedHost]) {
     for rank in all.indices {
       all[rank].usable = all[rank].present.filter { endpoints[$0].health == .unreachable && !hosts[$0].isEjected }

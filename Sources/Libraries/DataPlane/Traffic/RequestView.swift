@@ -8,9 +8,9 @@ public protocol RequestView {
   func withBytes<Result>(_ body: (Span<UInt8>) -> Result) -> Result
   /// The method as sent.
   var methodName: Range<Int> { get }
-  /// Without query and fragment.
+  /// The path, without query and fragment.
   var path: Range<Int> { get }
-  /// Without the question mark; nil when there is none.
+  /// The query string without the question mark; nil if there is none.
   var query: Range<Int>? { get }
   /// Path, question mark and query.
   var target: Range<Int> { get }
@@ -29,9 +29,9 @@ public struct RequestContext: Sendable {
   public var port: UInt16
   /// Whether the client's connection is TLS (`https`) or plaintext.
   public var isHTTPS: Bool
-  /// The service that the connection was opened for, in lower case; nil where the request's own host says it.
+  /// The lower-case host of the service that the connection targets; nil routes by the request's own host.
   public var host: [UInt8]?
-  /// What its token says, where a gateway has verified one.
+  /// The claims of the request's token, if a gateway has verified one.
   var claims: VerifiedClaims?
 
   public init(port: UInt16, isHTTPS: Bool = false) {

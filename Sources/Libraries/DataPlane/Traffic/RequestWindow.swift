@@ -1,10 +1,10 @@
 import Primitives
 import Synchronization
 
-/// How many requests began within a time that slides, to a tenth of it (Envoy, `budget_interval`).
+/// Counts the requests started in a sliding window, with a resolution of a tenth of it (Envoy, `budget_interval`).
 final class RequestWindow: Sendable {
   private static let count = 10
-  /// Below the mark how many, above it when: a slot of another time counts from zero.
+  /// A slot's low bits hold the count and its high bits the time, so a stale slot restarts from zero.
   private static let countBits: UInt64 = 24
   private static let countMax: UInt64 = 1 << countBits - 1
 
@@ -36,7 +36,7 @@ final class RequestWindow: Sendable {
     }
   }
 
-  /// Which tenth of an interval a time lies in; begins at 1, so that an empty slot is of no time.
+  /// The number of the tenth of an interval that contains `now`. It starts at 1, so an empty slot matches no time.
   private static func slot(_ now: Instant, _ interval: Duration) -> UInt64 {
     let length = max(1, UInt64(clamping: interval.nanosecondsClamped) / UInt64(count))
     return (now.nanoseconds / length + UInt64(count)) & (UInt64.max >> countBits)

@@ -2,7 +2,7 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// How one try ended. Whether the request was sent is a fact of its own: `RetryInput.isSent`.
+/// How one attempt ended. `RetryInput.isSent` says separately whether the request was sent.
 public enum AttemptOutcome: Hashable, Sendable {
   case connectFailed
   /// The peer said that it did not process the request: refused stream, stream above GOAWAY's last, or a node without the workload.
@@ -23,7 +23,7 @@ public struct AttemptResponse: Hashable, Sendable {
   /// Marked `x-envoy-overloaded`, `x-envoy-ratelimited`.
   public var isOverloaded: Bool
   public var isRateLimited: Bool
-  /// Has one of the fields that make it worth another try.
+  /// Whether the response has one of the headers that make it retriable.
   public var hasRetriableHeader = false
 
   public init(status: UInt16, grpcStatus: UInt8? = nil, isOverloaded: Bool = false, isRateLimited: Bool = false) {
@@ -39,15 +39,15 @@ public struct RetryInput: Hashable, Sendable {
   /// nil = no retries.
   public var policy: RetryPolicy?
   public var outcome: AttemptOutcome
-  /// A byte of the request has left, and the peer has not declared it unread. Only the connection that carried it may clear this.
+  /// Whether bytes were sent that the peer has not reported as unprocessed. Only the upstream connection may clear it.
   public var isSent = true
-  /// The connection was a kept one, and its peer has sent nothing since the request.
+  /// The connection was reused from the pool, and its peer has sent nothing since the request.
   public var isStale = false
   /// The whole connection to another site has ended.
   public var isBetweenSites = false
   /// Running the request twice does no harm.
   public var isIdempotent: Bool
-  /// Tries before this one that the policy allowed.
+  /// The number of retries that the policy has already allowed.
   public var retriesDone = 0
   /// Times the request was already sent elsewhere because a node had not processed it.
   public var repicksDone = 0
@@ -62,7 +62,7 @@ public struct RetryInput: Hashable, Sendable {
   public var maxRetries: Int?
   /// `retryBudget`, which takes the place of `maxRetries`.
   public var budget: ConnectionPoolPolicy.RetryBudget?
-  /// The policy's back-off is the least wait (Gateway API); otherwise jitter may take all of it (Envoy).
+  /// Whether the back-off is a minimum wait (Gateway API). Otherwise jitter may reduce the wait to zero (Envoy).
   public var waitsAtLeastBackoff = false
 
   public init(policy: RetryPolicy?, outcome: AttemptOutcome, method: HTTPMethod) {
@@ -74,9 +74,9 @@ public struct RetryInput: Hashable, Sendable {
 
 /// Whether a request is sent again, and if not, why. Requests of clients and the proxy's own calls both go by it.
 public enum RetryDecision: Hashable, Sendable {
-  /// Send it on another connection at once. The endpoint is not to blame, and the try does not count.
+  /// Resend at once on another connection. The endpoint is not to blame, and the attempt does not count.
   case reconnect
-  /// Send it elsewhere at once; counts as a repick, not as a retry.
+  /// Resend at once to another endpoint. This counts towards `repicksDone`, not against the retry policy.
   case repick
   /// Send it again after the pause; counts as a retry.
   case retry(after: Duration)
@@ -88,7 +88,7 @@ public enum RetryDecision: Hashable, Sendable {
 
   public var sendsAgain: Bool { if case .giveUp = self { false } else { true } }
 
-  /// A request that was sent is repeated only if it is idempotent, or if somebody has written the condition. Istio is less strict.
+  /// A sent request is retried only if it is idempotent or the condition was configured explicitly. Istio is less strict.
   public init(_ input: RetryInput, random: inout SeededGenerator) {
     self = Self.decide(input, random: &random)
   }
@@ -115,12 +115,12 @@ public enum RetryDecision: Hashable, Sendable {
       return .giveUp(.notIdempotent)
     }
     guard input.retriesDone < policy.attempts else { return .giveUp(.exhausted) }
-    // All requests of a lost node fail at once, and other nodes only take over its share of the load.
+    // Retries after losing a node add no load: other nodes merely take over its requests, which all fail at once.
     let addsLoad = input.isSent && input.outcome != .nodeLost
     guard input.load.allowsRetry(addsLoad: addsLoad, maxRetries: input.maxRetries, budget: input.budget) else {
       return .giveUp(.overBudget)
     }
-    // A pause that passes the request's time limit ends with it.
+    // A back-off that would outlast the request's timeout is cut short by it.
     let jitter = backoff(base: policy.backoff, retry: input.retriesDone, random: &random)
     return .retry(after: input.waitsAtLeastBackoff ? policy.backoff + jitter : jitter)
   }
@@ -133,7 +133,7 @@ public enum RetryDecision: Hashable, Sendable {
 }
 
 extension RetryPolicy {
-  /// Whether one of the conditions names the outcome (Envoy's meaning of each word).
+  /// Whether the outcome matches any of the `retryOn` conditions, as Envoy defines them.
   fileprivate func lists(_ input: RetryInput, in conditions: RetryConditions) -> Bool {
     if case .response(let response) = input.outcome { return lists(response, in: conditions) }
     var words: RetryConditions = [.reset, .serverError, .gatewayError]

@@ -1,17 +1,17 @@
 import SnapshotModel
 
-/// What the data plane asks of every matched route, without a reference to any part of it: copying a whole `Route` would
-/// count references to all of them, several times a request.
+/// Plain flags of a matched route for the hot path. Copying a whole `Route` would retain all its parts, several times for each
+/// request.
 public struct RouteFacts: Hashable, Sendable {
   public var timeout: Duration?
   public var perTryTimeout: Duration?
   /// The route, or the chosen destination, rewrites requests or has operations on their header fields.
   public var changesRequest = false
-  /// The same for responses, with what CORS adds.
+  /// Whether the route or the chosen destination changes response headers, including for CORS.
   public var changesResponse = false
   /// Requests of a session go to one endpoint.
   public var hasSession = false
-  /// Some route of its host has an access control of its own, or a gateway has to look at the readings of its path.
+  /// Whether a route of this host has its own access control, or a gateway must check the variants of the path.
   public var isGuarded = false
 
   public static let none = RouteFacts()

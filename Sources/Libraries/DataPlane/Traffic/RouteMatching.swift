@@ -2,7 +2,7 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// The first condition of an alternative that a request does not meet.
+/// The first condition of a route match that a request fails.
 public enum MatchFailure: Hashable, Sendable {
   case path, scheme, method, authority
   /// Index into `RouteMatch.headers`, `.withoutHeaders` or `.queryParameters`.
@@ -32,7 +32,7 @@ extension RouteMatch {
 }
 
 extension [RouteMatch] {
-  /// Most alternatives ask for the path alone. Reading single fields spares them a copy, which counts references to all of its parts.
+  /// Most matches test only the path, so read individual properties: copying a match would retain all its members.
   @inline(__always) func holds(at index: Int, _ request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>)
     -> Bool
   {
@@ -102,7 +102,7 @@ extension FieldMatch {
     matchesHeader(of: request, context, bytes, ifMissing: false)
   }
 
-  /// The negation, where a missing header counts as the empty string; the presence form means "absent".
+  /// Evaluates a `withoutHeaders` match. A missing header counts as empty, and a presence match requires absence.
   fileprivate func matchesAbsence(
     in request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>
   ) -> Bool {
@@ -115,7 +115,7 @@ extension FieldMatch {
     of request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>, ifMissing: Bool
   ) -> Bool {
     if let first = name.first, first == ASCII.colon || first == ASCII.at {
-      // A claim that is not there is none that is meant, whatever is asked of it.
+      // A missing claim never matches, whatever the condition.
       if first == ASCII.at { return context.claims?.claim(claim) { match.matches($0) } ?? false }
       return matchesPseudoHeader(of: request, context, bytes, ifMissing: ifMissing)
     }

@@ -41,7 +41,7 @@ public enum RouteOutcome: Hashable, Sendable {
   public var isPreflight: Bool { if case .preflight = self { true } else { false } }
 }
 
-/// Faults that the dice chose for one request; delay first, then abort.
+/// The faults randomly chosen for one request: first the delay, then the abort.
 public struct FaultPlan: Hashable, Sendable {
   public var delay: Duration?
   public var abort: FaultPolicy.Abort?

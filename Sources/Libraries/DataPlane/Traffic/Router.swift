@@ -44,8 +44,8 @@ public enum Router {
     var context = RequestContext(port: gateways[index].port, isHTTPS: isHTTPS)
     context.claims = claims
     let plan = route(request, context, in: gateways[index].table, random: &random, facts: &facts)
-    // At a gateway, the absence of a route keeps clients from a page too.
-    if !facts.isGuarded { facts.isGuarded = request.withBytes { !PathReadings.isPlain($0.extracting(request.path)) } }
+    // At a gateway, unrouted paths must stay unreachable too, so check the variants of every unusual path.
+    if !facts.isGuarded { facts.isGuarded = request.withBytes { !PathVariants.isPlain($0.extracting(request.path)) } }
     return plan
   }
 
@@ -103,7 +103,7 @@ public enum Router {
     return request.withBytes { alternative(host.routes, host.index, request, context, $0, &work) }
   }
 
-  /// The first alternative that holds.
+  /// Finds the first route match that the request satisfies.
   private static func alternative(
     _ routes: [Route], _ index: RouteIndex?, _ request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>,
     _ work: inout RoutingWork
@@ -129,11 +129,11 @@ public enum Router {
 
   /// The number of steps that finding a route takes.
   struct RoutingWork: Hashable {
-    /// Alternatives whose conditions were looked at.
+    /// The number of route matches evaluated.
     var alternatives = 0
   }
 
-  /// How many alternatives are looked at to route a request.
+  /// Counts the route matches that are evaluated to route a request.
   static func work(_ request: some RequestView, _ context: RequestContext, in table: RouteTable) -> RoutingWork {
     var work = RoutingWork()
     guard let port = table.index(ofPort: context.port) else { return work }
@@ -157,7 +157,7 @@ public enum Router {
     request.withBytes { bytes in hosts.contains(bytes.extracting(request.host)) }
   }
 
-  /// Reads single fields of the route: copying the whole of it would count references to all of its parts.
+  /// Builds the plan from individual properties, because copying the whole route would retain all its members.
   private static func plan(
     for request: some RequestView, _ routes: [Route], _ reference: RouteReference, random: inout SeededGenerator
   ) -> RoutePlan {
@@ -227,7 +227,7 @@ extension RouteOrigin {
 }
 
 extension GatewayListener {
-  /// Whose a route is where Gateways share the listener, an index into `gateways`.
+  /// The Gateway that owns a route on a shared listener, as an index into `gateways`.
   public func gateway(of route: RouteReference) -> Int? {
     guard owners.indices.contains(route.virtualHost), owners[route.virtualHost].indices.contains(route.route) else {
       return nil
@@ -238,12 +238,7 @@ extension GatewayListener {
 
 extension RouteTable {
   package func index(ofPort port: UInt16) -> Int? {
-    var low = 0
-    var high = ports.count
-    while low < high {
-      let middle = (low + high) / 2
-      if ports[middle].port < port { low = middle + 1 } else { high = middle }
-    }
+    let low = ports.partitionPoint { $0.port < port }
     return low < ports.count && ports[low].port == port ? low : nil
   }
 }
@@ -259,7 +254,7 @@ enum Dice {
 }
 
 extension FaultPlan {
-  /// Rolls both dice independently.
+  /// Decides on the delay and the abort independently.
   init(_ policy: FaultPolicy, random: inout SeededGenerator) {
     delay = policy.delayDuration != nil && Dice.roll(policy.delayPartsPerMillion, &random) ? policy.delayDuration : nil
     abort = policy.abort != nil && Dice.roll(policy.abortPartsPerMillion, &random) ? policy.abort : nil

@@ -1,16 +1,16 @@
 import Primitives
 import SnapshotModel
 
-/// What a client carries from request to request of a session: the endpoint, and how long the session lasts. Nothing secret
-/// is in it, and nothing is believed but that the endpoint is preferred where it is one of those that the route leads to.
+/// A session affinity token: the endpoint and the session's lifetime. It holds no secret, and is trusted only to prefer one of
+/// the route's own endpoints.
 public struct SessionToken: Hashable, Sendable {
   public let endpoint: UInt64
   /// Unix seconds after which there is no session any more; 0: none.
   public let expires: UInt64
-  /// The same unless another request comes.
+  /// Unix seconds at which the session expires unless another request arrives; 0 means never.
   public let idleUntil: UInt64
 
-  /// The beginning of a session, or another request of one.
+  /// Creates the token for a new session, or renews it for a further request.
   ///
   /// - Parameter token: of the session; nil begins one.
   public init(_ session: SessionPersistence, at endpoint: UInt64, after token: SessionToken?, now: UInt64) {
@@ -19,7 +19,7 @@ public struct SessionToken: Hashable, Sendable {
     idleUntil = session.idleTimeout.map { now &+ $0.wholeSeconds } ?? 0
   }
 
-  /// Of the session that a request belongs to; nil when it belongs to none, or that is over.
+  /// Reads the token of a request's session; nil if there is none or it has expired.
   public init?(_ request: some RequestView, _ session: SessionPersistence, now: UInt64) {
     let found = request.withBytes { bytes -> SessionToken? in
       let range: Range<Int>?
@@ -37,7 +37,7 @@ public struct SessionToken: Hashable, Sendable {
 
   private func isOver(_ now: UInt64) -> Bool { expires != 0 && now >= expires || idleUntil != 0 && now >= idleUntil }
 
-  /// Three numbers in hexadecimal digits with points between.
+  /// Parses three dot-separated hexadecimal numbers.
   init?(_ text: Span<UInt8>) {
     var numbers: (UInt64, UInt64, UInt64) = (0, 0, 0)
     var part = 0
@@ -73,7 +73,7 @@ public struct SessionToken: Hashable, Sendable {
     [endpoint, expires, idleUntil].map { String($0, radix: 16) }.joined(separator: ".")
   }
 
-  /// The value of the field that tells it: `set-cookie`, or the session's own.
+  /// The value of the header that carries the token: `set-cookie`, or the session's own header.
   public func field(of session: SessionPersistence, now: UInt64) -> [UInt8] {
     guard case .cookie(let path) = session.carrier else { return Array(text.utf8) }
     let age = session.isPermanent && expires > now ? "; Max-Age=\(expires - now)" : ""

@@ -2,7 +2,7 @@ import Primitives
 import SnapshotModel
 import Synchronization
 
-/// The result of one try, for outlier detection.
+/// The result of one attempt, for outlier detection.
 public enum HostResult: Hashable, Sendable {
   case response(status: UInt16)
   /// No connection came about.
@@ -21,25 +21,25 @@ public enum EjectionCause: String, Hashable, Sendable, Codable {
 /// Every field is a relaxed atomic, because each is a count or a moment that is true by itself; a request takes no lock.
 public final class SharedHost: Sendable {
   public let key: UInt64
-  /// Requests on their way.
+  /// The number of requests in flight.
   private let requests = Atomic<Int>(0)
 
   // Outlier detection (Istio, DestinationRule). Moments are nanoseconds of an `Instant`; 0 is none.
   private let serverErrors = Atomic<Int>(0)
   private let gatewayErrors = Atomic<Int>(0)
   private let localFailures = Atomic<Int>(0)
-  /// Results of the interval under way, and those of them that were errors; counted where their share may eject.
+  /// The results and errors in the current interval, counted only if ejection by failure percentage is on.
   private let results = Atomic<Int>(0)
   private let errors = Atomic<Int>(0)
   private let ejectedUntil = Atomic<UInt64>(0)
   /// Ejections so far; each makes the next one longer, each interval without one makes it shorter again.
   private let ejections = Atomic<Int>(0)
 
-  // Connection evidence: a short rest that needs no configuration.
+  // Connection failures, which cause a short cooldown even without any configuration.
   private let connectFailures = Atomic<Int>(0)
   private let coolsUntil = Atomic<UInt64>(0)
 
-  // Written where tables are built, one after the other.
+  // When slow start began. It is written only while load tables are built, which never happens concurrently.
   private let warmsSince: Atomic<UInt64>
   private let isHealthy: Atomic<Bool>
 
@@ -50,11 +50,11 @@ public final class SharedHost: Sendable {
     self.warmsSince = Atomic(endpoint.health == .healthy ? warmsSince?.nanoseconds ?? 0 : 0)
   }
 
-  /// Takes the owner's word; true when it ended an ejection or a rest.
+  /// Applies the health that the endpoint's node reports. Returns true if that ended an ejection or a cooldown.
   func adopt(_ health: EndpointHealth, at now: Instant) -> Bool {
     let was = isHealthy.exchange(health == .healthy, ordering: .relaxed)
     guard health == .healthy, !was else { return false }
-    // A host that its owner calls healthy again starts slowly, and old evidence no longer counts (Envoy,
+    // A host that its node reports healthy again enters slow start, and its earlier failures are forgotten (Envoy,
     // `successful_active_health_check_uneject_host`).
     warmsSince.store(now.nanoseconds, ordering: .relaxed)
     clearConnectFailures()
@@ -83,7 +83,7 @@ public final class SharedHost: Sendable {
 
   var isEjected: Bool { ejectedUntil.load(ordering: .relaxed) != 0 }
 
-  /// When its rest after failed connections ends, if it rests.
+  /// When the cooldown after failed connections ends; nil if there is none.
   func rest(at now: Instant) -> Instant? {
     let until = coolsUntil.load(ordering: .relaxed)
     return until > now.nanoseconds ? Instant(nanoseconds: until) : nil
@@ -94,7 +94,7 @@ public final class SharedHost: Sendable {
     return since == 0 ? nil : Instant(nanoseconds: since)
   }
 
-  /// Counts a result; the cause when a counter has reached its limit, which starts that counter anew.
+  /// Counts a result. If a counter reaches its threshold, resets it and returns the ejection cause.
   func record(_ result: HostResult, _ policy: OutlierPolicy, at now: Instant) -> EjectionCause? {
     if policy.failurePercentage != nil { note(result, policy) }
     switch result {
@@ -144,7 +144,7 @@ public final class SharedHost: Sendable {
     return true
   }
 
-  /// Writes only what changes: a healthy host's cache line stays shared.
+  /// Resets a counter only if it is non-zero, so that a healthy host's cache line is not invalidated.
   private func clear(_ counter: Int) {
     withCounter(counter) { if $0.load(ordering: .relaxed) != 0 { $0.store(0, ordering: .relaxed) } }
   }
@@ -157,7 +157,7 @@ public final class SharedHost: Sendable {
     }
   }
 
-  /// Base × number of ejections so far, within limits. False when another worker was first.
+  /// Ejects the host for the base time × its ejection count, within limits. False if another worker was first.
   func eject(_ policy: OutlierPolicy, at now: Instant) -> Bool {
     let count = ejections.load(ordering: .relaxed) + 1
     let longest = max(policy.baseEjectionTime, TrafficLimits.ejectionTimeMax)
@@ -169,7 +169,7 @@ public final class SharedHost: Sendable {
     return true
   }
 
-  /// The periodic sweep: ejections that are over end here. True when this one did.
+  /// Ends the host's ejection if it has expired, and returns true if so. Called by the periodic sweep.
   func sweep(at now: Instant, intervals: Int) -> Bool {
     let until = ejectedUntil.load(ordering: .relaxed)
     guard until != 0 else {
@@ -181,7 +181,7 @@ public final class SharedHost: Sendable {
     return ejectedUntil.compareExchange(expected: until, desired: 0, ordering: .relaxed).exchanged
   }
 
-  /// Begins or lengthens the rest of a host that refuses connections; failures tried at the same moment count once.
+  /// Starts or extends the cooldown of a host that refuses connections. Simultaneous failures count once.
   func coolDown(at now: Instant) {
     let old = coolsUntil.load(ordering: .relaxed)
     guard old <= now.nanoseconds else { return }
@@ -192,7 +192,7 @@ public final class SharedHost: Sendable {
     }
   }
 
-  /// True when the host was resting.
+  /// Returns true if the host was in cooldown.
   @discardableResult
   func clearConnectFailures() -> Bool {
     guard connectFailures.load(ordering: .relaxed) != 0 else { return false }

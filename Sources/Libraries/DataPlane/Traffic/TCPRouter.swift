@@ -30,7 +30,7 @@ public enum TCPPlan: Hashable, Sendable {
   /// No rule fits; the connection is closed.
   case noRoute
 
-  /// No service has the destination.
+  /// Whether the destination matches no known service.
   public var isForStranger: Bool {
     switch self {
     case .passthrough, .blackHole: true
@@ -41,7 +41,7 @@ public enum TCPPlan: Hashable, Sendable {
 
 /// Routes opaque connections: a decision of values only (Istio, VirtualService `tcp[]` and `tls[]`).
 public enum TCPRouter {
-  /// Whether the way depends on the server name that a TLS client will ask for.
+  /// Whether routing depends on the SNI of a TLS client.
   public static func needsServerName(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
     guard let port = table.port(for: request) else { return false }
     guard let service = port.service(host: request.host, address: request.address) else {
@@ -50,11 +50,11 @@ public enum TCPRouter {
     }
     if !port.services[service].serverNames.isEmpty { return true }
     if port.serverNames.isEmpty { return false }
-    // A declared protocol in which the server may speak first is never waited for.
+    // Never wait for a ClientHello on a port whose declared protocol may be server-first.
     return port.services[service].protocol == .tls || port.services[service].protocol == .https
   }
 
-  /// Whether a connection whose server name is needed passes without one, too. Its server may then be one that speaks first.
+  /// Whether a connection routed by SNI can also be forwarded without one, and so may use a server-first protocol.
   public static func passesUnnamed(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
     guard let port = table.port(for: request), port.serverNames.isEmpty else { return false }
     return port.service(host: request.host, address: request.address) == nil && (!table.isRegistryOnly || port.catchAll != nil)
@@ -67,7 +67,7 @@ public enum TCPRouter {
     return port.services[service].protocol
   }
 
-  /// For a client of the mesh: its rules by server name, those of the service, and at last what is done with strangers.
+  /// Routes a mesh client's connection: by SNI rules, then by the service's rules, then as an unknown destination.
   public static func route(
     _ request: TCPRequest, in table: TCPRouteTable, fallback: RouteTable.Fallback, random: inout SeededGenerator
   ) -> TCPPlan {
@@ -77,7 +77,7 @@ public enum TCPRouter {
   static func rule(for request: TCPRequest, in table: TCPRouteTable) -> TCPRoute? {
     guard let port = table.port(for: request) else { return nil }
     var found = port.service(host: request.host, address: request.address)
-    // A client that has named another host is not believed when its ClientHello says otherwise.
+    // Use the SNI only if the client called an address. It cannot override a host that the client has named.
     if found == nil, !request.address.isEmpty { found = request.serverName.flatMap(port.service(serverName:)) ?? port.catchAll }
     if let name = request.serverName {
       let own = found.map { port.services[$0].serverNames }
@@ -90,19 +90,19 @@ public enum TCPRouter {
 
   static func rule(among routes: [TCPRoute], address: [UInt8]) -> TCPRoute? { routes.first { $0.admits(address) } }
 
-  /// At a gateway that ends TLS, or speaks none.
+  /// Routes a connection at a gateway's plaintext or TLS-terminating server.
   public static func route(_ routes: [TCPRoute], address: [UInt8], random: inout SeededGenerator) -> TCPPlan {
     rule(among: routes, address: address).map { plan($0, &random) } ?? .noRoute
   }
 
-  /// At a gateway that passes TLS through.
+  /// Routes a connection at a gateway's TLS passthrough server.
   public static func route(
     _ routes: [ServerNameRoute], serverName: [UInt8], address: [UInt8], random: inout SeededGenerator
   ) -> TCPPlan {
     first(routes, serverName, address).map { plan($0, &random) } ?? .noRoute
   }
 
-  /// The routes stand from the most specific name to the least; the first pattern that has a fitting rule decides.
+  /// Finds the first matching rule. The routes are sorted from the most specific SNI pattern to the least.
   private static func first(_ routes: [ServerNameRoute], _ name: [UInt8], _ address: [UInt8]) -> TCPRoute? {
     routes.first { $0.pattern.admits(name) && $0.route.admits(address) }?.route
   }
@@ -131,7 +131,7 @@ public enum TCPRouter {
 }
 
 extension TCPRouteTable {
-  /// The table of the request's port, or that of the other ports where only that has the service.
+  /// The table for the request's port, or the table for undeclared ports if only that has the service.
   public func port(for request: TCPRequest) -> PortTable? {
     let own = port(request.port)
     guard let others = ports.first, others.port == OtherPorts.number, own?.hosts[request.host] == nil,

@@ -24,7 +24,7 @@ public enum TLSFault: String, Hashable, Sendable, Codable {
     }
   }
 
-  /// A later version may have further ones.
+  /// Tolerates unknown cases, which a later version may add.
   public init(from decoder: any Decoder) throws {
     self = TLSFault(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .other
   }

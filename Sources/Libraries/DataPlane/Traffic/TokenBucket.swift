@@ -73,7 +73,7 @@ final class SharedTokenBucket: Sendable {
 
   private static let standingNames = ["x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset"].map { Array($0.utf8) }
 
-  /// draft-polli-ratelimit-headers-03.
+  /// The rate limit response headers (draft-polli-ratelimit-headers-03).
   func standingFields(at now: Instant) -> [HeaderOperations.Field] {
     let standing = standing(at: now)
     return zip(Self.standingNames, [policy.maxTokens, standing.remaining, standing.resetSeconds]).map {

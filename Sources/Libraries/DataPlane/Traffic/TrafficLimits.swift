@@ -2,9 +2,9 @@ import Primitives
 
 /// Limits on the cost of deciding one request, and on the state of balancing. Each value has its unit and its reason.
 public enum TrafficLimits {
-  /// Retries that a caller may ask for itself, whatever its field says.
+  /// The most retries that a caller may request by header.
   public static let callerRetriesMax: UInt64 = 100
-  /// Members of a caller's list of statuses or field names that are looked at.
+  /// The most entries read from a caller's list of retriable statuses or header names.
   public static let callerListMax = 64
   /// Milliseconds of a time limit that a caller may set: a day.
   public static let callerTimeoutMillisecondsMax: UInt64 = 86_400_000
@@ -15,20 +15,20 @@ public enum TrafficLimits {
   public static let reselectionsMax = 5
   /// Points of a hash ring: 8 MB at 16 bytes a point, and as many as 500 for each of 1,000 endpoints.
   public static let ringPointsMax = 500_000
-  /// Entries of a Maglev table looked at by chance before they are searched in order: with half of all endpoints out, one
-  /// key in four billion needs the search.
+  /// The pseudo-random Maglev probes before a linear scan. With half the endpoints unavailable, one key in four billion needs the
+  /// scan.
   static let maglevProbesMax = 32
   /// Steps in which the weights of endpoints in slow start grow.
   static let warmupSteps = 20
-  /// Grain of weights that are no whole numbers: slow start and shares of localities.
+  /// The fixed-point scale for fractional weights, as in slow start and locality shares.
   static let weightScale = 10_000
-  /// Between two sweeps for ejections that are over, where no interval is configured (Envoy's `interval`).
+  /// The default interval between sweeps for expired ejections (Envoy's `interval`).
   static let sweepInterval: Duration = .seconds(10)
-  /// Requests of an endpoint within an interval, and endpoints with so many, below which a share of failures says nothing (Envoy's
-  /// `failure_percentage_request_volume` and `failure_percentage_minimum_hosts`).
+  /// The minimum requests per endpoint and interval, and the minimum number of such endpoints, for ejection by failure percentage
+  /// (Envoy's `failure_percentage_request_volume` and `failure_percentage_minimum_hosts`).
   static let failureShareRequestsMin = 50
   static let failureShareHostsMin = 5
-  /// Ejections in a row that still lengthen the next one; beyond, only the arithmetic would overflow.
+  /// The cap on the ejection time multiplier, which only prevents arithmetic overflow.
   static let ejectionFactorMax = 1_000_000
   /// The longest ejection of an outlier (Envoy's `max_ejection_time`).
   public static let ejectionTimeMax: Duration = .seconds(300)
@@ -44,7 +44,7 @@ public enum TrafficLimits {
   public static let backoffMaxFactor = 10
   /// Bytes of a rewritten path: a request line must still fit into what servers accept.
   public static let rewrittenPathBytesMax = 16 * 1024
-  /// Bytes of a header value that is made of parts of a message; a longer one is left out.
+  /// The maximum size of a header value built from parts of a message. A longer one is omitted.
   public static let headerValueBytesMax = 8 * 1024
   /// Bytes of all headers that one route or token rule makes of parts of a message; further ones are left out. No server takes more.
   static let copiedHeaderBytesMax = 512 * 1024
@@ -55,16 +55,15 @@ public enum TrafficLimits {
   /// Routes, matches and endpoints an explanation lists before it only counts them.
   public static let explainedRulesMax = 500
   public static let explainedEndpointsMax = 1000
-  /// Rules that an explanation names as those that would nearly have let a request pass, and values of one condition: more than
-  /// that nobody reads.
+  /// The most near-miss rules that an explanation lists, and the most values per condition, to keep it readable.
   static let nearestRulesMax = 3
   public static let conditionValuesMax = 3
   /// Claims of a token that an explanation shows, and bytes of the text of one.
   static let explainedClaimsMax = 64
   static let explainedClaimBytesMax = 256
-  /// Tokens whose signatures a worker remembers, at 2 to 4 KiB each: as many users as call within a moment.
+  /// The most verified JWTs that a worker caches, at 2 to 4 KiB each: enough for its concurrently active users.
   static let verifiedTokensMax = 1024
-  /// Bytes of the target that is named to clients whose token is refused (Envoy, jwt_authn).
+  /// Bytes of the request target put in the `www-authenticate` realm when a token is rejected (Envoy, jwt_authn).
   static let realmBytesMax = 256
   /// Digits of a `grpc-timeout` (gRPC over HTTP/2, "TimeoutValue").
   public static let grpcTimeoutDigitsMax = 8

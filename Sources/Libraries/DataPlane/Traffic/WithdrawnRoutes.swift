@@ -1,14 +1,14 @@
 import SnapshotModel
 
 extension GatewayListener {
-  /// Whether the route that a request took at an earlier version of this listener is gone. A route that was edited or overtaken
-  /// is not, and neither is one whose successor leads to the same service.
+  /// Whether the route that a request matched in an earlier version of this listener was removed. A route that was edited,
+  /// shadowed, or replaced by one to the same service does not count as removed.
   public func hasWithdrawnRoute(
     of request: some RequestView, since earlier: GatewayListener, isHTTPS: Bool, _ claims: VerifiedClaims?
   ) -> Bool {
     var context = RequestContext(port: port, isHTTPS: isHTTPS)
     context.claims = claims
-    // A route may have removed the header by which it was chosen.
+    // The request may no longer match its old route, which may have removed the header that it matched on.
     guard let taken = Router.find(request, context, in: earlier.table)?.route else { return false }
     guard let found = Router.find(request, context, in: table), let next = found.route else { return true }
     let old = earlier.table[taken]

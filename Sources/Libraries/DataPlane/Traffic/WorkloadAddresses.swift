@@ -16,7 +16,7 @@ public final class WorkloadAddresses: Sendable {
     let port: UInt16
   }
 
-  /// The port differs from the place's where a container's is published.
+  /// For a published container port, this port differs from the host port that was called.
   private typealias Target = (workload: WorkloadIndex, port: UInt16)
 
   private struct Alias: Hashable {
@@ -27,7 +27,7 @@ public final class WorkloadAddresses: Sendable {
   private let snapshot: MeshSnapshot
   private let workloads: [Place: [Target]]
   private let containers: [String: [WorkloadIndex]]
-  /// By address of a host, its node, where programs of the host's network have other ports.
+  /// The node at each host address where host-network workloads accept calls on undeclared ports.
   private let nodes: [String: NodeName]
   /// The services that have each alias.
   private let aliases: [Alias: Set<String>]
@@ -57,7 +57,7 @@ public final class WorkloadAddresses: Sendable {
         aliases[Alias(namespace: facts.namespace, name: name), default: []].insert(service)
       }
     }
-    // A service shares its own name with those that have it as an alias.
+    // If a service's own name is also another service's alias, the name refers to both.
     for service in snapshot.services where !aliases.isEmpty {
       aliases[Alias(namespace: service.namespace, name: service.name)]?.insert(service.name)
     }
@@ -68,7 +68,7 @@ public final class WorkloadAddresses: Sendable {
     self.aliases = aliases
   }
 
-  /// Nil also where the caller's table does not have the workload's service, or that service does not have the port.
+  /// Finds the endpoint at an address; nil also if the caller cannot see its service, or the service lacks the port.
   ///
   /// - Parameters:
   ///   - address: in canonical text.
@@ -90,7 +90,7 @@ public final class WorkloadAddresses: Sendable {
     workloads[Place(address: address, port: port)]?.first?.workload
   }
 
-  /// The service that has an alias in its project. Nil also where several share it: the engine's answer has them all.
+  /// The service with this Compose alias. Nil if several share it, since Docker's DNS then returns them all.
   public func service(aliased name: String, in namespace: String) -> String? {
     aliases[Alias(namespace: namespace, name: name)].flatMap { $0.count == 1 ? $0.first : nil }
   }
@@ -107,7 +107,7 @@ public final class WorkloadAddresses: Sendable {
     guard let service = facts.service else { return nil }
     let host = Array("\(service).\(facts.namespace).svc.\(snapshot.settings.domain)".utf8)
     func match(behind services: TCPRouteTable.PortTable) -> Match? {
-      // A port of the service leads to another port of the workload, so its number does not mean the undeclared one.
+      // If the service declares this port number, it maps to another target port, so it cannot reach the undeclared one.
       let isUndeclared = services.port == OtherPorts.number
       guard !isUndeclared || table.port(port)?.hosts[host] == nil, let cluster = services.ownCluster(of: host),
         let endpoint = snapshot.clusters[cluster].endpoints.first(where: {
@@ -117,7 +117,7 @@ public final class WorkloadAddresses: Sendable {
       return Match(
         host: host, servicePort: isUndeclared ? port : services.port, key: endpoint.key, isHealthy: endpoint.health == .healthy)
     }
-    // The table of the other ports is the first.
+    // The table for undeclared ports comes first in the list, so the reversed search tries it last.
     return table.port(port).flatMap(match(behind:)) ?? table.ports.reversed().lazy.compactMap(match(behind:)).first
   }
 }

@@ -2,50 +2,50 @@ import Primitives
 
 /// Bounds and pauses of ordering certificates, each with its reason. Times are seconds.
 public enum ACMELimits {
-  /// Of an authority's answer: an order of 100 names has about 20 KB.
-  public static let answer: JSONValue.Limits = .init(bytes: 256 * 1024, depth: 16, values: 10_000)
-  /// Of a problem in records and reports. Let's Encrypt's link to unpause an account has up to 15 names in it.
+  /// The limits on a CA's JSON response. An order of 100 names has about 20 KB.
+  public static let answer = JSONValue.Limits(bytes: 256 * 1024, depth: 16, values: 10_000)
+  /// The longest problem text in records and reports. Let's Encrypt's link to unpause an account contains up to 15 names.
   static let problemCharactersMax: Int = 4_000
   /// Authorizations of one order: as many as a certificate has names.
   static let authorizationsMax: Int = 100
-  /// RFC 8555 asks for at least 22 characters; authorities send 43.
+  /// The maximum length of a challenge token. RFC 8555 requires at least 22 characters, and CAs send 43.
   static let tokenBytesMax: Int = 256
-  /// After the first, second, third and every later failed order, as Let's Encrypt asks.
+  /// The back-off after the first, second, third and every later failed order, as Let's Encrypt asks.
   static let pauses: [Int64] = [60, 600, 6_000, 86_400]
-  /// While a certificate runs out, a pause is a quarter of its remaining life, but at least this.
+  /// Near a certificate's expiry, the back-off is a quarter of its remaining lifetime, but at least this.
   static let urgentPause: Int64 = 21_600
-  /// Refusals of a finalized order, each with its pause, after which the authority has surely lost it.
+  /// After this many refusals of a finalised order, each followed by a back-off, the CA is assumed to have lost it.
   static let refusalsMax: Int = 3
-  /// For the issuance of a finalized order. Orders of Let's Encrypt live that long.
+  /// The longest wait for a finalised order to be issued. Let's Encrypt's orders live that long.
   static let issuanceMax: Int64 = 7 * 86_400
-  /// Between two looks at a slow issuance, and the most that its `Retry-After` makes of that.
+  /// The polling interval for a slow issuance, and the most that a `Retry-After` can extend it to.
   static let issuancePauses: ClosedRange<Int64> = 60...600
-  /// A longer `Retry-After` ends an attempt.
+  /// The longest `Retry-After` that is waited out within an attempt. A longer one ends the attempt.
   static let shortRetryMax: Int64 = 60
-  /// Validations of a name by one account within `validationWindow` that have not succeeded.
+  /// The most unsuccessful validations allowed per name and account within `validationWindow`.
   static let validationsMax: Int = 4
   static let validationWindow: Int64 = 3_600
-  /// Of one certificate: all that one account can have. Changing the account again and again must not grow the record.
+  /// The most validations recorded for a certificate: one account's maximum, so switching accounts cannot grow the record.
   static let keptValidationsMax: Int = validationsMax * authorizationsMax
   /// The longest `Retry-After` that is obeyed: the limits of Let's Encrypt last a week.
   static let retryAfterMax: Int64 = 7 * 86_400
-  /// Errors in a row that may pass by themselves, after which an order has failed. Their pauses add up to a minute.
+  /// The consecutive transient errors after which an order fails. Their back-offs add up to a minute.
   static let stumblesMax: Int = 6
-  /// For a validation: some authorities leave a failed challenge `pending`.
+  /// How long a validation is polled, since some CAs leave a failed challenge `pending`.
   static let pollingMax: Int64 = 180
-  /// A self-check can fail where the authority succeeds, behind NAT or split DNS.
+  /// The time limit of the self-check, which can fail behind NAT or split DNS although the CA would succeed.
   static let selfCheckMax: Int64 = 60
-  /// For a record that the zone's own servers lack. It ends, since the authority may see another view of the zone.
+  /// The longest wait for a record to reach the zone's authoritative servers. The CA may see another view of the zone.
   static let propagationMax: Int64 = 3_600
-  /// Between two questions for the renewal window, unless the authority says otherwise (RFC 9773 4.3).
+  /// The interval between queries for the renewal window, unless the CA specifies another (RFC 9773 4.3).
   static let adviceInterval: Int64 = 21_600
   static let adviceIntervals: ClosedRange<Int64> = 60...86_400
-  /// A new certificate is not renewed at once, whatever clocks and windows say: after this time, or a twentieth of its life.
+  /// The minimum age before renewal, regardless of clocks and ARI windows: this or a twentieth of the lifetime.
   static let youthMax: Int64 = 3_600
   /// Certificates that live shorter are renewed at half of their life instead of two thirds.
   static let shortLife: Int64 = 10 * 86_400
-  /// Between two attempts to register an account.
+  /// The back-off between attempts to register an ACME account.
   static let registrationPauses: [Int64] = [2, 5, 15, 60, 600, 3_600]
-  /// Of an answer of a name server.
+  /// The most records read from one DNS response.
   static let dnsRecordsMax: Int = 512
 }

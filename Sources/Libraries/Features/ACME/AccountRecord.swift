@@ -1,18 +1,18 @@
-/// An issuer's account at its authority, as the log has it. Times are seconds since 1970.
+/// An issuer's ACME account, as stored in the Raft log. Times are seconds since 1970.
 public struct AccountRecord: Hashable, Sendable {
-  /// A digest of the settings and keys that it holds for.
+  /// A digest of the issuer settings and keys to which this record applies.
   public internal(set) var request: String = ""
   public internal(set) var url: String?
   public internal(set) var thumbprint: String = ""
   public internal(set) var problem: String?
   var failures: Int = 0
   var pauseEnd: Int64 = 0
-  /// The latest version among the issuer's certificates when it failed. Nil where no later change ends the pause.
+  /// The newest version among the issuer's certificates when registration failed. Nil if no later change ends the back-off.
   var certificateVersion: UInt64?
 
   public init() {}
 
-  /// False where the settings have changed, or a certificate has since a failure.
+  /// False if the issuer's settings have changed, or if a Certificate has changed since registration failed.
   public func isCurrent(for wanted: String, certificateVersion latest: UInt64) -> Bool {
     wanted == request && (url != nil || latest <= certificateVersion ?? .max)
   }
@@ -27,7 +27,7 @@ public struct AccountRecord: Hashable, Sendable {
     self.thumbprint = thumbprint
   }
 
-  /// Also for an account that the authority has forgotten.
+  /// Records a failed registration, or that the CA no longer knows the account.
   public mutating func fail(_ error: ACMEProblem, for wanted: String, certificateVersion: UInt64, at now: Int64) {
     if wanted != request { failures = 0 }
     self.certificateVersion = error.retryAfter == nil ? certificateVersion : nil

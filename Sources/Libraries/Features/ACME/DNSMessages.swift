@@ -26,12 +26,12 @@ public enum DNSRequest {
 
   static let signatureType: UInt16 = 250
   private static let internetClass: UInt16 = 1
-  /// Deletes the one record that has this value.
+  /// The DNS class NONE, which in an update deletes only the record with the given value.
   private static let noClass: UInt16 = 254
   private static let anyClass: UInt16 = 255
   private static let recursionDesired: UInt16 = 0x0100
   private static let updateCode: UInt16 = 0x2800
-  /// Seconds; cert-manager's.
+  /// The TTL of challenge records in seconds, as in cert-manager.
   private static let timeToLive: UInt32 = 60
   /// Seconds by which the clocks may differ, as RFC 8945 recommends.
   private static let fudge: UInt16 = 300
@@ -44,7 +44,7 @@ public enum DNSRequest {
     return try message(id, head: numbers(id, recursionDesired, 1, 0, 0), body, signer: signer, at: now)
   }
 
-  /// Adds or deletes one value, and leaves the others of the name: a name and its wildcard are proven under the same one.
+  /// Adds or deletes one TXT value and keeps the others, because a name and its wildcard use the same record name.
   public static func update(
     _ name: String, in zone: String, text: String, adds: Bool, id: UInt16, signer: Signer?, at now: Int64
   ) throws(ACMEProblem) -> [UInt8] {
@@ -98,7 +98,7 @@ public struct DNSReply: Hashable, Sendable {
   public let id: UInt16
   private let code: UInt16
   private var signatureError: UInt16 = 0
-  /// Of the answer section.
+  /// The records of the answer section.
   public private(set) var records: [Record] = []
 
   public init(parsing bytes: [UInt8]) throws(ACMEProblem) {
@@ -123,7 +123,7 @@ public struct DNSReply: Hashable, Sendable {
     records.filter { $0.type == type && $0.name == name ?? $0.name }.map(\.value)
   }
 
-  /// Whether it tells what a name has, be that nothing.
+  /// Whether the response is definitive: NOERROR or NXDOMAIN.
   public var isConclusive: Bool { code == 0 || code == 3 }
 
   /// Why an update was not made; nil when it was.

@@ -1,11 +1,11 @@
 import Primitives
 
 extension Issuance {
-  /// Each may be repeated by the next node, if this one dies before the outcome is in the log.
+  /// A step of an issuance. Another node may repeat it if this one dies before its outcome is in the Raft log.
   public enum Step: Hashable, Sendable {
-    /// Nil: until something changes.
+    /// Wait until the given time or, if that is nil, until something changes.
     case rest(until: Int64?)
-    /// Nothing is to be done outside.
+    /// Only the record needs updating; there is no external action.
     case note
     case cleanUp([Challenge])
     case inspect
@@ -18,7 +18,7 @@ extension Issuance {
     case tell
     case finalize
     case download
-    /// Nobody wants the certificate any more, and nothing is left of it.
+    /// Delete the record: the certificate is no longer configured, and nothing remains to clean up.
     case forget
   }
 
@@ -29,7 +29,7 @@ extension Issuance {
     case key([UInt8])
     case placed(HTTPURL)
     case order(ACMEOrder, [ACMEAuthorization])
-    /// The zone's own servers answer without a record that the validation needs.
+    /// The zone's authoritative servers do not return a record that the validation needs.
     case unpublished(ACMEProblem)
     /// The order cannot lead to a certificate for its key.
     case lost(ACMEProblem)
@@ -41,7 +41,7 @@ extension Issuance {
     if !leftovers.isEmpty { return .cleanUp(leftovers) }
     if let order, goal?.request != request, !order.mayBeSigned || order.subject != goal?.subject { return .note }
     guard let goal else {
-      // Otherwise deleting a Certificate and applying it again would lift the limits.
+      // Keep the record until its limits expire, or deleting and re-applying a Certificate would reset them.
       let end = max(validations.map { $0.time + ACMELimits.validationWindow }.max() ?? 0, embargo)
       return end > now ? .rest(until: end) : .forget
     }
@@ -70,7 +70,7 @@ extension Issuance {
     }
   }
 
-  /// From when on the goal's account may validate every name once more.
+  /// The earliest time at which the account may validate all names again without exceeding the limit on failures.
   public func validationsFree(_ goal: IssuanceGoal, at now: Int64) -> Int64 {
     let accounts: [String] = [goal.thumbprint ?? "", goal.issuer].map { Validation.account($0, at: goal.server) }
     let recent = (validations + goal.validations).filter {
@@ -84,7 +84,7 @@ extension Issuance {
   /// - Parameter draw: from 0 up to 1; chooses the time within a renewal window.
   public mutating func take(_ outcome: Outcome, of step: Step, _ goal: IssuanceGoal?, at now: Int64, draw: Double) {
     if case .cleanUp = step {
-      // A value that cannot be deleted does no harm, and must not hold up the certificate.
+      // A TXT record that cannot be deleted is harmless, and must not block the certificate.
       leftovers = []
       return
     }
@@ -124,7 +124,7 @@ extension Issuance {
   }
 
   private mutating func take(_ found: Held?, _ goal: IssuanceGoal, at now: Int64) {
-    // Whoever has corrected the settings need not wait, unless the authority has asked for that.
+    // Corrected settings skip the back-off, unless the CA has demanded the wait.
     if goal.request != request, embargo > now, embargoScope == goal.scope {
       problem = problem ?? "the authority has asked for a pause"
       pauseEnd = embargo
@@ -145,7 +145,7 @@ extension Issuance {
     let bounds = ACMELimits.adviceIntervals
     let asked = min(max(retryAfter ?? ACMELimits.adviceInterval, bounds.lowerBound), bounds.upperBound)
     advice.nextQuestion = now + min(asked, max(2, held.map { ($0.notAfter - $0.notBefore) / 20 } ?? asked))
-    // Drawing again for the same window would favour its start.
+    // Pick a random renewal time only once for each window, since repeated draws would favour its start.
     guard let window, window != advice.window else { return }
     advice.window = window
     advice.renewal = window.lowerBound + Int64(Double(window.upperBound - window.lowerBound) * draw)
@@ -160,7 +160,11 @@ extension Issuance {
     order = current
     let valid = Set(authorizations.filter { $0.status == .valid }.map(\.name))
     let isProven = state.status != .pending && state.status != .invalid
-    if current.phase == .told { release(current.challenges.map(\.name).filter { isProven || valid.contains($0) }, of: current) }
+    if current.phase == .told {
+      // Validations that have succeeded do not count.
+      let proven = current.challenges.map(\.name).filter { isProven || valid.contains($0) }
+      validations.removeAll { proven.contains($0.name) && $0.time == current.since }
+    }
     if let refused = authorizations.first(where: { $0.status == .invalid }) { return fail(validating: refused, at: now) }
     if state.status == .invalid {
       return fail("the authority has given up the order: \(state.problem ?? "it has expired")", at: now)
@@ -191,11 +195,6 @@ extension Issuance {
     if pause > 0 { pauseEnd = now + pause }
   }
 
-  /// Validations that have succeeded do not count.
-  private mutating func release(_ names: [String], of current: Order) {
-    for name in names { validations.removeAll { $0.name == name && $0.time == current.since } }
-  }
-
   private mutating func choose(among authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64) {
     var challenges: [Challenge] = []
     for authorization in authorizations {
@@ -216,7 +215,7 @@ extension Issuance {
     enter(.chosen, at: now)
   }
 
-  /// Validations are counted before the authority hears of them.
+  /// Validations are counted before they are requested from the CA.
   private mutating func beginValidation(_ goal: IssuanceGoal, at now: Int64) {
     guard validationsFree(goal, at: now) <= now else {
       return fail("other certificates are validating the same names", at: now)
@@ -231,7 +230,7 @@ extension Issuance {
   private mutating func enter(_ phase: Phase, at now: Int64) {
     guard var current = order else { return }
     if phase == .told {
-      // The authority counts from the moment at which it was told, which a takeover delays.
+      // The CA counts a validation from when it receives the request, which is later if another node has taken over.
       let names: Set<String> = Set(current.challenges.map(\.name))
       for index in validations.indices where validations[index].time == current.since && names.contains(validations[index].name)
       {

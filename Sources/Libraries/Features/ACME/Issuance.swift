@@ -8,7 +8,7 @@ public struct Issuance: Hashable, Sendable {
   public struct Held: Hashable, Sendable {
     public let notBefore: Int64
     public let notAfter: Int64
-    /// For ARI; nil unless the issuer's present authority has issued it.
+    /// The certificate's ARI identifier; nil unless the issuer's current CA issued it.
     public let identifier: String?
 
     public init(notBefore: Int64, notAfter: Int64, identifier: String?) {
@@ -33,31 +33,31 @@ public struct Issuance: Hashable, Sendable {
   }
 
   public struct Order: Hashable, Sendable {
-    /// The certificate's key, sealed. It comes first: an authority takes only one key for an order.
+    /// The certificate's encrypted key. It is stored first, because a CA accepts only one key for an order.
     public let key: [UInt8]
     public internal(set) var phase: Phase = .keyed
     var since: Int64
-    /// Of the order; from `issued` on, of the certificate.
+    /// The order's URL or, from the `issued` phase on, the certificate's.
     public internal(set) var url: String = ""
     public internal(set) var challenges: [Challenge] = []
     /// Transient errors in a row.
     var stumbles: Int = 0
-    /// What delays it.
+    /// The reason why the order is delayed.
     public internal(set) var warning: String?
-    /// The goal's, when it began.
+    /// The goal's `subject` when the order began.
     var subject: String = ""
-    /// Attempts in a row that have failed since it was finalized, and those of them that the authority has refused.
+    /// The consecutive failed attempts since the order was finalised, and how many of them the CA rejected.
     var failures: Int = 0
     var refusals: Int = 0
 
-    /// The certificate may exist, and count against the authority's limits.
+    /// Whether the CA may already have issued the certificate, which then counts against its rate limits.
     var mayBeSigned: Bool { phase == .validated || phase == .issued }
   }
 
   public struct Validation: Hashable, Sendable {
     let name: String
     var time: Int64
-    /// Authorities count failures for each account. See `account(_:at:)`.
+    /// The account, since CAs count failures for each account. See `account(_:at:)`.
     let account: String
 
     /// - Parameter holder: the thumbprint of the account's key. Records of 0.2.0 know only the issuer's name.
@@ -72,25 +72,25 @@ public struct Issuance: Hashable, Sendable {
     var nextQuestion: Int64 = 0
   }
 
-  /// A digest of the settings that all this holds for.
+  /// A digest of the settings to which this record applies.
   public internal(set) var request: String = ""
   /// The version of the Secret that `held` was read from; nil after an order has written it.
   public internal(set) var secretVersion: UInt64?
   /// Nil unless the Secret has a certificate that fits the request.
   public internal(set) var held: Held?
-  var advice: Advice = .init()
+  var advice = Advice()
   public internal(set) var order: Order?
-  /// Values that are still in the DNS and have to go, and the issuer whose solvers have put them there.
+  /// The DNS-01 records that still have to be deleted, and the issuer whose solvers created them.
   public internal(set) var leftovers: [Challenge] = []
   public internal(set) var issuer: String = ""
-  /// Those of the last hour that have not succeeded.
+  /// The validations of the last hour that have not succeeded.
   public internal(set) var validations: [Validation] = []
-  /// The kind of challenge at gateways that has failed last.
+  /// The type of the most recently failed challenge among those that gateways serve.
   var failedKind: ChallengeKind?
   public internal(set) var failures: Int = 0
   public internal(set) var problem: String?
   public internal(set) var pauseEnd: Int64 = 0
-  /// The end of the authority's `Retry-After`, and the goal's `scope` that it holds for.
+  /// When the CA's `Retry-After` expires, and the `IssuanceGoal.scope` to which it applies.
   var embargo: Int64 = 0
   var embargoScope: String = ""
   var server: String = ""
@@ -130,19 +130,19 @@ public struct RenewalRule: Hashable, Sendable {
     self.asksAuthority = asksAuthority
   }
 
-  /// A lead of the whole life or more would renew for ever.
+  /// How long before expiry to renew. A lead of the whole lifetime or more would renew endlessly.
   fileprivate func lead(inLife life: Int64) -> Int64? {
     (before ?? percentage.map { life * Int64($0) / 100 }).flatMap { $0 < life ? $0 : nil }
   }
 }
 
-/// What the configuration and the rest of the log say about one certificate.
+/// The desired state of one certificate, derived from the configuration and other records in the Raft log.
 public struct IssuanceGoal: Sendable {
   public struct Way: Sendable {
     let solver: Int
-    /// Best first.
+    /// The usable challenge types, most preferred first.
     let kinds: [ChallengeKind]
-    /// Seconds in place of the self-check.
+    /// A fixed wait in seconds that replaces the self-check.
     public let wait: Int64?
 
     public init(solver: Int, kinds: [ChallengeKind], wait: Int64? = nil) {
@@ -156,22 +156,22 @@ public struct IssuanceGoal: Sendable {
   let issuer: String
   let server: String
   let secretVersion: UInt64
-  /// By name.
+  /// How each DNS name is validated.
   public let ways: [String: Way]
-  public var renewal: RenewalRule = .init()
-  /// Of the account's key; nil while the account is not registered, or something else keeps orders from succeeding.
+  public var renewal = RenewalRule()
+  /// The thumbprint of the account's key; nil while the account is unregistered or something else blocks orders.
   public var thumbprint: String?
-  /// Those of other certificates, of any account.
+  /// The validations of other certificates, from any account.
   public var validations: [Issuance.Validation] = []
   /// The algorithm and size of the key, and what else the certificate has besides its names.
   public var form: String = ""
 
   private var names: String { ways.keys.sorted().joined(separator: " ") }
-  /// What an authority's limits are counted for.
+  /// A hash of the server, issuer and names, to which a CA's rate limits apply.
   var scope: String { String(FNV1a.hash("\(server) \(issuer) \(names)".utf8), radix: 16) }
-  /// A signed certificate fits every goal with the same.
+  /// A hash of `scope` and `form`. An issued certificate satisfies every goal with the same hash.
   var subject: String { String(FNV1a.hash("\(scope) \(form)".utf8), radix: 16) }
-  /// An authority may answer two orders with the same by one, and then signs only one key.
+  /// Identifies orders that a CA may merge into one, in which case it signs only one of their keys.
   public var orderName: String { "\(server) \(thumbprint ?? "") \(names)" }
 
   public init(request: String, issuer: String, server: String, secretVersion: UInt64, ways: [String: Way]) {

@@ -1,15 +1,15 @@
 import Primitives
 
-/// Why a step has failed: a problem document of the authority (RFC 8555 6.7), or a fault on this side.
+/// Why a step failed: a problem document from the CA (RFC 8555 6.7), or a local error.
 public struct ACMEProblem: Error, Hashable, Sendable {
-  /// Without `urn:ietf:params:acme:error:`; empty where the authority has named none.
+  /// The problem type without `urn:ietf:params:acme:error:`; empty if the CA gave none.
   public private(set) var type: String = ""
   public let text: String
   /// The same step may succeed in a moment.
   public let isTransient: Bool
   /// Seconds.
   public private(set) var retryAfter: Int64?
-  /// Of the authority's response.
+  /// The HTTP status of the CA's response.
   private(set) var status: Int?
 
   public init(_ text: String, isTransient: Bool = false) {
@@ -22,7 +22,7 @@ public struct ACMEProblem: Error, Hashable, Sendable {
     let document = try? JSONValue(parsing: body, limits: ACMELimits.answer)
     let type = Self.type(of: document)
     let words = document.flatMap(Self.words) ?? "status \(status)"
-    // An account that the authority has forgotten is registered again meanwhile.
+    // `accountDoesNotExist` is transient, because the account is registered again in the meantime.
     self.init(
       "the authority answers: \(words)", isTransient: status >= 500 || type == "badNonce" || type == "accountDoesNotExist")
     self.type = status == 429 ? "rateLimited" : type
@@ -30,13 +30,13 @@ public struct ACMEProblem: Error, Hashable, Sendable {
     self.retryAfter = retryAfter
   }
 
-  /// Whether to repeat a step in a moment. A replica of the authority may not know a new order yet.
+  /// Whether to retry the step shortly. One of the CA's replicas may not know a new order yet.
   func mayPass(ofPlacedOrder isPlaced: Bool) -> Bool {
     if let retryAfter, retryAfter > ACMELimits.shortRetryMax { return false }
     return isTransient || status == 429 && retryAfter != nil || isPlaced && (status == 404 || status == 429)
   }
 
-  /// The authority works, and has said no.
+  /// Whether the CA is working and has rejected the request.
   var isRefusal: Bool { status.map { $0 < 500 && $0 != 429 } ?? false }
 
   private static func type(of document: JSONValue?) -> String {

@@ -1,6 +1,6 @@
 import Primitives
 
-// The documents of an authority (RFC 8555 7.1), as far as they are read.
+// The ACME resources (RFC 8555 7.1), limited to the fields that the mesh reads.
 
 extension JSONValue {
   fileprivate init(document: [UInt8], of subject: String) throws(ACMEProblem) {
@@ -80,7 +80,7 @@ public struct ACMEAuthorization: Hashable, Sendable {
     public let status: ACMEStatus
   }
 
-  /// As it was ordered: a wildcard has its star.
+  /// The name as it was ordered, including the `*` of a wildcard.
   let name: String
   let status: ACMEStatus
   public let offers: [Offer]
@@ -103,7 +103,7 @@ public struct ACMEAuthorization: Hashable, Sendable {
     problem = challenges.lazy.compactMap { $0["error"].flatMap(ACMEProblem.words) }.first
   }
 
-  /// Gateways send a token back to anybody, so it is nothing but base64url.
+  /// Gateways echo a token to any client, so it must contain only base64url characters.
   private static func isToken(_ text: String) -> Bool {
     (1...ACMELimits.tokenBytesMax).contains(text.utf8.count)
       && text.utf8.allSatisfy {
@@ -114,7 +114,7 @@ public struct ACMEAuthorization: Hashable, Sendable {
 
 /// ACME Renewal Information (RFC 9773).
 public enum RenewalInformation {
-  /// The name of a certificate in questions and in `replaces`.
+  /// The certificate's identifier in ARI requests and in `replaces`.
   public static func identifier(authorityKey: [UInt8], serial: [UInt8]) -> String {
     let sign: [UInt8] = serial.first ?? 0x80 >= 0x80 ? [0] : []
     return "\(Base64.encode(authorityKey, .url)).\(Base64.encode(sign + serial, .url))"

@@ -1,9 +1,7 @@
 import Primitives
 
-/// Times as authorities write them, in seconds since 1970.
+/// Parses the times in a CA's responses into seconds since 1970.
 public enum WrittenTime {
-  private static let months: [Substring] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
-
   /// RFC 3339.
   static func seconds(_ text: String) -> Int64? {
     guard text.utf8.count >= 20, let local = seconds(numbers(text.prefix(19))) else { return nil }
@@ -19,7 +17,7 @@ public enum WrittenTime {
     guard let text else { return nil }
     if let number = parseDecimal(text.utf8, max: .max) { return min(Int64(clamping: number), ACMELimits.retryAfterMax) }
     let parts = numbers(text[...])
-    guard parts.count == 5, let month = text.split(separator: " ").lazy.compactMap({ months.firstIndex(of: $0) }).first,
+    guard parts.count == 5, let month = text.split(separator: " ").lazy.compactMap({ UTCTime.months.firstIndex(of: $0) }).first,
       let end = seconds([parts[1], Int64(month + 1), parts[0], parts[2], parts[3], parts[4]])
     else { return nil }
     return min(max(0, end - now), ACMELimits.retryAfterMax)
@@ -33,12 +31,6 @@ public enum WrittenTime {
   private static func seconds(_ parts: [Int64]) -> Int64? {
     let ranges: [ClosedRange<Int64>] = [1970...9999, 1...12, 1...31, 0...23, 0...59, 0...60]
     guard parts.count == ranges.count, zip(ranges, parts).allSatisfy({ $0.contains($1) }) else { return nil }
-    // Years begin in March, so that the leap day is their last.
-    let (year, month) = parts[1] > 2 ? (parts[0], parts[1] - 3) : (parts[0] - 1, parts[1] + 9)
-    let leapDays: Int64 = year / 4 - year / 100 + year / 400
-    let dayOfYear: Int64 = (153 * month + 2) / 5 + parts[2] - 1
-    let days: Int64 = year * 365 + leapDays + dayOfYear - 719_468
-    let clock: Int64 = parts[3] * 3_600 + parts[4] * 60 + parts[5]
-    return days * 86_400 + clock
+    return Int64(UTCTime.seconds(since1970: parts.map { Int($0) }))
   }
 }

@@ -3,12 +3,13 @@ import Primitives
 import Sites
 import SnapshotModel
 
-/// Makes the connections what the plan says, and reports what it sees. Confined to the border's loop, for the life of the process.
+/// Reconciles the border's connections with the plan, and reports their state. Confined to the border's loop for the life of the
+/// process.
 final class BorderDriver: TurnHandler {
   struct Contexts {
     let toSite: TLSContext
     let forSites: TLSContext
-    /// `NodeConnections` verifies these peers, by the trust of that moment.
+    /// The TLS contexts for this site's nodes. `NodeConnections` verifies peers against the current trust bundle.
     let toNode: TLSContext
     let forNodes: TLSContext
 
@@ -22,7 +23,7 @@ final class BorderDriver: TurnHandler {
 
   let loop: EventLoop
   let surroundings: BorderRuntime.Surroundings
-  let nodes: NodeConnections = .init()
+  let nodes = NodeConnections()
   private(set) var plan: BorderPlan
   private(set) var tls: Contexts
   private(set) var sites: [DNSLabel: PeerSite] = [:]
@@ -30,9 +31,9 @@ final class BorderDriver: TurnHandler {
   private(set) var isLeaving: Bool = false
   /// The process is about to end, and would cut off a stream that began now.
   private(set) var isClosed: Bool = false
-  private let port: BorderPort = .init()
+  private let port = BorderPort()
   private let settledAt: Instant = EventLoop.monotonicNow() + BorderLimits.settlingTime
-  private var observed: BorderObservation = .init()
+  private var observed = BorderObservation()
   private var isObserving: Bool = false
 
   init(_ plan: BorderPlan, on loop: EventLoop, in surroundings: BorderRuntime.Surroundings) throws(TLSError) {
@@ -56,7 +57,7 @@ final class BorderDriver: TurnHandler {
       nodes.close(of: old.deadNodes.union(old.nodes.keys).subtracting(new.deadNodes).subtracting(new.nodes.keys))
       nodes.wait(for: new.deadNodes, at: loop.now)
     }
-    // Another key is another pairing, also under the same name.
+    // A changed key means a new pairing, even if the site's name is the same.
     for (name, site) in sites where new.peers[name] == nil || new.peers[name]?.key != site.peer.key { remove(name) }
     for (name, peer) in new.peers {
       if let site = sites[name] { site.peer = peer } else { sites[name] = PeerSite(peer, of: self) }

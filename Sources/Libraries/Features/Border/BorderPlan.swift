@@ -2,11 +2,11 @@ import Networking
 import Primitives
 import Sites
 
-/// All that a node's part in the calls between sites shall be. A node that is no border has no `peers`, and only calls borders.
+/// The desired state of a node's part in cross-site calls. A node that is not a border has no `peers`, and only calls borders.
 public struct BorderPlan: Sendable {
   public struct Peer: Sendable, Equatable {
     public let record: SiteRecord
-    /// Opened; nil where the record has none.
+    /// The decrypted key and secret; each is nil if the record has none.
     public let key: [UInt8]?
     public let secret: [UInt8]?
 
@@ -21,11 +21,11 @@ public struct BorderPlan: Sendable {
   public let trustDomain: String
   public let node: NodeName
   public let identity: TLSIdentity
-  /// Of this site's nodes.
+  /// The trust bundle of this site's nodes.
   public let trust: TrustBundle
   /// The mesh ports of the members that are not known to be dead.
   public var nodes: [NodeName: SocketAddress] = [:]
-  /// The other members. They may only have paused.
+  /// The members that are considered dead, although they may only have paused.
   public var deadNodes: Set<NodeName> = []
 
   public var isBorder: Bool = false
@@ -33,7 +33,7 @@ public struct BorderPlan: Sendable {
   public var isDraining: Bool = false
   public var listenAddresses: [SocketAddress] = []
   public var peers: [DNSLabel: Peer] = [:]
-  public var news: SiteAdvertisement = .init()
+  public var news = SiteAdvertisement()
   /// See `DomainRule`.
   public var takenDomains: Set<String> = []
 
@@ -46,18 +46,18 @@ public struct BorderPlan: Sendable {
   }
 }
 
-/// What a border has seen.
+/// The state of a border node's links to other sites.
 public struct BorderObservation: Sendable, Equatable {
   public struct Site: Sendable, Equatable {
-    public var status: LinkStatus = .init()
-    /// Nil without a link.
+    public var status = LinkStatus()
+    /// The site's latest advertisement; nil without a link.
     public var news: SiteAdvertisement?
     public var enrolment: Enrolment?
 
     public init() {}
   }
 
-  /// An invited site has proved its token, and waits until the log has this.
+  /// An invited site that has proved its token, and waits for its enrolment to be committed to the Raft log.
   public struct Enrolment: Sendable, Equatable {
     public let secret: [UInt8]
     public let trustDomain: String

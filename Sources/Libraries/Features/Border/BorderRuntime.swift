@@ -40,13 +40,13 @@ public final class BorderRuntime: Sendable {
   /// Takes a connection from the mesh port.
   public func serveNode(_ descriptor: Int32) { post { $0.nodes.serve(Socket(adopting: descriptor), for: $0) } }
 
-  /// Accepts and dials no more, and asks all peers to take other ways. Open streams go on.
+  /// Stops accepting and dialling, and asks all peers to use other paths. Open streams continue.
   public func leave() { post { $0.leave() } }
 
   /// Ends all links with a site, as a plan without it would.
   public func remove(_ site: DNSLabel) { post { $0.remove(site) } }
 
-  /// Returns the number of streams that cross to other sites here. Once that is 0, new ones are refused, and take other ways.
+  /// Returns the number of cross-site streams on this node. Once that is 0, new ones are refused and use other paths.
   public func closeIfIdle() async -> Int {
     await withCheckedContinuation { answer in post { answer.resume(returning: $0.closeIfIdle()) } }
   }

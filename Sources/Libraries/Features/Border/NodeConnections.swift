@@ -4,9 +4,9 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// The connections within this site that calls between sites pass. All of them go to mesh ports, so that no other port has to open.
+/// The intra-site connections that carry cross-site calls. All go to mesh ports, so no other port has to be opened.
 final class NodeConnections {
-  /// Each with the node at its other end.
+  /// The open connections, each with its peer node.
   private var wires: [ObjectIdentifier: (wire: Wire, node: NodeName)] = [:]
   private var lanes: [Lane] = []
   private var toBorders: [NodeName: [Lane]] = [:]
@@ -20,8 +20,8 @@ final class NodeConnections {
     lanes.removeAll(where: \.wire.isClosed)
     toBorders = toBorders.mapValues { $0.filter { !$0.wire.isClosed } }
     for lane in lanes { lane.tick() }
-    // The kernel of a node that stands still would keep its connections open.
-    close(of: Set(deadSince.filter { now - $0.value > SilentLine.pauseMax }.keys))
+    // Close them explicitly, since the kernel of a frozen node would keep its connections open.
+    close(of: Set(deadSince.filter { now - $0.value > TCPUserTimeout.pauseMax }.keys))
   }
 
   func close(of gone: Set<NodeName>) {
@@ -29,7 +29,7 @@ final class NodeConnections {
     for (wire, node) in wires.values where gone.contains(node) { wire.close("the node is gone") }
   }
 
-  /// Gossip takes a pause of two seconds for a death. So open streams wait for these nodes, as TCP would.
+  /// Gossip declares a node dead after a two-second pause, so open streams wait for these nodes, as TCP would.
   func wait(for dead: Set<NodeName>, at now: Instant) {
     let new: Set<NodeName> = dead.subtracting(deadSince.keys)
     deadSince = Dictionary(uniqueKeysWithValues: dead.map { ($0, deadSince[$0] ?? now) })

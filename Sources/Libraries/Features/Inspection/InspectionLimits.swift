@@ -1,26 +1,26 @@
 /// Bounds of the data that a node keeps and joins to show the mesh.
 enum InspectionLimits {
-  /// Calls between services, by version, of which a node keeps the last 15 minutes; later ones are left out. A busy one takes 1.5 kB, so
-  /// all of them 12 MB, and a node that calls each of 1,000 services in several versions has room.
+  /// The most combinations of caller, service and version for which a node keeps 15 minutes of history; further ones are dropped.
+  /// At 1.5 kB for a busy one they total 12 MB, and suffice to call 1,000 services in several versions.
   static let seriesCallsMax = 8_192
-  /// Combinations of caller, endpoint, route, path and result that a node tells apart, at about 1 kB each. As many again keep
+  /// The most combinations of caller, endpoint, route, path and result that a node tracks, at about 1 kB each. As many again keep
   /// only caller, service and result.
   static let factRowsMax: Int = 8_192
-  /// Such rows that all nodes together send for one look at the mesh, at 150 bytes each, and the share that each node has at least.
+  /// The most breakdown rows (150 bytes each) that all nodes send for one health evaluation, and each node's minimum share.
   static let breakdownRowsMax: Int = 16_384
   static let breakdownRowsMin: Int = 64
-  /// Services that one look breaks down. Further ones are judged by their sums.
+  /// The most services broken down in one health evaluation. Further ones are evaluated by their totals.
   static let suspectsMax: Int = 256
-  /// What is usual for a pair is forgotten after a day without calls.
+  /// The baseline of a caller and service is forgotten after a day without calls.
   static let usualMilliseconds: UInt64 = 86_400_000
-  /// Steps that a release may have judged without an entry in the log: a third of what nodes keep for the leader's successor.
+  /// The most time steps that a release evaluates between Raft entries: a third of the history kept for a new leader.
   static let unrecordedStepsMax: UInt64 = 30
-  /// Nodes that the sentence of a release names.
+  /// The most nodes named in a release's status message.
   static let namedNodesMax: Int = 5
-  /// Observations of one request id that are put in order: each is compared with each.
+  /// The most records of one request id that are put in order, since that compares every pair.
   static let storyMax = 500
-  /// Refused calls in a node's report, which is asked for each second, and in a table.
+  /// The most refused calls listed in a table, or in a node's report, which is polled every second.
   static let reportedRefusalsMax = 100
-  /// Sentences about refusals among the problems; one more stands for the rest.
+  /// The most refusal problems listed individually. One further entry summarises the rest.
   static let refusalProblemsMax = 10
 }

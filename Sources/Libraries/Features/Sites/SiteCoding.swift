@@ -1,18 +1,13 @@
 import Primitives
 
 extension ByteReader {
-  mutating func dnsLabel() throws(ByteError) -> DNSLabel {
-    let text: String = try string(max: DNSLabel.bytesMax)
-    do { return try DNSLabel(text) } catch { throw .malformed }
-  }
-
   mutating func trustDomain() throws(ByteError) -> String {
     let text: String = try string(max: SiteLimits.domainBytesMax)
     do { try SPIFFEID.checkTrustDomain(text.utf8) } catch { throw .malformed }
     return text
   }
 
-  /// Another site's text ends up in logs and terminals.
+  /// Reads text that is safe to print, since text from another site ends up in logs and terminals.
   mutating func plainText(max: Int = SiteLimits.textBytesMax) throws(ByteError) -> String {
     let text: String = try string(max: max)
     guard text.unicodeScalars.allSatisfy({ $0.value >= 0x20 && !(0x7F...0x9F).contains($0.value) }) else { throw .malformed }
@@ -21,23 +16,12 @@ extension ByteReader {
 
   mutating func secret() throws(ByteError) -> [UInt8] { Array(try lengthPrefixed(max: SiteLimits.secretBytesMax)) }
 
-  mutating func choice<Value: RawRepresentable<UInt8>>() throws(ByteError) -> Value {
-    guard let value = Value(rawValue: try uint8()) else { throw .malformed }
-    return value
-  }
-
-  mutating func items<Item>(max: Int, _ read: (inout ByteReader) throws(ByteError) -> Item) throws(ByteError) -> [Item] {
-    var items: [Item] = []
-    for _ in 0..<(try count(max: max)) { items.append(try read(&self)) }
-    return items
-  }
-
   mutating func plainTexts(max: Int) throws(ByteError) -> [String] {
-    try items(max: max) { reader throws(ByteError) in try reader.plainText() }
+    try list(max: max) { reader throws(ByteError) in try reader.plainText() }
   }
 
   mutating func borderAddresses() throws(ByteError) -> [BorderAddress] {
-    try items(max: SiteLimits.addressesMax) { reader throws(ByteError) in
+    try list(max: SiteLimits.addressesMax) { reader throws(ByteError) in
       guard let address = BorderAddress(try reader.plainText()) else { throw .malformed }
       return address
     }

@@ -16,7 +16,7 @@ extension SiteRoute {
 }
 
 extension SiteAdvertisement {
-  /// All that another site may ask the borders of `site` for.
+  /// The routes that another site may request from the borders of `site`.
   public func routes(into site: DNSLabel) -> Set<SiteRoute> {
     var routes: Set<SiteRoute> = []
     for service in services.values {

@@ -1,17 +1,17 @@
 import Inspection
 
-/// The calls of one pair, summed over nodes or steps.
+/// The calls of one caller-service pair, summed over nodes or time steps.
 struct PairCalls: Sendable {
   typealias ByPair = [TrialPair: PairCalls]
 
-  /// Its failures include the refusals.
-  var tally: Tally = .init()
-  /// Nil where no node has told any.
+  /// The request and failure counts. Refusals count as failures.
+  var tally = Tally()
+  /// Nil if no node has reported response counts.
   private(set) var answers: AnswerCounts?
-  /// Its failures are the calls that a timeout has cut.
-  private(set) var cuts: Tally = .init()
+  /// A tally in which the failures are the calls aborted by a timeout.
+  private(set) var cuts = Tally()
 
-  /// Without what `tally` has as failed, but with the callers that have given up.
+  /// The response counts without the failures in `tally`, but including calls that the caller abandoned.
   var remainingAnswers: AnswerCounts? {
     guard var rest = answers else { return nil }
     rest.failures -= min(rest.failures, tally.failures)
@@ -29,7 +29,7 @@ struct PairCalls: Sendable {
 }
 
 extension PairCalls.ByPair {
-  /// Requests that reach no destination always fail, on every node. So they are judged as a share of all that their caller sends.
+  /// Unrouted requests always fail on every node, so this counts them as a fraction of all their caller's requests.
   var spread: Self {
     var all = self
     for (pair, calls) in self where pair.side != .received && pair.called != TrialPair.nowhere {

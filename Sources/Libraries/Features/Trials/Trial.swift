@@ -1,24 +1,14 @@
 import Consensus
 import Primitives
 
-/// A validated change that some nodes serve for a while, as the log holds it beside the configuration.
+/// A validated configuration change that some nodes serve as a canary. The Raft log stores it separately.
 public struct Trial: Hashable, Sendable {
   public struct Object: Hashable, Sendable {
     public let key: RecordKey
-    /// Canonical.
+    /// The object's canonical encoding.
     public let bytes: [UInt8]
     /// The version that it replaces; zero for a new object.
     public let base: LogIndex
-
-    public init(_ put: ObjectPut, over control: ControlState) {
-      self.init(key: put.key, bytes: put.bytes, base: control.objects[put.key]?.version ?? .zero)
-    }
-
-    fileprivate init(key: RecordKey, bytes: [UInt8], base: LogIndex) {
-      self.key = key
-      self.bytes = bytes
-      self.base = base
-    }
 
     /// `AuthorizationPolicy default/ratings`
     public var name: String { "\(key.kind) \(key.namespace.isEmpty ? "" : key.namespace + "/")\(key.name)" }
@@ -28,18 +18,18 @@ public struct Trial: Hashable, Sendable {
   public let steps: Int
   /// The trial nodes, each with the incarnation of its process: a later process does not serve the change.
   public let lives: [NodeName: UInt64]
-  /// The nodes that they are compared with, each with its requests before the trial.
+  /// The nodes that the trial nodes are compared with, each with its request count before the trial.
   public let baseline: [NodeName: UInt64]
   public let scope: TrialScope
   public let objects: [Object]
-  /// Pairs that the change concerns and that only other nodes had, and how many more there are.
+  /// The affected caller-service pairs seen only on non-trial nodes, and the number omitted from this list.
   private(set) var uncovered: [TrialPair] = []
   private(set) var furtherUncovered: Int = 0
-  /// It may be promoted although some pairs have had no request.
+  /// Whether the trial may be promoted even if some caller-service pairs had no requests.
   public var allowsUntried: Bool = false
-  /// The recorded calls that the change would refuse. A trial is too short to meet a rare call again.
+  /// The number of recorded calls that the change would deny. Rare calls may not recur during a short trial.
   public var forecastRefusals: UInt64 = 0
-  /// The change has a new timeout for these, which those that are open already do not get.
+  /// Whether the change sets a new timeout for responses or connections. It does not apply to those already open.
   public var limitsResponses: Bool = false
   public var limitsConnections: Bool = false
 
@@ -66,6 +56,12 @@ public struct Trial: Hashable, Sendable {
   }
 }
 
+extension Trial.Object {
+  public init(_ put: ObjectPut, over control: ControlState) {
+    self.init(key: put.key, bytes: put.bytes, base: control.objects[put.key]?.version ?? .zero)
+  }
+}
+
 extension Trial {
   func encoded() -> [UInt8] {
     var writer = ByteWriter()
@@ -81,7 +77,7 @@ extension Trial {
     scope.encode(to: &writer)
     writer.count(objects.count)
     for object in objects {
-      for field in [object.key.group, object.key.kind, object.key.namespace, object.key.name] { writer.string(field) }
+      object.key.encode(to: &writer)
       writer.lengthPrefixed(object.bytes)
       writer.varint(object.base.number)
     }
@@ -101,17 +97,13 @@ extension Trial {
     lives = try Self.numbers(from: &reader, max: TrialLimits.nodesMax)
     baseline = try Self.numbers(from: &reader, max: TrialLimits.baselineNodesMax)
     scope = try TrialScope(from: &reader)
-    var objects: [Object] = []
-    for _ in 0..<(try reader.count(max: TrialLimits.objectsMax)) {
-      var fields: [String] = []
-      for _ in 0..<4 { fields.append(try reader.string(max: ControlLimits.keyFieldBytesMax)) }
-      let key = RecordKey(group: fields[0], kind: fields[1], namespace: fields[2], name: fields[3])
-      let canonical = Array(try reader.lengthPrefixed(max: TrialLimits.objectBytesMax))
-      objects.append(Object(key: key, bytes: canonical, base: LogIndex(try reader.varint())))
+    objects = try reader.list(max: TrialLimits.objectsMax) { reader throws(ByteError) in
+      Object(
+        key: try RecordKey(from: &reader), bytes: Array(try reader.lengthPrefixed(max: TrialLimits.objectBytesMax)),
+        base: LogIndex(try reader.varint()))
     }
     guard !lives.isEmpty else { throw .malformed }
-    self.objects = objects
-    // Before 0.3.0 a trial asked for no more.
+    // Trials stored before 0.3.0 end here, and did not require every affected pair to have requests.
     guard reader.remaining > 0 else {
       allowsUntried = true
       return
@@ -128,8 +120,7 @@ extension Trial {
   private static func numbers(from reader: inout ByteReader, max: Int) throws(ByteError) -> [NodeName: UInt64] {
     var numbers: [NodeName: UInt64] = [:]
     for _ in 0..<(try reader.count(max: max)) {
-      let name = try reader.string(max: NodeName.bytesMax)
-      guard let node = try? NodeName(name) else { throw .malformed }
+      let node = try reader.dnsLabel()
       numbers[node] = try reader.varint()
     }
     return numbers

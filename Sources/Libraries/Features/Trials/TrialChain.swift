@@ -2,7 +2,7 @@ import Inspection
 import Primitives
 import Telemetry
 
-/// Compares the calls before and behind those that a change concerns with their own past, on whatever node they are made.
+/// Compares the calls upstream and downstream of the affected calls with their own history, on all nodes.
 ///
 /// A changed request does its harm wherever it goes, so no node is a baseline for these.
 struct TrialChain: Sendable {
@@ -13,7 +13,7 @@ struct TrialChain: Sendable {
   /// The calls without success just before the trial.
   private let latest: PairCalls.ByPair
   private var calls: [TrialPair: TriedCalls] = [:]
-  /// The pairs of the scope that have had requests.
+  /// The caller-service pairs affected by the change that have had requests.
   private var changed: Set<TrialPair> = []
 
   /// - Parameter past: of all nodes that take part.
@@ -26,7 +26,7 @@ struct TrialChain: Sendable {
     }
   }
 
-  /// The called ones, as `namespace/name`.
+  /// The services that the affected calls go to, as `namespace/name`.
   var changedServices: Set<String> { Set(changed.map(\.called.id)) }
 
   mutating func observe(_ step: [TrialAnswer.Count]) {
@@ -39,14 +39,14 @@ struct TrialChain: Sendable {
     }
   }
 
-  /// The first pair of the chain that has begun to lose its successes with the trial.
+  /// Describes the first pair in the call chain whose success rate has dropped since the trial began.
   var regression: String? {
     let kind = Regression.lostSuccesses
     let worse = calls.filter { $0.value.lasting.contains(kind) }
     guard !worse.isEmpty else { return nil }
     let behind = reach(from: \.caller, to: \.called)
     let before = reach(from: \.called, to: \.caller)
-    // The other end of a changed call tells nothing new.
+    // Skip the affected calls as counted at their other end, which adds no information.
     let judged = Set(changed.map { [$0.caller, $0.called] })
     for (pair, tried) in worse.sorted(by: { $0.key < $1.key }) where !judged.contains([pair.caller, pair.called]) {
       guard behind.contains(pair.caller) || before.contains(pair.called), let usual = past[pair],

@@ -5,18 +5,18 @@ import Telemetry
 /// Compares each pair's calls on the trial nodes with those of the other nodes, or with their own past. As in a release, a `Judge`
 /// weighs the failures, and `Regression` all else.
 struct TrialComparison: Sendable {
-  /// One pair on the trial nodes.
+  /// The state of one caller-service pair on the trial nodes.
   private struct Case: Sendable {
-    var judge: Judge = .init()
-    /// The steps in which the other nodes were the judge's baseline.
-    var others: Tally = .init()
-    /// The part of a failure that the past has not yet been given.
+    var judge = Judge()
+    /// The other nodes' counts, summed over the steps in which they served as the baseline.
+    var others = Tally()
+    /// The fractional failure that is carried over to the next baseline step derived from history.
     var owed: Double = 0
-    /// These two stay empty outside the scope.
-    var calls: TriedCalls = .init()
-    var cuts: Tally = .init()
+    /// These two properties stay empty for pairs that the change does not affect.
+    var calls = TriedCalls()
+    var cuts = Tally()
 
-    /// The past as one step of a baseline nine times as large. A pair without a past has to keep the limit alone.
+    /// Scales the history to a baseline step with nine times the requests. Without history, the baseline has no failures.
     mutating func step(of past: Tally, beside tally: Tally) -> Tally {
       let requests = 9 * min(max(tally.requests, tally.failures), 1 << 40)
       owed += Double(requests) * past.share
@@ -28,7 +28,7 @@ struct TrialComparison: Sendable {
 
   private let scope: TrialScope
   private let past: PairCalls.ByPair
-  /// Just before the trial.
+  /// The calls of each caller-service pair just before the trial.
   private let latest: PairCalls.ByPair
   private let expected: [TrialPair]
   private var own: [TrialPair: Case] = [:]
@@ -38,9 +38,9 @@ struct TrialComparison: Sendable {
   /// Pairs that were active as the trial began: the first step may count their requests from before it.
   private var straddling: Set<TrialPair>
   private(set) var silence: TrialSilence
-  /// Of the pairs that the change concerns.
-  private(set) var candidate: Tally = .init()
-  private(set) var baseline: Tally = .init()
+  /// The totals of the pairs that the change affects.
+  private(set) var candidate = Tally()
+  private(set) var baseline = Tally()
 
   /// - Parameters:
   ///   - past: of the trial nodes.
@@ -83,19 +83,19 @@ struct TrialComparison: Sendable {
     usual.failures = max(usual.failures, UInt64(excused.rounded()))
     known.judge.observe(candidate: step.tally, baseline: usual)
     if scope.contains(pair), let answers = step.remainingAnswers {
-      // The baseline keeps its failures, so that those which have become 4xx are no loss.
+      // The baseline includes its failures, so that failures which turn into 4xx do not count as a regression.
       known.calls.add(step: answers, beside: others[pair]?.answers ?? past[pair]?.answers ?? AnswerCounts())
       known.cuts.add(step.cuts)
     }
     own[pair] = known
   }
 
-  /// Beside far fewer requests, not even a pair that fails wholly looks worse.
+  /// A baseline needs enough requests: against far fewer, even a pair that always fails does not look worse.
   private static func isBaseline(_ requests: UInt64, for tried: UInt64) -> Bool { requests > tried / 4 }
 
   // MARK: Failures
 
-  /// The share of a pair that failed on the trial nodes just before the trial, and so is not the change's doing.
+  /// The pair's failure rate on the trial nodes just before the trial, which is not blamed on the change.
   private func excusedShare(of pair: TrialPair) -> Double {
     guard let before = latest[pair].flatMap({ $0.tally.requests > 0 ? $0.tally : nil }) ?? past[pair]?.tally,
       before.failures >= TrialLimits.excusingFailuresMin || !scope.contains(pair)
@@ -103,17 +103,17 @@ struct TrialComparison: Sendable {
     return before.share
   }
 
-  /// The pair with the highest doubt, if that is at least so high.
+  /// Describes the pair with the strongest evidence of failure (`doubt`), if that reaches `least`.
   func failures(on nodes: String, doubted least: Double) -> String? {
     worst(among: own.filter { $0.value.judge.doubt >= least }, on: nodes)
   }
 
-  /// A pair of the change that may yet prove broken. Beside a baseline that fails, too, one or two bad steps are chance.
+  /// Describes an affected pair that is still suspect. If the baseline also fails, one or two bad steps count as noise.
   func doubtedAtTheEnd(on nodes: String) -> String? {
     let doubted = own.filter { pair, known in
       let judge = known.judge
-      return scope.contains(pair) && judge.doubt >= Judge.stepDoubtMax
-        && (judge.baseline.failures == 0 || judge.doubt > 2 * Judge.stepDoubtMax)
+      return scope.contains(pair) && judge.doubt >= Tally.weakEvidence
+        && (judge.baseline.failures == 0 || judge.doubt > Tally.notableEvidence)
     }
     return worst(among: doubted, on: nodes)
   }
@@ -129,7 +129,7 @@ struct TrialComparison: Sendable {
     return "\(pair.text): \(known.judge.candidate.failedText) requests failed or were refused on \(nodes), \(usual)"
   }
 
-  /// A call that loses its service is counted under another name, so a new pair need not be a new call.
+  /// Describes pre-trial failures. A call that loses its service counts as a new pair, though the call is not new.
   private func earlierFailures(of pair: TrialPair) -> String {
     if let before = past[pair] { return "\(before.tally.failedText) there before the trial" }
     guard let former = silence.predecessor(of: pair), let before = past[former] else {
@@ -140,15 +140,15 @@ struct TrialComparison: Sendable {
 
   // MARK: Other differences
 
-  /// The first pair of the change whose responses have become worse: clearly, or at the end of the trial probably.
+  /// Describes the first affected pair whose responses are clearly worse, or probably worse at the end of the trial.
   func regression(on nodes: String, isAtEnd: Bool) -> String? {
     let former = Dictionary(grouping: expected.filter { past[$0]?.answers != nil }, by: \.countingEnd)
     for (pair, tried) in own.mapValues(\.calls).sorted(by: { $0.key < $1.key }) where tried.answers.total > 0 {
       let answers = tried.answers
       let baselines = baselines(of: pair, beside: hasGrown(pair, by: \.total) ? former[pair.countingEnd] ?? [] : [])
-      // The steps were compared with the pair itself, which says nothing where it has taken over the calls of another.
+      // Each step used the pair's own baseline, which is meaningless if the pair has taken over another pair's calls.
       let isMoved = baselines.contains { $0.answers != others[pair]?.answers && $0.answers != past[pair]?.answers }
-      // What the other nodes have, too, or what the pair had before, is not the change's doing.
+      // Blame the change only if the pair is worse than every baseline: the other nodes and its own history.
       guard let first = baselines.first,
         let found = (isMoved ? Regression.allCases : tried.lasting).first(where: { kind in
           baselines.allSatisfy {
@@ -161,19 +161,19 @@ struct TrialComparison: Sendable {
     return nil
   }
 
-  /// Streams and sessions are few among the calls and last long, so one that is cut stands for many.
+  /// Describes calls aborted by a timeout. Streams and sessions are rare and long-lived, so even one is significant.
   func cutCalls(on nodes: String) -> String? {
     for (pair, tally) in own.mapValues(\.cuts).sorted(by: { $0.key < $1.key }) where tally.failures > 0 {
       var usual = past[pair]?.cuts ?? Tally()
       usual.add(others[pair]?.cuts ?? Tally())
-      guard usual.failures == 0 || tally.isClearlyWorse(than: usual, by: 0) else { continue }
+      guard usual.failures == 0 || tally.evidence(beside: usual) >= Tally.clearEvidence else { continue }
       return "\(pair.text): a timeout has cut \(tally.failures) of its responses or connections on \(nodes), "
         + "and \(usual.failures) without the change"
     }
     return nil
   }
 
-  /// The past is up to ten minutes long, so this errs towards no.
+  /// Whether the count is at least twice that of the history, which spans up to ten minutes, so this errs towards false.
   private func hasGrown(_ pair: TrialPair, by count: (AnswerCounts) -> UInt64) -> Bool {
     (own[pair].map { count($0.calls.answers) } ?? 0) / 2 >= max(1, past[pair]?.answers.map(count) ?? 0)
   }
@@ -225,7 +225,7 @@ extension Dictionary where Key == TrialPair {
 }
 
 extension TrialAnswer.Count {
-  /// Calls that reach no service or never work are nothing that a change could break.
+  /// False for calls that reach no service or never succeed, since a change cannot break them.
   var hasToBeTried: Bool {
     pair.called != TrialPair.nowhere && pair.called != .other
       && (answers.map { $0.successes > 0 } ?? (tally.requests > tally.failures))

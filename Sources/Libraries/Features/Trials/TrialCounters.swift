@@ -2,7 +2,7 @@ import Inspection
 import Primitives
 import Telemetry
 
-/// A node's counts by pair: sums of the last ten minutes, and during a trial each step.
+/// A node's counts per caller-service pair: totals for the last ten minutes, and per time step during a trial.
 ///
 /// Steps are counted from the moment at which the node learns of the trial, by its monotonic clock. So no step mixes requests from
 /// before and after the change, and wall clocks do not matter.
@@ -13,7 +13,7 @@ public struct TrialCounters: Sendable {
     /// A refused request is among `failures`, too; a refused connection only here.
     var refusals: UInt32 = 0
     var cuts: UInt32 = 0
-    var answers: AnswerCounts = .init()
+    var answers = AnswerCounts()
 
     var tally: Tally {
       let failed = UInt64(max(failures, refusals))
@@ -37,8 +37,8 @@ public struct TrialCounters: Sendable {
   private struct Recent: Sendable {
     var periods: InlineArray<5, Counts> = InlineArray(repeating: Counts())
     /// The last two steps outside trials; the later one has the number `step`.
-    var earlier: Counts = .init()
-    var later: Counts = .init()
+    var earlier = Counts()
+    var later = Counts()
     var step: UInt64 = 0
 
     mutating func advance(to current: UInt64) {
@@ -80,11 +80,11 @@ public struct TrialCounters: Sendable {
 
   private var recent: [TrialPair: Recent] = [:]
   private var period: UInt64 = 0
-  /// Stands still during a trial, so that one which follows at once knows the calls from before both.
+  /// Does not advance during a trial, so that a back-to-back trial still sees the calls from before the first.
   private var step: UInt64 = 0
   private var clockStep: UInt64 = 0
   private var attended: Attended?
-  /// Until then, a call may be cut by the timeout of a trial that it began in.
+  /// Until this time, a call that began during a trial may still be aborted by that trial's timeout.
   private var aftermathEnd: Instant = .zero
 
   public init() {}
@@ -110,7 +110,7 @@ public struct TrialCounters: Sendable {
     add(counts, to: pair, at: now)
   }
 
-  /// Takes the refusals that no status shows: a connection that a policy or STRICT has closed.
+  /// Counts refusals that have no HTTP status: connections closed by a policy or by STRICT mutual TLS.
   public mutating func count(_ refusals: RefusalCounts, at now: Instant) {
     for (call, refused) in refusals.calls where call.reason == .denied || call.reason == .mutualTLSRequired {
       let pair = TrialPair(.received, from: call.caller.isInMesh ? call.caller : .unknown, to: call.service)
@@ -123,7 +123,7 @@ public struct TrialCounters: Sendable {
     let hasRoom = max(recent.count, attended?.current.count ?? 0) < TrialLimits.pairsMax || recent[named] != nil
     let pair = hasRoom ? named : TrialPair(named.side, from: .other, to: .other)
     if nextStepEnd != nil { attended?.current[pair, default: Counts()].add(counts) }
-    // What a change on trial breaks must not excuse the next one.
+    // Keep failures on trial nodes out of the history, or they would excuse the failures of the next trial.
     var kept =
       attended?.isTrialNode != true ? counts : Counts(requests: counts.requests - min(counts.requests, counts.failures))
     if now < aftermathEnd { kept.cuts = 0 }

@@ -8,29 +8,29 @@ public struct TrialRuling: Hashable, Sendable {
   }
 
   public var decision: Decision
-  /// Without a capital and a full stop.
+  /// A clause with no initial capital and no full stop.
   public var reason: String
   let judgedSeconds: Int
   /// The trial is dropped because requests have failed.
   var blamesRequests: Bool = false
 }
 
-/// Judges one trial by the answers of the nodes. It stores nothing: the nodes keep all steps, so a successor asks for them and
-/// reaches the same sums.
+/// Evaluates a trial from the nodes' reports. It persists nothing: the nodes keep all steps, so after a failover the new
+/// evaluator reaches the same sums.
 public struct TrialJudge: Sendable {
-  /// A node of the baseline that began to count so much later, after a restart or a partition, has other steps.
+  /// A baseline node that began counting later than this, after a restart or partition, has misaligned steps.
   private static let latenessMilliseconds: UInt64 = 5_000
 
   public let trial: Trial
   private var comparison: TrialComparison?
   private var chain: TrialChain?
-  /// Of the nodes that have told theirs before the first step was judged. Earlier versions do so only as trial nodes.
+  /// The histories reported before the first step was evaluated. Earlier versions report one only as trial nodes.
   private var pasts: [NodeName: [TrialAnswer.Count]] = [:]
   private var judgedSteps: Int = 0
   /// For how long the earliest trial node has had the change.
   private var served: Duration = .zero
   private var heard: [NodeName: Instant]
-  /// Stands until the log has it, whatever comes later.
+  /// The reason to drop the trial. Later results do not clear it while it waits to be committed to the Raft log.
   private var harm: String?
   private var blamesRequests: Bool = false
 
@@ -41,7 +41,8 @@ public struct TrialJudge: Sendable {
 
   public var questions: [NodeName: TrialQuestion] {
     (trial.nodes + trial.baseline.keys).reduce(into: [:]) { questions, node in
-      questions[node] = TrialQuestion(trial: trial.number, from: judgedSteps, wantsPast: judgedSteps == 0 && pasts[node] == nil)
+      questions[node] = TrialQuestion(
+        number: trial.number, firstStep: judgedSteps, wantsPast: judgedSteps == 0 && pasts[node] == nil)
     }
   }
 
@@ -57,11 +58,7 @@ public struct TrialJudge: Sendable {
       if harm == nil { harm = loss(of: node, answers[node], isGone: gone.contains(node), at: now) }
     }
     let obstacle = harm == nil ? take(answers, gone: gone) : nil
-    if let harm {
-      var dropped = ruling(.drop, harm)
-      dropped.blamesRequests = blamesRequests
-      return dropped
-    }
+    if let harm { return ruling(.drop, harm, blamesRequests: blamesRequests) }
     if let obstacle { return ruling(.wait, obstacle) }
     guard let comparison, judgedSteps > 0 else { return ruling(.wait, "no step is analyzed yet") }
     let others = comparison.baseline.requests > 0 ? ", \(comparison.baseline.failedText) on the other nodes" : ""
@@ -69,7 +66,7 @@ public struct TrialJudge: Sendable {
       "\(comparison.candidate.failedText) requests failed or were refused on \(names)\(others)"
       + comparison.latency(on: names, withDifferences: judgedSteps == trial.steps)
     guard judgedSteps == trial.steps else {
-      return ruling(.wait, comparison.failures(on: names, doubted: Judge.stepDoubtMax).map { "inconclusive: \($0)" } ?? counts)
+      return ruling(.wait, comparison.failures(on: names, doubted: Tally.weakEvidence).map { "inconclusive: \($0)" } ?? counts)
     }
     if let loss = forecast ?? comparison.cutCalls(on: names) {
       return ruling(.drop, "\(loss); if that is intended, apply the change without --trial; \(counts)")
@@ -93,10 +90,10 @@ public struct TrialJudge: Sendable {
     return ruling(.promote, "\(counts)\(gaps.joined()); bodies were not compared")
   }
 
-  /// The ruling in place of a promotion if `top` has an error that came with the change. It waits as long as its nodes can.
+  /// Overrides a promotion if `top` shows an error that began with the change. It waits as long as the trial nodes can.
   ///
   /// - Parameter began: of the trial, in milliseconds since 1970.
-  public func objection(among errors: [StandingError], since began: UInt64) -> TrialRuling? {
+  public func objection(among errors: [ActiveError], since began: UInt64) -> TrialRuling? {
     let services = chain?.changedServices ?? []
     guard let error = errors.first(where: { $0.follows(began, at: services) }) else { return nil }
     return served < .seconds(trial.seconds) + TrialLimits.hold
@@ -111,8 +108,9 @@ public struct TrialJudge: Sendable {
 
   private var names: String { trial.nodes.map(\.string).joined(separator: ", ") }
 
-  private func ruling(_ decision: TrialRuling.Decision, _ reason: String) -> TrialRuling {
-    TrialRuling(decision: decision, reason: reason, judgedSeconds: judgedSteps * TrialLimits.stepSeconds)
+  private func ruling(_ decision: TrialRuling.Decision, _ reason: String, blamesRequests: Bool = false) -> TrialRuling {
+    TrialRuling(
+      decision: decision, reason: reason, judgedSeconds: judgedSteps * TrialLimits.stepSeconds, blamesRequests: blamesRequests)
   }
 
   private func loss(of node: NodeName, _ answer: TrialAnswer?, isGone: Bool, at now: Instant) -> String? {
@@ -129,7 +127,7 @@ public struct TrialJudge: Sendable {
     return "the trial node \(node) \(answer == nil ? "does not answer" : "does not get to serve the change")"
   }
 
-  /// A request is counted when it ends, which one that hangs may not do in time. Long polls are there before the trial, too.
+  /// Detects hung requests, which may end too late to be counted. The pre-trial level allows for long polls.
   private func hanging(_ own: [TrialAnswer]) -> String? {
     let series = own.compactMap(\.unanswered).map { $0.prefix(judgedSteps + 1).map(Double.init) }
     let before = series.compactMap(\.first).reduce(0, +)
@@ -142,7 +140,7 @@ public struct TrialJudge: Sendable {
       "\(Int(during)) requests on \(names) have had no response for 10 s, beside \(comparison?.candidate.requests ?? 0) that have ended"
   }
 
-  /// Judges the steps that all have closed. Returns what keeps it from that.
+  /// Evaluates the steps that all nodes have completed. Returns the reason if it has to wait.
   private mutating func take(_ answers: [NodeName: TrialAnswer], gone: Set<NodeName>) -> String? {
     if judgedSteps == 0 { pasts.merge(answers.compactMapValues(\.past)) { known, _ in known } }
     if let node = trial.nodes.first(where: { answers[$0]?.ageMilliseconds == nil }) { return "waiting for \(node)" }
@@ -173,7 +171,7 @@ public struct TrialJudge: Sendable {
       if chain == nil { chain = TrialChain(scope: trial.scope, past: pasts.values.flatMap { $0 }) }
       chain?.observe(tried + withPast.flatMap { $0.steps[step] })
       judgedSteps += 1
-      if let failures = comparison?.failures(on: names, doubted: Judge.takeBackDoubt) {
+      if let failures = comparison?.failures(on: names, doubted: Tally.clearEvidence) {
         harm = failures
         blamesRequests = true
       }

@@ -1,42 +1,42 @@
 /// Bounds and times of a trial of the configuration.
 public enum TrialLimits {
   public static let stepSeconds: Int = 10
-  /// The judge needs four bad steps, so a shorter trial would pass everything. Nodes keep each step in memory until the end.
+  /// The allowed duration. A trial needs four bad time steps to fail, and nodes keep all steps in memory until it ends.
   public static let seconds: ClosedRange<Int> = 40...1_800
-  /// After its duration, a trial node serves the change so long for the verdict to come: an election and a successor's questions fit.
+  /// How long a node serves the change after the trial, awaiting the verdict: enough for an election and new queries.
   public static let grace: Duration = .seconds(30)
-  /// A promotion may wait for so much of `grace`. The rest is for the verdict to reach the trial nodes.
+  /// How much of `grace` a promotion may be delayed by. The rest lets the verdict reach the trial nodes.
   static let hold: Duration = grace - .seconds(stepSeconds)
-  /// A trial node that gives the judge no answer for so long counts as lost. Membership mostly says so sooner.
+  /// A trial node that does not respond for this long counts as lost. SWIM usually detects that sooner.
   static let silence: Duration = .seconds(15)
   /// With fewer requests on the trial nodes, a change is not judged.
   static let requestsMin: UInt64 = 20
-  /// A pair with so many requests in a step before the trial is not silent for `stepsMin` by chance.
+  /// A pair with this many requests per step before the trial does not go idle for `stepsMin` steps by chance.
   static let busyRequestsMin: UInt64 = 10
-  /// Every rule looks at so many steps, as the judge of failures does, so that no burst drops a change.
+  /// Every check, like the one for failures, covers this many steps, so that a short burst cannot reject a change.
   static let stepsMin: Int = 4
-  /// Pairs without a trial node that a trial remembers, and that a sentence names.
+  /// The limits on pairs that no trial node covers: how many a trial stores, and how many a message names.
   static let uncoveredMax: Int = 100
   static let namedPairsMax: Int = 5
-  /// Fewer failures before the trial excuse nothing in a pair that the change concerns.
+  /// An affected pair needs this many failures before the trial for them to be treated as pre-existing.
   static let excusingFailuresMin: UInt64 = 3
-  /// The judge asks each trial node and each node of the baseline every second.
+  /// Limited because the evaluator polls every trial node and baseline node each second.
   public static let nodesMax: Int = 100
   static let baselineNodesMax: Int = 32
   /// Bytes of the changed objects. They share one record with the rest of the trial, and a record has at most 1 MiB.
   public static let objectBytesMax: Int = 512 << 10
   public static let objectsMax: Int = 200
-  /// A scope with more patterns takes in all calls of their sides.
+  /// A scope with more patterns than this is widened to all calls on the patterns' sides (sent, gateway or received).
   static let patternsMax: Int = 200
   /// Pairs of caller and service that a node tells apart; later ones count as one. A busy node has a few hundred.
   static let pairsMax: Int = 2_048
-  /// Pairs of all nodes that the judge keeps sums for.
+  /// The most caller-service pairs, across all nodes, for which the evaluator keeps totals.
   static let judgedPairsMax: Int = 4 * pairsMax
-  /// Steps in one answer, which then stays below the 4 MiB of a remote call.
+  /// The most time steps in one response, to keep it below the 4 MiB limit of a remote call.
   static let stepsPerAnswerMax: Int = 3
-  /// Ended trials that the log remembers.
+  /// The most finished trials kept in the Raft log.
   static let rememberedMax: Int = 20
-  /// Objects that a trial's status names, and bytes of each of its texts.
+  /// The most objects listed in a trial's status, and the size limit for each of its texts.
   static let namedObjectsMax: Int = 20
   static let textBytesMax: Int = 2_048
 }

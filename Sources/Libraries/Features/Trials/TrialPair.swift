@@ -15,7 +15,7 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
   }
 
   /// In place of the service, for requests that ended before a route led to one.
-  public static let nowhere: Party = .init(name: "")
+  public static let nowhere = Party(name: "")
 
   public let side: Side
   public let caller: Party
@@ -35,7 +35,7 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
     called == Self.nowhere ? "\(caller.id) before any destination" : "\(caller.id) → \(called.id)"
   }
 
-  /// Nil for none. Both ends of a call have the same name.
+  /// Formats the pairs for a message; nil if there are none. A call counted at both ends is listed once.
   static func list(_ pairs: [TrialPair], besides further: Int) -> String? {
     let names = Set(pairs.map(\.text)).sorted()
     let more = max(0, names.count - TrialLimits.namedPairsMax) + further
@@ -43,7 +43,7 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
     return names.prefix(TrialLimits.namedPairsMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
   }
 
-  /// A client may choose the host that it calls.
+  /// The names may be too long to store, since a client can choose the host that it calls.
   var fitsRecord: Bool { [caller, called].allSatisfy { $0.id.utf8.count <= TrialScope.textBytesMax } }
 
   func encode(to writer: inout ByteWriter) {
@@ -52,7 +52,7 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
-    guard let side = Side(rawValue: try reader.uint8()) else { throw .malformed }
+    let side: Side = try reader.choice()
     var texts: [String] = []
     for _ in 0..<4 { texts.append(try reader.string(max: TrialScope.textBytesMax)) }
     self.init(side, from: Party(namespace: texts[0], name: texts[1]), to: Party(namespace: texts[2], name: texts[3]))
@@ -79,13 +79,13 @@ public struct TrialScope: Hashable, Sendable {
 
     func matches(_ pair: TrialPair) -> Bool {
       guard side == pair.side, callerNamespace.isEmpty || callerNamespace == pair.caller.namespace else { return false }
-      // A route that answers by itself, or no longer matches, leads to no service.
+      // Also match requests that reach no service, since the route may respond directly or no longer match.
       return pair.called == TrialPair.nowhere
         || (namespace.isEmpty || namespace == pair.called.namespace) && (name.isEmpty || name == pair.called.name)
     }
   }
 
-  /// Of a DNS name.
+  /// The maximum length of a DNS name.
   fileprivate static let textBytesMax: Int = 253
 
   let patterns: [Pattern]
@@ -111,12 +111,11 @@ public struct TrialScope: Hashable, Sendable {
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
-    var patterns: [Pattern] = []
-    for _ in 0..<(try reader.count(max: TrialLimits.patternsMax)) {
-      guard let side = TrialPair.Side(rawValue: try reader.uint8()) else { throw .malformed }
+    let patterns: [Pattern] = try reader.list(max: TrialLimits.patternsMax) { reader throws(ByteError) in
+      let side: TrialPair.Side = try reader.choice()
       var texts: [String] = []
       for _ in 0..<3 { texts.append(try reader.string(max: Self.textBytesMax)) }
-      patterns.append(Pattern(side, from: texts[0], to: texts[1], texts[2]))
+      return Pattern(side, from: texts[0], to: texts[1], texts[2])
     }
     self.init(patterns)
   }

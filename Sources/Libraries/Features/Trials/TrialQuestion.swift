@@ -1,7 +1,7 @@
 import Inspection
 import Telemetry
 
-/// A question to a node, before a trial or about one.
+/// A query sent to a node, either to plan a trial or to poll a running one.
 public struct TrialQuestion: Hashable, Sendable, Codable {
   /// Before a trial: asks for the recent requests in this scope.
   var scope: [TrialScope.Pattern]?
@@ -10,25 +10,21 @@ public struct TrialQuestion: Hashable, Sendable, Codable {
   var firstStep: Int = 0
   var wantsPast: Bool = false
 
-  public init(about scope: TrialScope) { self.scope = scope.patterns }
-
   public var isBeforeTrial: Bool { scope != nil }
+}
 
-  init(trial: UInt64, from step: Int, wantsPast: Bool) {
-    number = trial
-    firstStep = step
-    self.wantsPast = wantsPast
-  }
+extension TrialQuestion {
+  public init(about scope: TrialScope) { self.init(scope: scope.patterns) }
 }
 
 public struct TrialAnswer: Hashable, Sendable, Codable {
   struct Count: Hashable, Sendable, Codable {
     let pair: TrialPair
     let tally: Tally
-    /// Only in `past`: the last 10 to 20 s, and the requests of the busier step among them.
+    /// Set only in `past`: the counts for the last 10 to 20 s, and the request count of the busier time step in them.
     var latest: Tally?
     var pace: UInt32?
-    /// Among `latest`. Nil from nodes of earlier versions.
+    /// The successes among `latest`. Nil from nodes of earlier versions.
     var latestSuccesses: UInt64?
     /// Nil from nodes before 0.3.0.
     var answers: AnswerCounts?
@@ -47,12 +43,12 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
   var allRequests: UInt64 = 0
   /// The pairs of the scope whose calls have worked recently. Nil from nodes before 0.3.0.
   var pairs: [Count]?
-  /// Since the node began to count for the trial; nil where it has not.
+  /// The time since the node began counting for the trial; nil if it has not begun.
   var ageMilliseconds: UInt64?
   var steps: [[Count]] = []
   /// Before the trial and at the end of each step, the requests that had been without a response for 10 to 20 s.
   var unanswered: [UInt32]?
-  /// After the last step, the pairs with a stream or connection from before the trial that a new timeout concerns.
+  /// Set after the last step: the pairs affected by a new timeout that have a stream or connection predating the trial.
   var outlasting: [TrialPair]?
   /// The last ten minutes before the trial.
   var past: [Count]?

@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-/// The trials in one state of the log, and the entries that begin, follow and end one.
+/// Reads the trials from the Raft state, and builds the log entries that start, update and end one.
 ///
 /// Each entry names the version of the running trial's record, so the log takes one end of a trial and refuses all others.
 public struct TrialRecords: Sendable {
@@ -44,7 +44,7 @@ public struct TrialRecords: Sendable {
     return change
   }
 
-  /// The entry that carries a ruling out; nil where it would tell nothing new. A promotion has to write the trial's objects with it.
+  /// The Raft entry for a verdict; nil if nothing would change. A promotion must write the trial's objects with it.
   public func entry(for ruling: TrialRuling, of trial: Trial, at milliseconds: UInt64) -> AuxiliaryChange? {
     guard var status = runningStatus, status.number == trial.number else { return nil }
     let before = status
@@ -60,7 +60,7 @@ public struct TrialRecords: Sendable {
       holdObjects(of: trial, &change)
       return change
     case .wait:
-      // A successor is behind until it has asked for all steps.
+      // After a failover, the new evaluator lags behind the stored status until it has fetched all steps.
       guard status != before, ruling.judgedSeconds >= before.judgedSeconds else { return nil }
       var change = write(status)
       change.preconditions[Self.statusKey(status.number)] = before.version

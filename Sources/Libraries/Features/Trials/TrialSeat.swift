@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-/// Decides whether one process serves the change on trial. It needs no leader to go back to the configuration.
+/// Decides whether this process serves the trial's change. It can revert to the stored configuration without a leader.
 public struct TrialSeat: Sendable {
   private let node: NodeName
   private let life: UInt64

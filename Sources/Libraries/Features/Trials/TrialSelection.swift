@@ -10,7 +10,7 @@ public struct TrialSelection: Sendable {
 
   let lives: [NodeName: UInt64]
   let baseline: [NodeName: UInt64]
-  /// The pairs of the scope that no trial node has had.
+  /// The affected caller-service pairs that no trial node has seen.
   private(set) var uncovered: [TrialPair] = []
 
   package init(lives: [NodeName: UInt64], baseline: [NodeName: UInt64]) {
@@ -48,7 +48,7 @@ public struct TrialSelection: Sendable {
       uniqueKeysWithValues: others.prefix(TrialLimits.baselineNodesMax).map { ($0.key, $0.value.concerned) })
   }
 
-  /// Nodes for all pairs, and at least a tenth for each side that has traffic.
+  /// Chooses nodes that cover all pairs, and for each side at least a tenth of the nodes with traffic.
   private static func choose(among answers: [NodeName: TrialAnswer], _ control: ControlState) -> Set<NodeName> {
     var chosen = cover(answers, preferring: ranked(answers.mapValues(\.concerned), control))
     for side in TrialPair.Side.allCases {
@@ -59,13 +59,13 @@ public struct TrialSelection: Sendable {
     return chosen
   }
 
-  /// Takes the node with the most pairs that are still open, again and again.
+  /// Greedy set cover: repeatedly picks the node with the most uncovered pairs.
   private static func cover(_ answers: [NodeName: TrialAnswer], preferring nodes: [NodeName]) -> Set<NodeName> {
     var most: [TrialPair: UInt64] = [:]
     for count in answers.values.flatMap({ $0.pairs ?? [] }) {
       most[count.pair] = max(most[count.pair] ?? 0, count.tally.requests)
     }
-    // A node that seldom sees a pair would not try it.
+    // A node covers a pair only if it sees that pair often enough to exercise it during the trial.
     var open = nodes.map { node in
       Set((answers[node]?.pairs ?? []).filter { $0.tally.requests >= (most[$0.pair] ?? 0) / 4 }.map(\.pair))
     }
@@ -79,8 +79,8 @@ public struct TrialSelection: Sendable {
     return chosen
   }
 
-  /// Those with requests. A quiet node gives no evidence and the busiest does the most harm. A worker node could vouch for any
-  /// change, and the cluster should not lose a role or a voter to one.
+  /// Ranks the nodes that have requests. A quiet node gives no evidence and the busiest does the most harm. A worker node could
+  /// vouch for any change, and a bad change should not cost a role holder or a voter.
   private static func ranked(_ all: [NodeName: UInt64], _ control: ControlState) -> [NodeName] {
     let requests = all.filter { $0.value > 0 }
     guard !requests.isEmpty else { return [] }

@@ -1,14 +1,14 @@
 import Inspection
 import Primitives
 
-/// Finds calls that vanish on the trial nodes. A refused connection or a failed TLS handshake is no request, so it fails none.
+/// Detects calls that cease on the trial nodes, since refused connections and TLS errors cause no failed requests.
 struct TrialSilence: Sendable {
   /// Requests in a step just before the trial.
   private let usual: [TrialPair: UInt64]
   /// The busy pairs that the change concerns.
   private let watched: [TrialPair]
   private var steps: [PairCalls.ByPair] = []
-  /// For each watched pair that the other nodes have had, whether their last step has it.
+  /// For each watched pair seen on the other nodes, whether it was still active there in the last step.
   private var goesOn: [TrialPair: Bool] = [:]
 
   init(scope: TrialScope, past: [TrialAnswer.Count]) {
@@ -25,7 +25,7 @@ struct TrialSilence: Sendable {
     }
   }
 
-  /// A pair that has fallen silent, unless it has ended on the other nodes, too, or its calls have become another pair.
+  /// Describes a pair whose traffic has stopped, unless it stopped on the other nodes too or moved to another pair.
   func sentence(on nodes: String) -> String? {
     guard steps.count == TrialLimits.stepsMin,
       let pair = watched.first(where: { pace(of: $0) == 0 && goesOn[$0] != false && !hasMoved($0) })
@@ -45,7 +45,7 @@ struct TrialSilence: Sendable {
     steps.reduce(0.0) { $0 + Double($1[pair]?.tally.requests ?? 0) } / Double(max(1, steps.count))
   }
 
-  /// A quarter is enough, since `usual` errs on the high side.
+  /// Whether the pair's calls have moved to another pair. A quarter suffices, since `usual` is an overestimate.
   func hasMoved(_ pair: TrialPair) -> Bool {
     guard usual[pair] ?? 0 >= TrialLimits.busyRequestsMin else { return false }
     let siblings = Set(steps.flatMap { $0.keys }).filter { $0.isSibling(of: pair) }.sorted()
@@ -56,12 +56,12 @@ struct TrialSilence: Sendable {
 }
 
 extension TrialPair {
-  /// Whether a change can turn the calls of one into those of the other: the end that counts them is the same.
+  /// Whether a change could move calls between the two pairs, which requires that the same end counts them.
   fileprivate func isSibling(of other: TrialPair) -> Bool {
     self != other && countingEnd == other.countingEnd
   }
 
-  /// The pair without the party that a change can replace.
+  /// The pair reduced to the end that counts the calls, since a change can replace the other end.
   var countingEnd: TrialPair {
     side == .received ? TrialPair(side, from: Self.nowhere, to: called) : TrialPair(side, from: caller, to: Self.nowhere)
   }

@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-/// What people are told of a trial, while it runs and afterwards. Every node reads it from its log.
+/// The user-visible status of a running or finished trial. Every node reads it from its Raft log.
 public struct TrialStatus: Hashable, Sendable {
   public enum Phase: UInt8, CaseIterable, Sendable {
     case running, promoted, dropped, aborted
@@ -10,7 +10,7 @@ public struct TrialStatus: Hashable, Sendable {
   public let number: UInt64
   public let author: String
   public let nodes: [String]
-  /// The first of `objectCount`.
+  /// The first few of the trial's `objectCount` objects.
   public let objects: [String]
   public let objectCount: Int
   public let seconds: Int
@@ -19,13 +19,13 @@ public struct TrialStatus: Hashable, Sendable {
   public internal(set) var ended: UInt64 = 0
   public internal(set) var phase: Phase = .running
   public internal(set) var judgedSeconds: Int = 0
-  /// The judge's latest sentence.
+  /// The explanation from the latest evaluation.
   public internal(set) var reason: String = "no step is analyzed yet"
   /// It was dropped because requests have failed.
   public internal(set) var blamesRequests: Bool = false
-  /// The entry that wrote it last: for a promoted trial, its revision.
+  /// The index of the Raft entry that last wrote this status. For a promoted trial, this is its revision.
   public private(set) var version: LogIndex = .zero
-  /// How all trials before it have ended, by phase.
+  /// The number of earlier trials that ended in each phase.
   private let earlier: [UInt64]
 
   init(_ trial: Trial, by author: String, at milliseconds: UInt64, after previous: TrialStatus?) {
@@ -68,7 +68,7 @@ extension TrialStatus {
     return writer.bytes
   }
 
-  /// A sentence quotes the names of clients and the values of objects.
+  /// Truncates a message, which can be long because it quotes client names and object values.
   static func cut(_ text: String) -> String {
     guard text.utf8.count > TrialLimits.textBytesMax else { return text }
     return String(String.UnicodeScalarView(text.unicodeScalars.prefix(TrialLimits.textBytesMax / 4)))
@@ -87,8 +87,7 @@ extension TrialStatus {
     objectCount = try reader.count(max: TrialLimits.objectsMax)
     seconds = try reader.count(max: TrialLimits.seconds.upperBound)
     judgedSeconds = try reader.count(max: seconds)
-    guard let phase = Phase(rawValue: try reader.uint8()) else { throw .malformed }
-    self.phase = phase
+    phase = try reader.choice()
     nodes = try Self.texts(from: &reader, max: TrialLimits.nodesMax)
     objects = try Self.texts(from: &reader, max: TrialLimits.namedObjectsMax)
     author = try reader.string(max: TrialLimits.textBytesMax)
@@ -97,8 +96,6 @@ extension TrialStatus {
   }
 
   private static func texts(from reader: inout ByteReader, max: Int) throws(ByteError) -> [String] {
-    var texts: [String] = []
-    for _ in 0..<(try reader.count(max: max)) { texts.append(try reader.string(max: TrialLimits.textBytesMax)) }
-    return texts
+    try reader.list(max: max) { reader throws(ByteError) in try reader.string(max: TrialLimits.textBytesMax) }
   }
 }

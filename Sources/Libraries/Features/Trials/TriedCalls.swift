@@ -2,8 +2,8 @@ import Inspection
 
 /// The calls of one pair during a trial. It knows in which of the last steps they were worse, so that no burst drops a change.
 struct TriedCalls: Sendable {
-  private(set) var answers: AnswerCounts = .init()
-  /// Of the last steps with calls.
+  private(set) var answers = AnswerCounts()
+  /// The regressions found in each of the last steps that had calls.
   private var worse: [[Regression]] = []
 
   mutating func add(step: AnswerCounts, beside usual: AnswerCounts) {
@@ -12,6 +12,6 @@ struct TriedCalls: Sendable {
     worse = worse.suffix(TrialLimits.stepsMin - 1) + [Regression.allCases.filter { $0.isLarge(step, beside: usual) }]
   }
 
-  /// The ways in which most of the last steps were worse.
+  /// The kinds of regression found in most of the last steps.
   var lasting: [Regression] { Regression.allCases.filter { kind in 2 * worse.count { $0.contains(kind) } > worse.count } }
 }

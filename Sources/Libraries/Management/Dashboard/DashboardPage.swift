@@ -1,6 +1,6 @@
 import CDashboard
 
-/// The files of the dashboard's page, held by the program: the page fetches nothing from elsewhere.
+/// The dashboard's static files, embedded in the binary. The page loads nothing from other servers.
 public enum DashboardPage {
   public struct File: Sendable {
     public let name: String

@@ -1,6 +1,6 @@
 import Primitives
 
-/// The files and variables that lead an xDS client to its node.
+/// The bootstrap files and environment variables that point an xDS client at its node.
 public struct Bootstrap {
   /// Envoy's cluster for the node's socket.
   static let serverCluster = "xds-grpc"
@@ -27,12 +27,12 @@ public struct Bootstrap {
       "certificate_file": .string("\(directory)/\(WorkloadCredentials.chainFile)"),
       "private_key_file": .string("\(directory)/\(WorkloadCredentials.keyFile)"),
       "ca_certificate_file": .string("\(directory)/\(WorkloadCredentials.authoritiesFile)"),
-      // Each node that joins brings an authority.
+      // Refresh often, since each node that joins adds a CA.
       "refresh_interval": .string("2s"),
     ])
     let server: JSONValue = .object([
       "server_uri": .string("unix://\(socket)"), "channel_creds": .array([.object(["type": .string("insecure")])]),
-      // A node that has restarted does not know the clusters of routes that it is about to replace.
+      // Ignore deletions: a restarted node does not know the clusters that the client's old routes still use.
       "server_features": .array([.string("xds_v3"), .string("ignore_resource_deletion")]),
     ])
     let provider: JSONValue = .object(["plugin_name": .string("file_watcher"), "config": files])
@@ -75,7 +75,7 @@ public struct Bootstrap {
     V3.Cluster(Self.serverCluster, at: V3.Address { $0.pipe.path = socket }, speaking: .http2)
   }
 
-  /// Envoy would wait up to 30 s between attempts.
+  /// Shortens the reconnect backoff, since Envoy would wait up to 30 s between attempts.
   private static var discoveryService: V3.GrpcService {
     V3.GrpcService {
       $0.envoyGrpc.clusterName = serverCluster

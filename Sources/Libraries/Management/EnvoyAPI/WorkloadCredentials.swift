@@ -2,7 +2,7 @@ import Cluster
 import Networking
 import Primitives
 
-/// A workload's certificate chain, its key and the authorities of its trust domain, as PEM.
+/// A workload's certificate chain, its key and the CA certificates of its trust domain, as PEM.
 public struct WorkloadCredentials: Codable, Sendable, Hashable {
   let chain: String
   let key: String
@@ -23,6 +23,6 @@ public struct WorkloadCredentials: Codable, Sendable, Hashable {
     key = "-----BEGIN PRIVATE KEY-----\n\(lines.joined(separator: "\n"))\n-----END PRIVATE KEY-----\n"
   }
 
-  /// By the names that gRPC's bootstrap file has.
+  /// The PEM contents, keyed by the file names in gRPC's bootstrap file.
   public var files: [String: String] { [Self.chainFile: chain, Self.keyFile: key, Self.authoritiesFile: authorities] }
 }

@@ -1,25 +1,25 @@
 /// Bounds of the xDS server.
 enum XDSLimits {
-  /// gRPC opens a connection for each target, so that 1,000 workloads have several thousands. One user of the host gets half.
+  /// gRPC opens a connection per target, so 1,000 workloads need several thousand. One local user may take half.
   static let connectionsMax = 8_192
   static let connectionsPerUserMax = 4_096
-  /// Discovery streams of one workload: each keeps a list of the resources that it has.
+  /// The most xDS streams per workload. Each keeps a list of the resources sent on it.
   static let streamsPerWorkloadMax = 2_048
-  /// gRPC's own default. Envoy describes itself in 61 KB, and 10,000 resource names have 700 KB.
+  /// gRPC's default limit. Envoy's node description takes 61 KB, and 10,000 resource names take 700 KB.
   static let requestBytesMax = 4 << 20
-  /// Bytes that wait for a client which does not read: the clusters and routes of 10,000 services have 20 MB.
+  /// The most bytes buffered for a slow client. The clusters and routes of 10,000 services take 20 MB.
   static let outputBytesMax = 64 << 20
-  /// Names that a stream subscribes to, of one type: five for each of 10,000 services.
+  /// The most resource names per type that a stream may subscribe to: five for each of 10,000 services.
   static let namesMax = 50_000
-  /// A host name has 253 bytes, a subset 63.
+  /// The longest resource name. It may contain a host name (253 bytes) and a subset name (63).
   static let nameBytesMax = 1_024
   /// Fields of one message: a delta request lists each name twice.
   static let fieldsMax = 3 * namesMax
   /// Characters that are kept of a client's id, and of its reason for a rejection.
   static let textMax = 1_000
-  /// Instructions of a regular expression in Envoy, whose default of 100 rejects ordinary ones (Istio's value).
+  /// The RE2 program size limit for Envoy, as in Istio. Envoy's default of 100 rejects ordinary expressions.
   static let regexProgramMax = 32_768
-  /// Client connections of an Envoy, which warns without a limit: the usual hard limit of open files.
+  /// Envoy's downstream connection limit, without which it warns. The value is the usual hard limit of open files.
   static let envoyConnectionsMax = 1 << 20
   /// Bytes of a direct response in Envoy, whose default is 4 KiB (Istio's value).
   static let directResponseBytesMax = 1 << 20

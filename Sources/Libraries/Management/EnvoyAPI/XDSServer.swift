@@ -45,7 +45,7 @@ public actor XDSServer {
     self.nodeAddress = nodeAddress
   }
 
-  /// After a restart, clients know more than their node until its workloads have registered again and it has heard from the others.
+  /// Delays pushes after a restart, since the node's state is incomplete until its workloads re-register and its peers report.
   public static let restartDelay: Duration = .seconds(2)
 
   public static var socketOptions: LocalGRPCServer.Options {
@@ -118,7 +118,7 @@ public actor XDSServer {
     }
   }
 
-  /// Ends the call of a process that has none of its workload's users.
+  /// Rejects the call if the process does not run as one of its workload's users.
   private nonisolated func refuses(_ call: GRPCExchange, of owner: Registrar) -> Bool {
     guard let denial = owner.denial(of: call.peer, asking: "xDS") else { return false }
     snapshots.denied(denial)
@@ -141,14 +141,15 @@ public actor XDSServer {
     await remove(id)
   }
 
-  /// Root and the node's user may ask for the status of clients. Nobody else outside a workload gets anything.
+  /// Handles a caller outside any workload. Only root and the node's user get anything: the status of xDS clients.
   private nonisolated func answerOutsider(_ call: GRPCExchange) async {
     guard call.method == Method.stateOfTheWorld, call.peer.user == 0 || call.peer.user == geteuid(),
       let message = await call.receive(),
       (try? DiscoveryRequest(parsing: message, isDelta: false))?.typeURL == XDSClientStatus.syncTypeURL
     else {
       snapshots.denied(
-        DeniedAct(.user(uid: call.peer.user), mayNot: "use xDS", needs: "a process of a workload", process: call.peer.process))
+        DeniedAction(
+          .user(uid: call.peer.user), mayNot: "use xDS", needs: "a process of a workload", process: call.peer.process))
       return call.end(
         .permissionDenied,
         "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run --xds")

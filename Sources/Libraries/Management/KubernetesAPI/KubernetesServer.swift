@@ -6,7 +6,7 @@ import Networking
 import Primitives
 import Transport
 
-/// The way back to a client: one response, or a stream.
+/// Sends a single response, or a stream, to a client.
 public protocol ResponseChannel: Sendable {
   func respond(_ response: HTTPResponse)
   /// - Parameter onClose: called when the client is gone or the stream has ended.
@@ -24,14 +24,14 @@ public struct KubernetesServer: Sendable {
     let cluster: ClusterRuntime
     let configuration: ConfigurationClient
     let snapshots: SnapshotPublisher
-    let movingAddresses: MovingAddresses
+    let movingAddresses: GatewayVIPs
     let domain: String
     let clock: WallClock
     let audit: Audit
 
     public init(
       cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher,
-      movingAddresses: MovingAddresses,
+      movingAddresses: GatewayVIPs,
       domain: String, clock: WallClock, audit: @escaping Audit
     ) {
       self.cluster = cluster
@@ -72,7 +72,7 @@ public struct KubernetesServer: Sendable {
         throw StatusError(
           .forbidden, "impersonation is not supported; use a kubeconfig from: mesh-node cluster kubeconfig --role ROLE")
       }
-      // It may have been made at another node a moment ago.
+      // The kubeconfig may have been created on another node a moment ago.
       if case .recorded(let id) = credential, node.cluster.view.control.rights.kubeconfig(id) == nil {
         try await node.catchUp()
       }
@@ -218,7 +218,7 @@ extension HTTPResponse {
     self.init(status: status, headers: [HTTPField("content-type", "application/json")], body: json)
   }
 
-  /// With `Warning` headers, which kubectl and Helm print. Their texts quote users' values.
+  /// Returns the response with `Warning` headers, which kubectl and Helm print. The texts may quote user input.
   fileprivate func warning(_ texts: [String]) -> HTTPResponse {
     var response = self
     for text in texts.prefix(KubernetesLimits.warningsMax) {

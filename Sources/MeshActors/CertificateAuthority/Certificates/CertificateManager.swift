@@ -4,12 +4,12 @@ import Networking
 import Primitives
 import Transport
 
-/// Keeps this node's certificates and trust bundle: asks its `CertificateSource` for what is missing,
-/// renews at half life, and hands changes on. Existing connections keep what they began with.
+/// Keeps this node's certificates and trust bundle: gets missing ones from `CertificateSource`, renews them at half their
+/// lifetime, and publishes changes. Existing connections keep their certificates.
 public actor CertificateManager {
   private let cluster: ClusterRuntime
   private let source: CertificateSource
-  private let authority: NodeAuthority
+  private let authority: NodeCA
   private let directory: String
   private let clock: WallClock
   private let changed: @Sendable (Holdings) async -> Void
@@ -28,27 +28,27 @@ public actor CertificateManager {
   private var selfSigned: Set<AccountKey> = []
   private var trust: TrustBundle
   private var schedule: RenewalSchedule
-  private var troubles = Troubles()
-  private let news: Wakeup = .init()
-  /// The authority that an operator has brought.
+  private var troubles = ErrorDeduplicator()
+  private let news = Wakeup()
+  /// The operator-supplied CA.
   private var secret = AuthoritySecret()
-  /// The roots of the operator's former authorities. They are kept until no certificate needs them.
+  /// The roots of the operator's former CAs, kept until no certificate needs them.
   private var formerRoots: [Certificate]
-  /// The operator's authority that the workers have been told to trust; 0: none.
+  /// Identifies the operator's CA that the proxy threads have been told to trust; 0 for none.
   private var trustedOperator: UInt64 = 0
-  /// This node's authority with a later end, until the log has taken it in.
+  /// This node's renewed CA certificate, until it is committed to the Raft log.
   private var renewedAuthority: Certificate?
-  /// The version of the bundle in which this node's authority was last looked for.
+  /// The version of the trust bundle that was last checked for this node's CA.
   private var authorityJudgedUnder: UInt64?
 
-  /// Why the last attempts to get certificates failed, for `status`; nil when none did or it has only just begun.
+  /// Why obtaining certificates keeps failing, for `status`; nil if it works or has only just begun to fail.
   public var trouble: String? { troubles.lasting }
 
-  /// When the first certificate of a workload ends, while nobody can renew it; in seconds since 1970.
+  /// The earliest expiry of a workload certificate while renewal is impossible, in seconds since 1970.
   public var endOfTraffic: Int64? { source.isDry ? workloads.values.compactMap { $0.leaf?.notAfter }.min() : nil }
 
   public init(
-    cluster: ClusterRuntime, system: SocketActorSystem, authority: NodeAuthority, directory: String, node: NodeIdentity,
+    cluster: ClusterRuntime, system: SocketActorSystem, authority: NodeCA, directory: String, node: NodeIdentity,
     trust: TrustBundle, operatorRoots: [Certificate], lifetimes: IssuedLifetimes, clock: WallClock, seed: UInt64,
     changed: @escaping @Sendable (Holdings) async -> Void,
     report: @escaping @Sendable (String) -> Void
@@ -88,21 +88,21 @@ public actor CertificateManager {
       await removeReplacedAuthorities()
       let wasHolderAway = source.isHolderAway
       await renewDue()
-      // This request finds out when a holder answers again.
+      // This request doubles as a probe that detects when the CA role's holder responds again.
       if wasHolderAway, source.isHolderAway { await once(Self.nodeName) { await self.renewNode() } }
       if !pollsFast { pauses.reset() }
       try? await Task.sleep(for: (pollsFast ? pauses.next() : Self.retries.limit) + cluster.gracePeriod / 8)
-      if isAtRest { await news.wait(atMost: CertificateRest.renewalInterval) }
+      if isAtRest { await news.wait(atMost: RenewalPollInterval.renewalInterval) }
     }
     _ = await (following, watching, waking)
   }
 
   /// The pauses between attempts. Each attempt costs the CA a signature, and nodes that start together all wait for it.
-  private static let retries: Backoff = .init(from: .milliseconds(50), upTo: .milliseconds(250))
+  private static let retries = Backoff(from: .milliseconds(50), upTo: .milliseconds(250))
 
   private var isAtRest: Bool {
     !isSelfIssued && !awaitsCertificates && troubles.isEmpty && renewedAuthority == nil && !cluster.view.hasRenewedAuthorities
-      && CertificateRest.areLongLived([node.leaf] + workloads.values.map(\.leaf))
+      && RenewalPollInterval.areLongLived([node.leaf] + workloads.values.map(\.leaf))
   }
 
   private func followTrustChanges() async {
@@ -113,7 +113,7 @@ public actor CertificateManager {
     }
   }
 
-  /// Wants certificates for these accounts, each shown by one of its workloads, and gets those that are missing.
+  /// Sets the accounts that need certificates, each with a workload as proof, and obtains the missing certificates.
   ///
   /// Returns without them when the authority cannot be reached before `limit`; they are tried again in the background.
   ///
@@ -138,7 +138,7 @@ public actor CertificateManager {
     await changed(holdings)
   }
 
-  /// Whether to retry quickly, because a certificate is missing and no failure has lasted yet.
+  /// Whether to retry quickly, because a certificate is missing and no failure has become persistent yet.
   private var pollsFast: Bool {
     (isSelfIssued || awaitsCertificates) && troubles.lasting == nil
   }
@@ -151,7 +151,7 @@ public actor CertificateManager {
   private var awaitsCertificates: Bool { uncertified.contains { denial(of: $0) == nil } }
 
   /// Why this worker node may not host the account, if so. Its grant may be narrowed while its workloads run.
-  private func denial(of account: AccountKey) -> DeniedAct? {
+  private func denial(of account: AccountKey) -> DeniedAction? {
     guard asWorker != nil else { return nil }
     return cluster.view.control.rights.denial(
       toHost: account.namespace, account: account.serviceAccount, on: cluster.local.name)
@@ -163,7 +163,7 @@ public actor CertificateManager {
         directory: directory, trustDomain: authority.trustDomain, aliases: trust.aliases, namespace: key.namespace.string,
         serviceAccount: key.serviceAccount.string, now: clock.seconds)
       if let repair = workloads[key]?.repair { report(repair) }
-      // Without a leader no other certificate can be had, and this node's bundle may be the one that is out of date.
+      // Requires a leader: without one no replacement can be issued, and this node's trust bundle may be the stale part.
       if cluster.view.raft.leader != nil, workloads[key].map(isOutdated) == true { workloads[key]?.dropCertificate() }
     } catch {
       complain("\(key)", "the key of \(key): \(error)")
@@ -195,7 +195,7 @@ public actor CertificateManager {
         troubles.end(Self.validityName)
       } catch { complain(Self.validityName, "this node cannot certify itself: \(error)") }
       await noteUncertified()
-      try? await Task.sleep(for: isAtRest ? CertificateRest.validityInterval : .milliseconds(500))
+      try? await Task.sleep(for: isAtRest ? RenewalPollInterval.validityInterval : .milliseconds(500))
     }
   }
 
@@ -231,7 +231,7 @@ public actor CertificateManager {
   private var asWorker: KnownNodes.Worker? { trust.nodes?.workers[cluster.local.name] }
 
   private func followTrust() async {
-    // The trust bundle of an earlier run stays until the log has caught up with it.
+    // Keep the trust bundle saved by an earlier run until the Raft log has caught up with it.
     let version: UInt64 = cluster.view.control.trust.version.number
     let hasNewName: Bool = cluster.workloadDomains.all.count > trust.aliases.count + 1
     if version > trust.version || version == trust.version && hasNewName { await renewTrust() }
@@ -267,11 +267,11 @@ public actor CertificateManager {
   }
   private var operatorRoots: [Certificate] { issuers.operatorRoots }
 
-  /// Trusts an operator's new authority before it signs anything, and the former one until no certificate needs it.
+  /// Trusts an operator's new CA before it signs anything, and the former CA until no certificate needs it.
   private func followOperator() async {
     let view = cluster.view
     // After a start, this node may still be replaying its log.
-    guard view.control.trust.version.number >= trust.version, view.control.applied.index > .zero else { return }
+    guard view.control.trust.version.number >= trust.version, view.control.hasHistory else { return }
     switch secret.news(in: view.control, secrets: cluster.secrets, now: clock.seconds) {
     case .same: break
     case .unusable(let reason): return complain(Self.operatorName, reason)
@@ -326,7 +326,7 @@ public actor CertificateManager {
 
   private static let authorityName = "authority"
 
-  /// Runs on the holder of the CA role, and removes the old certificates of renewed authorities once all have the new ones.
+  /// On the CA role's holder, removes the old certificates of renewed CAs once all nodes have the new ones.
   private func removeReplacedAuthorities() async {
     let view = cluster.view
     guard view.heldRoles.contains(.certificateAuthority), view.hasRenewedAuthorities else { return }
@@ -336,7 +336,7 @@ public actor CertificateManager {
     }
   }
 
-  /// Puts an authority of this node into the bundle, unless it is there.
+  /// Adds one of this node's CA certificates to the trust bundle, unless it is already there.
   private func announce(_ authority: Certificate) async {
     let view = cluster.view
     let own = view.control.trust.anchors(of: cluster.local.name)
@@ -399,7 +399,7 @@ public actor CertificateManager {
     if workloads[key] == nil { load(key) }
     guard var identity = workloads[key], let workload = wanted[key] else { return }
     do {
-      guard let row = await cluster.signedRow(namespace: workload.namespace, name: workload.name) else { return }
+      guard let row = await cluster.signedEntry(namespace: workload.namespace, name: workload.name) else { return }
       let byItself = source.standsIn
       let chain = try await byItself ? source.sign(identity.key, of: key) : source.request(for: identity.key, shownBy: row)
       try identity.renew(verified(chain))
@@ -410,7 +410,7 @@ public actor CertificateManager {
       settled("\(key)")
       await changed(holdings)
     } catch {
-      // Nothing would ever end the complaint about an account that was withdrawn or denied meanwhile.
+      // Record no error for an account that was withdrawn or denied meanwhile, since nothing would ever clear it.
       guard wanted[key] != nil, denial(of: key) == nil else { return }
       complain("\(key)", "getting the certificate of \(identity.id): \(error)")
     }
@@ -428,7 +428,7 @@ public actor CertificateManager {
   }
 
   private func complain(_ name: String, _ text: String) {
-    // Until a new cluster has begun nobody can issue, and the node says whom it waits for.
+    // Report nothing while a new cluster forms: nobody can issue yet, and the node already says whom it waits for.
     if troubles.note(name, text), cluster.view.awaitedFounders.isEmpty { report(text) }
   }
 }

@@ -13,14 +13,14 @@ final class CertificateSource: Sendable {
 
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
-  private let authority: NodeAuthority
+  private let authority: NodeCA
   private let lifetimes: IssuedLifetimes
   private let clock: WallClock
-  /// The start of the first request since a holder last answered.
+  /// When the first unanswered request to the CA role's holder was sent.
   private let unansweredSince: Mutex<ContinuousClock.Instant?> = Mutex(nil)
 
   init(
-    cluster: ClusterRuntime, system: SocketActorSystem, authority: NodeAuthority, lifetimes: IssuedLifetimes, clock: WallClock
+    cluster: ClusterRuntime, system: SocketActorSystem, authority: NodeCA, lifetimes: IssuedLifetimes, clock: WallClock
   ) {
     self.cluster = cluster
     self.system = system
@@ -31,7 +31,7 @@ final class CertificateSource: Sendable {
 
   var isUnanswered: Bool { unansweredSince.withLock { $0 != nil } }
 
-  /// Whether this node signs now. It does not ask first, since each request to a stalled holder takes seconds.
+  /// Whether this node signs its own certificates now. It skips the holder, since a request to a stalled one takes seconds.
   var standsIn: Bool { isHolderAway && secondsToStandIn > 0 }
 
   /// Whether nobody can renew this node's certificates now.
@@ -39,12 +39,12 @@ final class CertificateSource: Sendable {
 
   var isHolderAway: Bool { unansweredSince.withLock { $0.map { $0.duration(to: .now) >= Self.timeout } ?? false } }
 
-  /// How long peers accept what this node signs. They know its CA only as the log has it.
+  /// How long peers will accept certificates that this node signs, going by its CA certificate in the Raft log.
   private var secondsToStandIn: Int64 {
     let view = cluster.view
     let name = cluster.local.name
     guard view.isControlNode(name), !view.isDeparting(name), view.apart == nil, !hasWrongClock(view),
-      view.control.objects[OperatorAuthority.secret] == nil
+      view.control.objects[OperatorCA.secret] == nil
     else { return 0 }
     let own = authority.certificate
     let now = clock.seconds
@@ -104,7 +104,7 @@ final class CertificateSource: Sendable {
       unansweredSince.withLock { $0 = nil }
       return try answer.chain.map { try Certificate(der: $0) }
     } catch let error as MeshError {
-      // A refusal is an answer, and this node must not overrule it.
+      // A refusal shows that the holder is up, and this node must not override it by signing for itself.
       let isRefusal = error.code == .unauthorized || error.code == .invalid
       unansweredSince.withLock { $0 = isRefusal ? nil : $0 ?? began }
       throw error

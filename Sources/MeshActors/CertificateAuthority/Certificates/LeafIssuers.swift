@@ -4,7 +4,7 @@ import Networking
 
 /// Tells which CA has signed a certificate of this node, while an operator's CA comes or goes.
 struct LeafIssuers {
-  let operatorAuthority: OperatorAuthority?
+  let operatorAuthority: OperatorCA?
   /// The roots of the operator's former CAs.
   let formerRoots: [Certificate]
   let trust: TrustBundle

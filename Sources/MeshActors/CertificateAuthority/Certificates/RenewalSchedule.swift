@@ -2,11 +2,11 @@ import Cluster
 import Networking
 import Primitives
 
-/// When a node's certificates are renewed: at half of their life, and at once when they are not valid now, or the cluster
-/// trusts their authority no more, or soon will not.
+/// Decides when a node's certificates are renewed: at half their lifetime, or at once if they are invalid or their CA is no
+/// longer trusted or about to be removed.
 struct RenewalSchedule {
   private var generator: SeededGenerator
-  /// How long after its half life each certificate is renewed, as a share of the longest delay.
+  /// Each certificate's renewal delay after half its lifetime, as a fraction of the maximum delay.
   private var jitter: [String: Double] = [:]
   /// The version of the trust bundle under which each certificate was last verified.
   private var judgedUnder: [String: UInt64] = [:]
@@ -14,12 +14,12 @@ struct RenewalSchedule {
   private var issuedUnder: [String: UInt64] = [:]
   /// When each certificate arrived, by this node's clock.
   private var receivedAt: [String: Int64] = [:]
-  /// Subjects of authorities whose nodes are about to be forgotten.
+  /// The subjects of CAs whose nodes are about to be forgotten.
   var leavingAuthorities: Set<String> = []
 
   init(seed: UInt64) { generator = SeededGenerator(seed: seed) }
 
-  /// Whether a certificate has to be renewed now; one that is not there yet has to.
+  /// Whether a certificate must be renewed now. A missing certificate is always due.
   ///
   /// - Parameters:
   ///   - epoch: of the certificate-authority role now.
@@ -27,20 +27,20 @@ struct RenewalSchedule {
   mutating func isDue(_ name: String, _ chain: [Certificate], trust: TrustBundle, epoch: UInt64, at now: Int64) -> Bool {
     guard let leaf = chain.first, leaf.isValid(at: now) else { return true }
     if !leavingAuthorities.isEmpty, leavingAuthorities.contains(leaf.issuer) { return true }
-    // A node of an earlier version issued it, and perhaps does so still.
+    // A certificate without a `NodeMark` came from an older version. That node may still issue, so renew once per epoch.
     if issuedUnder[name] != epoch, NodeMark(of: leaf) == nil { return true }
     if judgedUnder[name] != trust.version {
       guard (try? trust.verify(chain: chain, at: now, as: .server)) != nil else { return true }
       judgedUnder[name] = trust.version
     }
-    // To a clock that is ahead of the issuer's, every new certificate may look more than half spent.
+    // If this clock is ahead of the issuer's, every new certificate may already seem past half its lifetime.
     if let received = receivedAt[name], received <= now, now - received < (leaf.notAfter - received) / 2 { return false }
     let share = jitter[name] ?? generator.unit()
     jitter[name] = share
     return now >= leaf.renewalTime(jitter: share)
   }
 
-  /// Has all certificates verified again, for when the trusted authorities change and the bundle's version does not.
+  /// Forces all certificates to be verified again, for when the trusted CAs change but the bundle's version does not.
   mutating func judgeAgain() { judgedUnder = [:] }
 
   mutating func renewed(_ name: String, epoch: UInt64, at now: Int64? = nil) {

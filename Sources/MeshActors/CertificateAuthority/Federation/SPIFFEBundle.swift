@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// The X.509 authorities of a trust domain, as its bundle endpoint tells them (SPIFFE Trust Domain and Bundle, section 4).
+/// The CAs of a trust domain, as served by its bundle endpoint (SPIFFE Trust Domain and Bundle, section 4).
 public struct SPIFFEBundle: Hashable, Sendable {
   /// The domain's CAs, each once, in the bundle's order; empty in a bundle without X.509 keys.
   public let authorities: [Certificate]
@@ -10,7 +10,7 @@ public struct SPIFFEBundle: Hashable, Sendable {
   /// The bundle's sequence number, only for display. The bundle fetched last counts, since a domain that was built anew starts
   /// at one.
   public let sequence: UInt64?
-  /// How often the domain wants to be asked, unchecked.
+  /// The refresh interval that the trust domain suggests, not validated.
   public let refreshHint: Duration?
 
   /// Reads a JWK set.
@@ -41,7 +41,7 @@ public struct SPIFFEBundle: Hashable, Sendable {
     refreshHint = try Self.number("spiffe_refresh_hint", of: document).map { .seconds(Int64(clamping: $0)) }
   }
 
-  /// RFC 7518 6.1 and RFC 8037 name the types that certificates have keys of.
+  /// Whether the JWK is for X.509-SVIDs. RFC 7518 6.1 and RFC 8037 list the key types that certificates use.
   private static func isForX509(_ key: JSONValue) -> Bool {
     key["use"]?.string == "x509-svid" && ["RSA", "EC", "OKP"].contains(key["kty"]?.string ?? "")
   }

@@ -2,10 +2,10 @@ import HTTPClient
 import Networking
 import Primitives
 
-/// Keeps the SPIFFE bundles that the mesh's configuration names (Istio, `caCertificates[].spiffeBundleUrl`): asks for each as
-/// often as it wants to be asked, keeps the last good one, in memory and on the disk, and hands on what has changed.
+/// Caches the SPIFFE bundles that the configuration names (Istio, `caCertificates[].spiffeBundleUrl`). It refreshes each as its
+/// hint says, keeps the last good copy in memory and on disk, and publishes changes.
 public struct SPIFFEBundleCache: Sendable {
-  /// Authorities by the URL that they were fetched from.
+  /// CA certificates, keyed by the URL that they were fetched from.
   public typealias Authorities = [HTTPURL: [Certificate]]
 
   /// The cache's content at one moment.
@@ -13,7 +13,7 @@ public struct SPIFFEBundleCache: Sendable {
     /// The version grows with each change, so that older holdings never replace newer ones.
     public var version: UInt64 = 0
     public var authorities: Authorities = [:]
-    /// Keys that tokens of the domain are signed with, as its bundle has them.
+    /// The JWT signing keys from each trust domain's bundle.
     public var tokenKeys: [HTTPURL: [JSONValue]] = [:]
 
     public init() {}
@@ -69,7 +69,7 @@ public struct SPIFFEBundleCache: Sendable {
 
   public var statuses: [DocumentStatus<SPIFFEBundle>] { get async { await documents.statuses } }
 
-  /// Replaces the set of wanted bundles. Returns when the stored copies of the new ones have been handed on.
+  /// Replaces the set of wanted bundles. Returns once the saved copies of the new ones have been published.
   public func want(_ urls: [HTTPURL]) async {
     await documents.want(Dictionary(urls.map { (DocumentSource(at: $0), ClientLimits.time) }) { first, _ in first })
   }

@@ -55,7 +55,7 @@ public struct TrustedDomains: Sendable {
         after: old?.domains[name]?.keys)
       domains[name] = Domain(authorities: all + bound, keys: keys)
     }
-    // Only sites have nodes, whose CAs sign their tokens.
+    // Among foreign trust domains, only other sites have nodes, whose CAs sign that site's tokens.
     for (name, site) in trust.foreign where site.nodes != nil {
       let signers: [Certificate] = site.authorities.filter { site.nodes?.contains(authority: $0) == true }
       domains[name] = Domain(
@@ -84,8 +84,7 @@ public struct TrustedDomains: Sendable {
 }
 
 extension TrustBundle {
-  /// These domains and those that the mesh's configuration adds. An addition that fails is left out: trust is never wider than
-  /// it was written.
+  /// Adds the trust domains from the mesh configuration. An invalid one is skipped, so trust is never wider than configured.
   func adding(_ written: SnapshotSettings.WorkloadTLS, _ bundles: SPIFFEBundleCache.Authorities) -> TrustBundle {
     if written.authorities.isEmpty, written.aliases.isSubset(of: aliases), self.bound.isEmpty { return self }
     var all = authorities
@@ -102,7 +101,7 @@ extension TrustBundle {
     let wider = try? TrustBundle(
       trustDomain: trustDomain, aliases: aliases.union(written.aliases), authorities: all, bound: bound, version: version,
       nodes: nodes)
-    // A domain with CAs of its own that is no alias is trusted and distinct, like a site.
+    // A domain that has its own CAs and is not an alias is trusted but kept separate, like a site.
     var distinct: [String: TrustBundle] = [:]
     for name in Set(bound.flatMap(\.trustDomains)).subtracting(aliases).subtracting(written.aliases) {
       let own: [Certificate] = bound.filter { $0.trustDomains.contains(name) }.map(\.certificate)

@@ -6,7 +6,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// What one state of the log says about ordered certificates and their accounts. It needs no key, so any node reads it.
+/// The ACME certificates and accounts in one state of the Raft log. Reading them needs no key, so any node can.
 public struct CertificateRecords: Sendable {
   package static let orders: MeshRecords.Kind = .kept("Issuance")
   package static let accounts: MeshRecords.Kind = .kept("Registration")
@@ -123,7 +123,7 @@ public struct CertificateRecords: Sendable {
     return usual.isEmpty ? others : usual
   }
 
-  /// Why an order could not succeed now; it is not begun, since the authority counts failures.
+  /// Why an order would fail now. Such an order is not started, since the CA counts failures.
   package func hindrance(to certificate: CertificatePlan.Certificate, in view: ClusterView) -> String? {
     guard let issuer = plan.issuers[certificate.issuer], let account = issuer.spec.acme else { return nil }
     let registration = currentRegistration(of: issuer)
@@ -139,12 +139,12 @@ public struct CertificateRecords: Sendable {
 }
 
 extension MeshRecords.Kind {
-  /// The key of an object's record. It lies in no real namespace, so that a team's full quota stops no renewal halfway.
+  /// The record's key uses a pseudo-namespace, so that a team's exhausted quota cannot stop a renewal halfway.
   package func key(_ object: ObjectKey) -> RecordKey { key(namespace: "@\(object.namespace)", name: object.name) }
 }
 
 extension ObjectKey {
-  /// The object that a record of the ledger is about.
+  /// Creates the key of the object that an ACME record belongs to.
   package init(_ kind: ObjectKind, of record: RecordKey) {
     self.init(kind: kind, namespace: String(record.namespace.dropFirst()), name: record.name)
   }
@@ -157,7 +157,7 @@ extension GatewayChallenge {
 }
 
 extension CertificatePlan.Certificate {
-  /// The namespace whose gateways answer a team's challenges. A shared gateway would let it prove the names of others.
+  /// The namespace whose gateways answer a team's challenges. On a shared gateway it could validate others' domains.
   package var gatewayNamespace: String? { isOfTeam ? key.namespace : nil }
 }
 

@@ -5,7 +5,7 @@ import MeshObjects
 import Primitives
 import Problems
 
-/// How the accounts and certificates of a cluster stand, for status, metrics and notes.
+/// The state of the cluster's ACME accounts and certificates, for status, metrics and notes.
 public struct CertificateReports: Sendable {
   private let ledger: CertificateRecords
   private let view: ClusterView
@@ -58,7 +58,7 @@ public struct CertificateReports: Sendable {
       .map(\.note)
   }
 
-  /// Why nobody orders.
+  /// The reason why no node can order certificates now, if any.
   private var standstill: String? { view.quorum.isReachable ? nil : "nothing is ordered without a quorum" }
 
   private func report(of key: ObjectKey) -> CertificateReport? {
@@ -78,7 +78,7 @@ public struct CertificateReports: Sendable {
     report.problem = issuance.problem
     guard issuance.order != nil || report.renewalTime ?? 0 <= now else { return report }
     if let reason = standstill ?? ledger.hindrance(to: certificate, in: view) {
-      // A pending registration is progress and no problem, since it takes only moments.
+      // A pending account registration is not reported as a problem, since it takes only moments.
       let account = ledger.plan.issuers[certificate.issuer].map(ledger.currentRegistration)
       if standstill == nil, account??.url == nil, account??.problem == nil {
         report.progress = "registering the account"
@@ -101,7 +101,8 @@ extension CertificateReport {
   public var key: ObjectKey { ObjectKey(kind: .certificate, namespace: namespace, name: name) }
 
   fileprivate var note: String {
-    let end = notAfter.map { ready ? "ends at \(Self.time($0)) and is not renewed" : "has expired" } ?? "is not issued"
+    let end =
+      notAfter.map { ready ? "ends at \(UTCTime.text(seconds: $0)) and is not renewed" : "has expired" } ?? "is not issued"
     return "\(key) \(end): \(summary)"
   }
 }

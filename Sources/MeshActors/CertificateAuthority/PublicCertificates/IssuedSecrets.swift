@@ -62,7 +62,7 @@ package struct IssuedSecrets {
     return key
   }
 
-  /// The present key, where it is of the kind that is asked for.
+  /// The existing private key, if it is of the requested type.
   package func key(of certificate: CertificatePlan.Certificate) -> PrivateKey? {
     open(certificate.secret)?.secret.privateKey.flatMap { try? PrivateKey(pem: $0) }.flatMap {
       $0.kind == certificate.keyKind ? $0 : nil
@@ -80,7 +80,7 @@ package struct IssuedSecrets {
     return Issuance.Held(notBefore: leaf.notBefore, notAfter: leaf.notAfter, identifier: origin == nil ? nil : identifier)
   }
 
-  /// Returns the chain and key in the Secret, or nil unless the cluster has got them from an authority.
+  /// Returns the Secret's chain and key; nil unless the cluster obtained them from a CA.
   package func files(of certificate: CertificatePlan.Certificate) -> (chain: [UInt8], key: [UInt8])? {
     guard let (meta, secret) = open(certificate.secret), let origin = meta.annotations[Self.mark], origin != Self.temporary,
       let chain = secret.certificateChain, let key = secret.privateKey
@@ -143,7 +143,7 @@ extension CertificatePlan.Certificate {
     spec.privateKey.algorithm == .rsa ? .rsa(bits: spec.privateKey.bits) : .ellipticCurve(bits: spec.privateKey.bits)
   }
 
-  /// Whether the leaf has this key and at least the wanted names. Some authorities add names, such as the one with `www`.
+  /// Whether the leaf has this key and at least the requested names. Some CAs add names, such as the `www` variant.
   package func fits(_ leaf: Networking.Certificate, _ key: PrivateKey) -> Bool {
     (try? leaf.publicKey) == key.publicKey && leaf.serverNames.isSuperset(of: spec.names)
   }

@@ -1,11 +1,11 @@
 import MeshObjects
 import Networking
 
-/// What a change does to the certificates that gateways show: clients refuse one that has expired.
+/// Warns about a change's effect on the certificates that gateways present, since clients refuse expired ones.
 enum CertificateWarnings {
   private static let gatewayKinds: Set<ObjectKind> = [.gateway, .kubernetesGateway, .listenerSet]
 
-  /// Judges changed gateways with the Secrets that they name, and other gateways with the changed Secrets.
+  /// Checks changed gateways against the Secrets that they name, and other gateways against the changed Secrets.
   ///
   /// - Parameters:
   ///   - current: the configuration before, with its Secrets open.

@@ -15,15 +15,14 @@ public struct ConfigChange: Sendable {
   }
 
   public var operation: Operation
-  /// Only say what would change.
   public var isDryRun: Bool
   /// Namespace of objects that name none.
   public var namespace: String
   /// Refuse objects that name another namespace.
   public var isNamespaceFixed: Bool
-  /// Node and user that asked, for the record.
+  /// The node and user that requested the change.
   public var author: String
-  /// The revision that it was planned on: refused on any other. Versions that do not know this take it on any.
+  /// The change is refused unless the configuration is at this revision. Older versions ignore the field.
   public var expectedRevision: UInt64?
   /// Identifies the change, so that it is applied once even if it is sent twice.
   public var id: TransactionID
@@ -62,7 +61,7 @@ extension TransactionID {
 }
 
 extension ConfigChange: Codable {
-  /// As it crosses between nodes; what is optional here is unknown to some versions.
+  /// The wire format between nodes. Its optional fields are unknown to some versions.
   private struct WireForm: Codable {
     var sources: [ConfigSource] = []
     var deletes: [ObjectName] = []
@@ -125,7 +124,7 @@ extension ConfigChange: Codable {
   }
 }
 
-/// What became of a change. A refused one changed nothing, and its findings say why.
+/// The outcome of a change. A rejected change has no effect, and its findings say why.
 public struct ConfigReply: Codable, Sendable {
   public var isAccepted: Bool
   /// The revision that holds the change; the present one when nothing changed.

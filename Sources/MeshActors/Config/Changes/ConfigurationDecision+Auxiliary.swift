@@ -2,14 +2,14 @@ import Consensus
 import MeshObjects
 
 extension ConfigurationDecision {
-  /// The decision on a change whose auxiliary part settles it; nil when its objects have to be validated.
+  /// Decides a change from its auxiliary records alone; nil if its objects have to be validated.
   static func byAuxiliaryPart(of change: ConfigChange, _ control: ControlState) -> ConfigurationDecision? {
     guard let auxiliary = change.auxiliary else { return nil }
     func decision(_ findings: [Finding]) -> ConfigurationDecision {
       let reply = ConfigReply(isAccepted: findings.isEmpty, revision: control.revision.number, changes: [], findings: findings)
       return ConfigurationDecision(puts: [], deletes: [], reply: reply)
     }
-    // A second copy fails its own preconditions. The log answers it with the outcome of the first.
+    // A retried change would fail its own preconditions, so the Raft log returns the original's outcome instead.
     let ids = (0..<ConfigurationLimits.submissionAttemptsMax).map {
       TransactionID(high: change.id.high, low: change.id.low &+ UInt64($0))
     }

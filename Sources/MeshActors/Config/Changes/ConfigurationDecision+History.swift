@@ -51,9 +51,9 @@ extension ConfigurationDecision {
     return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
   }
 
-  /// The refusal of a change that was planned on another revision than the present one; nil when it was not.
+  /// Rejects a change whose expected revision is not the current one; otherwise returns nil.
   static func outdated(_ change: ConfigChange, _ control: ControlState) -> ConfigurationDecision? {
-    // A second copy of a change that stands gets the answer of the first.
+    // A duplicate of a committed change gets the same reply as the original.
     guard let expected = change.expectedRevision, expected != control.revision.number, !control.hasApplied(change.id) else {
       return nil
     }
@@ -64,7 +64,7 @@ extension ConfigurationDecision {
     return ConfigurationDecision(puts: [], deletes: [], reply: refusal([problem], control))
   }
 
-  /// Objects that were written since the version on which the writer's change is based.
+  /// Finds the objects that were modified after the version on which the change is based.
   static func conflicts(_ changeSet: ChangeSet, _ control: ControlState) -> [Finding] {
     changeSet.objects.compactMap { object in
       guard let seen = changeSet.resourceVersion(of: object.key) else { return nil }

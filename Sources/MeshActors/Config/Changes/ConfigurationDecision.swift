@@ -2,7 +2,6 @@ import Cluster
 import Consensus
 import MeshObjects
 import Primitives
-import SnapshotModel
 
 /// What a change would do to a configuration state, decided as a value before anything is written.
 struct ConfigurationDecision {
@@ -37,7 +36,7 @@ struct ConfigurationDecision {
       problems += conflicts(changeSet, control)
       problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
       problems += GatewayDisplacement.findings(writing: changeSet.objects, in: current, settings)
-      problems += OperatorAuthority.findings(for: changeSet.objects, now: now)
+      problems += OperatorCA.findings(for: changeSet.objects, now: now)
       problems += FilterAdmission.findings(for: changeSet.objects)
       problems += host?.findings(of: change, changeSet, over: current) ?? []
       if isStrict { leastRefused = .warning }
@@ -84,7 +83,7 @@ struct ConfigurationDecision {
     return ConfigurationDecision(puts: [], deletes: [], reply: answer)
   }
 
-  /// Writes an object with the generation that follows on the one in force.
+  /// Writes an object with its current generation plus one.
   static func put(_ key: RecordKey, _ bytes: [UInt8], _ control: ControlState, _ now: Int64) -> ObjectPut {
     ObjectPut(key: key, bytes: ObjectStamp.write(bytes, over: control.objects[key]?.bytes, at: now))
   }

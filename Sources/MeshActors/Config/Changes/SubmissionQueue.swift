@@ -1,13 +1,13 @@
 import Transport
 
-/// Lets one change after another be decided and put into the log, in the order of arrival.
+/// Serialises the validation and proposal of changes, in order of arrival.
 ///
 /// An actor is free for others while it awaits; changes that read the same state would overtake and refuse each other.
 struct SubmissionQueue {
   private var isTaken = false
   private var waiting: [CheckedContinuation<Void, Never>] = []
 
-  /// Takes the turn if it is free. On false, the caller has to join the queue with `wait`.
+  /// Takes the lock if it is free. On false, the caller must queue with `wait`.
   mutating func tryTake() throws(MeshError) -> Bool {
     guard isTaken else {
       isTaken = true
@@ -22,7 +22,7 @@ struct SubmissionQueue {
 
   mutating func wait(_ continuation: CheckedContinuation<Void, Never>) { waiting.append(continuation) }
 
-  /// Hands the turn to the change that has waited longest.
+  /// Passes the lock to the change that has waited longest.
   mutating func leave() {
     guard !waiting.isEmpty else {
       isTaken = false

@@ -1,8 +1,6 @@
 import Cluster
 import Consensus
 import MeshObjects
-import Primitives
-import SnapshotModel
 
 extension ConfigurationDecision {
   /// Adds the findings about logins that the change brings.
@@ -11,21 +9,21 @@ extension ConfigurationDecision {
   ) -> ConfigurationDecision {
     if case .rollBack = change.operation { return self }
     let written: [RecordKey] = puts.map(\.key).filter { $0.kind == ObjectKind.securityPolicy.rawValue }
-    guard !written.isEmpty || index.securityPolicyCount > 0 else { return self }
-    func matters(_ key: RecordKey) -> Bool {
-      ObjectKind(rawValue: key.kind).map(LoginAttachments.kinds.contains) == true || key == RecordKey(MeshConfiguration.key)
-    }
-    guard (puts.map(\.key) + deletes).contains(where: matters) else { return self }
+    let kinds = Set((puts.map(\.key) + deletes).compactMap { ObjectKind(rawValue: $0.kind) })
+    guard !written.isEmpty || !index.logins(dependingOn: kinds).isEmpty else { return self }
 
     let teams: Set<String> = control.rights.teamNames
-    let before: [StoredObject] = index.all(of: LoginAttachments.kinds) + [index[MeshConfiguration.key]].compactMap(\.self)
+    let new = puts.filter { ObjectKind(rawValue: $0.key.kind).map(LoginAttachments.kinds.contains) == true }.compactMap {
+      try? MeshObject.decode(canonical: $0.bytes, opening: cluster.secrets.open)
+    }
+    var before: [StoredObject] = index.all(of: LoginAttachments.kinds)
+    if deletes.isEmpty, new.allSatisfy({ [.httpRoute, .grpcRoute, .virtualService].contains($0.key.kind) }) {
+      before = ChangedHosts(new + new.compactMap { index[$0.key]?.object }, in: index).narrowing(before)
+    }
     let deleted: Set<RecordKey> = Set(deletes)
     var objects: [ObjectKey: StoredObject] = [:]
     for stored in before where !deleted.contains(RecordKey(stored.key)) { objects[stored.key] = stored }
-    for put in puts where matters(put.key) {
-      guard let object = try? MeshObject.decode(canonical: put.bytes, opening: cluster.secrets.open) else { continue }
-      objects[object.key] = StoredObject(object, created: control.objects[put.key]?.created.number ?? .max)
-    }
+    for object in new { objects[object.key] = StoredObject(object, created: index[object.key]?.created ?? .max) }
     let attachments = LoginAttachments(CompileBudget.fitting(Array(objects.values), domain: ""), teams: teams)
 
     let known: Set<Finding> = Set(LoginAttachments(CompileBudget.fitting(before, domain: ""), teams: teams).findings)

@@ -8,7 +8,7 @@ import Sites
 import SnapshotModel
 import Synchronization
 
-/// The guards of the configuration in force beside the registered workloads, for `get`, `status` and `analyze`.
+/// Checks the current guards (access-control objects) against the registered workloads, for `get`, `status` and `analyze`.
 public struct GuardSurvey: Sendable {
   private let objects: [StoredObject]
   private let settings: ReferenceRules.Settings
@@ -16,12 +16,13 @@ public struct GuardSurvey: Sendable {
   package init(_ view: ClusterView, _ known: GuardObjects, _ mesh: MeshSettings, _ sites: [SiteView]) {
     var settings = ReferenceRules.Settings(registeredIn: view, domain: mesh.domain)
     settings.isolatesTenants = view.control.settings.isolatesTenants ?? mesh.isolatesTenants
+    settings.trustDomain = WorkloadDomains(in: view.control, nodeDomain: mesh.trustDomain).current
     settings.teams = view.control.rights.teamNames
     self.settings = settings.importing(from: sites)
     objects = known.all(in: view.control)
   }
 
-  /// The gaps in the guards that leave something unprotected.
+  /// The gaps in access control that leave something unprotected.
   public var gaps: [GuardGap] { GuardCoverage(objects, settings: settings).all.filter { $0.effect != .remark } }
 
   public func closedGateways(in view: ClusterView) -> [ClosedGateway] {
@@ -50,7 +51,7 @@ public struct GuardSurvey: Sendable {
   }
 }
 
-/// The objects that the compiler was given, as far as guards depend on them. Reading them does not wait for the compiler.
+/// The compiler's input objects that affect access control. Reading them does not wait for the compiler.
 package final class GuardObjects: SnapshotInput {
   private let known: Mutex<(revision: LogIndex?, objects: [ObjectKey: StoredObject])> = Mutex((nil, [:]))
 
@@ -68,7 +69,7 @@ package final class GuardObjects: SnapshotInput {
         for key in gone { known.objects[key] = nil }
         new = put
       }
-      for object in new where GuardCoverage.kinds.contains(object.key.kind) { known.objects[object.key] = object }
+      for object in new where ClosedGateway.kinds.contains(object.key.kind) { known.objects[object.key] = object }
     }
   }
 
@@ -76,7 +77,7 @@ package final class GuardObjects: SnapshotInput {
   func all(in control: ControlState) -> [StoredObject] {
     let (revision, objects) = known.withLock { ($0.revision, $0.objects) }
     return control.objects.compactMap { key, record -> StoredObject? in
-      guard let kind = ObjectKind(rawValue: key.kind), GuardCoverage.kinds.contains(kind) else { return nil }
+      guard let kind = ObjectKind(rawValue: key.kind), ClosedGateway.kinds.contains(kind) else { return nil }
       if let revision, record.version <= revision,
         let same = objects[ObjectKey(kind: kind, namespace: key.namespace, name: key.name)]
       {
@@ -88,34 +89,40 @@ package final class GuardObjects: SnapshotInput {
 }
 
 extension ReferenceRules.Settings {
-  /// Makes settings with the workloads of the registry and the services that they imply.
+  /// Creates settings from the registry's workloads and their implied services, including those now without workloads.
   init(registeredIn view: ClusterView, domain: String) {
     self.init(domain: domain)
     workloads = []
+    gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }
     for placed in view.registry.workloads(live: []) {
-      let labels = Dictionary(placed.row.labels.map { ($0.key, $0.value) }) { first, _ in first }
-      var workload = Workload(namespace: placed.row.namespace.string, labels: labels)
-      workload.service = placed.row.service.string
-      workload.ports = placed.row.ports.map {
+      let labels = placed.entry.selectableLabels
+      var workload = Workload(namespace: placed.entry.namespace.string, labels: labels)
+      workload.service = placed.entry.service.string
+      workload.ports = placed.entry.ports.map {
         Workload.Port(
           name: $0.name, servicePort: $0.servicePort, port: $0.port, protocol: PortProtocol(rawValue: $0.appProtocol) ?? .auto)
       }
-      if placed.row.isGateway {
+      if placed.entry.isGateway {
         if !gateways.contains(workload) { gateways.append(workload) }
         if XDSRole(labels: labels) != nil { continue }
       } else {
         workloads?.insert(workload)
       }
-      let hosts = ([placed.row.service.string] + FailoverLabels.results(in: labels).keys).map {
-        "\($0).\(placed.row.namespace).svc.\(domain)"
+      let hosts = ([placed.entry.service.string] + FailoverLabels.results(in: labels).keys).map {
+        "\($0).\(placed.entry.namespace).svc.\(domain)"
       }
-      let hasUsualPorts = placed.row.isGateway && placed.row.ports.isEmpty && GatewayLabels.isDefault(labels)
+      let hasUsualPorts = placed.entry.isGateway && placed.entry.ports.isEmpty && GatewayLabels.isDefault(labels)
       for port in hasUsualPorts
-        ? GatewayDefinition.defaultPorts.map(\.port) : placed.row.ports.map({ $0.servicePort ?? $0.port })
+        ? GatewayDefinition.defaultPorts.map(\.port) : placed.entry.ports.map({ $0.servicePort ?? $0.port })
       {
         registeredHosts.formUnion(hosts)
         for host in hosts { registeredPorts[host, default: []].insert(port) }
       }
+    }
+    let addresses = view.control.addresses
+    for record in addresses.compactMap({ PortRecord(name: $0.key) }) where addresses[record.host] != nil {
+      guard registeredHosts.insert(record.host).inserted else { continue }
+      registeredPorts[record.host] = Set(record.ports.map(\.number)).subtracting([OtherPorts.number])
     }
   }
 }

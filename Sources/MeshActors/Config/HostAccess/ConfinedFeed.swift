@@ -4,16 +4,15 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// Stands between the stored objects and the compiler, and closes each use of the host that this node's cluster file does not
-/// grant.
+/// Filters objects on their way to the compiler, disabling each use of host resources that the cluster file does not allow.
 ///
 /// Validation does not suffice: objects may be older than the rules, come back by a rollback, or have passed another node's
 /// file.
 public struct ConfinedFeed: Sendable {
   public private(set) var rules: HostConfinement
-  /// The unmodified stored objects of the kinds that may use the host.
+  /// The unmodified stored objects of the kinds that can refer to host resources.
   public private(set) var objects: [ObjectKey: StoredObject] = [:]
-  /// The first closed use of each object.
+  /// For each object, the first of its references to host resources that was disabled.
   private var closed: [ObjectKey: HostUse] = [:]
 
   init(_ grants: HostGrants) { rules = HostConfinement(grants) }
@@ -33,7 +32,7 @@ public struct ConfinedFeed: Sendable {
     }
   }
 
-  /// Returns the change with forbidden uses closed. If the rules have changed, it has all objects that may use the host.
+  /// Returns the change with forbidden uses disabled. After a rule change, it includes all objects that may use the host.
   mutating func confine(_ change: DecodedObjects.Change, under rights: Rights) -> DecodedObjects.Change {
     switch change {
     case .everything(let all):

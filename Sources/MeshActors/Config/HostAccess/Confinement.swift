@@ -6,7 +6,7 @@ import Proxy
 import SnapshotModel
 import Synchronization
 
-/// Holds each snapshot to what objects, teams and local users may use of this host.
+/// Restricts each snapshot to the host resources that objects, teams and local users may use.
 package final class Confinement: SnapshotInput {
   private let cluster: ClusterRuntime
   private let stored: Mutex<ConfinedFeed>

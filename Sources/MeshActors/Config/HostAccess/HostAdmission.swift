@@ -5,7 +5,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Refuses a change whose objects reach the hosts without leave of the deciding node's cluster file, and audits that.
+/// Refuses and audits a change whose objects use host resources that the validating node's cluster file does not allow.
 struct HostAdmission {
   let grants: HostGrants
   let cluster: ClusterRuntime
@@ -20,7 +20,7 @@ struct HostAdmission {
     let findings = rules.findings(of: changeSet, over: current, nodeAddresses: addresses, node: cluster.local.name.string)
     if !change.isDryRun, let refusal = findings.first(where: { $0.severity == .error }) {
       let act = "apply \(refusal.object) for \(change.author)"
-      cluster.denied(DeniedAct(.node(caller), mayNot: act, needs: "permission in the cluster file: it \(refusal.reason)"))
+      cluster.denied(DeniedAction(.node(caller), mayNot: act, needs: "permission in the cluster file: it \(refusal.reason)"))
     }
     return findings
   }

@@ -10,7 +10,7 @@ struct CommandRights {
     case propose(ControlCommand)
     /// The command counts as done, and changes nothing.
     case skip
-    /// The caller does not hold the role. That is no offence: it or this node has not yet heard that the role has moved.
+    /// The caller does not hold the role. This is not a violation: one of the two nodes has a stale view of the role.
     case notHolder(Role)
     case denied
   }
@@ -37,19 +37,19 @@ struct CommandRights {
     case .allocateAddresses: return held(.discovery)
     case .addTrustAnchor(let node, let certificate):
       guard node == caller, Self.keyOfAuthority(certificate) != nil else { return .denied }
-      // A worker node only renews the authority that its token brought in.
+      // A worker node may only renew the CA that it joined with.
       let isRenewal =
         control.trust.nodes.contains(caller)
         && control.refusal(ofAuthority: certificate, forWorker: caller) == nil
       return allowed(if: peerClass == .worker ? isRenewal : peerClass.speaksForTheLog && mayAnnounceAuthority)
-    // A control node vouches that the node proved the token to it, and that this is the authority it offered.
+    // A control node vouches that the joining node proved the token and offered this CA.
     case .joinByToken(let join): return allowed(if: isControl && Self.keyOfAuthority(join.certificate) != nil)
     case .admitNode(let node) where peerClass == .worker: return move(to: node)
     // A control node may also vouch for a node of its cluster file, which has proved the join secret to it.
-    case .admitNode(let node): return allowed(if: isControl && control.posture(of: node.name) != .gone)
-    case .setPosture(caller, let posture) where peerClass == .worker: return take(posture)
+    case .admitNode(let node): return allowed(if: isControl && control.desiredState(of: node.name) != .gone)
+    case .setDesiredState(caller, let posture) where peerClass == .worker: return take(posture)
     // Operators issue these commands from any control node.
-    case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret, .freeAddresses,
+    case .createToken, .revokeToken, .setDesiredState, .forgetNode, .transferRole, .addGossipKey, .changeSecret, .freeAddresses,
       .changeSettings, .changeRights:
       return allowed(if: isControl)
     case .noop: return allowed(if: peerClass.speaksForTheLog)
@@ -62,19 +62,19 @@ struct CommandRights {
     guard wanted.name == caller, let known = control.nodes[caller], let address = IPAddress(wanted.address),
       !control.nodes.values.contains(where: { $0.name != caller && IPAddress($0.address) == address })
     else { return .denied }
-    // Only the link's address is taken, since calls to it reach the node's workloads. Behind NAT, another is no offence.
+    // Accept only the link's address, since calls to it reach the node's workloads. A mismatch may be NAT, so just skip.
     guard address == linkHost else { return .skip }
     return .propose(
       .admitNode(AdmittedNode(name: caller, address: wanted.address, locality: known.locality, canIssue: known.canIssue)))
   }
 
   /// The log does not say who has drained a node, so only a control node ends a drain.
-  private func take(_ posture: NodePosture) -> Verdict {
-    switch (control.posture(of: caller), posture) {
+  private func take(_ posture: DesiredNodeState) -> Verdict {
+    switch (control.desiredState(of: caller), posture) {
     case (_, .gone), (.draining, .active): .denied
     // A drained node stays drained when it leaves, since its next start would otherwise make it active.
     case (.draining, .leaving): .skip
-    default: .propose(.setPosture(caller, posture))
+    default: .propose(.setDesiredState(caller, posture))
     }
   }
 
@@ -84,10 +84,10 @@ struct CommandRights {
     return try? certificate.publicKey
   }
 
-  func denial(of command: ControlCommand) -> DeniedAct {
+  func denial(of command: ControlCommand) -> DeniedAction {
     let audited = AuditedCommand(command)
     let act = "propose " + [audited.action, audited.name].filter { !$0.isEmpty }.joined(separator: " ")
     guard peerClass == .control else { return peerClass.denial(of: act, to: caller) }
-    return DeniedAct(.node(caller), mayNot: act, needs: "the leadership of the voters, or a valid subject")
+    return DeniedAction(.node(caller), mayNot: act, needs: "the leadership of the voters, or a valid subject")
   }
 }

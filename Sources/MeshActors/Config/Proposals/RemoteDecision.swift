@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-/// A change that this node has decided because another node asked for it.
+/// A change that this node decided on behalf of another node, for the audit log.
 public struct RemoteDecision: Sendable {
   /// Writes a decision into the audit log without waiting.
   public typealias Report = @Sendable (RemoteDecision) -> Void
@@ -14,7 +14,7 @@ public struct RemoteDecision: Sendable {
   public let subject: Subject
   /// The node that asked, as the certificate of its link names it.
   public let node: NodeName
-  /// The person who asked, by that node's word, which nobody can check. It is empty if the node names nobody.
+  /// The requesting user as claimed by that node, which cannot be verified. Empty if the node names nobody.
   public let person: String
 
 }
@@ -27,7 +27,7 @@ extension RemoteDecision {
   }
 }
 
-/// A command of the log in the words of the audit log, without its keys and certificates.
+/// A Raft command as the audit log describes it, without its keys and certificates.
 public struct AuditedCommand: Sendable {
   public let action: String
   /// The node, token or service that it is about.
@@ -56,7 +56,7 @@ public struct AuditedCommand: Sendable {
     case .createToken(let token): self.init("create-token", name: "\(token.id)")
     case .revokeToken(let id): self.init("revoke-token", name: "\(id)")
     case .joinByToken(let join): self.init("admit-by-token", name: join.node.name.string)
-    case .setPosture(let node, let posture): self.init(Self.action(toward: posture), name: node.string)
+    case .setDesiredState(let node, let posture): self.init(Self.action(toward: posture), name: node.string)
     case .transferRole(_, let node): self.init("transfer-role", name: node.string)
     case .addGossipKey: self.init("rotate-gossip-key")
     case .identify: self.init("identify-cluster")
@@ -85,7 +85,7 @@ public struct AuditedCommand: Sendable {
     }
   }
 
-  private static func action(toward posture: NodePosture) -> String {
+  private static func action(toward posture: DesiredNodeState) -> String {
     switch posture {
     case .active: "undrain"
     case .draining: "drain"

@@ -6,9 +6,9 @@ import Synchronization
 import Telemetry
 import Transport
 
-/// Both ends of a command's way from the node that proposes it to the leader.
+/// The sending and receiving sides of forwarding a proposal to the Raft leader.
 public final class RemoteProposals: Sendable {
-  /// How many commands a worker node may propose at once, and then per second. A correct node needs a few in its life.
+  /// The burst and per-second limits on a worker node's proposals. A well-behaved node only ever needs a few.
   private static let workerBurst = 10
   private static let workerRate = 1
 
@@ -66,7 +66,7 @@ public final class RemoteProposals: Sendable {
     }
   }
 
-  /// Commits a worker node's command, unless the node was drained or removed since the verdict: it would undo that.
+  /// Commits a worker node's command, unless it would undo a drain or removal of the node since it was authorized.
   private func commit(_ command: ControlCommand, ofWorker node: NodeName, judgedOn control: ControlState) async throws
     -> Outcome
   {
@@ -77,7 +77,7 @@ public final class RemoteProposals: Sendable {
     }
     guard isAdmitted else { throw MeshError(.unavailable, "the worker node \(node) has proposed too many commands; try again") }
     return try await cluster.proposeHere(command) { now in
-      now.rights.isWorker(node) && now.posture(of: node) == control.posture(of: node)
+      now.rights.isWorker(node) && now.desiredState(of: node) == control.desiredState(of: node)
     }
   }
 }

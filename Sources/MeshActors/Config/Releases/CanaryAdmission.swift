@@ -1,12 +1,11 @@
-import Cluster
 import Consensus
 import Inspection
 import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Makes and removes the records of releases in the entry that writes their Canaries. A record that came later would leave a
-/// moment in which a new selector gets all requests.
+/// Creates and deletes release records in the same Raft entry as their Canaries. A later record would leave a window in which a
+/// new selector gets all requests.
 struct CanaryAdmission {
   private(set) var decision: ConfigurationDecision
   /// The auxiliary part of the change, with the records of releases added.
@@ -37,11 +36,11 @@ struct CanaryAdmission {
     conclude(isStrict: { if case .apply(_, isStrict: true) = change.operation { true } else { false } }())
   }
 
-  /// Judges a new selector. A rollback undoes a promotion at once; by `apply`, the old selector may mean a new build.
+  /// Handles a changed selector. A rollback undoes a promotion at once, but in an `apply` the old selector may mean a new build.
   private mutating func follow(_ put: ObjectPut, of change: ConfigChange, at now: UInt64, _ selectors: inout SelectorChanges) {
     let service = ObjectKey(kind: .service, namespace: put.key.namespace, name: put.key.name)
     let key = ReleaseRecord.key(of: service)
-    // `rollout` and the judge have asked the forecast themselves.
+    // Skip changes from `rollout` and the release controller, which have already checked the forecast.
     guard change.auxiliary?.puts.contains(where: { $0.key == key }) != true, let selector = put.spec?.selector else { return }
     let written = auxiliary?.puts.first { $0.key == key }.flatMap { try? Release(decoding: $0.bytes) }
     let release = auxiliary?.deletes.contains(key) == true ? nil : written ?? ReleaseRecord(of: service, in: control)?.release
@@ -104,7 +103,7 @@ struct CanaryAdmission {
   private mutating func remove(_ record: ReleaseRecord) {
     edit(record.key) { $0.deletes.append(record.key) }
     let selector = selector(of: record.service)
-    // Without its Service, all workloads of that name get requests.
+    // Once the Service is deleted, all workloads of that name receive requests.
     let isImplied = decision.deletes.contains(RecordKey(record.service)) && !record.release.candidate.isEmpty
     guard isImplied || !selector.isEmpty && selector != record.release.primary else { return }
     let (old, new) = record.release.names
@@ -119,7 +118,7 @@ struct CanaryAdmission {
           : "let the Service select \(record.release.phase == .succeeded ? new : old) again"))
   }
 
-  /// After the change.
+  /// The Service's selector after the change.
   private func selector(of service: ObjectKey) -> Release.Selector {
     let key = RecordKey(service)
     if decision.deletes.contains(key) { return [:] }

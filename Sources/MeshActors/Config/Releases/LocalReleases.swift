@@ -7,27 +7,27 @@ import SnapshotModel
 import Synchronization
 import Telemetry
 
-/// This node's part in releases: what its compiler splits, what its workers have counted, and where it has stopped by itself.
+/// This node's part in releases: the traffic splits, the call counts, and the canaries that it has stopped on its own.
 public final class LocalReleases: SnapshotInput {
   private struct Followed: Sendable {
     var record: ReleaseRecord
     var plan: ReleasePlan?
     var versions: [RecordKey: LogIndex] = [:]
     var split: ReleaseSplit?
-    let counts: ReleaseCounts = .init()
-    var ledger: ReleaseCounters = .init()
+    let counts = ReleaseCounts()
+    var ledger = ReleaseCounters()
     var closed: UInt64 = 0
-    /// By the keys of the workloads.
+    /// Whether each workload is in the baseline or the candidate, by workload key.
     var sides: [String: ReleaseSide] = [:]
-    /// Of the step that is open.
-    var peers: ReleasePeers = .init()
+    /// The counts by peer for the current step.
+    var peers = ReleasePeers()
 
     mutating func count(_ calls: CountedCalls) {
       let source = calls.source
       if source.called.name == record.service.name {
         count(calls, .inbound, source.caller.id, at: "\(source.called.namespace)/\(source.replica)@\(source.toNode)")
       }
-      // A retry must not hide a version's failure, but one that mends the version's own call leaves no harm.
+      // Retried attempts count against the called version, but not the calling one, since the retry masks the failure.
       guard let caller = calls.labels?.source, caller.namespace == record.service.namespace,
         calls.result.kind != .retriedAttempt
       else { return }
@@ -98,7 +98,7 @@ public final class LocalReleases: SnapshotInput {
     return next
   }
 
-  /// Learns which workloads belong to the sides of a release.
+  /// Assigns workloads to a release's baseline or candidate.
   package func assign(_ workloads: [WorkloadRecord], to record: ReleaseRecord) {
     let release = record.sides
     let sides: [String: ReleaseSide] = workloads.reduce(into: [:]) {
@@ -107,7 +107,7 @@ public final class LocalReleases: SnapshotInput {
     followed.withLock { $0[record.service]?.sides = sides }
   }
 
-  /// Takes the calls that this node's workloads have made to a version, or as one.
+  /// Counts the calls that this node's workloads have made to or from either version of a release.
   package func count(_ calls: [CountedCalls]) {
     followed.withLock { followed in
       for index in followed.indices where followed.values[index].split != nil {
@@ -116,7 +116,7 @@ public final class LocalReleases: SnapshotInput {
     }
   }
 
-  /// Takes the workers' counts as those of a step that has just ended.
+  /// Records the proxy threads' counts as the step that has just ended.
   package func close(step: UInt64) {
     followed.withLock { followed in
       for index in followed.indices { followed.values[index].close(step: step) }
@@ -125,7 +125,7 @@ public final class LocalReleases: SnapshotInput {
 
   package var isSplitting: Bool { followed.withLock { $0.values.contains { $0.split != nil } } }
 
-  /// The releases under way to whose canary this node sends nothing, by its own counts.
+  /// The active releases whose canary this node has stopped calling, based on its own counts.
   public var stopped: [ReleaseRecord] {
     followed.withLock { $0.values.filter { $0.ledger.hasStopped && $0.split != nil }.map(\.record) }.sorted { $0.id < $1.id }
   }

@@ -4,7 +4,7 @@ import MeshCompiler
 import MeshObjects
 import Primitives
 
-/// The release of one Service as the log has it, with the objects that it follows.
+/// One Service's release as stored in the Raft log, with the objects that it depends on.
 public struct ReleaseRecord: Sendable {
   package static let kind: MeshRecords.Kind = .served("Release")
 

@@ -4,13 +4,13 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Tells the author of a change what its new selectors of Services lead to.
+/// Reports the consequences of a change's new Service selectors to its author.
 struct SelectorChanges {
   private let control: ControlState
   private let decision: ConfigurationDecision
   private let workloadsIn: (String) -> [WorkloadRecord]
   private var workloads: [String: [WorkloadRecord]] = [:]
-  /// Limits the forecasts of one change, since each reads a whole namespace while other changes wait. Only imports need more.
+  /// Limits the forecasts per change, since each reads a whole namespace while other changes wait. Only bulk imports exceed it.
   private var forecastsLeft: Int = 50
 
   init(_ decision: ConfigurationDecision, on control: ControlState, workloads: @escaping (String) -> [WorkloadRecord]) {
@@ -50,7 +50,7 @@ struct SelectorChanges {
     }
     guard var release else {
       let old = ReleaseRecord.selector(of: service, in: control)
-      // A Service without a selector is not judged, since written endpoints may stand behind it.
+      // Skip a Service without a selector, since it may have manually written endpoints.
       guard old != selector, !selector.isEmpty else { return [] }
       let harm = forecast(of: service)?.harm(from: old, to: selector, named: "the new selector")
       return harm.map { [finding(.warning, $0.description)] } ?? []

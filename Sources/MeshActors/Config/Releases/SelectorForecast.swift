@@ -7,7 +7,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Says what would break if other workloads stood behind a Service. `rollout`, the judge and `apply` all ask it.
+/// Predicts what would break if a Service selected other workloads. Used by `rollout`, release analysis and `apply`.
 public struct SelectorForecast: Sendable {
   public enum Harm: Equatable, Sendable, CustomStringConvertible {
     case noEndpoint(side: String)
@@ -70,7 +70,7 @@ public struct SelectorForecast: Sendable {
     return count < needed ? .fewWorkloads(side: side, healthy: count, needed: needed) : nil
   }
 
-  /// Returns the harm of aborting a release that is under way. Routes to the candidate's subset keep their endpoints.
+  /// Predicts what aborting a running release would break. Routes to the candidate's subset keep their endpoints.
   public func harm(ofAborting release: Release) -> Harm? {
     let isServing = release.weight > 0 && !healthy(behind(release, .canary)).isEmpty
     return isServing && healthy(behind(release, .primary)).isEmpty ? .noEndpoint(side: release.names.baseline) : nil
@@ -84,7 +84,7 @@ public struct SelectorForecast: Sendable {
     return harmAtPorts(from: healthy(behind(release, .canary)), to: healthy(old), named: side)
   }
 
-  /// Returns the harm of a selector that takes effect at once.
+  /// Predicts what would break if the selector took effect immediately.
   ///
   /// - Parameter kept: selects further workloads that subsets still reach.
   public func harm(
@@ -93,7 +93,7 @@ public struct SelectorForecast: Sendable {
     harm(from: behind(old), to: behind(new), named: side, keeping: kept.isEmpty ? [] : behind(kept))
   }
 
-  /// The subsets in the routes of one VirtualService whose workloads run, and are not behind the Service.
+  /// The subsets in one VirtualService's routes whose workloads are running but not selected by the Service.
   func unselectedSubsets(of owner: ObjectKey, in release: Release) -> [String] {
     let selected =
       behind(release, .canary) + (release.phase == .succeeded ? behind(release.candidate) : behind(release, .primary))
@@ -130,7 +130,7 @@ public struct SelectorForecast: Sendable {
             .map { record.ports[$0].protocol }
         }
       }
-      // `http` and `tcp` prove nothing: the first is a workload's default, and any port may be passed on as the second.
+      // Ignore `http` and `tcp`: `http` is a workload's default, and any port can be proxied as `tcp`.
       func declared(_ all: [PortProtocol]) -> PortProtocol? { all.first { ![.http, .auto, .tcp].contains($0) } }
       let before = protocols(old)
       let after = protocols(new)
@@ -154,14 +154,12 @@ public struct SelectorForecast: Sendable {
 
   private func healthy(_ records: [WorkloadRecord]) -> [WorkloadRecord] { records.filter { $0.health == .healthy } }
 
-  private static func list(_ names: [String]) -> String {
-    names.prefix(namedMax).joined(separator: ", ") + (names.count > namedMax ? " and \(names.count - namedMax) more" : "")
-  }
+  private static func list(_ names: [String]) -> String { names.listed(atMost: namedMax) }
 }
 
 extension ClusterView {
   public func workloadRecords(in namespace: String) -> [WorkloadRecord] {
-    registry.workloads(live: Set(aliveNodes)).filter { $0.row.namespace.string == namespace }.map {
+    registry.workloads(live: Set(aliveNodes)).filter { $0.entry.namespace.string == namespace }.map {
       WorkloadRecord($0, meshAddress: "", outboundPort: nil)
     }
   }

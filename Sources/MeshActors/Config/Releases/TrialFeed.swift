@@ -6,7 +6,7 @@ import Networking
 import Primitives
 import Trials
 
-/// Stands between the stored objects and the compiler, and puts the objects of a trial in their place on a trial node.
+/// On a trial node, substitutes the trial's objects for the stored ones before they reach the compiler.
 package struct TrialFeed: SnapshotInput {
   private var seat: TrialSeat
   /// The number of the trial that is compiled.
@@ -29,7 +29,7 @@ package struct TrialFeed: SnapshotInput {
     served = trial?.number
     objects = [:]
     for tried in trial?.objects ?? [] {
-      // One unreadable object drops the whole trial, or a part of the change would be judged in place of all of it.
+      // Skip the whole trial if one object is unreadable, or a partial change would be evaluated as if it were complete.
       guard let object = try? MeshObject.decode(canonical: tried.bytes) else {
         served = nil
         objects = [:]

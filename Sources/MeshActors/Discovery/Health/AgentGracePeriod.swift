@@ -4,12 +4,12 @@ import Primitives
 
 /// Keeps a workload in service during a restart of the agent that answers its check at another port, such as Patroni.
 struct AgentGracePeriod {
-  /// How long the agent may be away. HAProxy waits nine seconds in Patroni's example; a primary keeps its lock for thirty.
+  /// How long the agent may be down. HAProxy waits 9 s in Patroni's example, and a primary keeps its lock for 30 s.
   private static let length: Duration = .seconds(10)
 
   private var end: ContinuousClock.Instant?
 
-  /// True where a failed check does not count yet: the agent has gone or hangs, and the application still takes connections.
+  /// Whether to ignore a failed check for now, because the agent is down or hung but the application still accepts.
   mutating func excuses(
     _ verdict: HealthVerdict, askedAt asked: ContinuousClock.Instant, port agentPort: UInt16?,
     of workload: WorkloadRegistration,

@@ -3,7 +3,7 @@ import Glibc
 import Networking
 import Primitives
 
-/// Asks a command whether an application is healthy: exit code 0 says so (Kubernetes, `exec` probes).
+/// A health probe that runs a command and passes on exit code 0 (Kubernetes, `exec` probes).
 ///
 /// It runs as the node's user, or with the rights that the check names, without the node's descriptors, as the leader of a
 /// process group of its own. What it leaves behind is killed with it, at its end or when its time is over; of what it writes
@@ -43,7 +43,7 @@ package final class CommandProbe: EventHandler {
     _ arguments: [String], input: [UInt8]? = nil, rights: HealthCheck.Rights? = nil, limit: Duration, on loop: EventLoop
   ) async -> HealthVerdict {
     await withCheckedContinuation { continuation in
-      // The loop's thread lives as long as the node: a command that is tied to it ends with the node.
+      // Start the command on the loop's thread, which lives as long as the node, so that the command dies with the node.
       loop.post {
         do throws(SystemError) {
           let (near, far) = try Socket.pair()

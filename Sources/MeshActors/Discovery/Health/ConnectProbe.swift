@@ -1,6 +1,6 @@
 import Networking
 
-/// Asks whether a port takes connections.
+/// A health probe that checks whether a port accepts TCP connections.
 final class ConnectProbe: EventHandler {
   private let loop: EventLoop
   private let socket: Socket

@@ -1,5 +1,5 @@
-/// How a node finds out whether a workload is well: what to ask, how often, and how many answers decide (Istio, WorkloadGroup
-/// `probe`; Kubernetes, readiness probes).
+/// A workload's health check: the probe, its period and its thresholds (Istio, WorkloadGroup `probe`; Kubernetes, readiness
+/// probes).
 public struct HealthCheck: Sendable, Hashable {
   public enum Method: Sendable, Hashable {
     /// The check passes if the port takes connections.
@@ -36,19 +36,19 @@ public struct HealthCheck: Sendable, Hashable {
   /// The time between two checks. A workload that is starting or failing is checked sooner.
   public var period: Duration = .seconds(1)
   public var timeout: Duration = .seconds(2)
-  /// Good answers in a row that make a workload healthy, and bad ones that make it unhealthy.
+  /// The consecutive successes that make a workload healthy, and the consecutive failures that make it unhealthy.
   public var successThreshold = 1
   public var failureThreshold = 2
 
   public init(_ method: Method = .tcp) { self.method = method }
 }
 
-/// What a run of answers says about a workload.
+/// Counts a workload's consecutive health check results.
 struct HealthTally {
   private var successes = 0
   private var failures = 0
 
-  /// Counts an answer. Returns the new verdict if this answer reaches its threshold.
+  /// Records a probe result. Returns the new verdict if the success or failure threshold is reached.
   mutating func count(_ verdict: HealthVerdict, isHealthy: Bool, _ check: HealthCheck) -> HealthVerdict? {
     switch verdict {
     case .healthy:
@@ -62,7 +62,7 @@ struct HealthTally {
     }
   }
 
-  /// Whether the latest answers contradict the published health, so that the next check should come soon.
+  /// Whether the latest results contradict the published health, so that the next check should come soon.
   func isUndecided(isHealthy: Bool) -> Bool { isHealthy ? failures > 0 : successes > 0 }
 }
 

@@ -8,7 +8,7 @@ import Primitives
 struct HealthProbe {
   private static let userAgent = HTTPField("user-agent", "mesh-node-health")
 
-  /// The application has last answered by TLS.
+  /// Whether the application's last response used TLS.
   private var speaksTLS: Bool = false
 
   /// - Parameter address: nil for a workload without a port, which only a command can find unhealthy.
@@ -31,13 +31,13 @@ struct HealthProbe {
     }
   }
 
-  /// For a single question.
+  /// Runs a single, one-off probe.
   static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
     var probe = HealthProbe()
     return await probe.probe(address, check, on: loop)
   }
 
-  /// Asks as it did last. If the port does not understand that, it asks with TLS instead of without, or the other way round.
+  /// Probes with or without TLS, as last time. If the port does not understand that, it tries the other.
   private mutating func ask(
     _ address: SocketAddress, _ path: String, within limit: Duration, on loop: EventLoop,
     verdict: (HTTPClient.Response) -> HealthVerdict, request: (HTTPURL) -> (HTTPClient.Request, HTTPClient.Rules)
@@ -51,7 +51,7 @@ struct HealthProbe {
           parsing: "\(isSecure ? "https" : "http")://\(address)\(path.hasPrefix("/") ? "" : "/")\(HTTPURL.escaped(path))")
       } catch { return .unhealthy("cannot be asked: \(error)") }
       var (question, rules) = request(url)
-      // As in Kubernetes, the certificate is not verified: it is rarely for an address.
+      // As in Kubernetes, the certificate is not verified, since it rarely names an IP address.
       rules.trust = .nobody
       do throws(HTTPClientError) {
         let client = HTTPClient(loop: loop) { _, answer in answer([]) }

@@ -2,7 +2,7 @@ import Networking
 
 /// Asks the kernel whether a socket listens at a port, which the application does not notice.
 enum ListenerProbe {
-  /// Where the kernel does not tell, it connects instead.
+  /// Falls back to connecting if the kernel cannot be queried.
   static func probe(_ address: SocketAddress, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
     guard let ip = address.ip, let port = address.port else {
       return await ConnectProbe.probe(address, within: check.timeout, on: loop)

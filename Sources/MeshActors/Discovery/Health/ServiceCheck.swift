@@ -1,9 +1,10 @@
+import Cluster
 import Membership
 import Networking
 import Primitives
 import SnapshotModel
 
-/// A further service that leads to a workload while an HTTP check passes: `db` for the primary, `db-replicas` for the rest.
+/// An extra service that includes a workload while an HTTP check passes: `db` for the primary, `db-replicas` for others.
 public struct ServiceCheck: Sendable, Hashable {
   public let service: DNSLabel
   public let port: UInt16
@@ -15,8 +16,9 @@ public struct ServiceCheck: Sendable, Hashable {
     self.path = path
   }
 
-  func label(isPassing: Bool) -> WorkloadRow.Label {
-    WorkloadRow.Label(key: FailoverLabels.key(ofService: service.string), value: FailoverLabels.value(isPassing: isPassing))
+  func label(isPassing: Bool) -> WorkloadRegistryEntry.Label {
+    WorkloadRegistryEntry.Label(
+      key: FailoverLabels.key(ofService: service.string), value: FailoverLabels.value(isPassing: isPassing))
   }
 
   /// Returns this service's check, with the times and thresholds of the workload's own.
@@ -51,5 +53,22 @@ public struct ServiceCheck: Sendable, Hashable {
       }
       try? await Task.sleep(for: tally.isUndecided(isHealthy: isPassing) ? min(.milliseconds(100), own.period) : own.period)
     }
+  }
+}
+
+extension ServiceCheck {
+  /// Runs the checks as an application re-registers and returns those that pass. A wrong guess would close connections.
+  static func passing(of registration: WorkloadRegistration, in cluster: ClusterRuntime, on loop: EventLoop) async -> Set<
+    ServiceCheck
+  > {
+    guard registration.outboundPort != nil else { return [] }
+    let key = RegistryKey.workload(cluster.local.name, namespace: registration.namespace, name: registration.name)
+    let before = cluster.view.registry.workload(key, live: [])?.entry.labels ?? []
+    var passing = Set(registration.serviceChecks.filter { before.contains($0.label(isPassing: true)) })
+    for check in registration.serviceChecks where !passing.contains(check) && !before.contains(check.label(isPassing: false)) {
+      var probe = HealthProbe()
+      if await check.probe(registration, by: &probe, on: loop) == .healthy { passing.insert(check) }
+    }
+    return passing
   }
 }

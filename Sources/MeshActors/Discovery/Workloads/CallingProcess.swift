@@ -42,8 +42,8 @@ public struct CallingProcess {
 
   var service: String? { Self.service(inControlGroups: Self.text(id, "cgroup")) }
 
-  /// The control group of the innermost systemd service, by its hierarchy and whole path: any user can make a unit or a group
-  /// of any name. nil outside of a service, where a control group has more than one program's processes.
+  /// The cgroup of the innermost systemd service, as hierarchy and full path, since any user can create a unit or cgroup of any
+  /// name. Nil outside a service, where a cgroup holds several programs' processes.
   ///
   /// - Parameter text: of `/proc/PID/cgroup`.
   static func service(inControlGroups text: String) -> String? {
@@ -76,16 +76,17 @@ public struct Registrar: Sendable, Hashable {
   public func isSame(as peer: PeerCredentials) -> Bool { process == peer.process && users.registrar == peer.user }
 
   /// Refuses a peer that runs as none of the workload's users, as a hardened cluster requires.
-  public func denial(of peer: PeerCredentials, asking server: String) -> DeniedAct? {
+  public func denial(of peer: PeerCredentials, asking server: String) -> DeniedAction? {
     if users.admits(peer.user) { return nil }
-    return DeniedAct(
+    return DeniedAction(
       .user(uid: peer.user), mayNot: "use \(server) as \(workload)", needs: "the workload's own user",
       remedy: "start the workload with: mesh-node run --allow-user \(peer.user)", process: peer.process)
   }
 }
 
 extension [Registrar] {
-  /// Returns the peer's ancestor, or else the registrars of its systemd service and user: cron runs all users' jobs in one.
+  /// Finds the registering process that is the peer's ancestor, or else those with the same systemd service and user. The user
+  /// matters, since cron runs all jobs in one service.
   public func owning(_ peer: PeerCredentials) -> [Registrar] {
     guard !isEmpty, let caller = CallingProcess(peer) else { return [] }
     if let ancestor = ancestor(of: caller) { return [ancestor] }

@@ -7,8 +7,8 @@ import Primitives
 import SnapshotModel
 import Transport
 
-/// The gateways of this node: those of the cluster file, and those that were added by command. Each is a workload with a row,
-/// an identity and routes.
+/// This node's gateways, from the cluster file or added by command. Each is a workload with a registry entry, an identity and
+/// routes.
 public actor LocalGateways {
   public typealias Remember = @Sendable ([GatewayDefinition]) async throws -> Void
 
@@ -25,7 +25,7 @@ public actor LocalGateways {
   private var isClosed = false
   private var isStarted = false
   /// Gateways whose identities this worker node is not granted, each with the reason. They are kept, and do not run.
-  private var withheld: [String: DeniedAct] = [:]
+  private var withheld: [String: DeniedAction] = [:]
 
   /// - Parameter added: the gateways that `remember` was given last.
   public init(
@@ -40,7 +40,7 @@ public actor LocalGateways {
     self.prepare = prepare
   }
 
-  /// The gateways that may run. The default one comes last, or it would serve the others' Gateways until they are there.
+  /// The gateways that may run. The default one comes last, or it would serve the others' Gateways until they start.
   private var all: [GatewayDefinition] { defined.filter { withheld[$0.key] == nil } }
 
   private var defined: [GatewayDefinition] {
@@ -79,8 +79,8 @@ public actor LocalGateways {
     if !failures.isEmpty { throw MeshError(.conflict, failures.joined(separator: "; ")) }
   }
 
-  private var denials: [String: DeniedAct] {
-    var denials: [String: DeniedAct] = [:]
+  private var denials: [String: DeniedAction] {
+    var denials: [String: DeniedAction] = [:]
     for gateway in defined {
       guard let row = try? row(of: gateway, .healthy) else { continue }
       denials[gateway.key] = denial(of: row)
@@ -88,9 +88,9 @@ public actor LocalGateways {
     return denials
   }
 
-  private func denial(of row: WorkloadRow) -> DeniedAct? {
+  private func denial(of row: WorkloadRegistryEntry) -> DeniedAction? {
     cluster.view.control.rights.denial(toHost: row.namespace, account: row.serviceAccount, on: cluster.local.name).map {
-      DeniedAct(
+      DeniedAction(
         $0.asker, mayNot: $0.act, needs: $0.right,
         remedy: "\($0.remedy); if the gateway uses a Secret, as for TLS, end that command with --allow \(row.namespace) instead"
       )
@@ -141,7 +141,7 @@ public actor LocalGateways {
   }
 
   /// - Parameter changed: names the gateway that changes.
-  private func change(_ changed: WorkloadRow, to gateways: [GatewayDefinition]) async throws {
+  private func change(_ changed: WorkloadRegistryEntry, to gateways: [GatewayDefinition]) async throws {
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
     guard !isChanging else { throw MeshError(.conflict, "another gateway of this node is being changed; try again") }
     isChanging = true
@@ -158,7 +158,7 @@ public actor LocalGateways {
     try await prepare()
   }
 
-  private func use(_ gateways: [GatewayDefinition], publishing changed: WorkloadRow) async throws {
+  private func use(_ gateways: [GatewayDefinition], publishing changed: WorkloadRegistryEntry) async throws {
     added = gateways
     withheld = denials
     version &+= 1
@@ -181,16 +181,16 @@ public actor LocalGateways {
     }
   }
 
-  private func row(of gateway: GatewayDefinition, _ health: WorkloadHealth) throws -> WorkloadRow {
+  private func row(of gateway: GatewayDefinition, _ health: WorkloadHealth) throws -> WorkloadRegistryEntry {
     let ports = gateway.ports.map { port in
       let spoken: PortProtocol = port.port == 80 ? .http : port.port == 443 ? .https : .auto
-      return WorkloadRow.Port(
+      return WorkloadRegistryEntry.Port(
         name: "\(spoken.rawValue)-\(port.port)", servicePort: port.port, port: port.targetPort, appProtocol: spoken.rawValue)
     }
-    return WorkloadRow(
+    return WorkloadRegistryEntry(
       name: try DNSLabel(gateway.name), namespace: try DNSLabel(gateway.namespace), service: try DNSLabel(gateway.name),
       serviceAccount: try DNSLabel(gateway.serviceAccount),
-      labels: gateway.publishedLabels.map { WorkloadRow.Label(key: $0.key, value: $0.value) },
+      labels: gateway.publishedLabels.map { WorkloadRegistryEntry.Label(key: $0.key, value: $0.value) },
       address: gateway.addresses.first ?? cluster.local.address.host, ports: ports, locality: cluster.local.locality,
       health: health, isGateway: true, createdAtMilliseconds: wallMilliseconds())
   }
@@ -204,15 +204,15 @@ extension ClusterView {
   /// The gateways of all nodes, each with the addresses of its node.
   public var gateways: [WorkloadRecord] {
     let hosts = Dictionary(members.map { ($0.name, $0.hosts.all) }) { first, _ in first }
-    return registry.workloads(live: callableNodes).filter(\.row.isGateway).map { placed in
+    return registry.workloads(live: callableNodes).filter(\.entry.isGateway).map { placed in
       var record = WorkloadRecord(placed, meshAddress: "", outboundPort: nil)
-      record.nodeAddresses = placed.provenHost.map { [$0] } ?? hosts[placed.owner] ?? [placed.row.address]
+      record.nodeAddresses = placed.provenHost.map { [$0] } ?? hosts[placed.owner] ?? [placed.entry.address]
       return record
     }
   }
 
   /// The gateways that can serve, for the status of the Gateway API's objects.
-  public func fleet(seenFrom local: NodeName, _ snapshot: MeshSnapshot?, _ moving: MovingAddresses) -> GatewayAPI.Fleet {
+  public func fleet(seenFrom local: NodeName, _ snapshot: MeshSnapshot?, _ moving: GatewayVIPs) -> GatewayAPI.Fleet {
     let byNode = Dictionary(grouping: gateways, by: \.node)
     func rank(_ node: NodeName) -> Int { node == local ? 0 : byNode[node]?.first?.health == .healthy ? 1 : 2 }
     let nodes = byNode.sorted { (rank($0.key), $0.key.string) < (rank($1.key), $1.key.string) }

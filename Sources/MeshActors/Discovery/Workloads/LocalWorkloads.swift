@@ -21,19 +21,22 @@ public actor LocalWorkloads {
   private let timing: Timing
   private let wallMilliseconds: @Sendable () -> UInt64
   private let propagation: EndpointPropagation
-  /// Requests that a workload has not answered yet.
+  /// Counts a workload's in-flight requests.
   private let underWay: @Sendable (WorkloadKey) -> Int
   /// Counts a workload's unanswered requests that are unlikely to end soon.
   private let lasting: @Sendable (WorkloadKey) async -> Int
   /// Called after every change, before the registration is answered: opens the outbound listener, gets the certificate.
   private let prepare: @Sendable () async throws -> Void
   private var entries: [WorkloadKey: Entry] = [:]
-  /// Counts changes of `entries` that others have to know.
+  /// Incremented by each change of `entries` that other components must see.
   private var version: UInt64 = 0
   private var nextToken: UInt64 = 0
   private var isClosed = false
   private var isFrozen = false
   private var previous = PreviousWorkloads()
+  private var crashed = CrashedWorkloads()
+  private var lapses: [WorkloadKey: [ContinuousClock.Instant]] = [:]
+  private var crashReview: Task<Void, Never>?
   private var certificates: CertificateManager?
 
   public init(
@@ -56,7 +59,7 @@ public actor LocalWorkloads {
 
   public var needs: WorkloadNeeds {
     var best: [AccountKey: (stays: Int, key: WorkloadKey)] = [:]
-    // Each account is proved by one workload, if possible one that stays. Nothing is sorted, as each registration runs this.
+    // Pick one workload per account as proof for the CA, preferably not a leaving one. No sorting: this runs per registration.
     for (key, entry) in entries {
       let account = AccountKey(
         namespace: entry.registration.namespace, serviceAccount: entry.registration.serviceAccount)
@@ -72,9 +75,9 @@ public actor LocalWorkloads {
       accounts: best.mapValues(\.key))
   }
 
-  /// The pages of the workloads that expose metrics, in order.
-  public var metricsPages: [MetricsPlace] {
-    entries.sorted { $0.key < $1.key }.compactMap { MetricsPlace($0.value.registration) }
+  /// The scrape targets of the workloads that expose metrics, sorted.
+  public var metricsPages: [ScrapeTarget] {
+    entries.sorted { $0.key < $1.key }.compactMap { ScrapeTarget($0.value.registration) }
   }
 
   /// The processes that registered workloads, each with the account of its workload.
@@ -95,12 +98,18 @@ public actor LocalWorkloads {
     entries.filter { $0.value.health == .starting || $0.value.health == .unhealthy }.compactMapValues(\.failedCheck)
   }
 
-  /// The workloads that have become unhealthy twice within two minutes.
-  public var flapping: [WorkloadKey] {
-    entries.filter { $0.value.lapses.count { $0.duration(to: .now) < .seconds(120) } > 1 }.map(\.key)
+  /// The workloads that have crashed or become unhealthy twice within two minutes.
+  public var flapping: [WorkloadKey] { recentLapses.filter { $0.value.count > 1 }.map(\.key) }
+
+  private var recentLapses: [WorkloadKey: [ContinuousClock.Instant]] {
+    lapses.mapValues { $0.suffix(2).filter { $0.duration(to: .now) < .seconds(120) } }.filter { !$0.value.isEmpty }
   }
 
-  /// Why workloads are no endpoints of their further services.
+  private func noteLapse(of key: WorkloadKey) {
+    lapses = recentLapses.merging([key: [.now]], uniquingKeysWith: +)
+  }
+
+  /// Why workloads are excluded from their additional services.
   public var failedServiceChecks: [WorkloadKey: [ServiceCheck: String]] { entries.mapValues(\.serviceErrors) }
 
   public func users(of key: WorkloadKey) -> WorkloadUsers? { entries[key]?.registration.access }
@@ -115,14 +124,14 @@ public actor LocalWorkloads {
     return AccountKey(namespace: nearest.registration.namespace, serviceAccount: nearest.registration.serviceAccount)
   }
 
-  /// Takes a workload in. It is published as `starting` until its first health check succeeds. The token ends it.
+  /// Registers a workload, which is `starting` until its first health check passes. The returned token ends the registration.
   public func register(_ registration: WorkloadRegistration, sink: @escaping EventSink) async throws -> UInt64 {
     try cluster.checkGrant(namespace: registration.namespace, account: registration.serviceAccount)
     if ports.isNew, registration.outboundPort == nil { try? await Task.sleep(until: startedAt + timing.homecoming) }
-    let passing = await passingChecks(of: registration)
+    let passing = await ServiceCheck.passing(of: registration, in: cluster, on: loop)
     await formerEnds(registration.key)
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
-    // The row stays until the new one replaces it, so the service never has none.
+    // Keep the old registry entry until the new one replaces it, so that the service always has one.
     if registration.capture != nil, entries[registration.key]?.awaitsSuccessor == true { entries[registration.key] = nil }
     guard entries[registration.key] == nil else {
       throw MeshError(
@@ -144,6 +153,7 @@ public actor LocalWorkloads {
     let isStillHealthy =
       registration.outboundPort != nil && previous.health[registration.key] == .healthy && registration.notReady == nil
     let health: WorkloadHealth = registration.isWithdrawn ? .leaving : isStillHealthy ? .healthy : .starting
+    crashed.remove(registration.key)
     entries[registration.key] = Entry(
       registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink,
       passing: passing
@@ -182,7 +192,7 @@ public actor LocalWorkloads {
     }
   }
 
-  /// Waits briefly for the former registration of this name to end, since a restarted workload may overtake it.
+  /// Waits briefly for the previous registration of this name to end, since a restarted workload may arrive first.
   private func formerEnds(_ key: WorkloadKey) async {
     let deadline = ContinuousClock.now + timing.replacementTimeout
     while entries[key]?.awaitsSuccessor == false, !isClosed, ContinuousClock.now < deadline {
@@ -190,9 +200,10 @@ public actor LocalWorkloads {
     }
   }
 
-  /// Leave before stop: returns when no node chooses the workload any more and it has answered what it was sent. Its own
-  /// calls go on until whoever runs it ends the registration.
+  /// Drains a workload: returns once no node routes to it and its requests have finished. It can still make calls until its
+  /// supervisor ends the registration.
   public func withdraw(_ key: WorkloadKey) async throws {
+    if crashed.contains(key) { return await forgetCrash(key) }
     guard let entry = entries[key] else { throw MeshError(.notFound, "this node has no workload \(key)") }
     // An unfinished registration is removed at once: no client has the token to end it, and no node routes to it.
     if entry.watch == nil { return await remove(key, token: entry.token) }
@@ -224,7 +235,7 @@ public actor LocalWorkloads {
   /// Removes a workload at once, because its supervisor is gone.
   public func ended(_ key: WorkloadKey, token: UInt64) async { await remove(key, token: token) }
 
-  /// Tells the others that the workloads leave with their node, and lets those finish what they were sent, at most for `limit`.
+  /// Announces that the workloads are leaving with this node, and waits up to `limit` for their requests to finish.
   public func leave(within limit: Duration) async {
     isClosed = true
     for (key, entry) in entries.sorted(by: { $0.key < $1.key }) where entry.watch == nil {
@@ -235,6 +246,8 @@ public actor LocalWorkloads {
 
   /// Withdraws everything, as the node stops.
   public func close() async {
+    isClosed = true
+    for key in crashed.keys { await forgetCrash(key) }
     for key in entries.keys.sorted() { if let token = entries[key]?.token { await remove(key, token: token) } }
   }
 
@@ -243,8 +256,28 @@ public actor LocalWorkloads {
     entry.watch?.cancel()
     entries[key] = nil
     version &+= 1
-    try? await cluster.withdraw(namespace: key.namespace, name: key.name)
+    if entry.endsByCrash, !isClosed {
+      if entry.health != .unhealthy { noteLapse(of: key) }
+      crashed.add(key, of: entry.registration.service, in: cluster.view)
+      try? await cluster.publish(workload: entry.row(in: cluster.local.locality).crashed)
+      crashReview = crashReview ?? Task { await reviewCrashes() }
+    } else {
+      try? await cluster.withdraw(namespace: key.namespace, name: key.name)
+    }
     try? await prepare()
+  }
+
+  private func reviewCrashes() async {
+    while !crashed.keys.isEmpty, !isClosed {
+      try? await Task.sleep(for: CrashedWorkloads.reviewInterval)
+      while let key = crashed.superseded(in: cluster.view, on: cluster.local.name) { await forgetCrash(key) }
+    }
+    crashReview = nil
+  }
+
+  private func forgetCrash(_ key: WorkloadKey) async {
+    crashed.remove(key)
+    try? await cluster.withdraw(namespace: key.namespace, name: key.name)
   }
 
   // MARK: Replacing the process
@@ -266,7 +299,7 @@ public actor LocalWorkloads {
 
   // MARK: Health
 
-  /// From now on a workload is healthy only while its account has a valid certificate there.
+  /// From now on, a workload is healthy only while `manager` has a valid certificate for its account.
   public func require(certificatesOf manager: CertificateManager) { certificates = manager }
 
   /// Updates a container's registration without ending a connection. `notReady` makes it unhealthy at once.
@@ -308,7 +341,7 @@ public actor LocalWorkloads {
       await became(.unhealthy, key, token, .unhealthy(reason: reason))
     }
     while !Task.isCancelled, await certificates?.problem(of: account) != nil {
-      // Calls within the node need no certificate. They try an unhealthy workload that lacks one, but none that still starts.
+      // Mark it unhealthy: calls within the node need no certificate, and try unhealthy workloads but not starting ones.
       if let entry = entries[key], entry.health == .starting, entry.registration.notReady == nil,
         await HealthProbe.probe(entry.checkedAddress, entry.registration.healthCheck, on: loop) == .healthy
       {
@@ -316,19 +349,6 @@ public actor LocalWorkloads {
       }
       try? await Task.sleep(for: timing.startingInterval)
     }
-  }
-
-  /// Returns the checks that a running application passes as it registers again. A wrong first result would end connections.
-  private func passingChecks(of registration: WorkloadRegistration) async -> Set<ServiceCheck> {
-    guard registration.outboundPort != nil else { return [] }
-    let key = RowKey.workload(cluster.local.name, namespace: registration.namespace, name: registration.name)
-    let before = cluster.view.registry.workload(key, live: [])?.row.labels ?? []
-    var passing = Set(registration.serviceChecks.filter { before.contains($0.label(isPassing: true)) })
-    for check in registration.serviceChecks where !passing.contains(check) && !before.contains(check.label(isPassing: false)) {
-      var probe = HealthProbe()
-      if await check.probe(registration, by: &probe, on: loop) == .healthy { passing.insert(check) }
-    }
-    return passing
   }
 
   private func watchAll(_ registration: WorkloadRegistration, token: UInt64) async {
@@ -401,23 +421,16 @@ public actor LocalWorkloads {
   private func became(_ health: WorkloadHealth, _ key: WorkloadKey, _ token: UInt64, _ event: WorkloadEvent) async {
     guard let entry = entries[key], entry.token == token, entry.health != .leaving else { return }
     entries[key]?.health = health
-    if entry.health == .healthy, health == .unhealthy { entries[key]?.lapses = entry.lapses.suffix(1) + [.now] }
+    if entry.health == .healthy, health == .unhealthy { noteLapse(of: key) }
     try? await publish(key)
-    // The event waits for this node's routes, since "healthy" promises that a call through this node arrives.
+    // Delay the event until this node routes to the workload, since "healthy" promises that local calls reach it.
     await propagation.waitForThisNode(key, within: timing.propagation)
     if entries[key]?.token == token, entries[key]?.health == health { entry.sink(event) }
   }
 
   private func publish(_ key: WorkloadKey) async throws {
     guard let entry = entries[key] else { return }
-    let registration = entry.registration
-    try await cluster.publish(
-      workload: WorkloadRow(
-        name: registration.name, namespace: registration.namespace, service: registration.service,
-        serviceAccount: registration.serviceAccount, labels: entry.labels, address: registration.address,
-        ports: registration.ports,
-        locality: registration.locality ?? cluster.local.locality, weight: registration.weight, health: entry.health,
-        isGateway: registration.isGateway, createdAtMilliseconds: entry.createdAt))
+    try await cluster.publish(workload: entry.row(in: cluster.local.locality))
   }
 
   // MARK: Ports

@@ -9,12 +9,12 @@ public struct PreviousWorkloads: Sendable {
 
   public init(of node: NodeName, in registry: Registry) {
     for key in registry.workloadKeys(of: node) {
-      guard let row = registry.workload(key, live: [])?.row, !row.isGateway, row.health != .leaving else { continue }
+      guard let row = registry.workload(key, live: [])?.entry, !row.isGateway, row.health != .leaving else { continue }
       health[WorkloadKey(namespace: row.namespace, name: row.name)] = row.health
     }
   }
 
-  /// Reads as far as it can: a workload that is missing here only starts anew.
+  /// Decodes as much as possible. A workload that is missing from the result is merely treated as new.
   public init(bytes: [UInt8]) {
     var reader = ByteReader(bytes)
     func label() -> DNSLabel? { try? DNSLabel(reader.string(max: DNSLabel.bytesMax)) }

@@ -4,7 +4,7 @@ import Networking
 /// What `LocalWorkloads` keeps of one registration.
 struct RegisteredWorkload {
   var registration: WorkloadRegistration
-  /// Names the registration among those that used the key; a late end of an older one changes nothing.
+  /// Distinguishes registrations with the same key, so that the late end of an older one changes nothing.
   var token: UInt64
   var outboundPort: UInt16
   var health: WorkloadHealth
@@ -12,20 +12,29 @@ struct RegisteredWorkload {
   var sink: LocalWorkloads.EventSink
   var watch: Task<Void, Never>?
   var failedCheck: FailedCheck?
-  /// The last two moments at which it has become unhealthy.
-  var lapses: [ContinuousClock.Instant] = []
   /// The checks among `registration.serviceChecks` that pass.
   var passing: Set<ServiceCheck> = []
   var serviceErrors: [ServiceCheck: String] = [:]
-  /// Only `registration.notReady` keeps it from being healthy.
+  /// Whether `registration.notReady` is the only reason that the workload is unhealthy.
   var isLastResort: Bool = false
 
-  /// An ended container keeps its service's name and its callers waiting, until its successor takes its place.
+  /// A stopped container's entry keeps the service's name alive, and its callers waiting, until its successor registers.
   var awaitsSuccessor: Bool { health == .leaving && registration.isInReplacement }
 
-  var labels: [WorkloadRow.Label] {
+  var labels: [WorkloadRegistryEntry.Label] {
     registration.labels + registration.serviceChecks.map { $0.label(isPassing: passing.contains($0)) }
       + registration.labelsOfNode(isLastResort: isLastResort)
+  }
+
+  /// Whether the registration ending now would mean that the workload has crashed.
+  var endsByCrash: Bool { registration.announcesEnd && health != .leaving && watch != nil }
+
+  func row(in locality: String) -> WorkloadRegistryEntry {
+    WorkloadRegistryEntry(
+      name: registration.name, namespace: registration.namespace, service: registration.service,
+      serviceAccount: registration.serviceAccount, labels: labels, address: registration.address, ports: registration.ports,
+      locality: registration.locality ?? locality, weight: registration.weight, health: health,
+      isGateway: registration.isGateway, createdAtMilliseconds: createdAt)
   }
 
   var checkedAddress: SocketAddress? {

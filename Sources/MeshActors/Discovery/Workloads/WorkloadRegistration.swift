@@ -4,32 +4,34 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// What a workload asks of its node: to be fronted, watched and published.
+/// A workload's request to be proxied, health-checked and published by its node.
 public struct WorkloadRegistration: Sendable, Hashable {
   public var name: DNSLabel
   public var namespace: DNSLabel
   public var service: DNSLabel
   public var serviceAccount: DNSLabel
-  public var labels: [WorkloadRow.Label]
+  public var labels: [WorkloadRegistryEntry.Label]
   /// IPv4 or IPv6 address at which the application listens.
   public var address: String
   /// The workload's first port; nil if it only makes calls.
-  public var port: WorkloadRow.Port?
+  public var port: WorkloadRegistryEntry.Port?
   public var weight: UInt32
   public var healthCheck: HealthCheck
   public var serviceChecks: [ServiceCheck] = []
-  /// The outbound port the application was told before, if any.
+  /// The outbound port previously assigned to the application, if any.
   public var outboundPort: UInt16?
-  /// The outbound address that the application was told with that port.
+  /// The outbound address previously assigned together with `outboundPort`.
   public var outboundAddress: String?
   public var isWithdrawn: Bool = false
-  /// A reason that makes the workload unhealthy, whatever its health check finds. If that passes, it is its service's last resort.
+  /// Whether the workload's supervisor withdraws it before a clean exit.
+  public var announcesEnd: Bool = false
+  /// Marks the workload as unhealthy regardless of its health check. If the check passes, it is used as a last resort.
   public var notReady: String?
-  /// A container of its service is being replaced.
+  /// Whether a container of the workload's service is being replaced.
   public var isInReplacement: Bool = false
-  /// Nil where only its declared ports are guarded.
+  /// How undeclared ports are handled; nil if only the declared ports are protected.
   public var otherPortKind: OtherPorts?
-  /// Ports of this node that lead to hosts of the mesh, whatever is spoken on them.
+  /// Local ports that forward to hosts in the mesh, regardless of protocol.
   public var forwards: [PortForward]
   /// The workload's `region/zone/subzone`; nil for that of the node.
   public var locality: String?
@@ -38,14 +40,14 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var access = WorkloadUsers()
   /// Whether the workload is an Envoy that serves Gateways.
   public var isGateway = false
-  /// Further ports on which it listens, each with a name of its own.
-  public var otherPorts: [WorkloadRow.Port] = []
-  /// Where the calls of a workload with its own network arrive. `address` is then this node's name for that network.
+  /// Additional named ports on which the workload listens.
+  public var otherPorts: [WorkloadRegistryEntry.Port] = []
+  /// The capture settings of a workload with its own network namespace. `address` then identifies that namespace.
   public var capture: NetworkCapture?
   /// How the workload's traffic is captured in the host's network; nil if it is not.
   public var hostCapture: HostCaptureSettings?
 
-  /// Where the application shows metrics of its own, in Prometheus' text; nil: nowhere.
+  /// The application's own Prometheus metrics endpoint, if any.
   public var metrics: MetricsPath?
 
   public struct MetricsPath: Sendable, Hashable {
@@ -60,8 +62,8 @@ public struct WorkloadRegistration: Sendable, Hashable {
   }
 
   public init(
-    name: DNSLabel, namespace: DNSLabel, service: DNSLabel, serviceAccount: DNSLabel, labels: [WorkloadRow.Label],
-    address: String, port: WorkloadRow.Port?, weight: UInt32, healthCheck: HealthCheck, outboundPort: UInt16?,
+    name: DNSLabel, namespace: DNSLabel, service: DNSLabel, serviceAccount: DNSLabel, labels: [WorkloadRegistryEntry.Label],
+    address: String, port: WorkloadRegistryEntry.Port?, weight: UInt32, healthCheck: HealthCheck, outboundPort: UInt16?,
     forwards: [PortForward] = []
   ) {
     self.name = name
@@ -78,7 +80,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
   }
 
   public var key: WorkloadKey { WorkloadKey(namespace: namespace, name: name) }
-  public var ports: [WorkloadRow.Port] { (port.map { [$0] } ?? []) + otherPorts }
+  public var ports: [WorkloadRegistryEntry.Port] { (port.map { [$0] } ?? []) + otherPorts }
   public var network: PrivateNetwork? { capture.flatMap { PrivateNetworks.at($0.address) } }
   public var xdsRole: XDSRole? { XDSRole(labels: Dictionary(labels.map { ($0.key, $0.value) }) { $1 }) }
 }
@@ -87,14 +89,16 @@ extension WorkloadRegistration {
   /// The keys of the labels that only the node writes.
   public static let keysOfNode: [String] = [OtherPorts.label, ContainerLabels.replacement, ContainerLabels.lastResort]
 
-  func labelsOfNode(isLastResort: Bool) -> [WorkloadRow.Label] {
+  func labelsOfNode(isLastResort: Bool) -> [WorkloadRegistryEntry.Label] {
     let values = [otherPortKind?.rawValue, isInReplacement ? "true" : nil, isLastResort ? "true" : nil]
-    return zip(Self.keysOfNode, values).compactMap { key, value in value.map { WorkloadRow.Label(key: key, value: $0) } }
+    return zip(Self.keysOfNode, values).compactMap { key, value in
+      value.map { WorkloadRegistryEntry.Label(key: key, value: $0) }
+    }
   }
 }
 
 /// Where a workload of this node shows its metrics.
-public struct MetricsPlace: Sendable {
+public struct ScrapeTarget: Sendable {
   public var workload: WorkloadKey
   public var app: String
   public var version: String
@@ -129,7 +133,7 @@ public struct FailedCheck: Sendable, Hashable {
   public var isReported: Bool = false
 }
 
-/// A step in the life of a registered workload, for whoever runs it.
+/// A lifecycle event of a registered workload, sent to its supervisor.
 public enum WorkloadEvent: Sendable, Hashable {
   case registered(outboundAddress: String, outboundPort: UInt16)
   /// Something other than its health check keeps the workload from becoming healthy.

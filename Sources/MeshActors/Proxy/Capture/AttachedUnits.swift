@@ -48,7 +48,7 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
   fileprivate var isStillAttached: Bool { (try? ControlGroup(controlGroup)).flatMap(AttachedUnit.owning) != nil }
 }
 
-/// An attached unit that does not run, with those of its ports that neither a workload nor the node has taken.
+/// A stopped systemd unit that is attached to the mesh, with its ports that no workload or node listener has taken.
 public struct StoppedUnit: Sendable {
   public let unit: String
   public let ports: [UInt16]
@@ -58,7 +58,7 @@ public struct StoppedUnit: Sendable {
   public var isRegistered: Bool = false
 }
 
-/// Remembers the attached units of this host over their stops and the node's, so that their ports stay guarded until `detach`.
+/// Remembers this host's attached units across unit and node restarts, so that their ports stay guarded until `detach`.
 public final class AttachedUnits: Sendable {
   /// The attached units, keyed by control group.
   private let records: Mutex<[String: AttachedRecord]>

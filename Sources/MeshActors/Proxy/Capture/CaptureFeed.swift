@@ -5,7 +5,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// Makes the host's packet rules follow each snapshot, also for the attached units that do not run.
+/// Updates the host's nftables rules from each snapshot, including the rules for stopped systemd units.
 package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
   private let node: NodeName
   private let rules: HostCapture
@@ -31,7 +31,7 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
     let captures = round.workloads.hostCaptures
     served.capturedPorts = captures.values.flatMap(\.inboundPorts)
     served.hasDefaultDeny = !(captures.isEmpty && round.workloads.captures.isEmpty) && compiler.hasDefaultDeny
-    // Rules lead only to listeners that are open.
+    // Packet rules must only redirect to listeners that are open.
     guard round.opensListeners else { return }
     let stopped = stoppedUnits(besides: captures, served, compiler)
     served.stoppedUnits = stopped.map(\.unit)
@@ -42,7 +42,8 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
     besides captures: [WorkloadKey: HostCaptureSettings], _ served: ServedSnapshot, _ compiler: SnapshotCompiler
   ) -> [(unit: StoppedUnit, closed: ClosedPorts?)] {
     let detached = served.followed?.endings.detached ?? []
-    // A unit counts as running exactly while it gets rules: its registration comes before its row, and goes after it.
+    // A unit counts as running exactly while it has rules, since its registration starts before its registry entry and ends
+    // after.
     let local = (captures.isEmpty ? [] : served.snapshot.localWorkloads).filter { $0.outboundPort != nil }
     let running = local.map { served.snapshot.workloads[$0.workload] }.compactMap { facts in
       WorkloadKey(facts).flatMap { captures[$0] }.map { (facts: facts, settings: $0) }

@@ -7,7 +7,7 @@ import Proxy
 import SnapshotModel
 import Transport
 
-/// Keeps the host's packet rules true to the captured workloads and their PeerAuthentication. A node without such workloads
+/// Keeps the host's packet rules in sync with the captured workloads and their PeerAuthentication. A node without such workloads
 /// never opens nftables.
 public actor HostCapture {
   private let node: NodeName
@@ -25,7 +25,7 @@ public actor HostCapture {
   private var loaded: Loaded?
   private var failure: String?
   private var listenerErrors: [UInt16: SystemError] = [:]
-  /// Outbound ports of the previous process's workloads. Its rules stay until all of them are back.
+  /// The outbound ports of the previous process's workloads. Its rules stay until they have all re-registered.
   private var awaitedPorts: Set<UInt16>
   private let takeoverDeadline = ContinuousClock.now + CaptureLimits.takeoverTimeout
   private var repairs: Task<Void, Never>?
@@ -52,7 +52,7 @@ public actor HostCapture {
     awaitedPorts = Set(String(decoding: record, as: UTF8.self).split(separator: "\n").compactMap { UInt16($0) })
   }
 
-  /// Follows a snapshot that the workers serve.
+  /// Updates the packet rules for a snapshot that the proxy serves.
   func apply(
     _ settings: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus],
     closing closed: [ClosedPorts]
@@ -102,7 +102,7 @@ public actor HostCapture {
     return firewall?.takeStrictResets() ?? []
   }
 
-  /// Releases this process's rules. Without a successor, applications then go direct, as far as the base table lets them.
+  /// Removes this process's rules. Without a successor, traffic bypasses the proxy where the base nftables table allows.
   public func stop() {
     isStopped = true
     repairs?.cancel()

@@ -3,20 +3,20 @@ import Membership
 import Primitives
 import Proxy
 
-/// Gathers the facts other than policies that decide whether open connections end.
+/// Collects the inputs, other than policies, that decide whether open connections must be closed.
 struct EndingsFeed {
   /// The most holders of floating addresses that are remembered. Only a range of temporary IPv6 addresses has so many.
   private static let holdersMax: Int = 4_096
 
-  /// How long a node must be dead before connections to it end. It is found dead in little over a second, which a switch or the
-  /// move of a virtual machine may take, and no database fails over so soon.
+  /// How long a node must be dead before connections to it are closed. Failure detection takes just over a second, which a switch
+  /// outage or VM migration may last, and no database fails over that fast.
   private static let deadTime: Duration = .seconds(10)
 
   /// Whether a dead node has yet to reach `deadTime`, so that time alone will change which endpoints are down.
   private(set) var awaitsDeadNode: Bool = false
-  private(set) var endings: ConnectionEndings = .init()
-  private(set) var floating: FloatingClaims = .init()
-  private var failover: FailoverFeed = .init()
+  private(set) var endings = ConnectionEndings()
+  private(set) var floating = FloatingClaims()
+  private var failover = FailoverFeed()
   /// The detached workloads whose registrations have ended.
   private var haveLeft: Set<String> = []
 
@@ -44,14 +44,15 @@ struct EndingsFeed {
     endings.detached.insert(workload)
   }
 
-  /// Ends the detachment of workloads that have registered again, so that their connections are judged again.
+  /// Clears the detached state of workloads that have re-registered, so that their connections are checked again.
   mutating func follow(registered: @autoclosure () -> Set<String>) {
     guard !endings.detached.isEmpty, case let registered = registered() else { return }
     endings.detached.subtract(haveLeft.intersection(registered))
     haveLeft = endings.detached.subtracting(registered)
   }
 
-  /// Merges the present process's endings into a replaced one's, which alone knows the workloads that it has detached.
+  /// In a replaced process, merges the current process's `ConnectionEndings`. Only this process knows which workloads it
+  /// detached.
   mutating func adopt(_ present: ConnectionEndings) {
     endings.down = present.down
     endings.holders.merge(present.holders) { $1 }

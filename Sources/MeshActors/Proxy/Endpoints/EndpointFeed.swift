@@ -9,7 +9,7 @@ import Proxy
 struct EndpointFeed {
   private var nodes: NodeDirectory
   private var workloads: WorkloadFeed
-  var endings: EndingsFeed = .init()
+  var endings = EndingsFeed()
 
   init(_ local: ClusterLocal, peers: PeerTable) {
     nodes = NodeDirectory(local, peers: peers)
@@ -40,7 +40,7 @@ struct EndpointFeed {
     return true
   }
 
-  /// Endpoints also change without the registry, when a node falls silent or returns.
+  /// Includes node liveness, since endpoints also change when a node becomes unreachable or recovers.
   func version(in view: ClusterView) -> UInt64 { view.registryVersion &+ nodes.liveChanges }
 
   func complete(_ state: inout ProxyState, _ round: inout SnapshotRound) {

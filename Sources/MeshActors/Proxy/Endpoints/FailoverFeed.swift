@@ -3,7 +3,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// Keeps the workloads whose connections end when they turn unhealthy, and says which of them are.
+/// Tracks the workloads whose connections are closed when they become unhealthy, and reports which are down.
 struct FailoverFeed {
   private var records: [String: WorkloadRecord] = [:]
 

@@ -4,7 +4,7 @@ import Membership
 import MeshObjects
 import Primitives
 
-/// The nodes that say that their host has a floating address, as far as the administrator lets them.
+/// The nodes' claims to floating addresses, limited to the claims that the administrator allows.
 package struct FloatingClaims: Sendable {
   package struct Claim: Sendable, Hashable {
     package let node: NodeName
@@ -12,16 +12,16 @@ package struct FloatingClaims: Sendable {
     package let since: UInt64
   }
 
-  package private(set) var allowed: FloatingAddresses = .init(nil)
+  package private(set) var allowed = FloatingAddresses(nil)
   /// The claims to each address, the holder's first. The latest wins, since a host without power cannot withdraw its claim.
   package private(set) var byAddress: [String: [Claim]] = [:]
   private var version: LogIndex?
-  private var rows: [RowKey: UInt64] = [:]
+  private var rows: [RegistryKey: UInt64] = [:]
   private var mark: UInt64?
 
   package init() {}
 
-  /// The body of a node's row for an address.
+  /// The body of the registry entry in which a node claims an address.
   package static func body(since milliseconds: UInt64) -> [UInt8] { StoredFact.bytes(milliseconds) }
 
   /// The name of each address's holder.
@@ -63,7 +63,7 @@ package struct FloatingClaims: Sendable {
     if changed == nil { rows = [:] }
     for key in changed.map(Array.init) ?? registry.keys(of: .floatingAddress) where key.kind == .floatingAddress {
       rows[key] = nil
-      guard case .opaque(let body)? = registry.row(key)?.content, key.namespace.isEmpty else { continue }
+      guard case .opaque(let body)? = registry.entry(key)?.content, key.namespace.isEmpty else { continue }
       var reader = ByteReader(body)
       rows[key] = try? reader.uint64()
     }

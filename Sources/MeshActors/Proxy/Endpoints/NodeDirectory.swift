@@ -4,7 +4,7 @@ import Primitives
 import Proxy
 import Traffic
 
-/// Caches where the nodes are and which can be called, since every changed row needs that and hardly any changes it.
+/// Caches the nodes' addresses and reachability, which every registry change needs but few changes affect.
 struct NodeDirectory {
   /// The nodes that can be called, which are those of `ClusterView.callableNodes` that this node reaches.
   private(set) var live: Set<NodeName> = [] { didSet { if live != oldValue { liveChanges &+= 1 } } }
@@ -72,7 +72,7 @@ struct NodeDirectory {
     hosts[node] = known.all
   }
 
-  /// Reads the changed node rows. Returns whether the set of unreachable nodes has changed.
+  /// Reads the changed node entries. Returns whether the set of unreachable nodes has changed.
   private mutating func followRows(_ view: ClusterView) -> Bool {
     let before: Set<NodeName> = unreachable
     if let changed = registryMark.flatMap(view.registry.keysChanged(since:)) {
@@ -80,7 +80,7 @@ struct NodeDirectory {
         if view.isUnreachable(key.owner) { unreachable.insert(key.owner) } else { unreachable.remove(key.owner) }
       }
     } else {
-      unreachable = Set(view.registry.ownersWithRows.filter(view.isUnreachable))
+      unreachable = Set(view.registry.ownersWithEntries.filter(view.isUnreachable))
     }
     registryMark = view.registry.changeMark
     return unreachable != before

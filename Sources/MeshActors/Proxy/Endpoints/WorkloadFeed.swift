@@ -2,13 +2,13 @@ import Membership
 import Primitives
 import SnapshotModel
 
-/// Turns states of the registry into changes of workload records, so that one changed row costs one row.
+/// Turns registry states into incremental changes of workload records, so that only changed entries cost work.
 struct WorkloadFeed {
   /// The facts beside the registry that workload records depend on.
   struct Surroundings: Equatable {
     /// Members that are alive, and that this node can connect to.
     var live: Set<NodeName> = []
-    /// Where each node is.
+    /// The address at which each node is reached.
     var addresses: [NodeName: String] = [:]
     /// All addresses of each node.
     var hosts: [NodeName: [String]] = [:]
@@ -44,7 +44,7 @@ struct WorkloadFeed {
     surroundings = new
     defer { mark = registry.changeMark }
     guard let mark, let changed = registry.keysChanged(since: mark) else {
-      meshPorts = Dictionary(registry.nodes.map { ($0.owner, $0.row.meshPort) }) { first, _ in first }
+      meshPorts = Dictionary(registry.nodes.map { ($0.owner, $0.entry.meshPort) }) { first, _ in first }
       return .everything(registry.workloads(live: new.live).map { record($0) })
     }
     var keys = changed.filter { $0.kind == .workload }
@@ -63,7 +63,7 @@ struct WorkloadFeed {
 
   /// Returns the nodes whose workloads all need new records, because something about the node has changed.
   private mutating func owners(
-    concernedBy changed: Set<RowKey>, _ registry: Registry, _ old: Surroundings, _ new: Surroundings
+    concernedBy changed: Set<RegistryKey>, _ registry: Registry, _ old: Surroundings, _ new: Surroundings
   ) -> Set<NodeName> {
     var owners: Set<NodeName> = old.live == new.live ? [] : old.live.symmetricDifference(new.live)
     owners.formUnion(Self.differences(old.addresses, new.addresses) + Self.differences(old.hosts, new.hosts))
@@ -73,10 +73,10 @@ struct WorkloadFeed {
     {
       owners.insert(local)
     }
-    // A node row is written often; what it says of its port hardly ever changes.
+    // A node's registry entry is rewritten often, but its port information rarely changes.
     for key in changed where key.kind == .node {
       var port: UInt16?
-      if case .node(let row)? = registry.row(key)?.content { port = row.meshPort }
+      if case .node(let row)? = registry.entry(key)?.content { port = row.meshPort }
       if meshPorts[key.owner] != port { owners.insert(key.owner) }
       meshPorts[key.owner] = port
     }
@@ -88,20 +88,20 @@ struct WorkloadFeed {
   }
 
   private func record(_ placed: Registry.PlacedWorkload) -> WorkloadRecord {
-    let key = WorkloadKey(namespace: placed.row.namespace, name: placed.row.name)
+    let key = WorkloadKey(namespace: placed.entry.namespace, name: placed.entry.name)
     var record = WorkloadRecord(
-      placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.row.address,
+      placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.entry.address,
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
     record.nodeAddresses = placed.provenHost.map { [$0] } ?? surroundings.hosts[placed.owner] ?? []
     record.floatingAddresses = surroundings.floating[placed.owner] ?? []
     if placed.owner == local { record.containerNetworks = surroundings.containerNetworks[key] }
-    // Behind a translation, the rows of this node's gateways have the address that others dial.
+    // Behind NAT, the registry entries of this node's gateways carry the public address that others dial.
     if placed.owner == local, let (dialled, own) = translation {
       record.nodeAddresses = record.nodeAddresses.map { $0 == dialled ? own : $0 }
       if record.address == dialled { record.address = own }
     }
-    // Calls within a node need no certificate: they still try a workload that has lost its own, when nothing better is left.
-    let account = AccountKey(namespace: placed.row.namespace, serviceAccount: placed.row.serviceAccount)
+    // Calls within a node need no certificate, so a workload that has lost its certificate is still a last resort.
+    let account = AccountKey(namespace: placed.entry.namespace, serviceAccount: placed.entry.serviceAccount)
     if placed.owner == local, record.health == .unhealthy, surroundings.uncertified.contains(account) {
       record.health = .unreachable
     }

@@ -4,7 +4,7 @@ import Primitives
 import Telemetry
 import Transport
 
-/// Asks all nodes who has called what.
+/// Collects the recorded calls from all nodes.
 public struct CallCollection: Sendable {
   /// The recorded calls, and the nodes that could not be asked.
   public struct Outcome: Sendable {
@@ -29,7 +29,7 @@ public struct CallCollection: Sendable {
       try await $0.recordedCalls()
     }
     var reports = outcome.answers
-    // Policies are suggested from these calls, so a worker node tells only of calls into its own namespaces.
+    // Policies are suggested from these calls, so only trust a worker node about calls into its own namespaces.
     for (node, grant) in cluster.view.control.rights.workers {
       reports[node]?.calls.removeAll { call in !grant.entries.contains { $0.namespace.string == call.namespace } }
     }

@@ -3,7 +3,7 @@ import Membership
 import Primitives
 import Transport
 
-/// Tells when every live node routes by the current rows of this node's workloads.
+/// Detects when every live node routes by the current registry entries of this node's workloads.
 public struct EndpointPropagation: Sendable {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -18,7 +18,7 @@ public struct EndpointPropagation: Sendable {
     let deadline = ContinuousClock.now + limit
     var rows: [[UInt8]] = []
     for key in workloads {
-      if let row = await cluster.signedRow(namespace: key.namespace, name: key.name) { rows.append(row) }
+      if let row = await cluster.signedEntry(namespace: key.namespace, name: key.name) { rows.append(row) }
     }
     let wanted = rows
     let replies = await Relays(cluster: cluster, system: system).wait(for: cluster.view.aliveNodes, until: deadline) {
@@ -34,7 +34,7 @@ public struct EndpointPropagation: Sendable {
     return replies.filter { !$0.value }.map(\.key).sorted()
   }
 
-  /// Runs on a relay, and returns the nodes that confirm the rows in time. The asker judges whether the others are gone.
+  /// On a relay, returns the nodes that confirm the registry entries in time. The caller decides whether the rest are gone.
   func routing(by rows: [[UInt8]], among nodes: [NodeName], until deadline: ContinuousClock.Instant) async -> [NodeName] {
     let replies = await askAll(nodes) { node -> Bool? in
       await result(by: deadline) {
@@ -45,9 +45,9 @@ public struct EndpointPropagation: Sendable {
     return replies.filter { $0.value == true }.map(\.key)
   }
 
-  /// Waits until this node routes by the workload's current row, at most for `limit`.
+  /// Waits up to `limit` until this node routes by the workload's current registry entry.
   func waitForThisNode(_ key: WorkloadKey, within limit: Duration) async {
-    guard let row = await cluster.signedRow(namespace: key.namespace, name: key.name) else { return }
+    guard let row = await cluster.signedEntry(namespace: key.namespace, name: key.name) else { return }
     _ = await agreesInTime(cluster.local.name, [row], .now + limit)
   }
 
@@ -64,7 +64,7 @@ public struct EndpointPropagation: Sendable {
           try await RemoteCall.with(timeout: left) { try await ProxyActor.on(node, using: system).awaitRouting(row: row) }
           break
         } catch {
-          // A node that is gone routes nothing.
+          // A node that is no longer live routes no traffic, so it counts as confirmed.
           if cluster.view.member(node)?.state.isLive != true { return true }
           try? await Task.sleep(for: .milliseconds(20))
         }

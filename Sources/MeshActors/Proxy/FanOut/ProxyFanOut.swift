@@ -3,7 +3,7 @@ import Membership
 import Primitives
 import Transport
 
-/// Sends one question to the proxies of all nodes concurrently.
+/// Sends one query to the proxies of all nodes concurrently.
 public struct ProxyFanOut: Sendable {
   public struct Outcome<Answer: Sendable>: Sendable {
     public var answers: [NodeName: Answer] = [:]

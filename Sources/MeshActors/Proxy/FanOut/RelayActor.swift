@@ -4,7 +4,7 @@ import Membership
 import Primitives
 import Transport
 
-/// Puts another node's question to a group of nodes, so that nobody needs a link to all.
+/// Forwards another node's query to a group of nodes, so that no node needs a link to all the others.
 public distributed actor RelayActor: MeshActor {
   public static let name: String = "relay"
   public static let targets = [
@@ -41,12 +41,12 @@ public distributed actor RelayActor: MeshActor {
     return await traffic.reports(asked, within: request.time)
   }
 
-  /// Waits until the nodes route by the rows. It is separate from `collect`, since worker nodes may call it too.
+  /// Waits until the nodes route by the registry entries. Separate from `collect`, since worker nodes may call it too.
   public distributed func awaitRouting(_ request: RelayRequest) async throws -> RelayReply {
     let nodes: [NodeName] = try members(of: request)
     let deadline: ContinuousClock.Instant = .now + request.time
     let propagation = EndpointPropagation(cluster: cluster, system: actorSystem)
-    // This node confirms the rows first, since rows that do not exist would keep its calls waiting on all other nodes.
+    // Confirm the registry entries locally first, since nonexistent ones would leave calls waiting on all other nodes.
     guard let rows = request.rows, await propagation.routing(by: rows, among: [cluster.local.name], until: deadline).count == 1
     else { return RelayReply() }
     return RelayReply(answered: await propagation.routing(by: rows, among: nodes, until: deadline))

@@ -2,7 +2,7 @@ import Membership
 import Primitives
 import Transport
 
-/// A question for a relay to put to some nodes. It has one of the optional parts.
+/// A query for a relay to forward to some nodes. One of the optional fields is set.
 public struct RelayRequest: Sendable, Codable {
   var nodes: [NodeName]
   /// How long the relay waits for the nodes, which is less than the asker waits for the relay.
@@ -10,11 +10,11 @@ public struct RelayRequest: Sendable, Codable {
 
   /// Asks the relay to wait until the nodes serve this revision.
   var revision: UInt64?
-  /// Asks the relay to wait until the nodes route by these signed rows.
+  /// Asks the relay to wait until the nodes route by these signed registry entries.
   var rows: [[UInt8]]?
-  /// Asks for the sum of the nodes' recent traffic, without the parts that the asker has in these versions.
+  /// Requests the nodes' summed recent traffic, omitting the parts that the caller already has in these versions.
   var known: TrafficSum.Versions?
-  /// Asks for other reports, with one question for each entry of `nodes`.
+  /// Requests other reports, with one query for each entry of `nodes`.
   var questions: [TrafficQuestion]?
 
   /// - Parameter timeout: the timeout of the call that carries this request.
@@ -26,7 +26,7 @@ public struct RelayRequest: Sendable, Codable {
   var time: Duration { .milliseconds(milliseconds) }
 }
 
-/// A relay speaks only for the nodes that have answered it. The asker turns to the others itself.
+/// A relay's reply covers only the nodes that responded to it. The caller queries the rest directly.
 public struct RelayReply: Sendable, Codable {
   var answered: [NodeName] = []
   var unopened: [NodeName: [UnopenedPort]]?

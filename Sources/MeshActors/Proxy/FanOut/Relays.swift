@@ -10,7 +10,7 @@ struct Relays: Sendable {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
 
-  /// A node that keeps links to all asks directly.
+  /// Groups the nodes under relays. A node that has links to all others queries them directly instead.
   func tree(asking nodes: [NodeName]) -> RelayTree {
     let view = cluster.view
     let local = cluster.local.name
@@ -43,7 +43,7 @@ struct Relays: Sendable {
       var results: [TaskResult<NodeName, Value>] = []
       var left: [NodeName] = group.nodes
       for _ in 0..<RelayLimits.roundsMax {
-        // Half of the time stays for asking directly.
+        // Reserve half of the time for querying nodes directly.
         let time: Duration = ContinuousClock.now.duration(to: deadline) / 2
         guard let reply = await ask(group.relay, about: left, within: time, call) else { break }
         results += left.filter(reply.answered.contains).map { TaskResult($0, confirmed($0, reply)) }

@@ -11,7 +11,7 @@ public struct RevisionPropagation: Sendable {
     public var serving: [NodeName] = []
     /// Live nodes that did not confirm the revision in time.
     public var lagging: [NodeName] = []
-    /// Members that were not reached: they have stopped, or nobody hears of them. The latter may still serve an older revision.
+    /// The members not reached, because they have stopped or are unreachable. The latter may still serve an older revision.
     public var unreached: [Unreached] = []
     /// Ports that nodes of `serving` could not open.
     public var unopened: [NodeName: [UnopenedPort]] = [:]
@@ -71,7 +71,7 @@ public struct RevisionPropagation: Sendable {
   /// Runs on a relay, and returns the nodes that serve the revision in time, with the ports that they could not open.
   func serving(_ revision: UInt64, among nodes: [NodeName], within time: Duration) async -> [NodeName: [UnopenedPort]] {
     let replies = await askAll(nodes) { node -> [UnopenedPort]? in
-      // Whichever of the two calls fails, the asker makes both again.
+      // If either of the two calls fails, the requesting node repeats both.
       await result(by: .now + time) {
         guard let proxy = try? ProxyActor.on(node, using: system),
           let served = try? await proxy.awaitServing(revision: revision),
@@ -90,7 +90,7 @@ public struct RevisionPropagation: Sendable {
           try await ProxyActor.on(node, using: system).awaitServing(revision: revision)
         }
       }
-      if let served, served >= revision { return .serves(await unopenedPorts(of: node, deadline)) }
+      if let served, served >= revision { return await unopenedPorts(of: node, deadline).map(Answer.serves) ?? .lags }
       let state = cluster.view.member(node)?.state ?? .left
       if !state.isLive { return .gone(state) }
       try? await Task.sleep(for: .milliseconds(50))
@@ -98,10 +98,10 @@ public struct RevisionPropagation: Sendable {
     return .lags
   }
 
-  private func unopenedPorts(of node: NodeName, _ deadline: ContinuousClock.Instant) async -> [UnopenedPort] {
+  private func unopenedPorts(of node: NodeName, _ deadline: ContinuousClock.Instant) async -> [UnopenedPort]? {
     let answer = try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
       try await ProxyActor.on(node, using: system).unopenedPorts()
     }
-    return answer ?? []
+    return answer ?? (.now < deadline ? [] : nil)
   }
 }

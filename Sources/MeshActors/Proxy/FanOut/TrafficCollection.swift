@@ -9,7 +9,7 @@ import Transport
 
 /// The traffic of all nodes at one moment.
 public struct MeshTraffic: Sendable {
-  /// Counts collections on this node.
+  /// The sequence number of this collection on this node.
   public var number: UInt64 = 0
   /// When the traffic was collected, in milliseconds since 1970.
   public var time: UInt64 = 0
@@ -24,9 +24,9 @@ public struct MeshTraffic: Sendable {
   /// The workloads that have failed their health checks repeatedly, as `namespace/name@node`.
   public var flapping: Set<String> = []
   public var links = LinkStates()
-  var suspects: Suspects = .init()
-  /// Of the services that some node suspects.
-  public var breakdown: CallBreakdown = .init()
+  var suspects = Suspects()
+  /// The call details of the services in which some node suspects a problem.
+  public var breakdown = CallBreakdown()
   /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
   public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
@@ -56,11 +56,11 @@ public struct MeshTraffic: Sendable {
   }
 }
 
-/// Asks all nodes who calls whom. Any number of viewers share one question a second.
+/// Collects the traffic reports of all nodes. Any number of viewers share one query per second.
 public actor TrafficCollection {
-  /// What is remembered of a relay's answers.
+  /// The state cached from a relay's responses.
   private struct Relayed {
-    var versions: TrafficSum.Versions = .init()
+    var versions = TrafficSum.Versions()
     var tables: [[ServiceCall?]] = []
     var events: [ClusterEvent] = []
   }
@@ -81,14 +81,14 @@ public actor TrafficCollection {
   /// The versions of the events in `last`, so that unchanged events are not merged again.
   private var eventsVersions: [UInt64?] = []
   private var last: (traffic: MeshTraffic, at: Instant)?
-  /// The latest answer of each node, which stands in for a missing one as its report does.
+  /// Each node's latest breakdown, reused when a response is missing, as its report is.
   private var breakdowns: [NodeName: (at: Instant, part: CallBreakdown)] = [:]
   private var collecting: Task<MeshTraffic, Never>?
   private var histories: [String: (at: Instant, task: Task<[[CallNumbers]], Never>)] = [:]
 
   /// How long a collection is reused. A dashboard page asks every two seconds.
   private static let pause: Duration = .seconds(1)
-  /// A fault often makes hosts and links slow, and that is when their numbers are wanted.
+  /// The timeout is generous, since faults often slow hosts and links just when their numbers are needed.
   private static let timeout: Duration = .seconds(2)
   /// How long a relay has to answer. It may have to open links first, which this node must open itself if it gives up.
   private static let relayTimeout: Duration = .seconds(4)
@@ -151,7 +151,7 @@ public actor TrafficCollection {
     return traffic
   }
 
-  /// Asks a group's relay, and then the nodes that its sum lacks, so that each node counts once.
+  /// Queries a group's relay, then any nodes missing from its totals directly, so that each node counts once.
   private func ask(_ group: RelayTree.Group) async -> GroupAnswer {
     let known: TrafficSum.Versions = groups[group]?.versions ?? TrafficSum.Versions()
     let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.relayTimeout) { relay, request in
@@ -224,7 +224,7 @@ public actor TrafficCollection {
     return Self.sum(breakdowns.mapValues(\.part))
   }
 
-  /// The calls to some services with all that is known of them, and the sums of the other calls by their nodes.
+  /// Full details of the calls to the given services, and per-node totals of all other calls.
   public func breakdown(of services: [String]) async -> CallBreakdown {
     Self.sum(await breakdownParts(of: services, from: liveNodes))
   }
@@ -241,7 +241,7 @@ public actor TrafficCollection {
     parts.sorted { $0.key < $1.key }.reduce(into: CallBreakdown()) { $0.add($1.value, of: $1.key.string) }
   }
 
-  /// The last 15 minutes of a service in steps of 10 s: calls to it, and its own; with an empty id those of gateways, and all.
+  /// A service's inbound and outbound calls over 15 minutes, in 10 s steps. An empty id gives gateway calls and all calls.
   public func history(of id: String) async -> [[CallNumbers]] {
     let now = EventLoop.monotonicNow()
     if let known = histories[id], now - known.at < Self.pause { return await known.task.value }
@@ -295,7 +295,7 @@ public actor TrafficCollection {
     return await ask(all: question).compactMapValues(\.certificates)
   }
 
-  /// The rules for calls to a service: any node with a caller knows them. Empty: requests go to all of its endpoints.
+  /// Fetches a service's routing rules from any node that calls it. If empty, requests go to all of its endpoints.
   public func rules(of id: String) async -> [ServiceRule] {
     var question = TrafficQuestion()
     question.rules = id

@@ -2,7 +2,7 @@ import Cluster
 import Consensus
 import Proxy
 
-/// The state that decides whether connections end. The node's present process passes it to those that it has replaced.
+/// The state that decides which connections to close. The current process sends it to those that it has replaced.
 public struct FollowedState: Sendable {
   public var control: ControlState
   public var secrets: SecretSeal

@@ -4,18 +4,18 @@ import Primitives
 import Synchronization
 import Telemetry
 
-/// What a replaced process says of itself.
+/// The status that a process replaced by a reload reports about itself.
 public struct ReplacedStatus: Codable, Sendable, Hashable {
   public var version: String
   /// When the process was replaced, by the monotonic clock that all processes of a host share.
   public var replacedAtNanoseconds: UInt64
   public var connections: Int
   public var servedRevision: UInt64
-  /// What is left of an explicit drain time. It holds for all processes before this one, too.
+  /// The remainder of an explicitly set drain time, which also applies to all older processes.
   public var drainSeconds: Double?
-  /// The reason why the process cannot follow changes, if there is one.
+  /// Why the process cannot apply configuration updates, if it cannot.
   public var trouble: String?
-  /// The time until the process ends, because of the drain time or the trouble.
+  /// The time until the process exits, because of `drainSeconds` or `trouble`.
   public var endsInSeconds: Double?
 
   public init(version: String, replacedAt: Instant, connections: Int, servedRevision: UInt64) {
@@ -88,7 +88,7 @@ public final class ReplacedProcesses: Sendable {
     for entry in settled.dropLast(Self.limit) { kill(entry.process, SIGTERM) }
   }
 
-  /// When a later reload with a drain time wants this process gone.
+  /// The deadline for this process to exit, if a later reload has set a drain time.
   public func drainEnd(of status: ReplacedStatus) -> Instant? {
     state.withLock { $0.drains.filter { $0.replacedAt.nanoseconds > status.replacedAtNanoseconds }.map(\.end).min() }
   }
@@ -104,7 +104,7 @@ public final class ReplacedProcesses: Sendable {
     }
   }
 
-  /// Returns when all processes that can follow changes have judged their connections by this revision.
+  /// Returns once all processes that can follow changes have rechecked their connections against this revision.
   func awaitServing(revision: UInt64) async throws {
     func lags(_ entry: Entry) -> Bool {
       entry.status.map { $0.servedRevision < revision } ?? (EventLoop.monotonicNow() - entry.replacedAt < Self.firstReportTime)

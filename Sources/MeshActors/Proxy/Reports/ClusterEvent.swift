@@ -40,7 +40,7 @@ public struct ClusterEvent: Hashable, Sendable, Codable {
   }
 }
 
-/// The latest events of a node's life.
+/// The latest cluster events seen since this node started.
 struct ClusterRecord {
   private var events: [ClusterEvent] = []
   /// The number of events so far, including those that were dropped.

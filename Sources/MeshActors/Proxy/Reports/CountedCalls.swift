@@ -2,22 +2,22 @@ import Inspection
 import Primitives
 import Telemetry
 
-/// Calls with one source and one result, as a worker, an Envoy or a replaced process has counted them.
+/// Calls with the same source and result, as counted by a proxy thread, an Envoy or a replaced process.
 public struct CountedCalls: Sendable {
   var source: CallSource
   var protection: ServiceCall.Protection = .unknown
   var isTLS: Bool = false
   /// The workload that has received the calls, as `namespace/name`; nil on the side of the caller.
   var receiver: String?
-  /// No node of this site counts the caller's side.
+  /// Whether no node in this site counts these calls on the caller's side.
   var isAnonymous: Bool = false
-  /// Nil unless a worker of this process has counted them.
+  /// Nil unless a proxy thread of this process counted the calls.
   var labels: FlowLabels?
   var result: CallResult
-  /// Connections lie in the first bucket.
+  /// TCP connections are counted in the first bucket.
   var durations: DurationCounts
   var microseconds: UInt64
-  /// The milliseconds since the earliest of them began.
+  /// The milliseconds since the earliest of the calls began.
   var age: UInt64 = 0
 
   var count: UInt64 { durations.total }
@@ -28,12 +28,12 @@ public struct CountedCalls: Sendable {
     return call
   }
 
-  /// What the sums of the graph gain; nil for results that are not among them.
+  /// The counts to add to the service graph's totals; nil for results that the totals exclude.
   ///
   /// - Parameter isLeavingUsual: the callers have always given up on some calls.
   func numbers(isLeavingUsual: Bool = false) -> CallNumbers? {
     switch result.kind {
-    case .retriedAttempt, .waiting, .handshake: return nil
+    case .retriedAttempt, .waiting, .handshake, .roundTrip: return nil
     case .connectionUsed: return CallNumbers()
     case .connectionOpened: return CallNumbers(requests: count)
     case .connectionEnded: return CallNumbers(failures: result.outcome.failure == nil ? 0 : count)
@@ -45,7 +45,7 @@ public struct CountedCalls: Sendable {
 }
 
 extension CountedCalls {
-  /// Calls of which only the parties are known.
+  /// Creates counts for calls of which only the caller and callee are known.
   init(_ sent: ServiceCall?, receiver: String?, _ result: CallResult, _ durations: DurationCounts, microseconds: UInt64) {
     self.init(
       source: CallSource(sent ?? ServiceCall(.unknown, to: .nowhere), isReceived: sent == nil),

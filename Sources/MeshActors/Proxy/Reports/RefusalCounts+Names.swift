@@ -4,13 +4,14 @@ import SnapshotModel
 import Telemetry
 
 extension RefusalCounts {
-  /// Merges the refusals of the workers and the kernel. Hosts become services here, as workers have no time for the search.
+  /// Merges the refusals of the proxy threads and the kernel. Hosts are resolved to services here, off the request path.
   init(of workers: [RefusalCounts], resets: [StrictResets], in snapshot: MeshSnapshot?) {
     self.init()
     for (call, refused) in workers.lazy.flatMap(\.calls) {
       let service = call.service.isInMesh ? nil : snapshot?.service(named: call.service.name, in: call.caller.namespace)
       add(
-        RefusedCall(from: call.caller, to: service ?? call.service, call.reason), count: refused.count, detail: refused.detail)
+        RefusedCall(from: call.caller, to: service ?? call.service, call.reason), count: refused.count, detail: refused.detail,
+        during: refused.times)
     }
     for reset in resets {
       let call = RefusedCall(

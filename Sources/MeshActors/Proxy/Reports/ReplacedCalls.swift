@@ -2,11 +2,11 @@ import Inspection
 import Primitives
 import Telemetry
 
-/// Calls that a replaced process has counted, on their way to the node's present one, which may be of another version.
+/// Call counts that a replaced process sends to the node's current process, which may be of another version.
 public struct ReplacedCalls: Codable, Sendable {
   private let sent: ServiceCall?
   private let receiver: String?
-  /// `CallNumbers`, and from versions that keep them, the source, the result and the durations.
+  /// The encoded `CallNumbers` and, from versions that track them, the source, result and durations.
   private let packed: [UInt8]
   private let flags: UInt32
   private let status: UInt16

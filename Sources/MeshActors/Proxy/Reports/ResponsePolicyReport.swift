@@ -4,7 +4,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// How error pages and compression stand on this node, for `status`, `explain`, metrics and the dashboard.
+/// The state of error pages and compression on this node, for `status`, `explain`, metrics and the dashboard.
 public struct ResponsePolicyReport: Sendable {
   /// The policies in force at this node's gateways, sorted by name.
   public let policies: [ResponsePolicy]
@@ -17,7 +17,7 @@ public struct ResponsePolicyReport: Sendable {
     findings = Dictionary(grouping: serving?.findings ?? [], by: \.object)
   }
 
-  /// All BackendTrafficPolicies as `namespace/name`, also those that hold nowhere.
+  /// All BackendTrafficPolicies as `namespace/name`, including those that apply nowhere.
   public static func names(in control: ControlState) -> [String] {
     let kind: String = ObjectKind.backendTrafficPolicy.rawValue
     return control.objects.compactMap { $0.key.kind == kind ? "\($0.key.namespace)/\($0.key.name)" : nil }.sorted()
@@ -28,14 +28,14 @@ public struct ResponsePolicyReport: Sendable {
     (findings["\(ObjectKind.backendTrafficPolicy.rawValue) \(name)"] ?? []).map(\.reason)
   }
 
-  /// For each coding that the policies offer, whether this host has its library.
+  /// For each compression encoding that the policies offer, whether this host has its library.
   public static func codings(of policies: [ResponsePolicy]) -> [(name: String, isInstalled: Bool)] {
     let libraries: [Compressor.Library] = policies.flatMap { $0.compressors ?? [] }.map(\.library)
     return Dictionary(libraries.map { ($0.coding, $0.isInstalled) }) { first, _ in first }.sorted { $0.key < $1.key }
       .map { ($0.key, $0.value) }
   }
 
-  /// A sentence for each coding whose library this host lacks.
+  /// A message for each compression encoding whose library this host lacks.
   public static func missingLibraries(of policies: [ResponsePolicy]) -> [String] {
     codings(of: policies).filter { !$0.isInstalled }.map {
       "responses are not compressed by \($0.name): its library is not installed"

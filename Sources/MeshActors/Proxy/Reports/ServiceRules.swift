@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// A rule that decides where requests to a service go, in words.
+/// A human-readable description of one routing rule of a service.
 public struct ServiceRule: Hashable, Sendable, Codable {
   public struct Part: Hashable, Sendable, Codable {
     /// The version of the service; where it has none, the host.
@@ -14,7 +14,7 @@ public struct ServiceRule: Hashable, Sendable, Codable {
   public var name: String
   /// The object that defines the rule, such as `VirtualService default/reviews`.
   public var object: String?
-  /// That object and the rule's place in it; nil for the route that every service has.
+  /// The defining object and the rule's position in it; nil for a service's default route.
   public var origin: String?
   /// The conditions of which a request must meet one. Without any, every request matches.
   public var matches: [String]
@@ -23,7 +23,7 @@ public struct ServiceRule: Hashable, Sendable, Codable {
 }
 
 extension MeshSnapshot {
-  /// The rules for calls from the mesh to a service, the first that matches first; nil where no workload of this node calls it.
+  /// The rules for mesh calls to a service, in match order; nil if no workload of this node calls it.
   func rules(of id: String) -> [ServiceRule]? {
     guard let service = service(withID: id).map({ services[$0] }) else { return nil }
     for local in localWorkloads where !local.isGateway && outbound.indices.contains(local.outbound) {
@@ -85,7 +85,7 @@ extension ServiceRule {
     var parts: [String] = []
     switch match.path {
     case .exact(let path): parts.append("path is \(text(path))")
-    // An empty prefix is no condition. An HTTPRoute without matches has one.
+    // An empty prefix matches everything. It is what an HTTPRoute without matches gets.
     case .prefix(let path) where path.isEmpty, .segmentPrefix(let path) where path.isEmpty: break
     case .prefix(let path), .segmentPrefix(let path): parts.append("path begins with \(text(path))")
     case .regex(let pattern): parts.append("path matches \(pattern.source)")

@@ -3,13 +3,13 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// The parties of a call, from the labels of its metrics.
+/// Derives the caller and callee of a call from its metric labels.
 struct TrafficNames {
   struct Flow {
     var call: ServiceCall
     /// The workload of this node that has received the call, as `namespace/name`.
     var receiver: String?
-    /// No caller's node reports it.
+    /// Whether no node reports this call from the caller's side.
     var isAnonymous: Bool = false
   }
 
@@ -57,7 +57,7 @@ struct TrafficNames {
     labels.cluster.isEmpty || labels.cluster == snapshot?.settings.cluster ?? labels.cluster ? nil : labels.cluster
   }
 
-  /// The service that a workload of this node stands behind, or a gateway.
+  /// The service or gateway that a local workload belongs to.
   private func party(_ labels: WorkloadLabels) -> CallParty {
     let local = snapshot?.localWorkloads.first { local in
       guard let facts = snapshot?.workloads[local.workload] else { return false }

@@ -8,30 +8,30 @@ import SnapshotModel
 import Telemetry
 import Trials
 
-/// Keeps this node's calls of the last 15 minutes, from what the workers count anyway, and the events of the cluster.
+/// Keeps 15 minutes of this node's calls, taken from the proxy threads' existing counters, and the cluster's events.
 public actor TrafficRecorder {
   private let proxy: ProxyRuntime
   private let capture: HostCapture
   private let countForReleases: @Sendable ([CountedCalls]) -> Void
   private let clock: WallClock
-  /// When this process began to record. It sets the versions of its names and events apart from those of earlier processes.
+  /// When this process began recording. It keeps name table and event versions distinct from an earlier process's.
   private let began: UInt64
   private var calls: CallSeries<ServiceCall>
   private var received: CallSeries<String>
   private var details: CallDetails
-  /// The parties of each worker's flows.
+  /// The caller and callee of each flow, per proxy thread.
   private var flows: [[FlowID: TrafficNames.Flow]] = []
   private var refusals = RefusalHistory()
-  package nonisolated let trialCounts: TrialCounts = .init()
+  package nonisolated let trialCounts = TrialCounts()
   private var trialAnswers: (@Sendable (TrialQuestion) async -> TrialAnswer)?
   private var record = ClusterRecord()
-  /// The calls that the node's present process has yet to be told of; nil until this process is replaced.
+  /// The calls not yet reported to the node's current process; nil until this process is replaced.
   private var untold: [ReplacedCalls]?
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
   /// The missing destinations, cached for one revision and one state of the registry.
   private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
-  private var stopped: StoppedServices = .init()
+  private var stopped = StoppedServices()
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
   private var problems: @Sendable () async -> [Problem] = { [] }
   private var flapping: @Sendable () async -> [String] = { [] }
@@ -52,7 +52,7 @@ public actor TrafficRecorder {
     details = CallDetails(step: step)
   }
 
-  /// Reads the workers' counts at the end of each step.
+  /// Reads the proxy threads' counters at the end of each time step.
   public func run() async {
     while !Task.isCancelled {
       let (_, elapsed) = CallSeriesSteps.step(at: clock.milliseconds())
@@ -70,14 +70,14 @@ public actor TrafficRecorder {
   public func use(flapping: @escaping @Sendable () async -> [String]) { self.flapping = flapping }
   public func use(trialAnswers: @escaping @Sendable (TrialQuestion) async -> TrialAnswer) { self.trialAnswers = trialAnswers }
 
-  /// Counts calls that did not pass this node's workers.
+  /// Counts calls that did not pass through this node's proxy threads.
   public func count(_ reported: [ReportedCall]) { add(reported.map(\.counted)) }
 
   public func count(replaced: [ReplacedCalls]) { add(replaced.flatMap(\.calls)) }
 
   // MARK: Reading
 
-  /// Runs in a replaced process, and returns what the workers have counted since the last call.
+  /// In a replaced process, returns what the proxy threads have counted since the last call.
   public func takeCalls() async -> [ReplacedCalls] {
     untold = untold ?? []
     readAt = nil
@@ -87,23 +87,23 @@ public actor TrafficRecorder {
 
   package func newlyUnansweredRequests() async -> Int { await proxy.newlyUnansweredRequests() }
 
-  /// At the end of a trial, the pairs with a call from before it, which has escaped the trial's new timeout.
+  /// At a trial's end, the pairs with a call still open from before the trial, to which its new timeout did not apply.
   package func pairs(outlasting trial: Trial) async -> [TrialPair] {
     let names = TrafficNames(snapshot: proxy.snapshot)
-    return await proxy.lastingCalls(olderThan: .seconds(trial.seconds))
+    return await proxy.longLivedStreams(olderThan: .seconds(trial.seconds))
       .filter { $0.isOpaque ? trial.limitsConnections : trial.limitsResponses }
       .map { TrialCounts.pair(names.flow($0.labels)?.call.caller.kind == .gateway ? .gateway : .sent, $0.labels) }
       .filter(trial.scope.contains)
   }
 
-  /// Takes all that the workers have counted until now.
+  /// Collects everything that the proxy threads have counted so far.
   package func catchUp() async {
     readAt = nil
     await read()
     await readRefusals()
   }
 
-  /// Reads the workers' counts, unless they were just read. Concurrent callers share one reading.
+  /// Reads the proxy threads' counters, unless they were just read. Concurrent callers share one read.
   private func read() async {
     if let reading { return await reading.value }
     let now = EventLoop.monotonicNow()
@@ -125,17 +125,17 @@ public actor TrafficRecorder {
     let names = TrafficNames(snapshot: proxy.snapshot)
     if let snapshot = names.snapshot { stopped.follow(snapshot, at: clock.milliseconds()) }
     details.forgetWaiting()
-    // The beginning of a pair is that of its earliest call.
+    // Add the oldest calls first, since a pair's start time is that of its earliest call.
     add(workers.enumerated().flatMap { counted(in: $1, of: $0, names) }.sorted { $0.age > $1.age })
     if !isLate { advance(to: step) }
   }
   /// A reading within this many seconds after the end of a step still counts for that step.
   private static let lateness = 0.5
 
-  /// Reads the refusals. This is not part of `read`, whose pause would hide a refusal from somebody who asks right after it.
+  /// Reads the refusals. Separate from `read`, whose throttling would hide a refusal from a query made right after it.
   private func readRefusals() async {
     let counts = await RefusalCounts(of: proxy.takeRefusals(), resets: capture.takeStrictResets(), in: proxy.snapshot)
-    refusals.add(counts, at: clock.milliseconds())
+    refusals.add(counts, at: clock.milliseconds(), monotonic: EventLoop.monotonicNow())
     trialCounts.with { $0.count(counts, at: $1) }
   }
 
@@ -159,7 +159,7 @@ public actor TrafficRecorder {
     for one in counted {
       var source = one.source
       source.isReceived = source.isReceived && !one.isAnonymous
-      // Only a call between two nodes can look different at its two ends.
+      // Skip the server-side count of a call within one node, since it cannot differ from the client side's.
       if source.isReceived, source.fromNode == source.toNode { continue }
       details.add(source, one.result, one.durations, start: now - min(now, one.age))
     }

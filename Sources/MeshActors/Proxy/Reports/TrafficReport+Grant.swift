@@ -15,7 +15,7 @@ extension TrafficReport {
       breakdown.flatMap { try? CallBreakdown(decoding: $0) }?
       .keeping { isOwn($0.caller.namespace, $0.called.namespace) }.encoded
     report.events = nil
-    // A worker node may not use these codes, or it could fold the problems of other nodes under one of its own.
+    // A worker node may not use these codes, or it could hide other nodes' problems as consequences of its own.
     report.codedProblems = codedProblems?.map { problem in
       var problem = problem
       if [.notAMember, .noQuorum, .nodeRefused, .nodeLagging, .nodeUnreachable, .networkFailing].contains(problem.code) {

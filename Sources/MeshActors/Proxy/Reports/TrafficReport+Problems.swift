@@ -17,6 +17,6 @@ extension TrafficReport {
 }
 
 extension Problem.Code {
-  /// Its sentences name a certificate, which may be the same on many nodes.
+  /// Whether the problem's message names a certificate, which may be the same on many nodes.
   public var isOfCertificate: Bool { [.certificateInvalid, .certificateExpiring, .certificateOrder].contains(self) }
 }

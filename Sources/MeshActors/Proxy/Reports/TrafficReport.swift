@@ -8,7 +8,7 @@ import Trials
 public struct TrafficQuestion: Sendable, Codable {
   /// The `namesVersion` that the asker already has of this node.
   public var knownNames: UInt64?
-  /// The calls of the last seconds and minutes.
+  /// Whether to return the call counts of the last seconds and minutes.
   public var recent = false
   /// Workloads whose received requests are wanted, as `namespace/name`.
   public var workloads: [String] = []
@@ -42,16 +42,16 @@ public struct TrafficReport: Sendable, Codable {
   public var refusals: [RecentRefusal]?
   public var trial: TrialAnswer?
   public var codedProblems: [Problem]?
-  /// The ids of the services whose last workload there has stopped lately.
+  /// The ids of the services whose last workload on the reporting node stopped recently.
   public var stoppedServices: [String]?
   public var suspects: Suspects?
   /// `CallBreakdown`, packed.
   public var breakdown: [UInt8]?
   /// The workloads that have failed their health checks repeatedly, as `namespace/name`.
   public var flapping: [String]?
-  /// The nodes that run, and whose proxies this one does not reach.
+  /// The running nodes whose proxies the reporting node cannot reach.
   public var unreached: [String]?
-  /// The nodes that it has lately reached again, each with the milliseconds since.
+  /// The nodes that recently became reachable again, each with the milliseconds since then.
   public var returned: [String: UInt64]?
   /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
@@ -71,7 +71,7 @@ public struct TrafficReport: Sendable, Codable {
 
 /// A query for all that a node has kept of the calls to some services.
 struct BreakdownQuestion: Sendable, Codable {
-  /// By id, the most wanted first.
+  /// The service ids, in order of priority.
   var services: [String]
   var nodeCount: Int
 }
@@ -86,7 +86,7 @@ public struct ReceivedRequests: Sendable, Codable {
   public var p99: Double?
 }
 
-/// From when to when a certificate holds, in seconds since 1970.
+/// A certificate's validity period, in seconds since 1970.
 public struct CertificateSpan: Hashable, Sendable, Codable {
   public var name: String
   public var kind: String
@@ -106,7 +106,7 @@ public struct ReleaseQuestion: Sendable, Codable {
   var service: ObjectKey
   /// Identifies the release by its `Release.began`.
   var began: UInt64
-  /// The last step that the asker has.
+  /// The last time step that the caller already has.
   var after: UInt64
 
   package init(service: ObjectKey, began: UInt64, after: UInt64) {

@@ -3,7 +3,7 @@ import Primitives
 
 /// The recent traffic of a relay's group.
 struct TrafficSum: Sendable, Codable {
-  /// The versions of the parts that seldom change, and are left out if the asker has them. Only their relay compares them.
+  /// Versions of the rarely changing parts, which are omitted if the caller has them. Valid only at the issuing relay.
   struct Versions: Sendable, Codable, Hashable {
     var tables: Int?
     var events: Int?
@@ -15,7 +15,7 @@ struct TrafficSum: Sendable, Codable {
     var recent: [UInt8]
   }
 
-  var versions: Versions = .init()
+  var versions = Versions()
   var tables: [[ServiceCall?]]?
   var events: [ClusterEvent]?
   var parts: [Part] = []
@@ -52,7 +52,7 @@ struct TrafficSum: Sendable, Codable {
   }
 }
 
-/// What an asker or a relay remembers of a node, so that the node need not tell it again.
+/// The state that a collector or relay caches about a node, so that the node need not resend it.
 struct NodeTraffic: Sendable {
   private(set) var names: [ServiceCall?] = []
   private var namesVersion: UInt64?
@@ -60,7 +60,7 @@ struct NodeTraffic: Sendable {
   private(set) var eventsVersion: UInt64?
   var report: TrafficReport?
   private(set) var heard: Instant = .zero
-  /// Milliseconds by which its wall clock was ahead at its last answer; nil when it has missed a question since.
+  /// How far the node's clock was ahead at its last response, in milliseconds; nil if it has since missed a query.
   var clockLead: Int64?
 
   var question: TrafficQuestion {
@@ -72,14 +72,14 @@ struct NodeTraffic: Sendable {
   }
 
   mutating func take(_ new: TrafficReport, at now: Instant, wallMilliseconds: UInt64) {
-    // A report is dropped if its names are unknown, because the answer to another question has replaced them meanwhile.
+    // Drop a report whose name table is unknown, because the response to another query has replaced it meanwhile.
     guard new.names != nil || new.namesVersion == namesVersion else { return }
     names = new.names ?? names
     namesVersion = new.namesVersion
     report = new
     heard = now
     clockLead = new.time.map { Int64(min($0, 1 << 60)) - Int64(min(wallMilliseconds, 1 << 60)) }
-    // A node that has restarted begins its events anew.
+    // A restarted node begins a new event sequence.
     if eventsVersion.map({ $0 >> 20 }) != new.eventsVersion.map({ $0 >> 20 }) { events = [] }
     if eventsVersion != new.eventsVersion { events = (events + (new.events ?? [])).suffix(ClusterRecord.eventsMax) }
     eventsVersion = new.eventsVersion

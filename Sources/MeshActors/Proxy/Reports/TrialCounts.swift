@@ -6,7 +6,7 @@ import Synchronization
 import Telemetry
 import Trials
 
-/// This node's `TrialCounters`, which `TrafficRecorder` writes when it reads the workers' counts. No request touches it.
+/// This node's `TrialCounters`, which `TrafficRecorder` updates from the proxy threads' counts, off the request path.
 package final class TrialCounts: Sendable {
   private let ledger: Mutex<TrialCounters> = Mutex(TrialCounters())
 
@@ -42,7 +42,7 @@ package final class TrialCounts: Sendable {
       side, from: party(labels.source), to: side != .received || called.isInMesh ? called : party(labels.destination))
   }
 
-  /// Returns the workload as a party, under the name that the counts of refusals give it.
+  /// Returns the workload as a caller or callee, named as in the refusal counts.
   private static func party(_ labels: WorkloadLabels) -> TrialPair.Party {
     let name = labels.canonicalService.isEmpty ? labels.workload : labels.canonicalService
     if name.isEmpty || name == WorkloadFacts.commandService, let id = (try? SPIFFEID(parsing: labels.principal))?.workload {

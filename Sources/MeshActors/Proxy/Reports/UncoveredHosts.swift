@@ -2,11 +2,10 @@ import MeshCompiler
 import MeshObjects
 import Networking
 import Primitives
-import Proxy
 import SnapshotModel
 
 extension GatewayListener {
-  /// More would hide the remedy.
+  /// A longer list of names would bury the remedy in the message.
   private static let namesShownMax: Int = 5
 
   /// A warning about the hosts that its certificates do not name, so that clients refuse the handshake.
@@ -41,7 +40,7 @@ extension GatewayListener {
 }
 
 extension Certificate {
-  /// In lower case. Some clients still accept the common name of a certificate without alternative names.
+  /// The certificate's host names in lower case. Without SANs, some clients still accept the common name.
   package var hostNames: [String] {
     (dnsNames.isEmpty ? commonNames : dnsNames).map { String(decoding: $0, as: UTF8.self).lowercased() }
   }

@@ -1,21 +1,20 @@
 import MeshObjects
 import Primitives
-import SnapshotModel
 
-/// Objects that stand in for guards which a safe start leaves out, and refuse all that those might have refused.
+/// Fail-closed substitutes for the access-control objects that a safe start omits. They deny all that those might deny.
 struct ClosedGuards {
   private(set) var objects: [StoredObject] = []
-  /// The filters among those objects, by `ExtensionFilter.name`. They are never run, so their streams fail.
+  /// The omitted filters, by `ExtensionFilter.name`. They never run, so streams that need them fail.
   private(set) var filters: Set<String> = []
   private let rootNamespace: String
   private var closedNamespaces: Set<String> = []
 
-  private typealias Scope = KindDuties.Closure
+  private typealias Scope = KindTraits.Closure
 
   private static let jsonLimits = JSONValue.Limits(bytes: .max, depth: 128, values: .max)
 
   /// Whether the object's previous content may serve while the present one is left out.
-  static func mayFallBack(_ key: ObjectKey) -> Bool { key == MeshConfiguration.key || key.kind.duties.safeStart.fallsBack }
+  static func mayFallBack(_ key: ObjectKey) -> Bool { key == MeshConfiguration.key || key.kind.traits.safeStart.fallsBack }
 
   /// - Parameter served: the other objects.
   init(for leftOut: [MeshObject], beside served: [StoredObject], teams: Set<String> = []) {
@@ -24,7 +23,7 @@ struct ClosedGuards {
     var isAllClosed = false
     for object in leftOut where object.isEnforced && !isAllClosed {
       let spec = Self.spec(of: object)
-      let scope = object.key == MeshConfiguration.key ? .everything : Self.scope(object.key.kind.duties.safeStart.closes, spec)
+      let scope = object.key == MeshConfiguration.key ? .everything : Self.scope(object.key.kind.traits.safeStart.closes, spec)
       if scope == .nothing { continue }
       if scope == .routes, let spec, closeRoutes(of: spec, in: object.key.namespace) { continue }
       if scope == .received || scope == .receivedAndSent, let spec,
@@ -36,15 +35,15 @@ struct ClosedGuards {
     }
     let missing = MissingTargets(leftOut: leftOut, served: served)
     for object in served.map(\.object) where !isAllClosed {
-      let duty = object.key.kind.duties.safeStart.withoutTarget
+      let duty = object.key.kind.traits.safeStart.withoutTarget
       guard duty != .nothing, missing.concern(object), object.isEnforced, Self.scope(duty, Self.spec(of: object)) == .everything
       else { continue }
       isAllClosed = closeAll(reachedBy: object, teams: teams)
     }
   }
 
-  /// Closes all that the object can reach, and returns whether that is the whole node. A team's object reaches only its
-  /// namespace, unless it is a route that other namespaces' callers follow. `SafeFeed` closes its routes at shared gateways.
+  /// Blocks all traffic that the object could affect, and returns whether that is the whole node. A team's object affects only
+  /// its namespace, unless it is a route used by other namespaces. `SafeFeed` blocks its routes at shared gateways.
   private mutating func closeAll(reachedBy object: MeshObject, teams: Set<String>) -> Bool {
     let namespace: String = object.key.namespace
     let parents: [JSONValue] = Self.spec(of: object)?["parentRefs"]?.array ?? []
@@ -82,7 +81,7 @@ struct ClosedGuards {
     return true
   }
 
-  /// Closes a policy's routes with a login whose Secret is missing, since such a login answers 500.
+  /// Blocks a policy's routes by adding a login whose Secret is missing, since such a login responds with 500.
   private mutating func closeRoutes(of policy: JSONValue, in namespace: String) -> Bool {
     let targets: [JSONValue] = (policy["targetRefs"]?.array ?? []) + [policy["targetRef"]].compactMap(\.self)
     let method: JSONValue = .object(["users": .object(["name": .string("(left out by the safe start)")])])
@@ -101,7 +100,7 @@ struct ClosedGuards {
 }
 
 extension JSONValue {
-  /// Whether a member of this name, at any depth, is one of these words; without words, whether there is one.
+  /// Whether a member with this name, at any depth, has one of these values. With no values, whether it exists at all.
   fileprivate func has(_ name: String, among words: Set<String>) -> Bool {
     switch self {
     case .array(let items): items.contains { $0.has(name, among: words) }

@@ -3,8 +3,8 @@ import Cluster
 import Dispatch
 import Glibc
 
-/// The file `crashes`: records of one size, with a place for this process. It has its whole length from the start, so that a
-/// full disk takes a record. Nothing is synced: only the end of a process counts, and the kernel outlives that.
+/// The `crashes` file: fixed-size records, with a slot for this process. It is preallocated, so that a record fits on a full
+/// disk. Nothing is synced, since the page cache survives a process crash.
 final class CrashFile: Sendable {
   private static let recordBytes = Int(CL_CRASH_RECORD_BYTES)
 
@@ -12,7 +12,7 @@ final class CrashFile: Sendable {
   let deaths: [CrashRecord]
   private let descriptor: Int32
   /// Writes in the background, since records come from the control loop, which must not wait for the disk.
-  private let writer: DispatchQueue = .init(label: "crashes")
+  private let writer = DispatchQueue(label: "crashes")
 
   init(path: String, kills: CrashRecord.KillCount?) throws(FileError) {
     let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)

@@ -4,9 +4,9 @@ import Primitives
 struct CrashRecord: Equatable, Sendable {
   enum Kind: String {
     case crash
-    /// The process was stuck at a revision, whatever ended it then.
+    /// The process hung at a revision, regardless of what finally ended it.
     case stuck
-    /// The process used much memory. That counts as a death only if the kernel has killed a process since.
+    /// The process used a lot of memory. This counts as a crash only if the kernel has OOM-killed a process since.
     case memory
   }
 
@@ -17,16 +17,16 @@ struct CrashRecord: Equatable, Sendable {
   /// The `ExtensionFilter.name` of the filter that was running, if any.
   var filter: String?
   var cause: String
-  /// The kernel's count of kills when a `memory` record was written.
+  /// The kernel's OOM kill count when a `memory` record was written.
   var kills: KillCount?
 
-  /// The processes that the kernel has killed for want of memory since one boot.
+  /// The number of OOM kills since a particular boot.
   struct KillCount: Equatable, Sendable {
     var boot: String
     var count: Int
   }
 
-  /// Returns the death that this record shows to the next process; nil if it shows none, as after kill -9 or a power cut.
+  /// The crash that the next process infers from this record; nil if there is none, as after kill -9 or a power cut.
   func settled(by now: KillCount?) -> CrashRecord? {
     guard kind == .memory else { return self }
     guard let kills, let now, kills.boot == now.boot, now.count > kills.count else { return nil }

@@ -6,24 +6,24 @@ import Primitives
 import Proxy
 import Synchronization
 
-/// Knows how earlier processes of this node have ended, and leaves word for the next one where no signal handler can: when the
-/// compiler is stuck, or the kernel is about to kill for memory. It looks from the control loop, which no compilation holds up.
+/// Knows how earlier processes ended, and writes a crash record where no signal handler can: for a stuck compiler or an imminent
+/// OOM kill. It checks from the control loop, which compilation never blocks.
 public final class CrashWatch: Sendable {
   private struct State {
     var revision: UInt64 = 0
     var previous: UInt64 = 0
-    /// The ages add up the intervals between looks, so that a stopped process or a sleeping host does not count as stuck.
+    /// Ages are sums of check intervals, so that a stopped process or a suspended host does not count as stuck.
     var age = Duration.zero
     var revisionAge = Duration.zero
     /// How long the compiler's present round has taken; nil between two rounds.
     var roundAge: Duration?
-    /// The filter that was running at every look of this round.
+    /// The filter that was running at every check during this compiler round.
     var roundFilter: String?
     var leftOut: [String]?
     var own: CrashRecord?
     var hasDeaths: Bool
     var isClosed = false
-    /// The timer of the next look while the node rests. A new revision cancels it.
+    /// The timer for the next check while the node is idle. A new revision cancels it.
     var restingLook: TimerToken?
 
     var isStuck: Bool { roundAge ?? .zero >= SafeStartLimits.notReadyAfter }
@@ -102,7 +102,7 @@ public final class CrashWatch: Sendable {
     }
   }
 
-  /// Names work that no stored object is to blame for, should the process crash in it.
+  /// Runs `body` under a label, so that a crash in it is not blamed on a stored object.
   static func excusing<Result>(_ work: StaticString, _ body: () -> Result) -> Result {
     cl_crash_set_excuse(UnsafeRawPointer(work.utf8Start).assumingMemoryBound(to: CChar.self))
     defer { cl_crash_set_excuse(nil) }
@@ -126,8 +126,7 @@ public final class CrashWatch: Sendable {
 
   private func safeStartReason(_ leftOut: [String]?) -> String? {
     guard let leftOut, let safeStart else { return nil }
-    let more = leftOut.count - SafeStartLimits.namesShown
-    let names = leftOut.prefix(SafeStartLimits.namesShown).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+    let names = leftOut.listed(atMost: SafeStartLimits.namesShown)
     return "safe start without \(leftOut.isEmpty ? "the changes of revision \(safeStart.revision)" : names): "
       + "the node kept dying, last \(safeStart.lastDeath). Calls that an access control among them would check are refused. "
       + "Change or delete the object, or roll back (mesh-node history); to try it again as it is, delete \(path) and restart the node"
@@ -152,7 +151,7 @@ public final class CrashWatch: Sendable {
       return
     }
     let token: TimerToken = loop.schedule(after: SafeStartLimits.restingLookInterval) { [weak self] in
-      // A new revision has taken the token, and looks by itself.
+      // If the timer token is gone, a new revision has taken it and runs the check itself.
       guard let self, state.withLock({ $0.restingLook.take() }) != nil else { return }
       look(after: SafeStartLimits.restingLookInterval)
     }

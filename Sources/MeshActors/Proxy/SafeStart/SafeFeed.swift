@@ -4,16 +4,16 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Stands between the stored objects and the compiler, and keeps from it what a safe start leaves out.
+/// Filters out the objects that a safe start omits before they reach the compiler.
 struct SafeFeed {
   private var safeStart: SafeStart?
-  /// The suspected objects. They are fixed once the state has reached the revision of the deaths.
+  /// The objects suspected of causing the crashes. The set is final once the state reaches the revision that crashed.
   private var suspects: SafeStart.Suspects?
   private var closingFilters: Set<String> = []
   private var closedPlaces: [GatewayLogins.ClosedPlace] = []
-  /// All stored objects that fit the budget, while one that logins depend on is left out.
+  /// All stored objects within the size budget. Kept only while safe start omits an object that logins depend on.
   private(set) var unabridged: [StoredObject] = []
-  /// The objects and filters that are left out, by name; nil: this is no safe start, or no longer.
+  /// The names of the omitted objects and filters; nil unless a safe start is in effect.
   private(set) var leftOut: [String]?
 
   init(_ safeStart: SafeStart?) {
@@ -76,7 +76,7 @@ struct SafeFeed {
       .places(needing: missing, guardedGateways: Set(guarded), teams: teams)
   }
 
-  /// Marks the filters that must not run, and closes what has lost its guard.
+  /// Marks the filters that must not run, and blocks the traffic that has lost its access control.
   func restricting(_ snapshot: MeshSnapshot) -> MeshSnapshot {
     guard let safeStart else { return snapshot }
     return snapshot.closing(closedPlaces) { binding in

@@ -1,7 +1,6 @@
 import Consensus
 
-/// What a node leaves out after it has died twice: a filter, or the objects of the revision. With each further death it goes
-/// further back.
+/// Decides what a node omits after two crashes: a filter, or a revision's objects. Each further crash omits more history.
 struct SafeStart: Sendable {
   private enum Reach { case latest, recent, all }
 
@@ -9,13 +8,13 @@ struct SafeStart: Sendable {
   let filters: Set<String>
   /// The latest revision at which the node died.
   let revision: UInt64
-  /// The last revision served before those deaths, and how far to go back from it; nil if only filters are to blame.
+  /// The last revision served before the crashes, and how far to go back from it; nil if only filters are suspected.
   private let blamed: (after: UInt64, reach: Reach)?
   let lastDeath: CrashRecord
 
   /// Returns nil if the records give no reason for a safe start.
   init?(after records: [CrashRecord]) {
-    // Being stuck counts as two deaths, so that nobody has to wait for a stuck node twice.
+    // A hang counts as two crashes, so that nobody has to wait for a stuck node twice.
     let deaths = records.filter { $0.revision > 0 }.flatMap { repeatElement($0, count: $0.kind == .stuck ? 2 : 1) }
     let byFilter = Dictionary(grouping: deaths.compactMap(\.filter)) { $0 }
     let filters = Set(byFilter.filter { $0.value.count >= SafeStartLimits.deaths }.keys)
@@ -34,13 +33,13 @@ struct SafeStart: Sendable {
       }
   }
 
-  /// The suspected objects, with their versions at the last death. The safe start ends when one of them changes.
+  /// The suspected objects, with their versions at the last crash. The safe start ends when one of them changes.
   struct Suspects: Sendable {
     /// The objects that are not compiled.
     var objects: [RecordKey: LogIndex] = [:]
     /// The objects that define the filters which are left out.
     var owners: [RecordKey: LogIndex] = [:]
-    /// What `objects` were before, as far as the history tells.
+    /// The previous versions of `objects`, where the history still has them.
     var earlier: [RecordKey: ObjectRecord] = [:]
 
     func haveChanged(in control: ControlState) -> Bool {

@@ -14,22 +14,25 @@ struct ListenerPlan {
   private(set) var listeners: [ProxyListener] = []
   /// The listeners that cannot be opened because another listener of this node has their address.
   private(set) var refused: [ListenerStatus] = []
+  /// The ports of Gateways that wait for their gateway's certificate.
+  let withheld: Set<GatewayBinding>
   /// The planned listeners, keyed by port. Unix sockets are under 0.
   private var byPort: [UInt16: [ProxyListener]] = [:]
 
   init(
     _ snapshot: MeshSnapshot, host: String, secondHost: String? = nil, meshPort: UInt16, forwards: [WorkloadKey: [PortForward]],
     captures: [WorkloadKey: NetworkCapture] = [:], hostCaptures: [WorkloadKey: HostCaptureSettings] = [:],
-    withheld: Set<GatewayPlace> = []
+    withheld: Set<GatewayBinding> = []
   ) {
+    self.withheld = withheld
     let hosts = NodeHosts(host, second: secondHost).all
     for host in hosts { add(.meshInbound, meshPort, on: host) }
-    // Outbound ports come before those of Gateways, since applications were already told them.
+    // Outbound ports take precedence over Gateway ports, since applications are already configured with them.
     for workload in snapshot.localWorkloads { addOutbound(workload, snapshot, host, forwards, captures, hostCaptures) }
     if hostCaptures.values.contains(where: \.capturesInbound) {
       for address in Self.redirectTargets { add(.capturedInbound, HostRules.inboundPort, on: "\(address)") }
     }
-    var places: Set<GatewayPlace> = withheld
+    var places: Set<GatewayBinding> = withheld
     for place in snapshot.gateways.map(\.place) where places.insert(place).inserted {
       let kind: ProxyListener.Kind =
         place.isUDP ? .udpGateway(port: place.port, bind: place.bind) : .gateway(port: place.port, bind: place.bind)
@@ -37,10 +40,16 @@ struct ListenerPlan {
     }
     for workload in snapshot.localWorkloads {
       let facts = snapshot.workloads[workload.workload]
-      // A workload with its own network gets no egress listener: in the host's network, only others would reach it.
+      // Skip egress listeners for a workload in its own network namespace: on the host, only others could reach them.
       let hasOwnNetwork = WorkloadKey(facts).flatMap { captures[$0] } != nil
       for own in workload.listeners where !(own.isEgress && hasOwnNetwork) {
-        add(.sidecar(workload: facts.key, bind: own.bind, port: own.port), own.port, on: own.bind)
+        let kind = ProxyListener.Kind.sidecar(workload: facts.key, bind: own.bind, port: own.port)
+        if let address = SocketAddress(endpoint: own.bind, port: own.port), address.isInPrivateNetwork {
+          let error = SystemError("listen in the own network of \(facts.key)", code: Self.notSupported)
+          refused.append(ListenerStatus(listener: ProxyListener(kind, on: address), error: error))
+        } else {
+          add(kind, own.port, on: own.bind)
+        }
       }
     }
   }
@@ -53,9 +62,9 @@ struct ListenerPlan {
       withheld: Self.uncertifiedGateways(of: state.snapshot, state.identities, open: open))
   }
 
-  /// The ports that stay closed because their gateway could call nobody yet. An open one keeps its clients.
+  /// The ports that stay closed because their gateway has no certificate for upstream calls yet. Open ports stay open.
   static func uncertifiedGateways(of snapshot: MeshSnapshot, _ identities: ProxyIdentities, open: [ListenerStatus]) -> Set<
-    GatewayPlace
+    GatewayBinding
   > {
     let waiting = snapshot.gateways.filter { gateway in
       identities.workloads[snapshot.workloads[snapshot.localWorkloads[gateway.localWorkload].workload].key] == nil
@@ -110,6 +119,7 @@ struct ListenerPlan {
   }
 
   private static let addressInUse: Int32 = 98
+  private static let notSupported: Int32 = 95
 
   /// Whether two listeners on one port collide: at the same address, or by a wildcard address on a mesh or outbound port.
   private static func collide(_ a: ProxyListener, _ b: ProxyListener) -> Bool {
@@ -117,6 +127,18 @@ struct ListenerPlan {
     guard a.address != b.address else { return true }
     guard a.address.port != nil, a.kind.isTheNodes || b.kind.isTheNodes else { return false }
     return [a, b].contains { $0.address.ip?.isUnspecified == true }
+  }
+}
+
+extension ProxyListener {
+  /// Whether readiness needs this listener. One workload's port must not take the whole node out of its load balancer.
+  public var decidesReadiness: Bool {
+    switch kind {
+    case .meshInbound, .gateway: true
+    case .capturedInbound: !address.isInPrivateNetwork
+    // Earlier versions left UDP listeners closed, so another program may have such a port, and an upgrade must not stop at that.
+    case .udpGateway, .outbound, .forward, .sidecar, .captured, .names: false
+    }
   }
 }
 
@@ -146,8 +168,10 @@ extension ProxyListener.Kind {
 public struct UnopenedPort: Codable, Sendable, Hashable {
   public var address: String
   public var reason: String
-  /// The Gateways that want it, `namespace/name`; none for ports of workloads.
+  /// The Gateways that need the port, as `namespace/name`; empty for a workload's port.
   public var gateways: [String]
+  /// The workload whose Sidecar wants it, `namespace/name@node`.
+  public var sidecarOf: String?
 
   init(_ port: DisplacedPort) {
     address = port.address
@@ -155,12 +179,23 @@ public struct UnopenedPort: Codable, Sendable, Hashable {
     gateways = port.gateways
   }
 
+  init(withheld place: GatewayBinding, _ snapshot: MeshSnapshot) {
+    address = place.name
+    reason = "its gateway has no certificate yet"
+    gateways = snapshot.gateways(at: place)
+  }
+
   init?(_ status: ListenerStatus, _ snapshot: MeshSnapshot) {
     guard let error = status.error else { return nil }
     address = status.listener.name
     reason = "\(error)"
-    gateways = []
-    guard let place = status.listener.gatewayPlace else { return }
-    gateways = Set(snapshot.gateways.filter { $0.place == place }.flatMap(\.gateways)).sorted()
+    gateways = status.listener.gatewayPlace.map(snapshot.gateways(at:)) ?? []
+    if case .sidecar(let workload, _, _) = status.listener.kind { sidecarOf = workload }
+  }
+}
+
+extension MeshSnapshot {
+  fileprivate func gateways(at place: GatewayBinding) -> [String] {
+    Set(gateways.filter { $0.place == place }.flatMap(\.gateways)).sorted()
   }
 }

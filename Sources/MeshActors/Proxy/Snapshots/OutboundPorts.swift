@@ -19,7 +19,7 @@ public struct OutboundPorts: Sendable {
 
   private struct Entry: Hashable {
     var owner: Owner
-    /// The number of the last claim at which the owner was registered. Owners with the highest numbers may still run.
+    /// The latest allocation at which the owner was still registered. Owners with the highest numbers may still run.
     var lastHeld: UInt64
   }
 
@@ -108,8 +108,8 @@ public struct OutboundPorts: Sendable {
 
   // MARK: Addresses
 
-  /// Where the outbound ports of a node are open, first what applications are told: a loopback address stays when the node's
-  /// own changes. At the node's own address they are open as well, for those who know that one.
+  /// The addresses at which outbound ports listen. The first, which applications get, is loopback and so survives a change of the
+  /// node's address. The node's own address is included for clients that use it.
   public static func addresses(ofNodeAt host: String) -> [String] {
     IPAddress(host)?.isLoopback == true ? [host] : ["127.0.0.1", host]
   }

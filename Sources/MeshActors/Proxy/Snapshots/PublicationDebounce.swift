@@ -1,6 +1,6 @@
 import Primitives
 
-/// When the next snapshot may be compiled: a change that comes alone at once, those of a burst together.
+/// Debounces compilation: a single change is compiled at once, and a burst of changes together.
 ///
 /// Every snapshot is a compile and a turn of each worker, on every node. Istio waits 100 ms for a burst to end before it pushes
 /// at all; here only what follows closely on another snapshot waits.

@@ -3,7 +3,7 @@ import Problems
 import SnapshotModel
 
 extension ServedSnapshot {
-  /// Listeners and servers that this node's gateways leave out, since others have their port or host.
+  /// The listeners and servers that this node's gateways skip, because others already use their port or host.
   public var gatewayConflicts: [Finding] {
     findings.filter { $0.code == Finding.Code.conflictingGateways && $0.severity == .error }
   }
@@ -16,24 +16,26 @@ extension ServedSnapshot {
     findings.filter { $0.code == Finding.Code.referenceNotFound && [.spec / "servers", .spec / "listeners"].contains($0.path) }
   }
 
-  /// Each access parses the certificates of all listeners.
+  /// Findings for hosts that no certificate covers. Each access parses the certificates of all listeners.
   public var uncoveredHosts: [Finding] {
     snapshot.gateways.compactMap { $0.uncoveredHosts(readsFiles: true) }.removingRepeats()
   }
 
-  /// The findings that keep clients from a gateway.
+  /// The findings that prevent clients from reaching a gateway.
   public var gatewayFaults: [Finding] { gatewayConflicts + missingCertificates }
 
   public var gatewayProblems: [Problem] {
     gatewayConflicts.map { Problem(.gatewayConflict, "\($0.object): \($0.reason)") }
       + missingCertificates.map {
-        Problem(.certificateInvalid, "\($0.object): \($0.reason)", remedy: "apply that Secret, or wait for its ACME order")
+        Problem(
+          .certificateInvalid, "\($0.object): \($0.reason)",
+          remedy: "apply that Secret or its ReferenceGrant, or wait for its ACME order")
       }
   }
 }
 
 extension UnopenedPort {
-  /// The port, who wants it, and what keeps it from being opened.
+  /// Describes the port, who needs it, and why it cannot be opened.
   public var words: String {
     let owner: String = gateways.isEmpty ? "" : " of Gateway \(gateways.joined(separator: ", "))"
     return "cannot open \(address)\(owner): \(reason)"

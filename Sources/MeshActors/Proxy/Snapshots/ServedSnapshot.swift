@@ -5,11 +5,11 @@ import MeshObjects
 import Proxy
 import SnapshotModel
 
-/// The snapshot that the workers serve, and the outcome of publishing it.
+/// The snapshot that the proxy threads serve, and the outcome of publishing it.
 public struct ServedSnapshot: Sendable {
   public let snapshot: MeshSnapshot
   public let listeners: [ListenerStatus]
-  /// The token rules of the whole mesh, whose keys are fetched ahead of time.
+  /// The JWT rules of the whole mesh, whose key sets are prefetched.
   public let tokenRules: [TokenRule]
   /// The fetched key sets, and those of the trust domains that a rule names.
   public let keySets: [TokenRule.KeySource: JSONWebKeySet]
@@ -20,8 +20,10 @@ public struct ServedSnapshot: Sendable {
   let openGuards: [OpenGuard]
   /// Ports that could not be opened; they are tried again until they can.
   public let unopened: [UnopenedPort]
+  /// Ports that open as soon as their gateway has its certificate.
+  var withheld: [UnopenedPort] = []
   public let isHardened: Bool
-  /// False until this node has had the cluster's state, in this run or an earlier one. It carries no call before.
+  /// False until this node has received the cluster's state, in this run or an earlier one. Until then it proxies nothing.
   public let hasClusterState: Bool
   /// The number of the trial whose change is in the snapshot.
   public let trial: UInt64?
@@ -32,7 +34,7 @@ public struct ServedSnapshot: Sendable {
   /// Ports of applications that other hosts reach only through this node.
   public var capturedPorts: [UInt16] = []
   public var stoppedUnits: [StoppedUnit] = []
-  /// Known only on a node with captured workloads.
+  /// Whether a default-deny policy exists. Computed only on a node with captured workloads.
   public var hasDefaultDeny: Bool = false
   public var followed: FollowedState?
 

@@ -6,13 +6,13 @@ import Proxy
 
 /// A feature's contribution to each snapshot. The publisher takes all inputs through these steps, in this order.
 package protocol SnapshotInput: Sendable {
-  /// Runs before the round counts for a safe start, so it only chooses what the round is about.
+  /// Must only choose what to compile, since a crash here is not yet attributed to this round for a safe start.
   mutating func begin(_ round: inout SnapshotRound)
-  /// Changes the objects on their way to the compiler, or tells the compiler something of its own.
+  /// Modifies the objects before they are compiled, or gives the compiler additional input.
   mutating func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler)
   /// Reads the registry, also between rounds. Returns whether a new snapshot is due.
   mutating func follow(_ view: ClusterView, _ control: ControlState, _ compiler: inout SnapshotCompiler) -> Bool
-  /// Adds to the compiled state, before the workers get it.
+  /// Adds to the compiled state before the proxy threads get it.
   func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler)
 }
 
@@ -23,7 +23,7 @@ extension SnapshotInput {
   package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {}
 }
 
-/// A feature that acts on each snapshot once the workers serve it.
+/// A feature that acts on each snapshot once the proxy threads serve it.
 package protocol SnapshotSubscriber: Sendable {
   /// Does what has to be done before the revision counts as served.
   nonisolated(nonsending) func willAnnounce(
@@ -44,20 +44,20 @@ extension Wakeup: SnapshotSubscriber {
 /// What one snapshot is made from, and what the inputs have noted about it.
 package struct SnapshotRound {
   let control: ControlState
-  /// The rights in the log, also while `control` is the state that the node remembers from its last run.
+  /// The rights in the Raft log, even while `control` is the state saved from the node's last run.
   let rights: Rights
   let domains: WorkloadDomains
   let workloads: WorkloadNeeds
   var contexts: WorkloadContexts
   /// All objects as the log has them.
-  var stored: DecodedObjects = .init()
+  var stored = DecodedObjects()
   /// The objects that the compiler gets in this round.
   var objects: DecodedObjects.Change = .some(gone: [], put: [])
   var findings: [Finding] = []
   var trial: UInt64?
   var floatingHolders: [String: String] = [:]
-  /// The workers have been told to open listeners, which they are not at a reload or a stop.
+  /// Whether the proxy threads were told to open listeners. They are not during a reload or shutdown.
   var opensListeners: Bool = false
 
-  var hasClusterState: Bool { control.applied.index > .zero }
+  var hasClusterState: Bool { control.hasHistory }
 }

@@ -8,7 +8,7 @@ extension SnapshotPublisher {
     public var settings: MeshSettings
     public var meshPort: UInt16
     public var options: ProxyOptions
-    /// Options for a mesh whose own configuration says where requests are logged, and how.
+    /// Derives the proxy's options from the access log settings in the mesh configuration.
     public var logging: @Sendable (AccessLog, ProxyOptions) -> ProxyOptions
 
     public init(

@@ -6,7 +6,7 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// Answers from what was compiled last.
+/// Queries against the most recently compiled state.
 extension SnapshotPublisher {
   /// The access policies of a workload of any node.
   ///
@@ -15,12 +15,12 @@ extension SnapshotPublisher {
     compiler.access(toWorkload: key, as: service)
   }
 
-  /// The limits of the whole mesh for requests to a workload of any node.
+  /// The EnvoyFilter patches, including global rate limits, that apply to a workload on any node.
   public func patches(ofWorkload key: String) -> WorkloadPatches? { compiler.patches(ofWorkload: key) }
 
   public func services(seenFrom namespace: String) -> [Service] { compiler.services(seenFrom: namespace) }
 
-  /// Nil while the compiler is stuck or leaves objects out: a dry run would meet the same fault, and hold up its repair.
+  /// Nil while the compiler is stuck or omits objects, since a dry run would hit the same fault and delay the fix.
   public nonisolated func gatewayDryRun(in view: ClusterView, applications: [WorkloadRecord] = []) -> GatewayDryRun? {
     if crashWatch?.reasonsNotReady.isEmpty == false { return nil }
     var settings = layout.settings
@@ -31,10 +31,10 @@ extension SnapshotPublisher {
 
   public var exports: [ExportedService] { compiler.exports }
 
-  /// The trust domains that a new site, or a new name of this one, cannot have.
+  /// The trust domains already in use, which neither a new site nor a renaming of this site may take.
   public var takenDomains: Set<String> { contexts.takenDomains }
 
-  /// Whether the workers accept a trust domain as the cluster's own; with `isShown`, whether all their certificates are of it.
+  /// Whether the proxy accepts the trust domain as its own; with `isShown`, whether all of its certificates use it.
   public func serves(trustDomain name: String, isShown: Bool) async -> Bool {
     let own: CertificateManager.Holdings? = contexts.holdings
     await refresh()
@@ -52,7 +52,7 @@ extension SnapshotPublisher {
     compiler.accessPreview(with: objects, without: gone)
   }
 
-  /// The open guards of the served configuration and of the custom resources beside it, and those with an open gap.
+  /// The access-control objects that are not enforced or leave a gap, in the served configuration and custom resources.
   public nonisolated func openGuards(beside auxiliary: AuxiliaryStore, _ gaps: [GuardGap]) async -> [OpenGuard] {
     let unjudged = gaps.filter { $0.effect == .open }.map { OpenGuard(RecordKey($0.key), $0.text) }
     return await (serving?.openGuards ?? []) + OpenGuard.all(in: auxiliary) + unjudged

@@ -2,15 +2,13 @@ import Cluster
 import Consensus
 import Membership
 import MeshCompiler
-import MeshObjects
 import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
-import Traffic
 
-/// Keeps this node's data plane true to the cluster: compiles what is known into a snapshot and has the workers serve it.
+/// Keeps this node's data plane in sync with the cluster: compiles snapshots and publishes them to the proxy threads.
 ///
 /// It knows objects, workloads, certificates and listeners. Each feature is a `SnapshotInput` or a `SnapshotSubscriber`.
 public actor SnapshotPublisher {
@@ -22,21 +20,21 @@ public actor SnapshotPublisher {
   let layout: Layout
   private var inputs: [any SnapshotInput]
   private let subscribers: [any SnapshotSubscriber]
-  package private(set) var decoded: DecodedObjects = .init()
-  /// The addresses that the compiler was told of.
-  private var allocated: AddressTable = .init()
+  package private(set) var decoded = DecodedObjects()
+  /// The virtual addresses last passed to the compiler.
+  private var allocated = AddressTable()
   private var endpoints: EndpointFeed
-  private var workloads: WorkloadNeeds = .init()
-  /// The compiler keeps what it compiled last, so that a change costs what it touches.
+  private var workloads = WorkloadNeeds()
+  /// The compiler keeps its last result, so that a change recompiles only what it affects.
   private(set) var compiler: SnapshotCompiler
-  private(set) var contexts: WorkloadContexts = .init()
-  /// The state of the node's present process, which takes the place of the cluster's in a process that was replaced.
+  private(set) var contexts = WorkloadContexts()
+  /// In a replaced process, the state received from the current process, used instead of the cluster's state.
   private var followed: FollowedState?
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public var trustedDomains: TrustedDomains? { contexts.trustedDomains }
   /// Whether the served state is hardened. Until one is served, the stricter rules hold.
   public nonisolated var isHardened: Bool { get async { await serving?.isHardened ?? true } }
-  public nonisolated var denied: DeniedAct.Report { cluster.denied }
+  public nonisolated var denied: DeniedAction.Report { cluster.denied }
   /// The last state of an earlier run, served until the cluster's current state is known.
   private var remembered: ControlState?
   /// The served snapshot. Reading it does not wait for this actor, as status must answer while the compiler is stuck.
@@ -51,7 +49,8 @@ public actor SnapshotPublisher {
 
   private enum Awaited {
     case revision(UInt64)
-    case row(RowKey, RowVersion)
+    case row(RegistryKey, EntryVersion)
+    case gateways
   }
   private var nextWaiter: UInt64 = 0
   private var isPublishing = false
@@ -87,19 +86,26 @@ public actor SnapshotPublisher {
 
   public var servedRevision: UInt64 { served?.snapshot.revision ?? 0 }
 
-  /// Waits until the workers serve the revision or a later one, and returns the revision that they serve.
+  /// Waits until the proxy threads serve the revision or a later one, and returns the revision served.
   public func awaitServing(revision: UInt64) async throws -> UInt64 {
     try await wait(for: .revision(revision))
     return servedRevision
   }
 
-  /// Returns when the workers route by this version of a row or by a later one.
-  public func awaitRouting(_ key: RowKey, _ version: RowVersion) async throws { try await wait(for: .row(key, version)) }
+  /// Returns once the proxy routes by this version of a registry entry, or a later one.
+  public func awaitRouting(_ key: RegistryKey, _ version: EntryVersion) async throws { try await wait(for: .row(key, version)) }
+
+  /// The ports that are not open. For a newly started gateway, it first allows time for the certificate to arrive.
+  func unopenedPorts() async -> [UnopenedPort] {
+    if !isServed(.gateways) { _ = await result(by: .now + .seconds(4)) { try? await self.wait(for: .gateways) } }
+    return served.map { $0.unopened + $0.withheld } ?? []
+  }
 
   private func isServed(_ awaited: Awaited) -> Bool {
     switch awaited {
     case .revision(let revision): servedRevision >= revision
-    case .row(let key, let version): servedRegistry?.row(key).map { $0.version >= version } ?? false
+    case .gateways: served?.withheld.isEmpty == true
+    case .row(let key, let version): servedRegistry?.entry(key).map { $0.version >= version } ?? false
     }
   }
 
@@ -121,13 +127,13 @@ public actor SnapshotPublisher {
 
   private func giveUp(_ id: UInt64) { waiters.removeValue(forKey: id)?.continuation.resume() }
 
-  /// Takes the certificates, unless newer came first.
+  /// Installs the certificates, unless newer ones have already arrived.
   public func use(_ holdings: CertificateManager.Holdings) async {
     if contexts.holdings.map({ $0.takenAt <= holdings.takenAt }) ?? true { contexts.holdings = holdings }
     await refresh()
   }
 
-  /// Takes what is known of SPIFFE bundles, unless newer came first: it holds for the handshakes to come.
+  /// Installs the SPIFFE bundles for future handshakes, unless newer ones have already arrived.
   public func use(_ bundles: SPIFFEBundleCache.Holdings) async {
     guard bundles.version > contexts.bundles.version else { return }
     contexts.bundles = bundles
@@ -155,14 +161,14 @@ public actor SnapshotPublisher {
       // Callers that arrive during this round wait for the next: this one may have begun before their change.
       let waiting = roundWaiters
       roundWaiters = []
-      // The round gets its own task: a task keeps the stack that it once needed, here 40 kB, and callers live for long.
+      // Use a separate task, since a task keeps its peak stack (40 kB here) and the callers are long-lived.
       await Task { await publish() }.value
       for waiter in waiting { waiter.resume() }
     }
     isPublishing = false
   }
 
-  /// Refreshes unless no workload has changed: no snapshot depends on a node's own row, or on a suspicion.
+  /// Refreshes only if a workload has changed, since snapshots depend neither on node entries nor on SWIM suspicions.
   public func workloadsMayHaveChanged() async {
     let view = cluster.view
     let isSettled = !isPublishing && !isClosed && decoded.isCurrent(view.control, secrets: cluster.secrets)
@@ -179,13 +185,13 @@ public actor SnapshotPublisher {
     await refresh()
   }
 
-  /// From here on no listener is opened. Clients that are still there get each new revision.
+  /// Stops opening listeners. Clients that are still connected keep getting new revisions.
   public func drain() async {
     isDraining = true
     await roundEnds()
   }
 
-  /// Stops publishing. The workers go on with the snapshot that they serve.
+  /// Stops publishing. The proxy threads keep serving their current snapshot.
   public func close() async {
     isClosed = true
     reopening?.cancel()
@@ -193,13 +199,13 @@ public actor SnapshotPublisher {
     crashWatch?.close()
   }
 
-  /// Lets the open connections of a workload run out once its registration has ended, and its ports stay open.
+  /// Lets a workload's open connections drain after its registration ends, and leaves its ports open.
   public func detach(_ key: WorkloadKey) async {
     endpoints.endings.detach("\(key)@\(cluster.local.name)")
     await refresh()
   }
 
-  /// Runs in a replaced process, and judges its open connections by the present process's state.
+  /// In a replaced process, rechecks the open connections against the current process's state.
   public func follow(_ present: FollowedState, trusting trust: TrustBundle?) async {
     followed = present
     isDraining = true
@@ -246,6 +252,7 @@ public actor SnapshotPublisher {
     }
 
     var next = ServedSnapshot(state, round, compiler, listeners)
+    next.withheld = isDraining ? [] : plan.withheld.map { UnopenedPort(withheld: $0, state.snapshot) }
     next.followed = FollowedState(control, secrets: secrets, endings: state.endings, workloads: registeredKeys)
     for subscriber in subscribers { await subscriber.willAnnounce(&next, round, compiler) }
     if next.unopened != served?.unopened ?? [] {
@@ -289,7 +296,7 @@ public actor SnapshotPublisher {
     }
   }
 
-  /// The cluster's state; the remembered one until the log has caught up with it.
+  /// The cluster's state, or the state saved by the last run until the Raft log has caught up with it.
   private func controlToServe(_ view: ClusterView) -> ControlState {
     if let followed { return followed.control }
     guard let old = remembered else { return view.control }

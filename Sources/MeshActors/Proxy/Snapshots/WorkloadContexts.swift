@@ -4,7 +4,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// The TLS contexts of this node's workloads, made anew when a certificate changes or the trust bundle loses something.
+/// The TLS contexts of this node's workloads, rebuilt when a certificate or the curves change, or a trusted root is removed.
 struct WorkloadContexts {
   var holdings: CertificateManager.Holdings? { didSet { update() } }
   /// The content of the SPIFFE bundles that the mesh's settings name.
@@ -14,11 +14,11 @@ struct WorkloadContexts {
   /// The issuers that workloads trust; nil before the first certificates.
   private(set) var trustedDomains: TrustedDomains?
 
-  private var written: SnapshotSettings.WorkloadTLS = .init()
+  private var written = SnapshotSettings.WorkloadTLS()
   private var ownDomain: String?
   /// The contexts, keyed by the identity's path: during a renaming, a certificate may still be of the former trust domain.
   private var contexts: [[String]: ProxyIdentities.Workload] = [:]
-  private var shared: GrowingTrust?
+  private var shared: AppendOnlyTrustBundle?
 
   /// The trust domains that are trusted and not the cluster's own.
   var foreign: [String: TrustBundle] { shared?.bundle.foreign ?? sites }
@@ -48,7 +48,7 @@ struct WorkloadContexts {
     trustedDomains = TrustedDomains(
       trust, own: ownDomain, otherNames: holdings.trust.aliases, signers: holdings.signers, written, bundles,
       after: trustedDomains)
-    let growing: GrowingTrust = shared.flatMap { $0.grow(to: trust) ? $0 : nil } ?? GrowingTrust(trust)
+    let growing: AppendOnlyTrustBundle = shared.flatMap { $0.grow(to: trust) ? $0 : nil } ?? AppendOnlyTrustBundle(trust)
     contexts = [:]
     shared = growing
     for identity in holdings.workloads.values where !identity.chain.isEmpty {

@@ -12,16 +12,16 @@ public distributed actor ChallengeActor: MeshActor {
 
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
-  private let secrets: SecretBorrower
+  private let secrets: SecretFetcher
 
-  public init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, secrets: SecretBorrower, actorSystem: SocketActorSystem) {
+  public init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, secrets: SecretFetcher, actorSystem: SocketActorSystem) {
     self.cluster = cluster
     self.snapshots = snapshots
     self.secrets = secrets
     self.actorSystem = actorSystem
   }
 
-  /// Returns when the workers serve the records and objects up to an entry of the log; false when the entry has not come yet.
+  /// Waits until the proxy threads serve the state up to this Raft index. Returns false if the entry has not arrived.
   public distributed func serve(_ entry: UInt64) async throws -> Bool {
     guard cluster.view.control.storeRevision.number >= entry else { return false }
     await snapshots.refresh()

@@ -7,8 +7,7 @@ import Primitives
 import SnapshotModel
 import Transport
 
-/// Gives worker nodes what they have no key for: tokens of their workloads, and the Secrets that those use. Any control node
-/// answers.
+/// Signs JWT-SVIDs and decrypts Secrets for worker nodes, which lack the keys. Any control node can serve this.
 ///
 /// Each request shows a workload by the caller's signed row, which has to be within the caller's grant.
 public distributed actor CredentialActor: MeshActor {
@@ -29,7 +28,7 @@ public distributed actor CredentialActor: MeshActor {
   private var catalog: SecretCatalog?
 
   public init(
-    cluster: ClusterRuntime, snapshots: SnapshotPublisher, authority: NodeAuthority, clock: WallClock,
+    cluster: ClusterRuntime, snapshots: SnapshotPublisher, authority: NodeCA, clock: WallClock,
     actorSystem: SocketActorSystem
   ) {
     self.cluster = cluster
@@ -39,7 +38,7 @@ public distributed actor CredentialActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// A JWT-SVID for the workload of `row`.
+  /// Issues a JWT-SVID for the workload in the registry entry `row`.
   public distributed func token(_ audiences: [String], _ row: [UInt8]) async throws -> [UInt8] {
     guard !audiences.isEmpty, audiences.reduce(0, { $0 + $1.utf8.count + 1 }) <= CredentialLimits.audienceBytesMax else {
       throw MeshError(.invalid, "a token has audiences of 1 to \(CredentialLimits.audienceBytesMax) bytes in all")
@@ -54,8 +53,8 @@ public distributed actor CredentialActor: MeshActor {
     return token
   }
 
-  /// As many of the Secrets as fit into a reply; one that does not exist, or cannot be opened, is left out.
-  public distributed func secrets(_ request: SecretRequest) async throws -> [BorrowedSecret] {
+  /// Returns as many of the Secrets as fit into a reply, omitting any that are missing or cannot be decrypted.
+  public distributed func secrets(_ request: SecretRequest) async throws -> [FetchedSecret] {
     let node = try caller()
     let workload = request.row.isEmpty ? nil : try await cluster.grantedWorkload(request.row, of: node)
     let decoded = await snapshots.decoded
@@ -67,14 +66,14 @@ public distributed actor CredentialActor: MeshActor {
     let catalog = known ?? SecretCatalog(view.control, decoded, cluster.secrets)
     self.catalog = catalog
     let allowed = workload.map { view.secrets(of: $0, on: node, by: catalog).granted } ?? catalog.authorities
-    var reply = [BorrowedSecret]()
+    var reply = [FetchedSecret]()
     var bytes = 0
     for named in request.secrets where bytes < CredentialLimits.replyBytes {
       let key = RecordKey(named)
       guard catalog.contains(key) else { continue }
       guard allowed.contains(key) else {
         throw cluster.refusal(
-          DeniedAct(
+          DeniedAction(
             .node(node), mayNot: "read the \(named)", needs: "a workload that uses it, and a grant for its whole namespace"))
       }
       guard let lent = catalog.lend(key, isWhole: workload != nil, now: clock.seconds) else { continue }
@@ -109,7 +108,7 @@ public distributed actor CredentialActor: MeshActor {
 
 public struct SecretRequest: Codable, Sendable, CheckedValue {
   public var secrets: [ObjectKey]
-  /// The caller's signed row of the workload that uses them; empty where only their CA certificates are wanted.
+  /// The caller's signed registry entry for the workload that uses the Secrets; empty to get only their CA certificates.
   public var row: [UInt8]
   /// The revision of the configuration in which the caller has found the Secrets.
   public var revision: UInt64
@@ -118,14 +117,14 @@ public struct SecretRequest: Codable, Sendable, CheckedValue {
 }
 
 extension ClusterView {
-  func secrets(of row: WorkloadRow, on node: NodeName, by catalog: SecretCatalog)
+  func secrets(of row: WorkloadRegistryEntry, on node: NodeName, by catalog: SecretCatalog)
     -> (granted: Set<RecordKey>, withheld: Set<RecordKey>)
   {
     let record = WorkloadRecord(row, on: node)
     return catalog.secrets(of: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
   }
 
-  func mayServe(_ policy: String, by gateway: WorkloadRow, on node: NodeName, _ catalog: SecretCatalog) -> Bool {
+  func mayServe(_ policy: String, by gateway: WorkloadRegistryEntry, on node: NodeName, _ catalog: SecretCatalog) -> Bool {
     let record = WorkloadRecord(gateway, on: node)
     return catalog.grantsLogin(policy, to: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
   }
@@ -133,11 +132,11 @@ extension ClusterView {
 
 extension WorkloadRecord {
   /// Makes a record with only the fields that selectors look at.
-  fileprivate init(_ row: WorkloadRow, on node: NodeName) {
+  fileprivate init(_ row: WorkloadRegistryEntry, on node: NodeName) {
     self.init(
       node: node, name: row.name.string, namespace: row.namespace.string, service: nil,
       serviceAccount: row.serviceAccount.string,
-      labels: Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first }, address: row.address, meshAddress: "",
+      labels: row.selectableLabels, address: row.address, meshAddress: "",
       meshPort: 0, ports: [], locality: Locality(parsing: ""), weight: 1, health: .healthy, isGateway: row.isGateway,
       outboundPort: nil)
   }

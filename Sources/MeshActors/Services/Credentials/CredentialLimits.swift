@@ -1,11 +1,11 @@
 package enum CredentialLimits {
-  /// Secrets in one request, which stays below the size of a worker node's calls. A node with more asks again.
+  /// The most Secrets per request, to stay within a worker node's call size limit. More take further requests.
   static let secretsMax = 64
-  /// A reply ends with the Secret that passes this size, and so stays below the limit of a remote call.
+  /// No more Secrets are added to a reply once it exceeds this size, which keeps it within the remote call limit.
   static let replyBytes = 1 << 20
   /// The most bytes in all audiences of a token together, since a token travels in a header.
   static let audienceBytesMax = 4 << 10
-  /// Control nodes that one request tries, and the time that each has.
+  /// The most control nodes that one request tries, and the timeout for each.
   package static let askedMax = 3
   static let callTime: Duration = .seconds(2)
   /// The pause between two attempts to get a Secret: at first, and once the failure lasts.

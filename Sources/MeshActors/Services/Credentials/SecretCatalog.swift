@@ -5,8 +5,7 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// Decides which Secrets of one revision a worker node may have. The worker node knows by it what to ask for, and the control
-/// node what to give.
+/// Decides which Secrets of a revision a worker node may have. Both the requesting and the serving node use it.
 struct SecretCatalog: Sendable {
   let revision: LogIndex
   private var secrets: [RecordKey: (record: ObjectRecord, secret: Secret)] = [:]
@@ -24,9 +23,9 @@ struct SecretCatalog: Sendable {
 
   func contains(_ key: RecordKey) -> Bool { secrets[key] != nil }
 
-  /// Secrets whose CA certificates every node needs, and may have.
+  /// The Secrets whose CA certificates every node needs and is allowed to read.
   var authorities: Set<RecordKey> {
-    Set(uses.authorities.map { RecordKey($0) } + [OperatorAuthority.secret]).filter { secrets[$0] != nil }
+    Set(uses.authorities.map { RecordKey($0) } + [OperatorCA.secret]).filter { secrets[$0] != nil }
   }
 
   /// The Secrets that a workload uses: those that its node may have, and those that need a wider grant.
@@ -37,7 +36,7 @@ struct SecretCatalog: Sendable {
     of workload: WorkloadRecord, hosts: [String], under grant: WorkerGrant?
   ) -> (granted: Set<RecordKey>, withheld: Set<RecordKey>) {
     let used = Set(uses.secrets(of: workload, hosts: hosts).map { RecordKey($0) })
-      .filter { secrets[$0] != nil && $0 != OperatorAuthority.secret }
+      .filter { secrets[$0] != nil && $0 != OperatorCA.secret }
     let whole = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
     let common = uses.secrets(ofAllIn: workload.namespace).map { RecordKey($0) }
     let granted = used.filter { whole.contains($0.namespace) || common.contains($0) }
@@ -58,16 +57,16 @@ struct SecretCatalog: Sendable {
   /// Runs on a control node, and returns a Secret's values for a worker node; nil if it is missing or an unusable CA.
   ///
   /// - Parameter now: seconds since 1970.
-  func lend(_ key: RecordKey, isWhole: Bool, now: Int64) -> BorrowedSecret? {
+  func lend(_ key: RecordKey, isWhole: Bool, now: Int64) -> FetchedSecret? {
     guard let (record, secret) = secrets[key] else { return nil }
     var values = uses.isOfLogin(namespace: key.namespace, name: key.name) ? secret.data : secret.usedValues
-    if key == OperatorAuthority.secret {
-      guard let authority = try? OperatorAuthority(files: secret.data, now: now) else { return nil }
+    if key == OperatorCA.secret {
+      guard let authority = try? OperatorCA(files: secret.data, now: now) else { return nil }
       values = authority.publicFiles
     } else if !isWhole {
-      // The certificates are encoded anew, since their file may hold a key as well.
+      // Re-encode the certificates, since their PEM file may also contain a private key.
       values = ["ca.crt": ((try? Certificate.parse(pem: secret.authorities ?? [])) ?? []).flatMap(\.pem)]
     }
-    return BorrowedSecret(key, record, isWhole: isWhole, values: values)
+    return FetchedSecret(key, record, isWhole: isWhole, values: values)
   }
 }

@@ -5,15 +5,15 @@ import Networking
 import Primitives
 import Protobuf
 
-/// Signs and verifies the tokens by which workloads say who they are where no certificate reaches (JWT-SVID).
+/// Signs and verifies JWT-SVIDs, which identify workloads where certificates cannot be used.
 ///
 /// Each control node signs for its own workloads and for those of worker nodes, with the key of its authority: who trusts the
 /// certificates of the mesh has the key already, and a node that is forgotten takes the tokens that it has signed with it.
 struct TokenIssuer: Sendable {
-  private let authority: NodeAuthority
+  private let authority: NodeCA
   private let clock: WallClock
 
-  init(_ authority: NodeAuthority, _ clock: WallClock) {
+  init(_ authority: NodeCA, _ clock: WallClock) {
     self.authority = authority
     self.clock = clock
   }
@@ -71,7 +71,7 @@ struct TokenIssuer: Sendable {
       guard let subject = token.subject, let identity = try? SPIFFEID(parsing: subject),
         let domain = trusted.domains[identity.trustDomain]
       else { throw .issuer }
-      // Unlike other tokens, a JWT-SVID has to end (JWT-SVID 3.3).
+      // Unlike other tokens, a JWT-SVID must have an expiry (JWT-SVID 3.3).
       guard token.end != nil else { throw .expired }
       try token.checkTimes(at: UInt64(clamping: clock.seconds))
       guard token.audiences.contains(audience) else { throw .audience }
@@ -96,7 +96,7 @@ struct TokenIssuer: Sendable {
   }
 }
 
-/// JSON as protobuf has it (`google.protobuf.Struct`).
+/// Encodes JSON as a `google.protobuf.Struct`.
 enum ClaimsMessage {
   static func fields(of object: JSONValue) -> [UInt8] {
     guard case .object(let members) = object else { return [] }

@@ -14,12 +14,12 @@ public struct WorkloadAPI: Sendable {
   private let identities: CertificateManager
   private let snapshots: SnapshotPublisher
   let tokens: TokenIssuer
-  private let borrower: TokenBorrower
+  private let borrower: JWTSVIDFetcher
 
   /// - Parameter authority: signs tokens.
   public init(
-    workloads: LocalWorkloads, identities: CertificateManager, snapshots: SnapshotPublisher, authority: NodeAuthority,
-    borrower: TokenBorrower, clock: WallClock
+    workloads: LocalWorkloads, identities: CertificateManager, snapshots: SnapshotPublisher, authority: NodeCA,
+    borrower: JWTSVIDFetcher, clock: WallClock
   ) {
     self.borrower = borrower
     self.workloads = workloads
@@ -48,7 +48,7 @@ public struct WorkloadAPI: Sendable {
   }
 
   public func answer(_ call: GRPCExchange) async {
-    // Keeps browsers and proxies that are talked into a request from getting a key (SPIFFE Workload Endpoint, section 6).
+    // Requiring this header stops SSRF through browsers and proxies from getting a key (SPIFFE Workload Endpoint, section 6).
     guard call.metadata.contains(where: { $0.name == "workload.spiffe.io" && $0.value == "true" }) else {
       return call.end(.invalidArgument, "the metadata workload.spiffe.io: true is missing")
     }
@@ -98,7 +98,7 @@ public struct WorkloadAPI: Sendable {
   private func caller(_ call: GRPCExchange) async throws(Refusal) -> Credentials {
     guard let account = try await account(of: call.peer) else {
       snapshots.denied(
-        DeniedAct(
+        DeniedAction(
           .user(uid: call.peer.user), mayNot: "use the Workload API", needs: "a process of a workload",
           process: call.peer.process))
       throw Refusal(
@@ -110,14 +110,14 @@ public struct WorkloadAPI: Sendable {
     return Credentials(identity: identity, trusted: trusted)
   }
 
-  /// The account of the workload that a process belongs to.
+  /// The service account of the workload that a process belongs to.
   private func account(of peer: PeerCredentials) async throws(Refusal) -> AccountKey? {
     guard let process = CallingProcess(peer) else { return nil }
     let registrars = await workloads.registrars
     let ancestor = registrars.ancestor(of: process)
     let denial = await snapshots.isHardened ? ancestor?.denial(of: peer, asking: "the Workload API") : nil
     if let ancestor, denial == nil { return ancestor.account }
-    // Every process of a captured control group calls as the workload, whatever its user.
+    // Every process in a captured cgroup has the workload's identity, whichever user it runs as.
     if let account = await workloads.account(ofCapturedProcess: process.id) { return account }
     if let denial {
       snapshots.denied(denial)

@@ -1,7 +1,7 @@
 import Distributed
 import Transport
 
-/// Tells what a report about this node needs (`mesh-node diagnose`).
+/// Provides this node's data for the report of `mesh-node diagnose`.
 public distributed actor DiagnosisActor: MeshActor {
   public static let name = "diagnosis"
   public static let targets = [
@@ -26,13 +26,13 @@ public distributed actor DiagnosisActor: MeshActor {
 
   public distributed func part(_ name: String) async throws -> DiagnosisPart { DiagnosisPart(files: try await files(name)) }
 
-  /// Answers a part of `explain` or `analyze` for another node. Question and answer are JSON.
+  /// Runs part of `explain` or `analyze` for another node. The request and response are JSON.
   public distributed func inspect(_ subject: String, _ question: [UInt8]) async throws -> [UInt8] {
     try await inspection(subject, question)
   }
 }
 
-/// Some files of a report.
+/// A subset of the files of a `diagnose` report.
 public struct DiagnosisPart: Codable, Sendable, Hashable {
   public var files: [File]
 

@@ -5,7 +5,7 @@ import MeshObjects
 import Primitives
 import Transport
 
-/// Brings the join secret to all members, so that it is lost with no single host, and seals the configuration's Secrets anew.
+/// Distributes the join secret to all members, so that it survives the loss of any host, and re-encrypts the Secrets.
 public distributed actor JoinSecretActor: MeshActor {
   public static let name = "join-secret"
   public static let targets = [
@@ -29,7 +29,7 @@ public distributed actor JoinSecretActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// The present join secret, for a member that has none, or one that `present` does not help.
+  /// Returns the current join secret, for a member that has none or cannot get it from `present(knowing:)`.
   public distributed func share() async throws -> [UInt8] {
     let secret = try presentSecret()
     if let caller = RemoteCall.caller {
@@ -45,7 +45,7 @@ public distributed actor JoinSecretActor: MeshActor {
     return secret
   }
 
-  /// The present join secret, sealed for a member that still has the one with that check.
+  /// Returns the current join secret, encrypted for a member that has the older secret identified by `check`.
   public distributed func present(knowing check: [UInt8]) async throws -> [UInt8] {
     let secret = try presentSecret()
     let secrets = cluster.joinSecrets
@@ -58,7 +58,7 @@ public distributed actor JoinSecretActor: MeshActor {
     return sealed
   }
 
-  /// Keeps a join secret that is about to come into force; false on a node that has none.
+  /// Stores the next join secret before it is activated. Returns false on a node that has no join secret.
   public distributed func prepare(_ sealed: [UInt8]) async throws -> Bool {
     guard let own = cluster.joinSecrets.joinSecret else { return false }
     guard let next = SecretSeal.unpack(sealed, with: own, cluster: cluster.local.cluster) else {
@@ -69,7 +69,7 @@ public distributed actor JoinSecretActor: MeshActor {
     return true
   }
 
-  /// Keeps a coming join secret that is sent unsealed, because the present one is lost and cannot seal it.
+  /// Stores the next join secret, which is sent unsealed because the current one is lost and cannot encrypt it.
   public distributed func keep(_ secret: [UInt8]) async throws -> Bool {
     guard secret.count <= ClusterLimits.secretFileBytesMax, let next = JoinSecret(bytes: secret) else { return false }
     try store(next)
@@ -81,7 +81,7 @@ public distributed actor JoinSecretActor: MeshActor {
     _ = cluster.joinSecrets.take(next)
   }
 
-  /// Seals every Secret that was sealed with a former key with the present one, and returns how many; this node has to hold the
+  /// Re-encrypts with the current key all Secrets that use an older one, and returns their number. This node must hold the
   /// configuration role.
   public distributed func sealAnew() async throws -> UInt64 {
     var count: UInt64 = 0
@@ -108,7 +108,7 @@ public distributed actor JoinSecretActor: MeshActor {
     }
   }
 
-  /// The next Secrets to be sealed anew, as many as fit into one change. One that nobody can open stays as it is.
+  /// The next batch of Secrets to re-encrypt, as many as fit into one change. Undecryptable ones are skipped.
   private static func sealedAnew(_ control: ControlState, _ seal: SecretSeal) -> [ObjectPut] {
     var puts: [ObjectPut] = []
     var bytes = 0

@@ -3,11 +3,10 @@ import JOSE
 import Primitives
 import SnapshotModel
 
-/// Keeps the key sets that tokens are verified with (Istio, RequestAuthentication `jwksUri`, or the issuer's own discovery):
-/// fetched ahead of time, the last good one kept, in memory and on the disk. Where none was ever fetched there is none, and
-/// tokens are refused.
+/// Caches the JWKS that verify tokens (Istio, RequestAuthentication `jwksUri`, or the issuer's discovery). It prefetches them and
+/// keeps the last good copy in memory and on disk. Tokens are refused until a fetch has succeeded.
 ///
-/// Many people can configure these URLs, and they are fetched from inside the network: so a fetch keeps to the `ObjectReach`,
+/// Many people can configure these URLs, and they are fetched from inside the network: so a fetch keeps to the `EgressAllowlist`,
 /// and follows no redirect.
 public struct JWKSCache: Sendable {
   /// The cache's content at one moment.
@@ -20,7 +19,7 @@ public struct JWKSCache: Sendable {
   }
 
   private let documents: DocumentFetcher<JSONWebKeySet>
-  private let reach: ObjectReach
+  private let reach: EgressAllowlist
   private let servers: KeyServers?
 
   /// - Parameters:
@@ -29,7 +28,7 @@ public struct JWKSCache: Sendable {
   ///   - directory: where key sets are kept for the next start.
   ///   - changed: is told all key sets whenever some are others than before; calls may overtake each other.
   public init(
-    client: HTTPClient, mesh: KeyServerClient? = nil, reach: ObjectReach, allowedHosts: Set<String>, directory: String,
+    client: HTTPClient, mesh: KeyServerClient? = nil, reach: EgressAllowlist, allowedHosts: Set<String>, directory: String,
     seed: UInt64,
     unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (Notice) -> Void,
     changed: @escaping @Sendable (Holdings) async -> Void
@@ -66,7 +65,7 @@ public struct JWKSCache: Sendable {
 
   public var statuses: [DocumentStatus<JSONWebKeySet>] { get async { await documents.statuses } }
 
-  /// Keeps the key sets of exactly these rules. Returns when the stored copies of the new ones have been handed on.
+  /// Keeps the key sets of exactly these rules. Returns once the saved copies of the new ones have been published.
   ///
   /// - Parameters:
   ///   - servers: the key servers in the mesh. They are asked only while a workload of this node verifies their tokens.
@@ -91,16 +90,16 @@ public struct JWKSCache: Sendable {
   /// Fetches the keys by which the served workloads and gateways verify tokens.
   public func follow(_ snapshots: SnapshotPublisher) async {
     var followed: UInt64?
-    // Callers overtake each other, and one with an older revision must not have the last word.
+    // Concurrent calls can finish out of order, so loop until the latest revision has been applied.
     while let serving = await snapshots.serving, serving.snapshot.revision != followed {
-      // Stored key sets stay until there is a configuration, or a trial of the first one.
+      // Keep the saved key sets until a configuration exists, or the first one is on trial.
       guard serving.snapshot.revision > 0 || serving.trial != nil else { return }
       followed = serving.snapshot.revision
       await want(serving.tokenRules, servers: servers?.all ?? [:], revision: serving.snapshot.revision)
     }
   }
 
-  /// Returns when each new key set has been fetched and handed on, or has failed once. False where there are no key sets.
+  /// Returns once each new key set has been fetched and published, or has failed once. False if there are no key sets.
   package func settle() async -> Bool { await documents.settle { [reach] in reach.isTeam($0.namespace) } }
 
   /// Fetches a key set early because it lacks a token's key. Anybody can send such a token, so at most once a minute.

@@ -4,7 +4,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// Fetches the documents of issuers that are services of the mesh: by mutual TLS, and under the service's policies.
+/// Fetches key sets from JWT issuers inside the mesh, over mutual TLS and subject to the service's policies.
 public struct KeyServerClient: Sendable {
   private let snapshots: SnapshotPublisher
   let servers: KeyServers
@@ -27,7 +27,7 @@ public struct KeyServerClient: Sendable {
     guard let server = servers.all[source]?.first(where: { $0.url.hasOrigin(of: url) }) else { return nil }
     let deadline = EventLoop.monotonicNow() + limit
     var failure = "no workload of this node verifies its tokens"
-    // The service's policies may admit only some of the callers.
+    // Try each caller's identity, since the service's policies may allow only some of them.
     for caller in server.callers where !Task.isCancelled && EventLoop.monotonicNow() < deadline {
       let call = KeyServerCall(url, as: caller, within: deadline - EventLoop.monotonicNow()) { text in
         guard let address = IPAddress(text) else { return "its endpoint \(text) has no IP address" }

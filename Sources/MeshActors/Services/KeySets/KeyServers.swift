@@ -4,13 +4,13 @@ import Proxy
 import SnapshotModel
 import Synchronization
 
-/// What the compiler and the `JWKSCache` tell each other: the services of the mesh that publish keys, and the fetched keys.
+/// The state shared by the compiler and `JWKSCache`: the in-mesh services that serve JWKS, and the fetched keys.
 public final class KeyServers: SnapshotInput, SnapshotSubscriber {
   private struct State {
     var servers: [TokenRule.KeySource: [KeyServer]] = [:]
-    /// Where the OpenID configurations of issuers in the mesh have their keys, if on another server.
+    /// The JWKS URLs from the OpenID configurations of in-mesh issuers, if they point to another server.
     var locations: [TokenRule.KeySource: HTTPURL] = [:]
-    var fetched: JWKSCache.Holdings = .init()
+    var fetched = JWKSCache.Holdings()
   }
   private let state = Mutex(State())
   /// Yields when `all` has changed, for one reader.

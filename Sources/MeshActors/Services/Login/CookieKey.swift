@@ -3,7 +3,7 @@ import Consensus
 import Networking
 import Primitives
 
-/// The cluster's key for the cookies of logins, as a record of the log: sealed, and with the nodes that may know it.
+/// The Raft record of the cluster's login cookie key: the encrypted key, and the nodes that may know it.
 package struct CookieKey: Equatable, Sendable {
   static let kind: MeshRecords.Kind = .served("LoginKey")
   package static let recordKey: RecordKey = kind.key(name: "cookies")
@@ -42,7 +42,7 @@ package struct CookieKey: Equatable, Sendable {
     return old.nodes == members && seal.isPresent(old.sealed) ? nil : CookieKey(sealed: seal.seal(key), nodes: members)
   }
 
-  /// The key of one policy, which tells nothing about those of others.
+  /// Derives one policy's key, which reveals nothing about the keys of other policies.
   package func key(named name: String, _ seal: SecretSeal) -> [UInt8]? {
     seal.open(sealed).map {
       HKDF.derive(material: $0, salt: [], info: Array("mesh-node login 1 \(name)".utf8), count: AEAD.keyBytes)

@@ -8,7 +8,7 @@ import SnapshotModel
 import Traffic
 import Transport
 
-/// What `LoginActor` asks of the controller of logins.
+/// The interface of the login controller that `LoginActor` calls.
 package protocol LoginSessions: Sendable {
   func refreshHere(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Result<LoginSession, LoginFailure>
   /// - Parameter spreads: whether to tell the nodes in reach of the logouts, and wait until they know.
@@ -17,7 +17,7 @@ package protocol LoginSessions: Sendable {
   func revoked(of policy: String, unless digest: [UInt8]) async -> [UInt8]
 }
 
-/// What the gateways of a cluster share of logins: single refreshes, logouts, and for worker nodes the keys of cookies.
+/// Coordinates logins across gateways: refreshes each session once, spreads logouts, and gives worker nodes cookie keys.
 ///
 /// A worker node may ask only about policies whose Secrets its gateways are given.
 public distributed actor LoginActor: MeshActor {
@@ -70,7 +70,7 @@ public distributed actor LoginActor: MeshActor {
     return RefreshReply.bytes(of: await sessions.refreshHere(session, of: login, oidc))
   }
 
-  /// Takes `RevokedLogins`. What a worker node tells is passed on, as it talks only to control nodes.
+  /// Accepts encoded `RevokedLogins`. Those from a worker node are forwarded, since it talks only to control nodes.
   public distributed func revoke(_ policy: String, _ logins: [UInt8]) async throws {
     let isOfWorker: Bool = callingWorker != nil
     _ = try await permitted(policy)
@@ -94,10 +94,11 @@ public distributed actor LoginActor: MeshActor {
     let known: SecretCatalog? = catalog?.revision == view.control.revision ? catalog : nil
     let catalog: SecretCatalog = known ?? SecretCatalog(view.control, decoded, cluster.secrets)
     self.catalog = catalog
-    let gateways: [WorkloadRow] = view.registry.workloads(live: []).filter { $0.owner == node && $0.row.isGateway }.map(\.row)
+    let gateways: [WorkloadRegistryEntry] = view.registry.workloads(live: []).filter { $0.owner == node && $0.entry.isGateway }
+      .map(\.entry)
     guard !cluster.isWorker, gateways.contains(where: { view.mayServe(policy, by: $0, on: node, catalog) }) else {
       throw cluster.refusal(
-        DeniedAct(
+        DeniedAction(
           .node(node), mayNot: "serve the login of SecurityPolicy \(policy)",
           needs: "a gateway that it protects, and a grant for the whole namespaces of the policy and its Secrets"))
     }

@@ -9,16 +9,16 @@ package final class ServedLogins: SnapshotInput {
   package struct State: Equatable {
     /// The logins of the whole mesh.
     package var all: [Login] = []
-    /// The policies that requests can meet at this node's gateways.
+    /// The login policies that apply at this node's gateways.
     package var local: Set<String> = []
     package var key: CookieKey?
-    /// Whether nodes have come or gone since the key was written. That matters without logins too, as the next one uses it.
+    /// Whether membership has changed since the cookie key was written. It matters even without logins, as new ones use the key.
     package var isKeyOutdated: Bool = false
   }
 
   private let stored: Mutex<State> = Mutex(State())
   /// Signalled when `state` has changed.
-  package let changes: Wakeup = .init()
+  package let changes = Wakeup()
 
   package var state: State { stored.withLock { $0 } }
 

@@ -84,7 +84,7 @@ struct ImagePull {
     let accept = [HTTPField("accept", kind == "manifests" ? Self.manifestTypes : "*/*")]
     var response = try await fetcher.send(
       HTTPClient.Request(url, headers: accept + authorization), for: source, bytesMax: bytesMax)
-    // Only the first answer is believed: later ones may come from a server that blobs are redirected to.
+    // Trust only the first authentication challenge: later ones may come from a server that blobs are redirected to.
     if response.status == 401, authorization.isEmpty, kind == "manifests", let challenge = response.header("www-authenticate") {
       authorization = try await answer(challenge, of: url)
       response = try await fetcher.send(
@@ -143,7 +143,7 @@ struct RegistryLogin {
       entry = nil
       return
     }
-    // An entry may name a part of its registry. The longest that holds the image counts.
+    // An entry may name a path within its registry. The longest prefix that matches the image wins.
     let own = entries.filter {
       ImageReference.canonical(registry: $0.key) == image.registry
         && image.repository.split(separator: "/").starts(with: Self.path(of: $0.key))

@@ -22,7 +22,7 @@ public distributed actor ModuleActor: MeshActor {
 
   public distributed func part(_ key: String, _ offset: Int) async throws -> ModulePart { await loader.part(key, at: offset) }
 
-  /// Returns a part of a private image that the root namespace names. Worker nodes run it, but do not get its pull Secret.
+  /// Returns a chunk of a private image used in the root namespace. Worker nodes run it but do not get its pull Secret.
   public distributed func meshWidePart(_ key: String, _ offset: Int) async throws -> ModulePart {
     await loader.meshWidePart(key, at: offset)
   }
@@ -34,6 +34,6 @@ public struct ModulePart: Codable, Sendable {
   var digest: String?
   /// The bytes from the requested offset on; empty at the end of the module.
   var bytes: [UInt8] = []
-  /// The node has tried to get the module, so others should not wait for it.
+  /// The node has failed to get the module, so others should not wait for it.
   var hasFailed = false
 }

@@ -10,14 +10,14 @@ import WebAssembly
 /// Gets a module, perhaps packed, from its origin: a file, an HTTP server or an OCI registry.
 public struct ModuleFetcher: Sendable {
   private let client: HTTPClient
-  private let reach: ObjectReach
+  private let reach: EgressAllowlist
   private let allowedHosts: Set<String>
   let insecureRegistries: [String]
 
   /// - Parameters:
   ///   - allowedHosts: may be at any address, loopback included.
   ///   - insecureRegistries: are asked without TLS.
-  public init(client: HTTPClient, reach: ObjectReach, allowedHosts: [String], insecureRegistries: [String]) {
+  public init(client: HTTPClient, reach: EgressAllowlist, allowedHosts: [String], insecureRegistries: [String]) {
     self.client = client
     self.insecureRegistries = insecureRegistries
     self.reach = reach
@@ -61,7 +61,7 @@ public struct ModuleFetcher: Sendable {
   }
 }
 
-/// A server that asks to be left alone for a while (RFC 9110 10.2.3).
+/// The error for a server that responds with Retry-After (RFC 9110 10.2.3).
 struct BusyOrigin: Error, CustomStringConvertible {
   private let status: Int
   let pause: Duration

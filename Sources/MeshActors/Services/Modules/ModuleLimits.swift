@@ -18,7 +18,7 @@ enum ModuleLimits {
   /// The bytes of a module in one remote call. Small parts let other calls on the link pass in between.
   static let partBytes = 512 << 10
   static let peerTime: Duration = .seconds(5)
-  /// How long a node leaves the fetch to another, and how often it asks that node meanwhile.
+  /// How long a node waits for a peer to fetch a module, and how often it polls that peer.
   static let peerWait: Duration = .seconds(60)
   static let peerPause: Duration = .milliseconds(200)
   /// The delay before a failed load is repeated.

@@ -9,7 +9,7 @@ import SnapshotModel
 import Transport
 import WebAssembly
 
-/// Gets the modules of the mesh's plug-ins, compiles them, and gives them to the workers.
+/// Fetches and compiles the mesh's WebAssembly modules, and hands them to the proxy threads.
 ///
 /// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to
 /// the origin; when it fails, the next one does. Worker nodes give no copies, and get only those whose pull Secret they lack.
@@ -103,7 +103,7 @@ public actor WasmModuleLoader {
       await publication?.value
       var next = loaded
       next[source] = result
-      // A module counts as loaded only when the workers have it.
+      // A module counts as loaded only once the proxy threads have it.
       await proxy.use(next)
       loaded = next
     }
@@ -131,7 +131,7 @@ public actor WasmModuleLoader {
     }
   }
 
-  /// Gets the module from another node. Returns nil when it is this node's turn to go to the origin.
+  /// Gets the module from another node. Returns nil if this node should fetch it from the origin itself.
   private func fromPeers(_ source: ModuleSource) async throws -> [UInt8]? {
     let own = cluster.local.name
     let deadline = ContinuousClock.now + ModuleLimits.peerWait
@@ -177,10 +177,10 @@ public actor WasmModuleLoader {
 }
 
 extension ModuleSource {
-  /// The module's name on disks and between nodes. It covers the credentials, so a private image's name alone gets no copy.
+  /// The module's cache key on disk and between nodes. It includes the credentials, so a private image's name is not enough.
   fileprivate var key: String { lacksCredentials ? sealedKey : key(with: [credentials, version]) }
 
-  /// The module's key on worker nodes that lack the pull Secret. With one part more, it equals no key with credentials.
+  /// The module's key on worker nodes without the pull Secret. Its extra part keeps it distinct from keys with credentials.
   fileprivate var sealedKey: String { key(with: [[], version, []]) }
 
   private func key(with parts: [[UInt8]]) -> String {

@@ -5,11 +5,11 @@ import Primitives
 import Traffic
 import Transport
 
-/// Keeps budgets of rate limits for the mesh, and lends other nodes their parts.
+/// Owns the budgets of global rate limits, and grants shares of the quota to other nodes.
 public distributed actor RateLimitActor: MeshActor {
   public static let name = "rate-limits"
   public static let targets = [
-    MeshTarget("lend(_:)", order: .concurrent) { (actor: RateLimitActor, ask: RateLimitAsk) in try await actor.lend(ask) },
+    MeshTarget("lend(_:)", order: .concurrent) { (actor: RateLimitActor, ask: QuotaRequest) in try await actor.lend(ask) },
     MeshTarget("giveBack(_:)") { (actor: RateLimitActor, budget: [UInt8]) in try await actor.giveBack(budget) },
     MeshTarget("note(_:)") { (actor: RateLimitActor, note: RateLimitNote) in try await actor.note(note) },
   ]
@@ -35,8 +35,8 @@ public distributed actor RateLimitActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// Lends from a budget, or lets its owner do so: nodes may see the cluster differently for a while.
-  public distributed func lend(_ ask: RateLimitAsk) async throws -> RateLimitLoan {
+  /// Grants quota from a budget, or forwards to its owner, since nodes may briefly disagree about the owner.
+  public distributed func lend(_ ask: QuotaRequest) async throws -> RateLimitLoan {
     let ask = try await permitted(ask)
     let nodes = cluster.nodesInReach
     let node = ask.borrower.flatMap { try? NodeName($0) } ?? RemoteCall.caller ?? cluster.local.name
@@ -49,8 +49,8 @@ public distributed actor RateLimitActor: MeshActor {
     return await lendHere(ask, to: node, among: nodes)
   }
 
-  /// Confines a worker node's request: it borrows only for itself, from its workloads' limits, and reports no other loans.
-  private func permitted(_ ask: RateLimitAsk) async throws -> RateLimitAsk {
+  /// Restricts a worker node to requesting quota for itself, from its workloads' limits, without reporting others' quota.
+  private func permitted(_ ask: QuotaRequest) async throws -> QuotaRequest {
     guard let caller = RemoteCall.peer, !cluster.peerClass(of: caller).speaksForTheLog else { return ask }
     let teams = cluster.view.control.rights.teamNames
     if domains?.known.teams != teams || domains?.revision != cluster.view.control.revision {
@@ -61,7 +61,7 @@ public distributed actor RateLimitActor: MeshActor {
     }
     guard let grant = cluster.view.control.rights.workers[caller.node], domains?.known.allow(ask, under: grant) == true else {
       throw cluster.refusal(
-        DeniedAct(
+        DeniedAction(
           .node(caller.node), mayNot: "borrow from this rate limit", needs: "a grant for a namespace that the limit applies to")
       )
     }
@@ -71,7 +71,7 @@ public distributed actor RateLimitActor: MeshActor {
     return own
   }
 
-  private func lendHere(_ ask: RateLimitAsk, to node: NodeName, among nodes: [NodeName]) async -> RateLimitLoan {
+  private func lendHere(_ ask: QuotaRequest, to node: NodeName, among nodes: [NodeName]) async -> RateLimitLoan {
     let first = ledgers.lend(ask, to: node, among: nodes.count, at: now)
     if case .recall(let holders) = first {
       for returned in await recall(ask.budget, from: holders) {
@@ -97,24 +97,24 @@ public distributed actor RateLimitActor: MeshActor {
     }
   }
 
-  /// Tells the budget's next owner how much is lent, so that it can take over when this node is gone.
+  /// Tells the budget's standby owner how much quota is granted, so that it can take over if this node fails.
   private func tellNext(_ note: RateLimitNote) {
     guard let next = cluster.owners(ofRateLimit: note.budget)?.next, next != cluster.local.name
     else { return }
     Task { [actorSystem] in try? await RateLimitActor.on(next, using: actorSystem).note(note) }
   }
 
-  /// Returns the unused part of this node's loan, which other nodes need.
+  /// Gives back the unused part of this node's quota, which other nodes need.
   public distributed func giveBack(_ budget: [UInt8]) -> Int { givenBack(budget) }
 
-  /// Records how much the owner of a budget has lent in the present window.
+  /// Records how much quota the budget's owner has granted in the current window.
   public distributed func note(_ note: RateLimitNote) { ledgers.note(note, at: now) }
 
   private var now: Int { Int(clamping: wallMilliseconds()) }
 }
 
 extension ClusterRuntime {
-  /// The node that lends from a budget now.
+  /// The node that currently owns a rate limit budget.
   public nonisolated func owner(ofRateLimit budget: [UInt8]) -> NodeName? {
     owners(ofRateLimit: budget)?.owner
   }

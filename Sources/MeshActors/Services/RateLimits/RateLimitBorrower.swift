@@ -3,7 +3,7 @@ import Proxy
 import Traffic
 import Transport
 
-/// Borrows for this node's proxy from the nodes that keep the mesh's budgets.
+/// Requests quota for this node's proxy from the nodes that own the global rate limit budgets.
 public struct RateLimitBorrower: RateLimitLender {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -15,12 +15,12 @@ public struct RateLimitBorrower: RateLimitLender {
 
   public var nodes: Int { cluster.nodesInReach.count }
 
-  public func lend(_ ask: RateLimitAsk, then: @escaping @Sendable (RateLimitLoan?) -> Void) {
+  public func lend(_ ask: QuotaRequest, then: @escaping @Sendable (RateLimitLoan?) -> Void) {
     Task(priority: .high) { then(await loan(for: ask)) }
   }
 
-  /// Asks the budget's owner, and the node that follows it when that does not answer.
-  private func loan(for ask: RateLimitAsk) async -> RateLimitLoan? {
+  /// Requests quota from the budget's owner, or from its successor if the owner does not respond.
+  private func loan(for ask: QuotaRequest) async -> RateLimitLoan? {
     guard let owners = cluster.owners(ofRateLimit: ask.budget) else { return nil }
     var ask = ask
     for owner in [owners.owner, owners.next].compactMap({ $0 }) {

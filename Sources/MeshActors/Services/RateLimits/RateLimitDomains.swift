@@ -4,10 +4,10 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// The namespaces whose filters count in each domain of global rate limits. A worker node borrows from those domains only that
-/// can apply to its workloads.
+/// The namespaces whose filters use each global rate limit domain. A worker node gets quota only from the domains that can apply
+/// to its workloads.
 struct RateLimitDomains {
-  /// Bytes of a budget's name: a few values of the largest size. The owner keeps the name for a whole window.
+  /// The longest budget name, enough for a few maximum-size values. The owner keeps each name for a whole window.
   private static let budgetBytesMax = 4_096
 
   private var namespaces: [[UInt8]: Set<String>] = [:]
@@ -27,7 +27,7 @@ struct RateLimitDomains {
     }
   }
 
-  func allow(_ ask: RateLimitAsk, under grant: WorkerGrant) -> Bool {
+  func allow(_ ask: QuotaRequest, under grant: WorkerGrant) -> Bool {
     // The window must be the one in the budget's name, since another length would restart the count.
     let hasItsWindow = RateLimit.Unit.allCases.contains {
       $0.seconds == ask.seconds && ask.budget.suffix($0.rawValue.utf8.count).elementsEqual($0.rawValue.utf8)

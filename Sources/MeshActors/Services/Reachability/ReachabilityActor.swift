@@ -5,7 +5,7 @@ import Networking
 import Primitives
 import Transport
 
-/// Finds out whether other nodes can connect to this one. Links do not show it: a node behind NAT opens them all itself.
+/// Tests whether other nodes can connect to this one. Open links prove nothing, since a node behind NAT dials out.
 public distributed actor ReachabilityActor: MeshActor {
   public static let name = "reachability"
   public static let targets = [
@@ -33,7 +33,7 @@ public distributed actor ReachabilityActor: MeshActor {
   /// Whether the mesh port of the caller takes a connection, at the address that this node's proxy would use.
   public distributed func connectBack() async throws -> Bool { try await connectBack(to: cluster.local.meshPort) }
 
-  /// The same for another port of the caller, such as that of its gateway.
+  /// Whether another port of the caller, such as its gateway's, accepts a connection.
   public distributed func connectBack(to port: UInt16) async throws -> Bool {
     guard let member = RemoteCall.caller.flatMap(cluster.view.member), member.state.isLive,
       let host = try provenHost(of: member) ?? member.hosts.reached(from: cluster.local.hosts),
@@ -42,21 +42,21 @@ public distributed actor ReachabilityActor: MeshActor {
     return await ConnectProbe.probe(address, within: Self.connectTimeout, on: cluster.links.loop) == .healthy
   }
 
-  /// Hears that the caller could not connect to this node. Others then try, so one node's word takes nobody out of service.
+  /// Reports that the caller could not connect here. Other nodes then probe too, so one report takes no node out of service.
   public distributed func doubt() async throws { doubted() }
 
-  /// Returns the address of a worker node's link, since it could announce any host's address; nil for other nodes.
+  /// For a worker node, the address that its link comes from, since it could announce any address; otherwise nil.
   private func provenHost(of member: Member) throws -> String? {
     guard let caller = RemoteCall.peer, !cluster.peerClass(of: caller).speaksForTheLog else { return nil }
     guard let linked = caller.host else { throw MeshError(.unavailable, "\(cluster.local.name) has no link to the caller") }
     if let host = member.hosts.all.first(where: { SocketAddress(endpoint: $0, port: 1)?.ip == linked }) { return host }
     throw cluster.refusal(
-      DeniedAct(
+      DeniedAction(
         .node(member.name), mayNot: "have \(member.address.host) probed", needs: "a link from that address",
         remedy: "its link comes from \(linked)"))
   }
 
-  /// Whether the link port of any known peer takes a connection. The kernel answers for a busy process, too.
+  /// Whether any known peer's link port accepts a connection. The kernel accepts even if the process is busy.
   public static func anyPeerListens(_ cluster: ClusterRuntime) async -> Bool {
     let seeds = Set(cluster.view.dialled + cluster.local.seeds).filter { $0.name != cluster.local.name }
     let addresses = seeds.shuffled().prefix(probesMax).compactMap {
@@ -66,7 +66,7 @@ public distributed actor ReachabilityActor: MeshActor {
       .contains { $0.value == .healthy }
   }
 
-  /// Whether a port of this node takes a connection from another member, or without one from this host. Nil if nobody has tried.
+  /// Whether another member, or this host if there is none, can connect to a port of this node. Nil if nobody tried.
   public static func isOpen(_ port: UInt16, _ cluster: ClusterRuntime, using system: SocketActorSystem) async -> Bool? {
     let view = cluster.view
     if let witness = view.aliveNodes.first(where: { $0 != cluster.local.name && view.keptLinks?.contains($0) ?? true }) {

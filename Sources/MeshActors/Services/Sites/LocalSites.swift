@@ -8,14 +8,14 @@ import Sites
 import SnapshotModel
 import Synchronization
 
-/// Other sites as the snapshot that this node serves has them.
+/// The state of other sites in the snapshot that this node serves.
 public struct SiteSnapshot: Sendable {
   public struct Border: Sendable, Equatable {
     public let status: BorderStatus
     public let isLive: Bool
   }
 
-  package var ledger: SiteRecords = .init()
+  package var ledger = SiteRecords()
   /// The borders of this site.
   public internal(set) var borders: [NodeName: Border] = [:]
   public internal(set) var sites: [DNSLabel: SiteView] = [:]
@@ -42,11 +42,11 @@ public struct SiteSnapshot: Sendable {
   }
 }
 
-/// Where the publisher of snapshots, the proxy's workers and the `SiteController` meet, without waiting for each other.
+/// The state shared by the snapshot publisher, the proxy threads and the `SiteController`, so none waits for another.
 public final class LocalSites: SiteCrossing, SnapshotSubscriber {
-  package let changes: Wakeup = .init()
+  package let changes = Wakeup()
   package let runtime: Mutex<BorderRuntime?> = Mutex(nil)
-  /// The sites of the newest snapshot, which become `current` when the workers serve it.
+  /// The sites of the newest snapshot, which become `current` once the proxy threads serve it.
   let compiled: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
   private let stored: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
 
@@ -64,7 +64,7 @@ public final class LocalSites: SiteCrossing, SnapshotSubscriber {
   func foreignDomains(_ trust: [String: TrustBundle], _ siteSnapshot: SiteSnapshot) -> ForeignDomains? {
     if trust.isEmpty { return nil }
     let names: [(String, DNSLabel)] = siteSnapshot.sites.compactMap { name, site in site.record.trustDomain.map { ($0, name) } }
-    // A border that is being reloaded is worth a try when no other is left.
+    // A border that is reloading is still used as a last resort.
     let paths: [DNSLabel: SitePaths] = siteSnapshot.sites.mapValues {
       SitePaths(
         number: $0.status.paths, borders: $0.ways.isEmpty ? siteSnapshot.borders.keys.sorted() : $0.ways,

@@ -7,17 +7,17 @@ import Proxy
 import Sites
 import Synchronization
 
-/// Turns the log's records and the borders' rows into this node's snapshot of other sites.
+/// Builds this node's snapshot of other sites from the Raft log's records and the borders' registry entries.
 package struct SiteFeed: SnapshotInput {
   private let sites: LocalSites
   private let cluster: DNSLabel
   private let isBorder: Bool
-  private var current: SiteSnapshot = .init()
+  private var current = SiteSnapshot()
   private let local: NodeName
   private let clock: WallClock
-  private var siteBundles: SiteBundles = .init()
-  /// The borders' rows, keyed by border, site and name.
-  private var rows: [NodeName: [String: [String: BorderRow]]] = [:]
+  private var siteBundles = SiteBundles()
+  /// The borders' registry entries, keyed by border, site and name.
+  private var rows: [NodeName: [String: [String: BorderEntry]]] = [:]
   private var stale: Set<String> = []
   private var mark: UInt64?
 
@@ -84,16 +84,16 @@ package struct SiteFeed: SnapshotInput {
   }
 
   private mutating func read(_ registry: Registry) {
-    let changed: Set<RowKey>? = mark.flatMap(registry.keysChanged(since:))
+    let changed: Set<RegistryKey>? = mark.flatMap(registry.keysChanged(since:))
     mark = registry.changeMark
     if changed == nil {
       stale.formUnion(rows.values.flatMap(\.keys))
       rows = [:]
     }
     for key in changed.map(Array.init) ?? registry.keys(of: .border) where key.kind == .border {
-      var row: BorderRow?
-      if case .opaque(let body)? = registry.row(key)?.content {
-        row = try? BorderRow(decoding: body, at: BorderRow.Key(site: key.namespace, name: key.name))
+      var row: BorderEntry?
+      if case .opaque(let body)? = registry.entry(key)?.content {
+        row = try? BorderEntry(decoding: body, at: BorderEntry.Key(site: key.namespace, name: key.name))
       }
       rows[key.owner, default: [:]][key.namespace, default: [:]][key.name] = row
       if rows[key.owner]?[key.namespace]?.isEmpty == true { rows[key.owner]?[key.namespace] = nil }

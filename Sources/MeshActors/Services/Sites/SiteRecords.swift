@@ -4,10 +4,10 @@ import Primitives
 import Sites
 import SnapshotModel
 
-/// What one state of the log says about other sites. It needs no key, so any node reads it.
+/// The records of other sites in one state of the Raft log. Reading them needs no key, so any node can.
 public struct SiteRecords: Sendable {
   private static let sites: MeshRecords.Kind = .served("Site")
-  /// A site has one record for its bundle's version and one for each CA, so that a join there is a small entry here.
+  /// A site has one record for its bundle's version and one per CA, so that a node joining it causes only a small Raft entry.
   private static let authorities: MeshRecords.Kind = .served("SiteAuthority")
   private static let versionName: String = "version"
 

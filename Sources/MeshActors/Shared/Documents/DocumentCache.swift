@@ -4,7 +4,7 @@ import Primitives
 /// The state and refresh schedule of the documents that a node fetches itself: events and time go in, actions come out. The
 /// last good document holds while its server fails.
 struct DocumentCache<Content: Equatable & Sendable>: Sendable {
-  /// One moment on two clocks: pauses go by the first, and a document's age, which outlives the node, by the second.
+  /// One instant on two clocks: monotonic for delays, and wall time for a document's age, which spans restarts.
   struct Moment: Sendable {
     var now: Instant
     var unixSeconds: Int64
@@ -16,7 +16,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     /// Store the document for the next start. Unless it `isNew`, the stored copy is the same already.
     case keep([UInt8], DocumentSource, isNew: Bool)
     case tell(Notice)
-    /// Pass on `contents`, which have changed.
+    /// Publish `contents`, which have changed.
     case handOn
   }
 
@@ -68,7 +68,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
 
   func awaits(_ attempt: UInt64) -> Bool { entries.values.contains { $0.attempt == attempt } }
 
-  /// The attempts at documents that have neither been fetched nor failed yet.
+  /// The initial fetches, for documents that have neither been fetched nor failed yet.
   var firstAttempts: [DocumentSource: UInt64] {
     entries.compactMapValues { $0.content == nil && $0.failures == 0 ? $0.attempt : nil }
   }
@@ -141,10 +141,10 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     return actions
   }
 
-  /// Notes what came of an attempt.
+  /// Records the result of a fetch attempt.
   mutating func take(_ answer: Result<[UInt8], HTTPClientError>, of attempt: Attempt, at moment: Moment) -> [Action] {
     let source = attempt.source
-    // A source that was removed and added again has an attempt of its own.
+    // Ignore the result of an outdated attempt, as when the source was removed and added again.
     guard var entry = entries[source], entry.attempt == attempt.number else { return [] }
     var actions: [Action] = []
     do {

@@ -3,9 +3,9 @@ import HTTPClient
 import Networking
 import Primitives
 
-/// Carries out what a `DocumentCache` decides: asks servers, keeps documents on the disk, and hands on what has changed.
+/// Performs the actions of a `DocumentCache`: fetches documents, saves them to disk, and publishes changes.
 actor DocumentFetcher<Content: Equatable & Sendable> {
-  /// Fetches a document of a source within a time.
+  /// Fetches a source's document with a timeout.
   typealias Fetch = @Sendable (HTTPURL, DocumentSource, Duration) async throws(HTTPClientError) -> [UInt8]
   typealias Contents = [DocumentSource: Content]
 
@@ -39,8 +39,8 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
 
   var statuses: [DocumentStatus<Content>] { cache.statuses }
 
-  /// Replaces the set of wanted documents, each with the time that an attempt may take. Returns when the stored copies of the
-  /// new ones have been handed on.
+  /// Replaces the set of wanted documents, each with its timeout per attempt. Returns once the saved copies of the new ones have
+  /// been published.
   func want(_ sources: [DocumentSource: Duration], conditions: [DocumentSource: FetchCondition] = [:]) async {
     guard !isClosed, !hasBegun || sources != cache.wanted || conditions != cache.conditions else { return }
     hasBegun = true
@@ -54,7 +54,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
 
   func refreshNow(_ source: DocumentSource) async { await carryOut(cache.refreshNow(source, at: moment)) }
 
-  /// Returns when each new document has been fetched and handed on, or has failed once. False where there are no contents.
+  /// Returns once each new document has been fetched and published, or has failed once. False if there are no contents.
   ///
   /// - Parameter isOfTeam: such a document is waited for only briefly.
   func settle(isOfTeam: @Sendable (DocumentSource) -> Bool) async -> Bool {
@@ -68,7 +68,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
       try? await Task.sleep(for: FetchLimits.teamSettleTime / 100)
     }
     let contents = cache.contents
-    // The contents are handed on here too, since the attempt that ended last may not have finished doing so.
+    // Publish the contents here too, since the last attempt to finish may still be publishing them.
     if !contents.isEmpty { await changed(contents, version) }
     return !contents.isEmpty
   }
@@ -132,7 +132,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
 
   private func wake() async {
     guard !Task.isCancelled else { return }
-    // The alarm is this very task. It is cleared so that `setAlarm` does not cancel it while it hands on the contents.
+    // This task is the alarm. Clear it, so that `setAlarm` does not cancel it while it publishes the contents.
     alarm = nil
     await carryOut(cache.advance(to: moment))
   }

@@ -3,8 +3,8 @@ import Glibc
 import Networking
 import Primitives
 
-/// The documents that were fetched last, on the disk: a file for each, as its server wrote it. A node that starts while a
-/// server is down knows what it knew before.
+/// Stores the last fetched copy of each document verbatim in a file, so that a node can start while the document's server is
+/// down.
 struct DocumentFiles: Sendable {
   private let directory: String
   private let bytesMax: Int
@@ -28,7 +28,7 @@ struct DocumentFiles: Sendable {
     try replaceFile(path(of: source), with: document, mode: 0o600)
   }
 
-  /// Notes that what is kept was fetched again just now; false where nothing is kept.
+  /// Updates the saved copy's timestamp after a fetch; false if there is no saved copy.
   func renew(_ source: DocumentSource) -> Bool { utimes(path(of: source), nil) == 0 }
 
   /// Removes the files of all other sources.

@@ -17,7 +17,7 @@ struct DocumentKind<Content: Equatable & Sendable>: Sendable {
   var secondsMax: Int64?
 }
 
-/// What the fetch of a document depends on within the node.
+/// The local condition that controls whether and when a document is fetched.
 enum FetchCondition: Equatable, Sendable {
   /// The document is kept, but not fetched.
   case unused
@@ -25,7 +25,7 @@ enum FetchCondition: Equatable, Sendable {
   case version(Int)
 }
 
-/// A message that the node's operators get once.
+/// A message that is reported to the operator only once.
 public enum Notice: Hashable, Sendable {
   case good(String)
   case bad(String)

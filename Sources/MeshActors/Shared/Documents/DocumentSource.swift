@@ -1,8 +1,8 @@
 import Primitives
 
-/// A document that a node fetches itself, by the name that configuration has for it.
+/// Identifies a document that a node fetches, such as a JWKS, by its name in the configuration.
 public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// The document's URL as it is written, or the issuer whose key set it is.
+  /// The configured URL, or the issuer if the JWKS is found through OIDC discovery.
   public let name: String
   /// The URL that is requested first.
   package let url: HTTPURL
@@ -17,7 +17,7 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
     isDiscovered = false
   }
 
-  /// The document at a URL, which may be one of `http`.
+  /// The document at a URL, which may use plain `http`.
   public init(parsing url: String) throws(NameError) {
     self.url = try HTTPURL(parsing: url)
     name = url

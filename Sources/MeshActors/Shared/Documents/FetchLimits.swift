@@ -1,14 +1,14 @@
 import Primitives
 
-/// Bounds of what a node asks of servers outside the mesh, each with its unit and reason.
+/// Limits on the node's requests to servers outside the mesh.
 public enum FetchLimits {
-  /// The most redirects of one fetch (SPIFFE Federation 5.2.1.4). A bundle behind a content network takes one.
+  /// The most redirects of one fetch (SPIFFE Federation 5.2.1.4). A bundle behind a CDN needs one.
   static let bundleRedirectsMax = 3
-  /// Bytes of one SPIFFE bundle: 128 authorities of RSA 4096 with their keys have about 500 KiB.
+  /// The size limit of a SPIFFE bundle. 128 RSA 4096 CAs with their public keys take about 500 KiB.
   static let bundleBytesMax = 1 << 20
-  /// Authorities of one bundle: a trust domain has one or two, a mesh whose nodes all sign has one for each.
+  /// The most CAs in one bundle. A trust domain has one or two; a mesh whose nodes all sign has one per node.
   static let bundleAuthoritiesMax = 128
-  /// Nesting and values of the document; it has three levels, and some ten values a key.
+  /// The JSON depth and value limits of a bundle, which has three levels and about ten values per key.
   static let bundleDepthMax = 16
   static let bundleValuesMax = 32_768
 
@@ -24,14 +24,14 @@ public enum FetchLimits {
   /// The seconds for which a key set stays trusted after its provider's last answer.
   static let keySetSecondsMax: Int64 = 7 * 86_400
 
-  /// The bounds of the time between two fetches. A hint of a year must not keep a withdrawn authority trusted for so long.
+  /// The bounds of the refresh interval, so that a refresh hint of a year cannot keep a removed CA trusted that long.
   static let intervals: ClosedRange<Duration> = .seconds(60) ... .seconds(3600)
   /// The delay before a failed fetch is repeated.
   static let backoff = Backoff(from: .seconds(1), upTo: .seconds(60))
-  /// The least time between two fetches of a document that seems outdated, since anybody can make it seem so.
+  /// The minimum interval between forced refreshes of a document, since anybody can trigger one.
   static let forcedRefreshInterval: Duration = .seconds(60)
   /// The most concurrent fetches of one kind of document. Each namespace with sources of its own gets as many.
   static let attemptsMax = 8
-  /// How long `apply --wait` waits for the new key sets of teams: it cannot tell whose change has brought them.
+  /// How long `apply --wait` waits for teams' new key sets. It is short, since they may stem from another's change.
   static let teamSettleTime: Duration = .seconds(2)
 }

@@ -1,7 +1,7 @@
 import HTTPClient
 import Networking
 
-/// The addresses of a name; nil where no answer has come in time.
+/// Resolves a name; nil on timeout.
 package func lookUpAddresses(of name: String, by lookUp: HTTPClient.LookUp, within limit: Duration) async -> [IPAddress]? {
   let (answers, sink) = AsyncStream<[IPAddress]>.makeStream()
   let timer = Task {

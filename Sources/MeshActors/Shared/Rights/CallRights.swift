@@ -16,11 +16,11 @@ public enum CallRights {
     }
   }
 
-  /// Calls that hand out or take the cluster's keys wait until the log has admitted the caller.
+  /// Calls that send or receive the cluster's keys require a caller that the Raft log has already admitted.
   private static let admittedControl: Set<PeerClass> = [.control]
   private static let control: Set<PeerClass> = [.control, .joiningControl]
   private static let members: Set<PeerClass> = [.control, .joiningControl, .worker]
-  /// Any peer may call `propose`, since `CommandRights` judges the command itself.
+  /// Any peer may call `propose`, since `CommandRights` authorizes the command itself.
   private static let anyPeer = Set(PeerClass.allCases)
 
   static let table: [String: Rule] = [
@@ -70,9 +70,9 @@ public enum CallRights {
   ]
 
   /// Returns the reason why the node may not make the call, or nil if it may.
-  static func denial(of call: String, by node: NodeName, _ peer: PeerClass) -> DeniedAct? {
+  static func denial(of call: String, by node: NodeName, _ peer: PeerClass) -> DeniedAction? {
     guard let rule = table[call] else {
-      return DeniedAct(.node(node), mayNot: "call \(call)", needs: "a right that no node has")
+      return DeniedAction(.node(node), mayNot: "call \(call)", needs: "a right that no node has")
     }
     return rule.callers.contains(peer) ? nil : peer.denial(of: rule.act, to: node)
   }
@@ -82,7 +82,7 @@ public enum CallRights {
     { target, peer in
       let peerClass = cluster.peerClass(of: peer)
       if let denied = denial(of: target.name, by: peer.node, peerClass) {
-        // A control node that asks a moment before its admission has done nothing wrong, and asks again.
+        // A control node may call just before it is admitted. That is not a violation, so return a retryable error.
         guard peerClass != .joiningControl else { return .refused(MeshError(.unavailable, denied.description)) }
         return .refused(cluster.refusal(denied))
       }
@@ -92,14 +92,14 @@ public enum CallRights {
 }
 
 extension ClusterRuntime {
-  /// On a worker node, the error in place of another node's report: asking for it would only fill that node's audit log.
+  /// On a worker node, the error to return instead of querying another node, which would only refuse and audit the call.
   public nonisolated func refusalToAsk(_ node: NodeName) -> MeshError? {
     guard node != local.name, isWorker else { return nil }
     return MeshError(.unauthorized, "only control nodes read the reports of others; \(PeerClass.workersRemedy(local.name))")
   }
 
   /// Audits the refusal of another node's call, and returns the error for that node.
-  nonisolated func refusal(_ act: DeniedAct) -> MeshError {
+  nonisolated func refusal(_ act: DeniedAction) -> MeshError {
     denied(act)
     return MeshError(.unauthorized, act.description)
   }

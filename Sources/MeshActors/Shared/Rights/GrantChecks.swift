@@ -5,13 +5,13 @@ import Primitives
 import Transport
 
 extension ClusterRuntime {
-  /// Returns the workload of a node's row. Throws unless the node has signed the row, still has it, and may host it.
-  nonisolated func grantedWorkload(_ row: [UInt8], of node: NodeName) async throws(MeshError) -> WorkloadRow {
+  /// Returns the workload in a registry entry. Throws unless the node signed the entry, still has it, and may host it.
+  nonisolated func grantedWorkload(_ row: [UInt8], of node: NodeName) async throws(MeshError) -> WorkloadRegistryEntry {
     guard let workload = await verifiedWorkload(row, of: node)
     else {
       guard !view.control.rights.isWorker(node) else {
         throw refusal(
-          DeniedAct(
+          DeniedAction(
             .node(node), mayNot: "get credentials by this registry entry",
             needs: "its own signature on a workload that it has now"))
       }
@@ -28,10 +28,10 @@ extension ClusterRuntime {
     }
   }
 
-  /// Refuses an act of this node itself. The audit log names the local user who asked for it.
-  @discardableResult public nonisolated func localRefusal(_ denial: DeniedAct) -> MeshError {
+  /// Refuses an action of this node itself. The audit log names the local user who requested it.
+  @discardableResult public nonisolated func localRefusal(_ denial: DeniedAction) -> MeshError {
     guard let asker = Asker.current, let uid = asker.uid else { return refusal(denial) }
-    let audited = DeniedAct(.user(uid: uid), mayNot: denial.act, needs: denial.right, process: asker.process)
+    let audited = DeniedAction(.user(uid: uid), mayNot: denial.act, needs: denial.right, process: asker.process)
     return MeshError(refusal(audited).code, denial.description)
   }
 }

@@ -5,17 +5,17 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// The container of an `attach --pid`, whose registration and rules it keeps up to date.
+/// The container captured by `attach --pid`. This keeps its registration and nftables rules up to date.
 final class CapturedContainer {
-  /// An ended container's registration stays for its successor, but not beyond this if the follower hangs.
+  /// The longest that a stopped container's registration waits for a successor, in case `ContainerFollower` hangs.
   private static let lingerTimeout: Duration = .seconds(60)
 
   let network: ApplicationNetwork
-  /// As it is at the start.
+  /// The initial registration request.
   let request: WorkloadRequest
   private let container: Container
   private let follower: FollowerLink?
-  /// What the node knows.
+  /// The registration last sent to the node.
   private var told: WorkloadRequest?
   /// Nil until the first registration, which a probe should not delay.
   private var nextProbe: ContinuousClock.Instant?
@@ -32,7 +32,7 @@ final class CapturedContainer {
     let address = try given.address.map(Command.applicationAddress) ?? container.address
     var otherPorts =
       if let follower { follower.order.guardedPorts } else { OtherPorts?(given.ports.isEmpty ? .guarded : .named) }
-    // Its published ports arrive by loopback.
+    // A rootless container's published ports are reached through loopback.
     if isRootless { otherPorts = nil }
     if otherPorts != nil, address.isLoopback { otherPorts = .guarded }
     var request = given
@@ -56,7 +56,7 @@ final class CapturedContainer {
       follower.update(connection)
       try network.leadDatagrams(to: follower.order.datagramTargets(within: addresses.compactMap { AddressBlock($0) }))
     }
-    // Before the withdrawal, so that callers begin to wait instead of failing.
+    // Update the node before withdrawing, so that callers wait instead of failing.
     tellNode(connection)
     if let follower, follower.order.isStopping, !follower.report.isWithdrawn { follower.withdraw(connection) }
     if let due = nextProbe, .now >= due { probe() }
@@ -67,10 +67,10 @@ final class CapturedContainer {
     nextProbe = nextProbe ?? .now
   }
 
-  /// After the container's end. Its registration keeps the service's callers waiting for as long as the follower expects a successor.
+  /// Called after the container stops. Its registration keeps callers waiting while `ContainerFollower` expects a successor.
   func end(_ connection: RegistrationConnection) {
     network.stopListening()
-    // Until the node has dropped the workload, its connects need the rules and routes to be refused instead of hanging.
+    // Keep the rules and routes until the node drops the workload, so that its connects are refused instead of hanging.
     defer {
       connection.close()
       pause(.milliseconds(500))
@@ -78,7 +78,7 @@ final class CapturedContainer {
     guard let follower, follower.order.awaitsSuccessor == true else { return }
     follower.report.hasEnded = true
     let deadline = ContinuousClock.now + Self.lingerTimeout
-    // The engine gives its addresses to other containers.
+    // Clear the addresses, since the engine reuses them for other containers.
     connection.request.container?.addresses = []
     while let node = connection.descriptor, let link = follower.descriptor, follower.order.awaitsSuccessor == true,
       .now < deadline
@@ -96,7 +96,7 @@ final class CapturedContainer {
 
   private func tellNode(_ connection: RegistrationConnection) {
     let request = connection.request
-    // A closed connection will register with it.
+    // If the connection is closed, the next registration sends the updated request.
     guard connection.descriptor != nil else { return told = request }
     guard told?.notReady != request.notReady || told?.container != request.container else { return }
     if (try? connection.client.call(AdminAPI.updateWorkload, request, timeout: .seconds(5))) != nil { told = request }

@@ -4,7 +4,7 @@ import Glibc
 import Networking
 import Primitives
 
-/// Installs and removes the unit that follows containers.
+/// Installs and removes the systemd unit that watches containers and attaches them to the mesh.
 extension AttachedContainers {
   /// The engine that has the containers, or else the only one of this host. podman's socket is started only where it is needed.
   func findEngine(socketPath: String?) throws -> (engine: ContainerEngine, containers: [EngineContainer]) {
@@ -33,7 +33,7 @@ extension AttachedContainers {
     throw CommandFailure("\(found.isEmpty ? "neither" : "each") of \(sockets) has an engine; name one: --engine-socket PATH")
   }
 
-  /// Returns the lines of a report.
+  /// Attaches the containers to the mesh, and returns the lines to print.
   ///
   /// - Parameter joins: a project may share its services with workloads that its namespace has already.
   func attach(_ plan: ContainerPlan, containers all: [EngineContainer], joins: Bool) async throws -> [String] {
@@ -63,7 +63,7 @@ extension AttachedContainers {
       "\($0.name) shares the network of others, whose ports are open while it is stopped; mesh-node adopt names the owner to attach instead"
     }
     if case .project(let project) = plan.workloads {
-      // The mesh's name would hide the engine's.
+      // Forget the excepted services, whose mesh names would shadow the container engine's DNS names.
       for name in project.except.sorted().map(ServiceName.made) {
         if let warning = await plan.client.forgetDetached(name, in: plan.namespace) { warnings.append(warning) }
       }
@@ -113,7 +113,7 @@ extension AttachedContainers {
     }
   }
 
-  /// Two databases under one name would each get half of the writes.
+  /// Refuses an unintended shared service name, since two databases under one name would each get half of the writes.
   private func refuseSharing(_ plan: ContainerPlan, _ containers: [EngineContainer]) throws {
     let own = Set(containers.compactMap { try? plan.request(for: $0).service })
     let others = try plan.client.call(AdminAPI.workloads).filter {
@@ -126,7 +126,7 @@ extension AttachedContainers {
         + "to share these services and their identities, add --join; to keep the project apart, add --namespace NAME")
   }
 
-  /// Those of its containers, and those of the namespace that have no workload any more.
+  /// The services of the project's containers, and the services in its namespace that have no workload left.
   func servicesOfProject(_ client: AdminClient?) -> [(namespace: String, name: String)] {
     guard case .project = selector, let plan = try? ContainerPlan(self) else { return [] }
     let containers = plan.engine.isStopped ? [] : ((try? plan.engine.containers(selector)) ?? []).filter(plan.selects)
@@ -134,7 +134,7 @@ extension AttachedContainers {
     let ended = ((try? client?.call(AdminAPI.workloads)) ?? []).filter {
       $0.namespace == plan.namespace && $0.health == "leaving"
     }
-    // Under --namespace, those may be anybody's.
+    // With --namespace, services without workloads may belong to something else, so they are left out.
     let names =
       containers.compactMap { try? plan.request(for: $0).service }
       + (plan.namespace == selector.serviceName ? absent + ended.compactMap(\.service) : [])
@@ -142,7 +142,7 @@ extension AttachedContainers {
   }
 
   func requireAttached() throws {
-    // `attach --foreground` leaves only its guard.
+    // `attach --foreground` leaves only its fail-closed rules behind, so removing those also counts.
     guard !Self.all.contains(self), !ContainerGuard.lift(selector) else { return }
     let attached = Self.all.map(\.selector.option).joined(separator: ", ")
     throw CommandFailure("\(selector) is not attached; \(attached.isEmpty ? "no container is" : "these are: \(attached)")")

@@ -9,7 +9,7 @@ struct ContainerComparison {
 
   private let plan: ContainerPlan
   private let containers: [EngineContainer]
-  /// The names of those that listened on a declared port.
+  /// The names of the containers that listened on a declared port.
   private let serving: Set<String>
 
   /// Refuses a container whose own firewall would stop its calls.
@@ -28,7 +28,7 @@ struct ContainerComparison {
     serving = Set(listening.filter { plan.condition(of: $0) == nil }.map(\.name))
   }
 
-  /// What changes for the applications although their calls work.
+  /// Notes on side effects that the applications will see, even though their calls still work.
   var notes: [String] {
     let unready = containers.compactMap { container in
       plan.condition(of: container).map {
@@ -38,7 +38,7 @@ struct ContainerComparison {
     return unready + (containers.isEmpty ? [] : [AttachedUnit.noteOnTimeouts])
   }
 
-  /// Returns when each is a workload, and each that served before is healthy.
+  /// Returns once every container is a workload, and every container that served before is healthy.
   func requireSame(unit: String) async throws {
     let delay = if case .alike(let request) = plan.workloads { request.healthDelaySeconds ?? 0 } else { 0.0 }
     let deadline = ContinuousClock.now + Self.timeout + .seconds(delay)

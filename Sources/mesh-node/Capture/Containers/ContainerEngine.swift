@@ -10,17 +10,17 @@ import Networking
 struct ContainerEngine {
   static let docker = ContainerEngine(socketPath: "/run/docker.sock")
   static let podman = ContainerEngine(socketPath: "/run/podman/podman.sock")
-  /// An engine answers for a container only when it has finished starting or stopping it.
+  /// Generous, since an engine responds about a container only after it has finished starting or stopping it.
   private static let timeout: Duration = .seconds(30)
 
   let socketPath: String
 
   var isPodman: Bool { socketPath.contains("podman") }
 
-  /// podman has no daemon.
+  /// The socket unit that starts podman's API, since podman has no daemon.
   var socketUnit: String? { socketPath == Self.podman.socketPath ? "podman.socket" : nil }
 
-  /// Not by a link: the package podman-docker makes Docker's socket one to podman's.
+  /// A symbolic link does not count, since the podman-docker package links Docker's socket to podman's.
   var hasSocket: Bool {
     var status = stat()
     return lstat(socketPath, &status) == 0 && status.st_mode & S_IFMT == S_IFSOCK
@@ -31,13 +31,13 @@ struct ContainerEngine {
     return found.map { $0.among(found) }
   }
 
-  /// Of all containers that run, by their names.
+  /// The addresses of all running containers, by container name.
   func addressesInUse() throws -> [String: [String]] {
     let summaries: [EngineContainer.Summary] = try get("/containers/json") ?? []
     return Dictionary(summaries.map { ($0.name ?? $0.id, $0.addresses) }, uniquingKeysWith: +)
   }
 
-  /// The stopped ones, too.
+  /// Includes stopped containers.
   func containers(where isWanted: (_ name: String, _ labels: [String: String]) -> Bool) throws -> [EngineContainer] {
     guard let summaries: [EngineContainer.Summary] = try get("/containers/json?all=1") else {
       throw failure("it has no /containers/json")
@@ -48,18 +48,18 @@ struct ContainerEngine {
         isWanted(name, labels) || NomadTask.isOfNomad(labels) || PodmanPod.mayHoldNetwork(named: name)
       else { return nil }
       guard summary.id.allSatisfy(\.isHexDigit) else { throw failure("the id of \(name) is not hexadecimal") }
-      // It may have been removed meanwhile.
+      // The container may have been removed meanwhile.
       return try get("/containers/\(summary.id)/json").map { EngineContainer(name: name, labels: labels, $0) }
     }.filter { isWanted($0.name, $0.labels) }
   }
 
-  /// Has a line for each change of a container that concerns its workload. HTTP/1.0 spares the reader chunks.
+  /// Streams the container events that affect workloads, one per line. Uses HTTP/1.0 to avoid chunked encoding.
   func events() throws -> BlockingConnection {
     let filters = #"{"type":["container"],"event":["create","start","kill","die","destroy","pause","unpause","health_status"]}"#
     return try request("/events?filters=\(queryEscaped(filters))", version: "1.0")
   }
 
-  /// A connection to Docker's socket would start it again.
+  /// Checks without connecting, since socket activation would start Docker again.
   var isStopped: Bool {
     guard ["/run/docker.sock", "/var/run/docker.sock"].contains(socketPath), Systemctl.isRunning,
       let facts = try? Systemctl.facts(of: "docker.service")
@@ -68,27 +68,22 @@ struct ContainerEngine {
       && (try? Systemctl.property("ActiveState", of: "docker.socket")) == "active"
   }
 
-  func defaultRuntime() throws -> String? {
-    struct Info: Decodable {
-      enum CodingKeys: String, CodingKey { case runtime = "DefaultRuntime" }
+  func defaultRuntime() throws -> String? { try info()?.runtime }
 
-      let runtime: String?
+  func version() throws -> DockerVersion? { try info()?.version.map(DockerVersion.init) }
+
+  private struct Info: Decodable {
+    enum CodingKeys: String, CodingKey {
+      case runtime = "DefaultRuntime"
+      case version = "ServerVersion"
     }
-    let info: Info? = try get("/info")
-    return info?.runtime
+    let runtime: String?
+    let version: String?
   }
 
-  func version() throws -> DockerVersion? {
-    struct Info: Decodable {
-      enum CodingKeys: String, CodingKey { case version = "ServerVersion" }
+  private func info() throws -> Info? { try get("/info") }
 
-      let version: String?
-    }
-    let info: Info? = try get("/info")
-    return info?.version.map(DockerVersion.init)
-  }
-
-  /// Nil where Docker's files about it cannot be read.
+  /// Reads a starting container's details from Docker's files; nil if they cannot be read.
   static func container(starting process: pid_t, in directory: String) -> EngineContainer? {
     func read<Value: Decodable>(_ name: String) -> Value? {
       let bytes = try? readFile("\(directory)/\(name)", bytesMax: CommandLineLimits.answerBytesMax)
@@ -118,9 +113,7 @@ struct ContainerEngine {
 
   private func request(_ target: String, version: String = "1.1") throws -> BlockingConnection {
     do throws(BlockingConnection.Failure) {
-      let connection = try BlockingConnection(family: AF_UNIX, timeout: Self.timeout)
-      let code = SocketAddress.unix(path: socketPath).withSockaddr { connect(connection.descriptor, $0, $1) == 0 ? 0 : errno }
-      guard code == 0 else { throw .system(errno: code ?? ENAMETOOLONG) }
+      let connection = try BlockingConnection(to: .unix(path: socketPath), timeout: Self.timeout)
       try connection.send(Array("GET \(target) HTTP/\(version)\r\nhost: localhost\r\nconnection: close\r\n\r\n".utf8))
       return connection
     } catch { throw failure("\(error)") }

@@ -10,20 +10,20 @@ import Problems
 final class ContainerFollower {
   private struct Followed {
     var container: EngineContainer
-    var since: UInt64 = .init(max(0, Date().timeIntervalSince1970) * 1000)
-    /// It began to run while the follower did, and no runtime has asked.
+    var since = UInt64(max(0, Date().timeIntervalSince1970) * 1000)
+    /// Whether the container started while being watched, but without the OCI runtime pausing it for capture.
     var isUnheld: Bool = false
     var lastCaptured: ContinuousClock.Instant = .now
     var wasHealthy: Bool = false
-    /// Known from the start of its child, and so also after its end.
+    /// Recorded when its `attach --pid` child starts, so it is still known after the container stops.
     var network: NetworkNamespace?
     var child: ChildProcess?
     var nextAttempt: ContinuousClock.Instant = .now
     var link: FollowerSocket?
     var told: FollowerSocket.Order?
-    var report: FollowerSocket.Report = .init()
+    var report = FollowerSocket.Report()
     var stoppingUntil: ContinuousClock.Instant?
-    /// The runtime, which starts or signals the container when this closes.
+    /// The connection of the waiting OCI runtime, which starts or signals the container once this is closed.
     var waiting: FollowerSocket?
 
     var isStopping: Bool { stoppingUntil.map { .now < $0 } ?? false }
@@ -32,27 +32,27 @@ final class ContainerFollower {
   private static let tick: Duration = .seconds(1)
   /// A container that outlives its stop signal by this much has ignored it. Databases take minutes to stop.
   private static let stopTimeout: Duration = .seconds(300)
-  /// A node that has crashed is back sooner, and connections wait for it.
+  /// A crashed node restarts within this time, and connections wait for it.
   private static let nodeGracePeriod: Duration = .seconds(10)
-  /// A container is captured sooner, also on a busy host.
+  /// Capturing a container takes less than this, even on a busy host.
   private static let captureGracePeriod: Duration = .seconds(10)
 
   private let plan: ContainerPlan
   private let watch: EngineWatch
   private let path: String = "\(FollowerSocket.directory)/\(getpid()).sock"
-  /// By the container's process.
+  /// The watched containers, keyed by the PID of each.
   private var followed: [pid_t: Followed] = [:]
   /// Connections of the runtime that have not named their container yet.
   private var unread: [FollowerSocket] = []
   private var nodeLastSeen: ContinuousClock.Instant = .now
   private var reported: [String] = []
   private var hasListed: Bool = false
-  private let exposure: LabelExposure = .init()
+  private let exposure = LabelExposure()
   private var nextReport: ContinuousClock.Instant = .now
-  /// The stopped ones, too.
+  /// The listed containers, including stopped ones.
   private var listed: [EngineContainer] = []
   private var predecessors: Predecessors
-  private var addresses: ProjectAddresses = .init()
+  private var addresses = ProjectAddresses()
   private var neighbours: [String: [String]]?
 
   init(_ plan: ContainerPlan) throws {
@@ -65,7 +65,7 @@ final class ContainerFollower {
     let listener = try FollowerSocket(listeningAt: path)
     defer { unlink(path) }
     watch.start()
-    // At boot, containers start only after this.
+    // Notify systemd now, since at boot containers start only once this unit is ready.
     ServiceManager.notify("READY=1")
     while !Signals.pending().contains(where: [SIGTERM, SIGINT, SIGHUP].contains) {
       reapChildren()
@@ -107,7 +107,7 @@ final class ContainerFollower {
     for container in news.containers ?? [] {
       guard let process = container.process else { continue }
       var one = followed[process] ?? Followed(container: container, isUnheld: hasListed)
-      // It registers again under its new names.
+      // Restart the child, so that the container registers again under its new names.
       if one.container.hasOtherRivals(than: container) { one.child?.signal(SIGTERM) }
       one.container = container
       if container.condition == nil { one.wasHealthy = true }
@@ -123,7 +123,7 @@ final class ContainerFollower {
       if news.signals.contains(where: { $0.stops(one.container, knownSince: one.since) }) {
         followed[process]?.stoppingUntil = .now + Self.stopTimeout
       }
-      // The number of an ended process may soon be another's.
+      // The PID of an exited process may soon be reused.
       let isListed = news.containers?.contains { $0.process == process } ?? true
       guard one.child == nil, one.container.network == nil || !isListed && one.waiting == nil else { continue }
       predecessors.note(one.container, hasEnded: true)
@@ -212,7 +212,7 @@ final class ContainerFollower {
       one.waiting = nil
       return obstacle
     }
-    // Its connections would wait for the node.
+    // Unless fail-closed, do not capture while the node is down: the container's connections would hang.
     guard plan.guardRules != nil || plan.client.isListening else {
       return "\(one.container.name) waits for node \(plan.client.node)"
     }

@@ -4,18 +4,18 @@ import FoundationEssentials
 import Glibc
 import Primitives
 
-/// Keeps the start or stop of a container waiting until every follower has captured or withdrawn it, or does not want to.
+/// Delays a container's start or stop until every `ContainerFollower` has captured, withdrawn or ignored it.
 struct ContainerHold {
   /// At boot the node may still be starting. After this, the container starts outside the mesh.
   private static let captureTimeout: Duration = .seconds(15)
-  /// For the scripts, which end a program that hangs.
+  /// The timeout after which the hook scripts kill this program if it hangs.
   static var secondsMax: Int64 { captureTimeout.components.seconds + 5 }
 
   private let followers: [FollowerSocket] = fileNames(in: FollowerSocket.directory).compactMap {
     FollowerSocket(connectingTo: "\(FollowerSocket.directory)/\($0)")
   }
 
-  /// This program's path, as a word of the shell.
+  /// This program's path, quoted for the shell.
   static func quotedProgram() throws -> String {
     let path = try existingPath("/proc/self/exe")
     return "'\(path.replacing("'", with: #"'\''"#))'"

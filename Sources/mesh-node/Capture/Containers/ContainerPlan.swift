@@ -4,10 +4,10 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// What an attachment of containers is to do, with the defaults that the engine's containers give.
+/// The plan for attaching containers to the mesh, with defaults derived from the engine's containers.
 struct ContainerPlan {
   enum Workloads {
-    /// The options describe them all.
+    /// Every selected container is registered from this one request, built from the command-line options.
     case alike(WorkloadRequest)
     case project(ComposeProject)
   }
@@ -17,11 +17,11 @@ struct ContainerPlan {
   let client: AdminClient
   let workloads: Workloads
   let namespace: String
-  /// With `--fail-closed`.
+  /// Set only with `--fail-closed`.
   let guardRules: ContainerGuard?
-  /// Of `attach`, without those that name the containers.
+  /// The arguments of `attach`, except those that select the containers.
   let arguments: [String]
-  /// Those of them that each `attach --pid` gets.
+  /// The arguments that are passed on to each `attach --pid`.
   private let shared: [String]
   private let onlyProject: String?
   private let ignoresEngineHealth: Bool
@@ -63,7 +63,7 @@ struct ContainerPlan {
     }
   }
 
-  /// The plan of an attachment that exists.
+  /// Reconstructs the plan of an existing attachment.
   init(_ attached: AttachedContainers) throws {
     let given = try Arguments(attached.arguments, for: .attach)
     let engine = given.value("engine-socket").map(ContainerEngine.init(socketPath:)) ?? .docker
@@ -89,7 +89,7 @@ struct ContainerPlan {
     return options
   }
 
-  /// A project that comes later must not get this one's identities by having a service of the same name.
+  /// Pins the Compose project, so that a later project with a same-named service does not get this one's identities.
   private static func onlyProject(of selector: ContainerSelector, _ given: Arguments, _ containers: [EngineContainer]) throws
     -> String?
   {
@@ -150,7 +150,7 @@ struct ContainerPlan {
     return shared.filter { $0 != "--fail-closed" } + own + ["--name=\(workloadName(of: container))"]
   }
 
-  /// Of `attach --pid`.
+  /// The arguments of `attach --pid` for the container.
   func arguments(for container: EngineContainer) -> [String] {
     let ports = (try? request(for: container).ports) ?? []
     let published = container.published.filter { ports.contains($0.value) }
@@ -164,7 +164,7 @@ struct ContainerPlan {
     if case .alike(let request) = workloads { request.service } else { ComposeProject.meshService(of: container) }
   }
 
-  /// What keeps calls from it while another replica is healthy.
+  /// The reason, if any, why the container gets no calls while another replica is healthy.
   func condition(of container: EngineContainer, wasHealthy: Bool = false) -> EngineContainer.Condition? {
     let condition = container.condition(wasHealthy: wasHealthy)
     return ignoresEngineHealth && condition != .paused ? nil : condition
@@ -178,7 +178,7 @@ struct ContainerPlan {
       isStopping: isStopping, otherPorts: otherPorts, awaitsSuccessor: otherPorts != .guarded)
   }
 
-  /// Earlier versions have guarded the undeclared ports of a project's containers too, unless a label listed the ports.
+  /// How undeclared ports are handled. Earlier versions protected them in Compose projects unless a label listed the ports.
   private func otherPorts(of container: EngineContainer) -> OtherPorts? {
     guard guardsAllPorts || isOfProject && container.labels[ComposeLabel.ports] == nil else { return nil }
     let hasName = if case .alike(let request) = workloads { request.port != 0 } else { !ComposeProject.isOneOff(container) }

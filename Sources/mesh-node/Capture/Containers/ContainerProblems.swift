@@ -3,7 +3,7 @@ import Networking
 import Primitives
 import Problems
 
-/// What can be wrong with the running containers of an attachment. The follower reports it to the node, and `check` looks itself.
+/// Finds problems with attached running containers. `ContainerFollower` reports them to the node; `check` runs this itself.
 struct ContainerProblems {
   let plan: ContainerPlan
 

@@ -3,16 +3,16 @@ import Cluster
 import Glibc
 import Primitives
 
-/// An OCI runtime for Docker around runc. Between `create` and `start` it lets the followers capture the container, and before
-/// a stop signal it lets them withdraw it.
+/// An OCI runtime for Docker that wraps runc. It lets each `ContainerFollower` capture the container between `create` and
+/// `start`, and withdraw it before a stop signal.
 struct ContainerRuntime {
-  /// Not a file of the package: containers that were made with it need it after the package is removed.
+  /// Not owned by the package, since containers created with this runtime still need it after the package is removed.
   static let scriptPath: String = "/usr/local/sbin/mesh-runc"
   private static let reloadTimeout: Duration = .seconds(30)
 
   private let engine: ContainerEngine = .docker
 
-  /// What to say of a Docker for which no runtime can be set up; nil where none runs.
+  /// The message for a running Docker in which the runtime cannot be installed; nil if there is no such Docker.
   static var unsupportedEngine: String? {
     guard isActive("snap.docker.dockerd.service") else { return nil }
     return "Docker runs as a snap here, whose confinement hides the runtime from it, so its containers are captured a moment "
@@ -43,7 +43,7 @@ struct ContainerRuntime {
     """
   }
 
-  /// Returns the lines of a report.
+  /// Installs the runtime in Docker, and returns the lines to print.
   func install(isDryRun: Bool) async throws -> [String] {
     var (file, before) = try daemonFile()
     try file.install(Self.scriptPath)
@@ -84,10 +84,10 @@ struct ContainerRuntime {
 
   private func hasRuntimeAsDefault() throws -> Bool { try engine.defaultRuntime() == DockerDaemonFile.runtime }
 
-  /// nil where a reload does no harm.
+  /// Why Docker must be restarted rather than reloaded; nil if a reload is safe.
   private func reasonToRestart() throws -> String? {
     guard let version = try engine.version(), version.isSpoiledByReload else { return nil }
-    // Without a reload, nothing would show that Docker refuses a setting which it also has as an option.
+    // Docker refuses a setting that is also on its command line, which would go unnoticed without a reload.
     let command = try Systemctl.facts(of: "docker.service").words("ExecStart")
     if let option = ["--default-runtime", "--add-runtime"].first(where: { name in command.contains { $0.hasPrefix(name) } }) {
       throw CommandFailure("docker.service has the option \(option); move it into \(DockerDaemonFile.path) first")

@@ -10,22 +10,22 @@ import Synchronization
 /// It has a thread of its own: the engine does not answer for a container that is starting, and that start may wait for the follower.
 final class EngineWatch: @unchecked Sendable {
   struct News {
-    /// Nil while they are as before.
+    /// Nil if the containers have not changed.
     var containers: [EngineContainer]?
-    /// Of all containers of the engine, by name. It comes with `containers`.
+    /// The addresses of all of the engine's containers, by name. Set together with `containers`.
     var addressesInUse: [String: [String]] = [:]
     var signals: [EngineEvent] = []
     var problem: String?
   }
 
-  /// Between two looks at the host's interfaces and the gate, which cost little.
+  /// The interval between the cheap checks of the host's interfaces and the fail-closed rules.
   private static let tick: Duration = .seconds(1)
-  /// Between two requests to the engine while nothing is known to have changed.
+  /// The interval at which the engine is polled while no change is signalled.
   private static let quietInterval: Duration = .seconds(30)
-  /// An event has all labels of its container.
+  /// Large, because an event includes all labels of its container.
   private static let eventBytesMax: Int = 1 << 20
 
-  /// Becomes readable with news.
+  /// Becomes readable when there is an update.
   let descriptor: Int32
   private let wakeDescriptor: Int32
   private let news: Mutex<News> = Mutex(News())
@@ -66,7 +66,7 @@ final class EngineWatch: @unchecked Sendable {
     }
   }
 
-  /// The list of containers is the truth. It only lacks that a container has been told to stop.
+  /// The container list is authoritative. Events add only that a container has been told to stop.
   private func hasEvents() -> Bool {
     guard let descriptor = events?.descriptor else { return false }
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)
@@ -84,7 +84,7 @@ final class EngineWatch: @unchecked Sendable {
     return true
   }
 
-  /// Returns whether another program had removed it.
+  /// Restores the fail-closed rules. Returns whether another program had removed them.
   private func restoreGate() -> Bool {
     guard let closed, !closed.rules.hasGate(closed.host) else { return false }
     try? closed.rules.loadGate(admitting: [], by: closed.host)
@@ -92,8 +92,8 @@ final class EngineWatch: @unchecked Sendable {
   }
 
   private func look() {
-    // Before the engine is asked: it locks a container while it starts it, so it then tells the process of every selected container
-    // that has one of these interfaces.
+    // Read the interfaces before querying the engine. It locks a container while starting it, so its reply then has the process
+    // of every selected container with one of these interfaces.
     interfaces = NetworkNamespace.ownInterfaces
     nextLook = .now + Self.tick
     do {

@@ -1,14 +1,14 @@
 import Admin
 
-/// Passes what a container's follower knows from the engine on to the node.
+/// Forwards the container's engine state from its `ContainerFollower` to the node.
 final class FollowerLink {
   private let socket: FollowerSocket
   private(set) var order: FollowerSocket.Order
-  var report: FollowerSocket.Report = .init() {
+  var report = FollowerSocket.Report() {
     didSet { if report != oldValue { socket.send(report) } }
   }
 
-  /// Nil for an `attach --pid` that no follower has started.
+  /// Returns nil if this `attach --pid` was not started by a `ContainerFollower`.
   init?() throws {
     guard let path = currentEnvironment()[FollowerSocket.variable] else { return nil }
     guard let socket = FollowerSocket(connectingTo: path),
@@ -37,7 +37,7 @@ final class FollowerLink {
     report.isWithdrawn = true
   }
 
-  /// The container has ignored its stop signal.
+  /// Called when the container has ignored its stop signal.
   private func resume(_ connection: RegistrationConnection) {
     connection.close()
     connection.request.isWithdrawn = nil

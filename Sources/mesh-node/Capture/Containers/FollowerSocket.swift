@@ -11,16 +11,16 @@ final class FollowerSocket {
   /// From the follower to the `attach --pid` of a container. After an upgrade, either may be of an earlier version than the other.
   struct Order: Codable, Equatable {
     var isOfProject: Bool
-    /// How versions before 0.4.0 say that all ports are guarded.
+    /// The flag that versions before 0.4.0 use to mean that all ports are protected.
     var discoversPorts: Bool
     var notReady: String?
     var isStopping: Bool
     var otherPorts: OtherPorts?
     /// See `ContainerRequest`.
     var formerAddresses: [String]?
-    /// When the container has ended, its registration stays while this is true.
+    /// While true, the registration is kept after the container exits, because a replacement is expected.
     var awaitsSuccessor: Bool?
-    /// By the virtual address of each service of the project, the addresses of its containers on this host.
+    /// Maps the virtual address of each service in the Compose project to its containers' addresses on this host.
     var neighbours: [String: [String]]?
 
     var guardedPorts: OtherPorts? { otherPorts ?? (discoversPorts ? .named : nil) }
@@ -37,18 +37,18 @@ final class FollowerSocket {
     }
   }
 
-  /// From that process to the follower.
+  /// A message from a container's `attach --pid` process to the follower.
   struct Report: Codable, Equatable {
-    /// The container's calls work.
+    /// Whether the container is registered, so that its outbound calls work.
     var isRegistered: Bool = false
-    /// It gets no requests, and has answered those that it had.
+    /// The container gets no new requests, and has finished those in flight.
     var isWithdrawn: Bool = false
     var hasEnded: Bool?
     /// The container's own firewall stops captured calls.
     var isBlocked: Bool?
   }
 
-  /// From the runtime, which goes on when the follower closes the connection.
+  /// A message from the OCI runtime, which waits until the follower closes the connection.
   enum Step: Codable {
     /// - Parameter directory: has the engine's files about the container.
     case start(process: pid_t, directory: String)
@@ -59,7 +59,7 @@ final class FollowerSocket {
   static let directory: String = "/run/mesh-containers"
   /// Tells `attach --pid` the path of its follower's socket.
   static let variable: String = "MESH_FOLLOWER_SOCKET"
-  private static let type: Int32 = .init(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue)
+  private static let type = Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue)
 
   let descriptor: Int32
   private(set) var hasEnded: Bool = false
@@ -97,7 +97,7 @@ final class FollowerSocket {
     _ = Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL))
   }
 
-  /// The latest of those that have arrived.
+  /// Returns the latest message that has arrived.
   func receive<Message: Decodable>(_ type: Message.Type, within timeout: Duration = .zero) -> Message? {
     var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
     guard poll(&entry, 1, Int32(timeout.inMilliseconds)) > 0 else { return nil }

@@ -18,7 +18,7 @@ final class LabelExposure: Sendable {
     case failed(String, retry: ContinuousClock.Instant)
   }
 
-  /// The usual causes, a missing issuer or quorum, take a person to mend.
+  /// Long, since the usual causes of failure, a missing issuer or quorum, need an operator to fix them.
   private static let retryInterval: Duration = .seconds(10)
   private static let reasonLengthMax: Int = 600
 

@@ -1,7 +1,7 @@
 import Glibc
 import Primitives
 
-/// An OCI hook that lets the followers capture a container of podman before its first instruction.
+/// An OCI hook that lets each `ContainerFollower` capture a podman container before its process starts.
 enum PodmanHook {
   /// The only folder that every version of podman reads by default.
   private static let directory: String = "/usr/share/containers/oci/hooks.d"
@@ -10,7 +10,7 @@ enum PodmanHook {
   static var hasEngine: Bool { ["/usr/bin", "/usr/local/bin"].contains { access("\($0)/podman", X_OK) == 0 } }
   static var isInstalled: Bool { access(path, F_OK) == 0 }
 
-  /// A hook that fails keeps its container from starting. So it is a shell, which outlasts the package and always succeeds.
+  /// A failing hook stops its container from starting, so the hook is a shell that always succeeds, even without the package.
   private static func text(_ program: String) -> String {
     let script =
       "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; export PATH; "
@@ -26,7 +26,7 @@ enum PodmanHook {
       """
   }
 
-  /// Returns the lines of a report.
+  /// Installs the hook, and returns the lines to print.
   static func install(isDryRun: Bool) throws -> [String] {
     let line = "\(path): a hook that lets the mesh capture a container"
     guard !isDryRun else { return ["for podman, this would write:", "  \(line)"] }

@@ -3,9 +3,9 @@ import Glibc
 import Networking
 import Primitives
 
-/// Keeps the registrations of a follower's ended containers until their successors have started, or none is to be expected.
+/// Keeps the registrations of stopped containers until their replacements have started or are no longer expected.
 struct Predecessors {
-  /// The `attach --pid` of an ended container.
+  /// An `attach --pid` process whose container has exited.
   struct Lingering {
     let container: EngineContainer
     let network: NetworkNamespace?
@@ -16,10 +16,10 @@ struct Predecessors {
     var told: FollowerSocket.Order?
   }
 
-  /// By the names of the engine's running containers.
+  /// The addresses of the engine's running containers, by container name.
   var addressesInUse: [String: [String]] = [:]
   private let plan: ContainerPlan
-  private var replacements: Replacements = .init()
+  private var replacements = Replacements()
   private var lingering: [Lingering] = []
 
   init(_ plan: ContainerPlan) { self.plan = plan }

@@ -2,9 +2,9 @@ import Admin
 import Capture
 import Primitives
 
-/// The virtual addresses of a project's services. What is not TCP has to be led from those to a container.
+/// The virtual addresses of a Compose project's services. Non-TCP traffic to them has to be redirected to a container.
 struct ProjectAddresses {
-  /// A service keeps its address, so only a new one is a reason to ask sooner.
+  /// Service addresses are stable, so only a new service is a reason to poll sooner.
   private static let intervals: ClosedRange<Duration> = .milliseconds(25)...Duration.seconds(30)
 
   private var addresses: [String: String] = [:]
@@ -13,7 +13,7 @@ struct ProjectAddresses {
   private var interval: Duration = intervals.lowerBound
   private var nextLook: ContinuousClock.Instant = .now
 
-  /// A name leads to its virtual address as soon as it has one, and datagrams are lost until that is known here.
+  /// The time until the next poll. Datagrams to a newly allocated virtual address are lost until it is known here.
   var pause: Duration { wanted.isEmpty ? Self.intervals.upperBound : max(.zero, nextLook - .now) }
 
   /// See `FollowerSocket.Order.neighbours`.

@@ -5,12 +5,12 @@ import Primitives
 
 /// The options of `attach --compose`.
 struct ProjectOptions {
-  /// The others describe one service, which a project's labels do.
+  /// The options valid for a whole Compose project. Per-service settings are given as labels instead.
   private static let allowed: Set<String> = ["namespace", "port", "label", "exclude", "exclude-inbound", "fail-closed"]
 
   let namespace: String
-  private(set) var project: ComposeProject = .init(portsMax: WorkloadRequest.portsMax)
-  /// Those that hold for every container.
+  private(set) var project = ComposeProject(portsMax: WorkloadRequest.portsMax)
+  /// The options that apply to every container.
   let shared: [String]
 
   /// - Parameter containers: the ports that they listen on count as declared, which gives them names and protocols.
@@ -46,7 +46,7 @@ struct ProjectOptions {
         "the label \(ComposeLabel.ports) of \(service) lists all its ports; add the port there instead of --port")
     }
     for container in containers where project.reasonToSkip(container) == nil {
-      // The guard of --fail-closed has to know all ports before the engine runs.
+      // The `--fail-closed` rules must know all ports before the container engine starts.
       let declared = Set(container.ports.prefix(project.portsMax))
       let ports =
         given.flag("fail-closed") ? container.openPorts.union(declared) : container.openPorts.subtracting(container.ports)
@@ -54,7 +54,7 @@ struct ProjectOptions {
     }
   }
 
-  /// The rest, as the follower gets them.
+  /// The remaining options, as they are passed to `ContainerFollower`.
   var own: [String] {
     let ports = project.furtherPorts.sorted { $0.key < $1.key }.flatMap { service, ports in
       ports.sorted().map { "--port=\(service)=\($0)" }
@@ -64,13 +64,13 @@ struct ProjectOptions {
 }
 
 extension EngineContainer {
-  /// The ports at which other containers can call it.
+  /// The ports on which other containers can reach this container.
   var listeningPorts: Set<UInt16> {
     let listeners = (try? network?.inside { ListenerTable().entries() }) ?? []
     return Set(listeners.filter { !$0.address.isLoopback }.map(\.port))
   }
 
-  /// Without those that the kernel seems to have chosen.
+  /// The listening ports, except those that look ephemeral.
   fileprivate var openPorts: Set<UInt16> {
     let grpcPort: UInt16 = 50_051
     return listeningPorts.filter { !EphemeralPorts.ofContainers.contains($0) || $0 == grpcPort }

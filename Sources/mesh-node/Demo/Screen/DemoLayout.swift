@@ -8,7 +8,7 @@ struct DemoLayout {
   let columns: Int
   let rows: Int
 
-  /// A failover takes about five lines to tell.
+  /// Enough lines for the events of one failover.
   private static let eventLinesMin: Int = 5
   private static let eventLinesMax: Int = 12
 
@@ -38,7 +38,7 @@ struct DemoLayout {
     return "Open " + Terminal.styled(both.count + 5 <= columns ? both : first, .cyan)
   }
 
-  /// Empty while the cluster starts or has a leader.
+  /// The notice shown when there is no Raft leader; empty during start-up or with a leader.
   private var leaderless: String {
     guard view.traffic != nil, !view.members.isEmpty, view.members.leader == nil else { return "" }
     return Terminal.styled("No leader: roles move and changes work only with a majority of the voters.", .red)
@@ -46,7 +46,7 @@ struct DemoLayout {
 
   private func nodeLines(atMost count: Int) -> [String] {
     guard view.ownsNodes || !view.members.isEmpty else { return ["No node of this host answers."] }
-    var table = Table("NODE", view.ownsNodes ? "PID" : "ADDRESS", "STATE", "RAFT", "ROLES", states: [2, 3])
+    var table = Table("NODE", view.ownsNodes ? "PID" : "ADDRESS", "STATE", "CONSENSUS", "ROLES", states: [2, 3])
     func row(_ name: String, _ place: String, _ member: MemberInfo?, state: String? = nil) {
       table.row(
         name, place, state ?? member?.shownState ?? "starting", member?.consensus ?? "",
@@ -55,9 +55,9 @@ struct DemoLayout {
     if view.ownsNodes {
       for process in view.processes where process.isNode {
         let member = view.members.first { $0.name == process.name }
-        // Until the others have noticed, they call a node alive whose process has ended.
-        let isUnnoticed = process.id == nil && (member == nil || member?.state == "alive")
-        row(process.name, process.id.map { "\($0)" } ?? "", member, state: isUnnoticed ? "ended" : nil)
+        // Other nodes report a node as alive until they notice that its process has ended.
+        let isUnnoticed = process.processID == nil && (member == nil || member?.state == "alive")
+        row(process.name, process.processID.map { "\($0)" } ?? "", member, state: isUnnoticed ? "ended" : nil)
       }
       return table.lines
     }
@@ -70,7 +70,7 @@ struct DemoLayout {
 
   private var workloadLines: [String] {
     var table = Table("WORKLOAD", "PID")
-    for process in view.processes where !process.isNode { table.row(process.name, process.id.map { "\($0)" } ?? "") }
+    for process in view.processes where !process.isNode { table.row(process.name, process.processID.map { "\($0)" } ?? "") }
     return [""] + table.lines
   }
 
@@ -95,7 +95,7 @@ struct DemoLayout {
     .joined(separator: " · ")
   }
 
-  /// One line, for output that is no terminal.
+  /// A one-line summary, for when the output is not a terminal.
   static func summary(of view: DemoView) -> String {
     guard !view.members.isEmpty else {
       return view.traffic == nil && view.ownsNodes ? "the nodes are starting" : "no node answers"

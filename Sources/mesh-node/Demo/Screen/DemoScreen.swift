@@ -22,11 +22,11 @@ struct DemoScreen {
   mutating func show(_ view: DemoView, at now: ContinuousClock.Instant) {
     defer { hasBegun = true }
     guard Terminal.isInteractive else { return showLines(view, at: now) }
-    // A terminal that tells no size is taken for the classic one. The last row has the cursor.
+    // Assume the classic size if the terminal reports none. The last row holds the cursor.
     let columns = Int(cl_terminal_columns(STDOUT_FILENO))
     let rows = Int(cl_terminal_rows(STDOUT_FILENO))
     let layout = DemoLayout(view: view, columns: columns > 0 ? max(20, columns) : 80, rows: (rows > 0 ? rows : 24) - 1)
-    // What the window shows goes into its history, instead of being overwritten.
+    // Scroll the window's contents into the scrollback instead of overwriting them.
     if !hasBegun { Terminal.write(String(repeating: "\n", count: layout.rows)) }
     Terminal.redraw(layout.lines(commands: commands, events: events))
   }
@@ -34,7 +34,9 @@ struct DemoScreen {
   private mutating func showLines(_ view: DemoView, at now: ContinuousClock.Instant) {
     for page in view.pages where shownPages.insert(page).inserted { Terminal.line("open \(page)") }
     if !hasBegun {
-      for process in view.processes where process.isNode { Terminal.line("node \(process.name) is process \(process.id ?? 0)") }
+      for process in view.processes where process.isNode {
+        Terminal.line("node \(process.name) is process \(process.processID ?? 0)")
+      }
       Terminal.line((["Ctrl-C ends the demo. In a second terminal, in this folder:"] + commands.all).joined(separator: "\n  "))
     }
     guard now >= nextSummary else { return }

@@ -1,23 +1,15 @@
 import Admin
-import Glibc
 import Primitives
 
 /// What the demo shows at one moment.
 struct DemoView {
-  struct Process {
-    let name: String
-    /// nil while it does not run.
-    let id: pid_t?
-    let isNode: Bool
-  }
-
   struct Traffic {
     let total: TrafficGenerator.Counts
-    /// The pages since a node's process has ended.
+    /// The page request counts since a node's process ended.
     let outage: (node: String, pages: TrafficGenerator.Counts)?
     let pagesPerSecond: Double
     let median: Duration
-    /// Percent of the pages since the last change of the configuration, by what they showed.
+    /// The percentage of page views served by each version of reviews since the last configuration change.
     let shares: [(reviews: ReviewsSeen, percent: Int)]
 
     init(
@@ -43,7 +35,7 @@ struct DemoView {
   let roles: [RoleInfo]
   /// The page's URLs, those of live gateways first.
   var pages: [String] = []
-  var processes: [Process] = []
+  var processes: [DemoCluster.Child] = []
   /// nil until the page is served.
   var traffic: Traffic?
 }

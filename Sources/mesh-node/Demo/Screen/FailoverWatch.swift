@@ -3,7 +3,7 @@ import Primitives
 
 /// Compares successive views of the cluster, and says in words which nodes died and where their duties went.
 struct FailoverWatch {
-  /// The latest end of a node's process.
+  /// The most recent exit of a node's process.
   struct Outage {
     let node: String
     let at: ContinuousClock.Instant

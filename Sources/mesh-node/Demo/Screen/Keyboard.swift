@@ -1,6 +1,6 @@
 import Glibc
 
-/// Single keys of the terminal, without echo. A job in the background leaves the terminal alone, since the kernel would stop it.
+/// Reads single key presses without echo. A background job leaves the terminal alone, or the kernel would stop it.
 struct Keyboard {
   private var original: termios?
   private var hasEnded: Bool = false
@@ -14,12 +14,12 @@ struct Keyboard {
   mutating func read() -> [UInt8] {
     var settings = termios()
     guard isAvailable, tcgetattr(STDIN_FILENO, &settings) == 0 else { return [] }
-    // At every call, since a shell sets its own modes after Ctrl-Z.
+    // Set the terminal modes on every call, since the shell resets them after Ctrl-Z.
     let lineModes = tcflag_t(ICANON | ECHO)
     if settings.c_lflag & lineModes != 0 {
       original = original ?? settings
       settings.c_lflag &= ~lineModes
-      // Also drops what was typed while the program was built.
+      // `TCSAFLUSH` also discards anything typed while the program was being built.
       tcsetattr(STDIN_FILENO, TCSAFLUSH, &settings)
     }
     var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)

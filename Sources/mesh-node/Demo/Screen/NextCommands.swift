@@ -5,7 +5,7 @@ import Nodes
 
 /// The commands that the demo proposes for a second terminal, as they have to be typed there.
 struct NextCommands {
-  /// What makes `mesh-node` mean this program and this cluster.
+  /// The shell commands that make `mesh-node` refer to this program and this cluster.
   private(set) var setup: [String] = []
   private let name: String
   private let example: String?
@@ -30,7 +30,7 @@ struct NextCommands {
     example = fileExists(path) ? Self.quoted(path) : nil
   }
 
-  /// The few that stay on the screen. A command that is too long for the window continues on the next line.
+  /// The few commands that stay on the screen. A command wider than the window continues on the next line.
   func brief(columns: Int) -> [String] {
     let apply = example.map {
       "\(name) apply -f \($0)".count <= columns ? ["\(name) apply -f \($0)"] : ["\(name) apply -f \\", $0]
@@ -44,7 +44,7 @@ struct NextCommands {
       + ["\(name) explain --from productpage GET http://reviews:9080/reviews/0"]
   }
 
-  /// One word for a shell.
+  /// Quotes the text as a single shell word.
   static func quoted(_ text: String) -> String {
     text.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) } ? text : "'\(text.replacing("'", with: #"'\''"#))'"
   }

@@ -165,10 +165,12 @@ extension CostCluster {
   }
 
   /// The certificate is short, so that a thousand registries fit one process.
-  func nodeRow(of node: Node) -> NodeRow { NodeRow(certificates: [Array("\(node.name) \(node.certificate)".utf8)]) }
+  func nodeRow(of node: Node) -> NodeRegistryEntry {
+    NodeRegistryEntry(certificates: [Array("\(node.name) \(node.certificate)".utf8)])
+  }
 
   private func publishNode(_ index: Int) {
-    let row: NodeRow = nodeRow(of: nodes[index])
+    let row: NodeRegistryEntry = nodeRow(of: nodes[index])
     withRegistry(index) { try $0.publish(node: row, sign: sign, at: now, into: &$1) }
   }
 
@@ -178,7 +180,7 @@ extension CostCluster {
     for health in [WorkloadHealth.starting, .healthy] {
       withRegistry(index) { registry, effects in
         let label: DNSLabel = try DNSLabel(name)
-        let row: WorkloadRow = WorkloadRow(
+        let row: WorkloadRegistryEntry = WorkloadRegistryEntry(
           name: label, namespace: label, service: label, serviceAccount: label, address: "10.1.0.1",
           ports: [.init(name: "http", port: 9080, appProtocol: "http")], health: health)
         try registry.publish(workload: row, sign: sign, at: now, into: &effects)

@@ -61,13 +61,13 @@ public struct CostRun {
     for node in nodes {
       try node.registry.publish(node: cluster.nodeRow(of: node), sign: { _ in [1] }, at: .zero, into: &effects)
     }
-    let rows: [SignedRow] = nodes.compactMap { $0.registry.signedRow(.node($0.name)) }
+    let rows: [SignedEntry] = nodes.compactMap { $0.registry.signedEntry(.node($0.name)) }
     for (index, node) in nodes.enumerated() {
       node.swim = SWIM(
         local: node.swim.local, knowing: records, configuration: SWIMConfiguration(), seed: UInt64(index), at: .zero)
-      for start in stride(from: 0, to: rows.count, by: RegistryLimits.rowsPerMessageMax) {
+      for start in stride(from: 0, to: rows.count, by: RegistryLimits.entriesPerMessageMax) {
         _ = node.registry.merge(
-          Array(rows[start...].prefix(RegistryLimits.rowsPerMessageMax)), verify: { _, _, _ in true }, at: .zero)
+          Array(rows[start...].prefix(RegistryLimits.entriesPerMessageMax)), verify: { _, _, _ in true }, at: .zero)
       }
       node.isUp = true
     }

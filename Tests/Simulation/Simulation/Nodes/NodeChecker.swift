@@ -7,16 +7,16 @@ public struct NodeChecker: Sendable {
   public private(set) var raft = RaftChecker()
   public private(set) var violations: [String] = []
   /// What each owner wrote under each version.
-  private var written: [RowKey: [RowVersion: [UInt8]]] = [:]
+  private var written: [RegistryKey: [EntryVersion: [UInt8]]] = [:]
   /// The place in the log of the latest operation that was answered.
   public private(set) var answered = LogIndex.zero
   /// The epoch of the configuration role as the log says it, up to `raft.lastDecided`.
   private var configurationEpoch = RoleEpoch.zero
-  private var held: [HeldRow: RowVersion] = [:]
+  private var held: [HeldEntry: EntryVersion] = [:]
 
-  private struct HeldRow: Hashable {
+  private struct HeldEntry: Hashable {
     let node: NodeName
-    let key: RowKey
+    let key: RegistryKey
   }
 
   public init() {}
@@ -72,16 +72,16 @@ public struct NodeChecker: Sendable {
 
   // MARK: Rows
 
-  mutating func wrote(_ row: Row) { written[row.key, default: [:]][row.version] = row.payload() }
+  mutating func wrote(_ row: RegistryEntry) { written[row.key, default: [:]][row.version] = row.payload() }
 
   /// A node begins with no rows.
   mutating func began(_ node: NodeName) { held = held.filter { $0.key.node != node } }
 
-  mutating func forgot(_ node: NodeName, _ key: RowKey) { held[HeldRow(node: node, key: key)] = nil }
+  mutating func forgot(_ node: NodeName, _ key: RegistryKey) { held[HeldEntry(node: node, key: key)] = nil }
 
   /// A row that a node holds.
-  mutating func holds(_ node: NodeName, _ row: Row) {
-    let place = HeldRow(node: node, key: row.key)
+  mutating func holds(_ node: NodeName, _ row: RegistryEntry) {
+    let place = HeldEntry(node: node, key: row.key)
     if let known = held[place], row.version < known {
       note("rows never go back", "\(node) holds \(row.key) \(row.version) after \(known)")
     }

@@ -133,7 +133,7 @@ extension NodeCluster {
   mutating func stateChanged(_ index: Int) {
     guard let process = nodes[index].process else { return }
     classify(index)
-    let mayAct = process.control.posture(of: nodes[index].name) == .active && process.takesPart
+    let mayAct = process.control.desiredState(of: nodes[index].name) == .active && process.takesPart
     feedLease(index, mayAct ? .staying : .leaving)
     feedAssignment(index, .roles(process.control.roles))
     feedLease(index, .roles(process.control.roles))

@@ -2,13 +2,13 @@ import Consensus
 import Membership
 import Primitives
 
-/// The roll call and what follows from it, as `RollCallDriver` and `ClusterCore` have them.
+/// The roll call and what follows from it, as `HealthPollDriver` and `ClusterCore` have them.
 extension NodeCluster {
-  enum Withdrawal { case copy, formerVoter, diverged }
+  enum FencingReason { case copy, formerVoter, diverged }
 
   mutating func callRoll(_ index: Int) {
     guard let process = nodes[index].process else { return }
-    feedRollCall(index, .tick)
+    feedHealthPoll(index, .tick)
     process.nextCall = process.rollCall.nextDeadline
     let isVoter = process.raft.status.configuration.isVoter(nodes[index].name)
     if process.takesPart, process.watch.isProbeDue(isVoter: isVoter, at: clock(index)) { giveToDisk(nil, on: index) }
@@ -20,20 +20,20 @@ extension NodeCluster {
     process.nextCall = clock(index)
   }
 
-  mutating func receiveRollCall(_ bytes: [UInt8], of generation: Generation, from peer: NodeName, at index: Int) {
-    guard let message = try? RollCallMessage(decoding: bytes), let own = nodes[index].process?.control.generation else {
+  mutating func receiveHealthPoll(_ bytes: [UInt8], of generation: Generation, from peer: NodeName, at index: Int) {
+    guard let message = try? HealthPollMessage(decoding: bytes), let own = nodes[index].process?.control.generation else {
       return checker.note("codecs", "a message of the roll call does not decode")
     }
     switch message {
-    case .ask, .answer: feedRollCall(index, .received(message, from: peer), updatesHealth: false)
-    case .call, .diverged: if generation >= own { feedRollCall(index, .received(message, from: peer)) }
+    case .ask, .answer: feedHealthPoll(index, .received(message, from: peer), updatesHealth: false)
+    case .call, .diverged: if generation >= own { feedHealthPoll(index, .received(message, from: peer)) }
     }
   }
 
-  private mutating func feedRollCall(_ index: Int, _ input: RollCall.Input, updatesHealth: Bool = true) {
+  private mutating func feedHealthPoll(_ index: Int, _ input: HealthPoll.Input, updatesHealth: Bool = true) {
     guard let process = nodes[index].process else { return }
     let situation = process.situation(at: clock(index))
-    var effects: [RollCall.Effect] = []
+    var effects: [HealthPoll.Effect] = []
     process.rollCall.handle(input, in: situation, at: clock(index), into: &effects)
     for effect in effects {
       switch effect {
@@ -52,7 +52,7 @@ extension NodeCluster {
 
   // MARK: Other histories
 
-  mutating func withdraw(_ index: Int, as reason: Withdrawal) {
+  mutating func withdraw(_ index: Int, as reason: FencingReason) {
     guard let process = nodes[index].process, process.withdrawal == nil else { return }
     narrate("\(nodes[index].name) at \(nodes[index].address.host) withdraws: \(reason)")
     process.withdrawal = reason
@@ -117,11 +117,11 @@ extension NodeCluster.Process {
     return isOutside ? own.following(leader: leader, configuration: control.configuration) : own
   }
 
-  fileprivate func situation(at now: Instant) -> RollCall.Situation {
+  fileprivate func situation(at now: Instant) -> HealthPoll.Situation {
     let report = MemberReport(
       head: control.head, revisionServed: control.revision.number, sync: watch.lastSync, fault: fault ?? watch.fault(at: now))
     let live = swim.members.filter { $0.state.isLive && $0.name != raft.local }.map(\.name)
-    var situation = RollCall.Situation(raft: status(at: now), state: control, recent: recent, report: report, live: live)
+    var situation = HealthPoll.Situation(raft: status(at: now), state: control, recent: recent, report: report, live: live)
     situation.report.waiting = watch.waiting(at: now)
     situation.refusals = links.refusals.lasting(at: now)
     situation.gracePeriod = swim.gracePeriod(at: now)

@@ -123,7 +123,7 @@ extension NodeCluster {
   // MARK: Operators
 
   private mutating func beginStory(_ victim: Int) {
-    let going = nodes.contains { $0.process.map { $0.control.postures.isEmpty == false } ?? false }
+    let going = nodes.contains { $0.process.map { $0.control.desiredStates.isEmpty == false } ?? false }
     let story: UInt64 =
       switch faults.operators {
       case .everything: generator.below(6)
@@ -137,7 +137,7 @@ extension NodeCluster {
     case 3:
       guard !going, isRunning(victim) else { return }
       counts.drains += 1
-      propose(.setPosture(nodes[victim].name, .draining), by: victim)
+      propose(.setDesiredState(nodes[victim].name, .draining), by: victim)
       queue.add(.story(.undrain(victim)), at: now + .seconds(4))
     case 4: if !going, controlNodes.count > 3, nodes[victim].process != nil { wipe(victim) }
     default:
@@ -174,9 +174,9 @@ extension NodeCluster {
       guard isRunning(index) else { return queue.add(.story(story), at: nodes[index].pausedUntil) }
       nodes[index].process?.isDeparting = true
       let name = nodes[index].name
-      propose(.setPosture(name, .leaving), by: index)
+      propose(.setDesiredState(name, .leaving), by: index)
       let configuration = process.control.configuration
-      let isFree = process.control.posture(of: name) == .leaving && !configuration.voters.contains(name)
+      let isFree = process.control.desiredState(of: name) == .leaving && !configuration.voters.contains(name)
       if isFree { return feed(index, .leave) }
       // Given up after a while, as the command is: the node stays.
       guard tries < 20, !isQuiet else {
@@ -186,8 +186,8 @@ extension NodeCluster {
       queue.add(.story(.depart(index, tries: tries + 1)), at: now + .milliseconds(500))
     case .undrain(let index):
       let asker = up.first { isRunning($0) }
-      if let asker, let process = nodes[asker].process, process.control.posture(of: nodes[index].name) == .draining {
-        propose(.setPosture(nodes[index].name, .active), by: asker)
+      if let asker, let process = nodes[asker].process, process.control.desiredState(of: nodes[index].name) == .draining {
+        propose(.setDesiredState(nodes[index].name, .active), by: asker)
       }
       // The wish to drain may still be on its way.
       if !isSettled(index, .active) || !isStill { queue.add(.story(.undrain(index)), at: now + .seconds(1)) }
@@ -196,8 +196,8 @@ extension NodeCluster {
     }
   }
 
-  private func isSettled(_ index: Int, _ posture: NodePosture) -> Bool {
-    leader.flatMap { nodes[$0].process?.control.posture(of: nodes[index].name) } == posture
+  private func isSettled(_ index: Int, _ posture: DesiredNodeState) -> Bool {
+    leader.flatMap { nodes[$0].process?.control.desiredState(of: nodes[index].name) } == posture
   }
 
   private mutating func forget(_ index: Int, step: Int) {
@@ -206,9 +206,9 @@ extension NodeCluster {
       return queue.add(.story(.forget(index, step: step)), at: now + .milliseconds(500))
     }
     let isKnown = process.control.trust.anchors.contains { $0.node == name } || process.control.nodes[name] != nil
-    let isGone = process.control.posture(of: name) == .gone
+    let isGone = process.control.desiredState(of: name) == .gone
     if step == 0 || (isKnown && !isGone) {
-      propose(.setPosture(name, .gone), by: asker)
+      propose(.setDesiredState(name, .gone), by: asker)
     } else if isKnown || isGone, !process.control.configuration.contains(name),
       !process.raft.status.configuration.contains(name)
     {
@@ -235,10 +235,10 @@ extension NodeCluster {
     }
     let name = nodes[index].name
     let isStranger = control.trust.anchors.contains { $0.node == name && $0.certificate != nodes[index].disk.authority }
-    if control.posture(of: name) == .gone {
+    if control.desiredState(of: name) == .gone {
       propose(.forgetNode(name), by: asker)
     } else if isStranger {
-      propose(.setPosture(name, .gone), by: asker)
+      propose(.setDesiredState(name, .gone), by: asker)
     }
   }
 
@@ -332,14 +332,14 @@ extension NodeCluster {
       list.append("\(nodes[index].name) takes no part in consensus")
     }
     let voters = lead.raft.status.configuration.voters
-    let alive = members.filter { !nodes[$0].isWorker && lead.control.posture(of: nodes[$0].name) == .active }
+    let alive = members.filter { !nodes[$0].isWorker && lead.control.desiredState(of: nodes[$0].name) == .active }
     let wanted = min(votersWanted, alive.count % 2 == 1 ? alive.count : alive.count - 1)
     if voters.count < wanted { list.append("\(voters.count) voters, \(wanted) wanted") }
     if voters.count % 2 == 0 { list.append("\(voters.count) voters") }
     for voter in voters where !members.contains(where: { nodes[$0].name == voter }) && alive.count > voters.count {
       list.append("the voter \(voter) is gone")
     }
-    for index in members where lead.control.posture(of: nodes[index].name) != .active {
+    for index in members where lead.control.desiredState(of: nodes[index].name) != .active {
       list.append("\(nodes[index].name) drains")
     }
     return list
@@ -357,7 +357,7 @@ extension NodeCluster {
       }
       return "\(nodes[index].name): \(status.state) term \(status.term) commit \(status.commitIndex) last \(status.last) "
         + "members \(status.configuration) applied \(process.control.applied) \(process.control.configuration) "
-        + "heal \(nodes[index].disk.healUntil.map { "\($0)" } ?? "-") postures \(process.control.postures.map { "\($0.key)=\($0.value)" }.sorted()) "
+        + "heal \(nodes[index].disk.healUntil.map { "\($0)" } ?? "-") desired \(process.control.desiredStates.map { "\($0.key)=\($0.value)" }.sorted()) "
         + "paused \(nodes[index].pausedUntil > now) \(roles)"
     }.joined(separator: "\n")
   }

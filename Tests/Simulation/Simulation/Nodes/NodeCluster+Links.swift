@@ -2,7 +2,7 @@ import Consensus
 import Membership
 import Primitives
 
-/// A model of `LinkDriver`, `LinkAdmission` and `Standing` around the real `NameClaim` and `Refusals`.
+/// A model of `LinkDriver`, `LinkAdmission` and `MembershipStatus` around the real `NameClaim` and `Refusals`.
 extension NodeCluster {
   struct Links {
     var open: [NodeName: Link] = [:]
@@ -114,7 +114,7 @@ extension NodeCluster {
       return .nameInUse
     }
     if QuorumRecovery.formerAuthorities(of: name, in: process.control).contains(nodes[peer].disk.authority),
-      process.control.posture(of: name) == .gone || !knows(index, peer)
+      process.control.desiredState(of: name) == .gone || !knows(index, peer)
     {
       return .formerVoter
     }
@@ -123,7 +123,7 @@ extension NodeCluster {
 
   private func isLaterMember(_ peer: Int, at index: Int) -> Bool {
     guard let own = nodes[index].process?.control, let theirs = nodes[peer].process?.control else { return false }
-    return own.posture(of: nodes[peer].name) != .gone && theirs.trust.version > own.trust.version
+    return own.desiredState(of: nodes[peer].name) != .gone && theirs.trust.version > own.trust.version
   }
 
   private func note(_ kind: Refusal.Kind, of peer: Int, at index: Int) {

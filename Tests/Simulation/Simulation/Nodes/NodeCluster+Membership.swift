@@ -57,7 +57,7 @@ extension NodeCluster {
       return RoleCandidate(
         name: member.name, liveness: liveness,
         canIssue: process.control.trust.anchors.contains { $0.node == member.name },
-        isLeaving: process.control.posture(of: member.name) != .active || absent.contains(member.name)
+        isLeaving: process.control.desiredState(of: member.name) != .active || absent.contains(member.name)
           || process.health.roll[member.name]?.trouble == .cutOff,
         isWorker: isWorker(member.name, at: index))
     }
@@ -75,7 +75,7 @@ extension NodeCluster {
     for effect in effects {
       switch effect {
       case .send(let message, let name): send(.registry(message), from: index, to: name)
-      case .rejected(.ownRowAhead(let version), _):
+      case .rejected(.ownEntryAhead(let version), _):
         withRegistry(index) { [sign = sign(index)] registry, now, effects in
           try registry.raiseIncarnation(to: version.incarnation + 1, sign: sign, at: now, into: &effects)
         }
@@ -100,13 +100,15 @@ extension NodeCluster {
   private mutating func noteOwnRows(_ index: Int) {
     guard let registry = nodes[index].process?.registry else { return }
     let name = nodes[index].name
-    if let row = registry.row(.node(name)) { checker.wrote(row) }
+    if let row = registry.entry(.node(name)) { checker.wrote(row) }
     for placed in registry.workloads(live: []) where placed.owner == name {
-      if let row = registry.row(.workload(name, namespace: placed.row.namespace, name: placed.row.name)) { checker.wrote(row) }
+      if let row = registry.entry(.workload(name, namespace: placed.entry.namespace, name: placed.entry.name)) {
+        checker.wrote(row)
+      }
     }
     for number in 0..<Self.workloadsMax {
       guard let label = try? DNSLabel("w\(number)"), let space = try? DNSLabel("default") else { continue }
-      if let row = registry.row(.workload(name, namespace: space, name: label)), row.isTombstone { checker.wrote(row) }
+      if let row = registry.entry(.workload(name, namespace: space, name: label)), row.isTombstone { checker.wrote(row) }
     }
   }
 
@@ -141,7 +143,7 @@ extension NodeCluster {
   }
 
   mutating func publishNode(_ index: Int) {
-    let row = NodeRow(certificates: [nodes[index].disk.authority])
+    let row = NodeRegistryEntry(certificates: [nodes[index].disk.authority])
     withRegistry(index) { [sign = sign(index)] registry, now, effects in
       try registry.publish(node: row, sign: sign, at: now, into: &effects)
     }
@@ -163,7 +165,7 @@ extension NodeCluster {
       if isWithdrawn {
         try registry.withdraw(namespace: space, name: label, deletedAtMilliseconds: 1, sign: sign, at: now, into: &effects)
       } else {
-        let row = WorkloadRow(
+        let row = WorkloadRegistryEntry(
           name: label, namespace: space, service: label, serviceAccount: label, address: "10.1.0.1",
           ports: [.init(name: "http", port: 9080, appProtocol: "http")], health: health)
         try registry.publish(workload: row, sign: sign, at: now, into: &effects)
@@ -182,7 +184,7 @@ extension NodeCluster {
       withRegistry(index) { registry, _, effects in registry.forget(member.name, into: &effects) }
     }
     let live = Set(process.swim.members.filter(\.state.isLive).map(\.name))
-    for owner in process.registry.ownersWithRows
+    for owner in process.registry.ownersWithEntries
     where owner != nodes[index].name && !known.contains(owner) && !live.contains(owner) {
       withRegistry(index) { registry, _, effects in registry.forget(owner, into: &effects) }
     }

@@ -12,7 +12,7 @@ extension NodeCluster {
   func believes(_ index: Int, _ peer: Int) -> Bool {
     guard let control = nodes[index].process?.control else { return false }
     let name = nodes[peer].name
-    guard control.posture(of: name) != .gone else { return false }
+    guard control.desiredState(of: name) != .gone else { return false }
     let known = control.trust.anchors.filter { $0.node == name }
     if known.contains(where: { $0.certificate == nodes[peer].disk.authority }) { return true }
     guard known.isEmpty else { return false }
@@ -80,7 +80,7 @@ extension NodeCluster {
     // Behind the head, so that it still reads as a row: an address, a port, a label.
     let at = payload.count - 1 - generator.index(below: max(1, payload.count / 3))
     payload[at] ^= 1 << UInt8(generator.below(7))
-    rows[victim] = SignedRow(payload: payload, signature: rows[victim].signature)
+    rows[victim] = SignedEntry(payload: payload, signature: rows[victim].signature)
     return .registry(.rows(rows, continuations: continuations))
   }
 
@@ -112,7 +112,7 @@ extension NodeCluster {
     let isForeign = generation != process.control.generation
     switch parcel {
     case .raft where isForeign, .renew where isForeign, .acknowledge where isForeign: break
-    case .rollCall(let bytes): receiveRollCall(bytes, of: generation, from: name, at: receiver)
+    case .rollCall(let bytes): receiveHealthPoll(bytes, of: generation, from: name, at: receiver)
     case .swim(let message, _): feed(receiver, .stream(message, from: name))
     case .registry(let message): receiveRows(message, from: name, at: receiver)
     case .raft(let bytes):

@@ -15,7 +15,7 @@ extension NodeCluster {
     }
     known.members = process.swim.members
     known.trusted = Set(control.trust.anchors.map(\.node))
-    known.departed = Set(control.postures.filter { $0.value == .leaving || $0.value == .gone }.keys)
+    known.departed = Set(control.desiredStates.filter { $0.value == .leaving || $0.value == .gone }.keys)
     known.hasLeader = knownLeader(index) != nil
     nodes[index].disk.addresses.update(known)
     let seeds = nodes[index].disk.addresses.seeds(known)
@@ -23,7 +23,7 @@ extension NodeCluster {
       process.seeds = seeds
       feed(index, .join(seeds))
     }
-    guard known.hasLeader, known.trusted.contains(node.name), control.posture(of: node.name) != .gone,
+    guard known.hasLeader, known.trusted.contains(node.name), control.desiredState(of: node.name) != .gone,
       control.nodes[node.name]?.address != node.address.host
     else { return }
     propose(.admitNode(AdmittedNode(name: node.name, address: node.address.host, locality: "", canIssue: true)), by: index)

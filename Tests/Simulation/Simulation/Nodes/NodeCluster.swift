@@ -98,12 +98,12 @@ public struct NodeCluster {
     var diskJobSince: Instant = .zero
     /// Proposals that came during a write, and share the next one.
     var gathered: [Proposal] = []
-    var rollCall: RollCall
+    var rollCall: HealthPoll
     var nextCall: Instant
     var health: ClusterHealth = ClusterHealth()
     var slowestFollower: Duration = .zero
     var links: Links = Links()
-    var withdrawal: Withdrawal?
+    var withdrawal: FencingReason?
     let startedAt: Instant
     var timer = Instant.distantFuture
     var snapshotIndex: LogIndex
@@ -132,7 +132,7 @@ public struct NodeCluster {
       self.snapshotIndex = snapshotIndex
       nextLook = clock
       nextHead = clock
-      rollCall = RollCall(at: clock)
+      rollCall = HealthPoll(at: clock)
       nextCall = clock
       startedAt = clock
     }
@@ -404,7 +404,7 @@ public struct NodeCluster {
     queue.add(.timer(index, life: nodes[index].life), at: local + (.zero - nodes[index].origin))
   }
 
-  /// What drivers do from time to time: voters, heads, postures, the removed, the saved state.
+  /// What drivers do from time to time: voters, heads, desired states, the removed, the saved state.
   private mutating func lookAround(_ index: Int) {
     let clock = clock(index)
     nodes[index].process?.nextLook = clock + .milliseconds(500)
@@ -418,8 +418,9 @@ public struct NodeCluster {
     forgetTheRemoved(index)
     tendLinks(index)
     forgetFormerVoters(index)
-    if let process = nodes[index].process, process.control.posture(of: nodes[index].name) == .leaving, !process.isDeparting {
-      propose(.setPosture(nodes[index].name, .active), by: index)
+    if let process = nodes[index].process, process.control.desiredState(of: nodes[index].name) == .leaving, !process.isDeparting
+    {
+      propose(.setDesiredState(nodes[index].name, .active), by: index)
     }
   }
 }

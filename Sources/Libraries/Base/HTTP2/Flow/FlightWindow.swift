@@ -1,20 +1,20 @@
 import Primitives
 
-/// Keeps the data that a connection has in flight near what its path holds, so that a small response does not queue behind
-/// megabytes of a large one. A PING follows each part of the data, and its answer acknowledges that part.
+/// Limits a connection's in-flight data to about the bandwidth-delay product, so that a small response does not queue behind
+/// megabytes of a large one. A PING follows each chunk of data, and its ACK acknowledges that chunk.
 struct FlightWindow: Sendable {
   private struct Probe: Sendable {
     let sentAt: Instant
-    /// The bytes that were sent before it, and those among them that were in flight.
+    /// The total bytes sent before this PING, and how many of them were still in flight.
     let end: Int
     let inFlight: Int
   }
 
   private static let bytesMin: Int = 32 << 10
   private static let probesPerWindow: Int = 8
-  /// For a path with a short round trip, on which the hosts' own delays count.
+  /// Extra time for the hosts' own delays, which matter on paths with a short round trip.
   private static let allowance: Duration = .milliseconds(20)
-  /// After this, a round trip that has grown is measured anew on an empty path.
+  /// After this time, an increased round-trip time is measured again with no data in flight.
   private static let roundTripLife: Duration = .seconds(10)
 
   private(set) var size: Int = 2 * bytesMin
@@ -25,7 +25,7 @@ struct FlightWindow: Sendable {
   private var least: (roundTrip: Duration, at: Instant)?
   private var isDraining: Bool = false
 
-  /// The most data for the next frame.
+  /// The most data bytes that the next frame may carry.
   var room: Int { isDraining || sent - acknowledged >= size ? 0 : size / Self.probesPerWindow }
 
   mutating func send(_ count: Int) { sent += count }
@@ -38,7 +38,7 @@ struct FlightWindow: Sendable {
     return true
   }
 
-  /// Takes the answer to the oldest PING.
+  /// Handles the ACK of the oldest outstanding PING.
   mutating func acknowledge(at now: Instant) {
     guard !probes.isEmpty else { return }
     let probe = probes.removeFirst()
@@ -58,11 +58,11 @@ struct FlightWindow: Sendable {
       least = (base, now)
     }
     let held = Double(probe.inFlight) * (base / roundTrip)
-    // Where many packets are in flight, some loss delays nearly every answer by a round trip, and looks like a queue.
+    // With many packets in flight, packet loss delays nearly every ACK by a round trip, which looks like queueing.
     let gain = min(3, max(1.25, held / Double(2 * Self.bytesMin)))
     let wanted = Int(min(held * (gain + Self.allowance / base) * (hasQueue ? 1 : 3), 1e9))
     if wanted >= size {
-      // Without a queue, a sample cannot say how much more the path takes.
+      // Cap the growth: a sample without queueing cannot show how much spare capacity the path has.
       size = min(wanted, max(size, 4 * probe.inFlight))
     } else if probe.inFlight >= size / 2 {
       size = max(Self.bytesMin, size - (size - wanted) / Self.probesPerWindow)

@@ -1,6 +1,6 @@
 import Primitives
 
-/// A budget that refills with time up to its burst, and with good behaviour beyond that.
+/// A token bucket that refills over time up to its burst size. Useful work earns tokens beyond that.
 struct FloodBudget {
   private let burst: Double
   private let perSecond: Double
@@ -26,6 +26,6 @@ struct FloodBudget {
     filled = now
   }
 
-  /// The answers to much work may all come at once, so there is no cap.
+  /// Adds earned tokens without a cap, because the peer's frames for many requests may all arrive at once.
   mutating func give(_ count: Double) { tokens += count }
 }

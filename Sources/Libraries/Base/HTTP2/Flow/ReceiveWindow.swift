@@ -1,11 +1,11 @@
 /// Counts what a peer has sent against a flow-control window, of a stream or of the connection (RFC 9113 6.9).
 struct ReceiveWindow: Sendable {
-  /// Of every window before SETTINGS or WINDOW_UPDATE change it.
+  /// The size of every window until SETTINGS or WINDOW_UPDATE changes it.
   static let initialSize: Int = 65_535
 
   /// The bytes that arrived and for which no WINDOW_UPDATE was sent.
   private var used: Int = 0
-  /// Those of them that may be sent again.
+  /// The part of `used` that may be returned to the peer in a WINDOW_UPDATE.
   private var released: Int = 0
 
   /// False if the peer has sent more than it may.
@@ -22,7 +22,7 @@ struct ReceiveWindow: Sendable {
     return exchange(&released, with: 0)
   }
 
-  /// For bytes that are dropped. Returns a large increment once the peer has no room for a whole frame.
+  /// Used while a body is discarded. Returns a large increment once the peer's window is smaller than a frame.
   mutating func openIfSpent(of size: Int) -> Int? {
     guard size - used < FrameHead.payloadBytesMax else { return nil }
     let increment = 1 << 30

@@ -46,7 +46,7 @@ struct FrameHead: Sendable {
 
   func has(_ flag: Flags) -> Bool { flags.contains(flag) }
 
-  /// The first eight bytes, the first of them highest. The ninth is the lowest of `stream`.
+  /// The first eight bytes of the frame header, big-endian. The ninth is the low byte of `stream`.
   var firstWord: UInt64 {
     UInt64(length) << 40 | UInt64(kind.rawValue) << 32 | UInt64(flags.rawValue) << 24 | UInt64(stream) >> 8
   }
@@ -62,7 +62,7 @@ extension ByteCursor {
 }
 
 extension Span<UInt8> {
-  /// Four bytes, the first of them highest.
+  /// Reads a big-endian 32-bit integer.
   func number(at start: Int) -> UInt32 {
     UInt32(self[start]) << 24 | UInt32(self[start + 1]) << 16 | UInt32(self[start + 2]) << 8 | UInt32(self[start + 3])
   }

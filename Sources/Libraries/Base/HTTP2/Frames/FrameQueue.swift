@@ -1,14 +1,14 @@
 import HTTPCodec
 import Primitives
 
-/// The frames that wait for no window, already encoded. They leave in this order, as HPACK demands.
+/// Encoded frames that are not subject to flow control. They are sent in order, as HPACK requires.
 struct FrameQueue: Sendable {
   /// The capacity that an empty queue keeps.
   private static let warmBytes: Int = 64 * 1024
 
-  var encoder: HPACKEncoder = .init()
+  var encoder = HPACKEncoder()
   private var bytes: [UInt8] = []
-  /// The answers to PING and SETTINGS among the frames.
+  /// The number of queued PING and SETTINGS acknowledgements.
   private(set) var acknowledgements: Int = 0
 
   var count: Int { bytes.count }

@@ -1,12 +1,12 @@
 import HTTPCodec
 
-/// Splits what a connection delivers into frames, however it is cut. The body in a DATA frame is passed on as it arrives.
-/// Other frames are passed on whole, and are copied only if they arrive in parts.
+/// Splits received bytes into frames, regardless of read boundaries. DATA payloads are delivered as they arrive. Other frames are
+/// delivered whole, and are copied only if they span several reads.
 struct FrameReader: Sendable {
   enum Piece: Sendable {
     /// A frame whose payload is this range of the input.
     case payload(Range<Int>)
-    /// A frame whose payload `takeCollected` returns.
+    /// A frame that spanned several reads and was buffered. `takeCollected` returns its payload.
     case collected
     /// A part of a DATA frame's body. Each frame has a first and a last part, which may be empty.
     case body(Range<Int>, isFirst: Bool, isLast: Bool)
@@ -14,9 +14,9 @@ struct FrameReader: Sendable {
 
   private enum Phase { case preface, head, payload, padLength, body, padding }
 
-  /// Of the frame to which the last piece belongs.
-  private(set) var head: FrameHead = .init(.unknown, length: 0)
-  /// Of a DATA frame, without its padding.
+  /// The header of the frame that the last returned piece belongs to.
+  private(set) var head = FrameHead(.unknown, length: 0)
+  /// The length of the current DATA frame without its padding.
   private(set) var bodyLength: Int = 0
   private var phase: Phase
   private var expectsSettings: Bool = true

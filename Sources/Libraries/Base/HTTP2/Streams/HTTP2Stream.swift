@@ -1,20 +1,20 @@
 import HTTPCodec
 import Primitives
 
-/// One stream of a session: the heads that arrived on it, what waits to be sent on it, and its user's own object.
+/// One stream of a session, with its received headers, its unsent data and the object that owns it.
 ///
 /// Streams are used again for later requests of the connection, so that their storage stays warm. Take a head by `swap`;
 /// the storage left in its place is used for the next one.
 public final class HTTP2Stream {
-  /// The plain values that begin anew with each use.
+  /// The state that is reset whenever the stream object is reused.
   struct State: Sendable {
-    /// Its place in the session's table; nil once it is closed.
+    /// The stream's index in the session's `StreamTable`, or nil once it is closed.
     var slot: Int?
-    /// The user knows of the stream and has to be told of its end.
+    /// Whether the session's delegate knows of the stream, and so must be notified when it closes.
     var isAnnounced: Bool = false
     /// The user reset the stream, or it closed: no more events.
     var isDetached: Bool = false
-    /// What the request asked, to read the response's framing by.
+    /// The request's method, which determines the framing of the response.
     var method: HTTPMethod = .get
     /// Server: an extended CONNECT, to be answered 200 where HTTP/1 says 101.
     var isExtendedConnect: Bool = false
@@ -22,27 +22,27 @@ public final class HTTP2Stream {
     var openedAt: Instant = .zero
     var movedAt: Instant = .zero
 
-    // The peer's message.
+    // State of the incoming message.
     var hasFinalHead: Bool = false
     var hasEnded: Bool = false
     var isSwallowing: Bool = false
     var refusal: MessageError?
-    var interims: InterimBudget = .init()
+    var interims = InterimBudget()
     /// The bytes that the body still lacks, if its length was announced.
     var bodyBytesLeft: UInt64?
-    var window: ReceiveWindow = .init()
-    var growth: WindowGrowth = .init()
-    /// Body bytes delivered and not yet consumed: the stream's window stays closed by them.
+    var window = ReceiveWindow()
+    var growth = WindowGrowth()
+    /// Body bytes that were delivered but not yet consumed, and still count against the stream window.
     var unconsumed: Int = 0
-    /// Those of them that the connection's window stays closed by, too.
+    /// The part of `unconsumed` that also counts against the connection window.
     var withheld: Int = 0
 
-    // Our message.
+    // State of the outgoing message.
     var hasSentHead: Bool = false
     var hasBody: Bool = false
-    /// The user has written all of it.
+    /// The caller has written the whole outgoing message.
     var sendEnds: Bool = false
-    /// Its last frame has left the session.
+    /// Whether the stream's final frame has been written to the output.
     var isEndSent: Bool = false
     /// A reset with this code is queued, and nothing may follow it.
     var resetCode: HTTP2Code?
@@ -52,7 +52,7 @@ public final class HTTP2Stream {
     var hasTurn: Bool = false
     /// The writer was told to pause and waits for `canWrite`.
     var isPaused: Bool = false
-    /// A whole frame or more has waited, so small messages go first.
+    /// The stream has buffered a full frame or more, so streams with small messages take priority over it.
     var isBulk: Bool = false
   }
 
@@ -63,13 +63,13 @@ public final class HTTP2Stream {
   /// An object that the session's user keeps with the stream; released when the stream closes.
   public var owner: AnyObject?
   /// The request that arrived (server).
-  public var request: RequestHead = .init()
+  public var request = RequestHead()
   /// The response that arrived (client): interim, then final.
-  public var response: ResponseHead = .init()
+  public var response = ResponseHead()
   /// The trailers that arrived; valid in `messageEnded`.
-  public var trailers: HeaderBlock = .init()
+  public var trailers = HeaderBlock()
 
-  var state: State = .init()
+  var state = State()
   /// Client: the protocol that the request asked for.
   var upgrade: [UInt8]?
   var sendBuffer: [UInt8] = []
@@ -77,12 +77,12 @@ public final class HTTP2Stream {
 
   init() {}
 
-  /// Client: sending its request once more would do no harm.
+  /// On a client, whether the stream's request can safely be retried.
   public var awaitsResponseToIdempotentHead: Bool {
     !state.hasFinalHead && !state.hasBody && state.sendEnds && state.method.isIdempotent
   }
 
-  /// Server: each direction ends by itself.
+  /// Server: whether this is a CONNECT tunnel, whose two directions close independently.
   var isTunnel: Bool { state.isExtendedConnect || state.method == .connect }
 
   /// Bytes written to the stream and not yet framed: the peer's window, or the connection, does not take them.
@@ -91,7 +91,7 @@ public final class HTTP2Stream {
   /// Server: the whole response has left, and the rest of the request is being dropped.
   public var isSwallowing: Bool { state.isSwallowing }
 
-  /// When a DATA frame was last sent or swallowed.
+  /// The time at which a DATA frame was last sent, or last received and discarded.
   public var movedAt: Instant { state.movedAt }
 
   /// Frees the send buffer if it is empty: for streams that stay open and are seldom written to.
@@ -112,11 +112,11 @@ public final class HTTP2Stream {
   func advance(by count: Int, keepingUpTo limit: Int) {
     state.sendStart += count
     if pending == 0 {
-      // A bulk writer brings twice the limit at once, and the allocator rounds that up.
+      // Keep up to three times the limit: a bulk write can be twice the limit, and the allocator rounds that up.
       sendBuffer.removeAll(keepingCapacity: sendBuffer.capacity < 3 * limit)
       state.sendStart = 0
     } else if state.sendStart >= limit, state.sendStart >= pending {
-      // Any earlier, a long body would be moved again for each part of it that is sent.
+      // Compacting any earlier would move a long body again for each chunk that is sent.
       sendBuffer.removeSubrange(0..<state.sendStart)
       state.sendStart = 0
     }

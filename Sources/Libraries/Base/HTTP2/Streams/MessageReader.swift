@@ -2,10 +2,10 @@ import HTTPCodec
 
 /// Joins HEADERS and CONTINUATION frames to header blocks, and decodes these into the heads and trailers of streams.
 struct MessageReader {
-  /// What a header block has turned out to be. A head or trailers are then in the stream.
+  /// The result of decoding a header block. The decoded headers or trailers are stored in the stream.
   enum Section {
     case request, response, trailers
-    /// A request that is wrong as HTTP, and not as HTTP/2. It gets an answer.
+    /// The request is invalid HTTP but no protocol violation, so it gets an error response instead of a reset.
     case badRequest(MessageError)
     /// A stream error (RFC 9113 8.1.1).
     case malformed(MessageError, HTTP2Code)
@@ -14,13 +14,13 @@ struct MessageReader {
   /// The HEADERS frame of a block that is not yet whole. Only its CONTINUATION frames may follow.
   private(set) var openHead: FrameHead?
   private var fragments: [UInt8] = []
-  /// Only the small ones are counted. The block's size limits the others.
+  /// Counts only small CONTINUATION frames. The limit on the block's size bounds the others.
   private var continuations: Int = 0
   private static let smallFragmentBytes: Int = 1000
   private let continuationsMax: Int
   private let headBytesMax: Int
 
-  private var decoder: HPACKDecoder = .init()
+  private var decoder = HPACKDecoder()
   private var requestFields: RequestFields
   private var responseFields: ResponseFields
   private let trailerFields: TrailerFields
@@ -68,7 +68,7 @@ struct MessageReader {
 
   // MARK: Blocks
 
-  /// A block that nobody wants still changes the HPACK table.
+  /// Decodes and discards an unwanted header block, because it still updates the HPACK dynamic table.
   mutating func discard(_ block: Span<UInt8>) throws(HTTP2Error) {
     do { try decoder.decode(block) { _, _, _ in } } catch { throw .violation(.compressionError) }
   }

@@ -1,10 +1,10 @@
-/// What a client has done with its streams, by its own frames: it may not go on with one it ended or reset, nor open one
-/// below the last (RFC 9113 5.1 and 5.1.1). It outlasts the streams themselves, at a byte for each.
+/// Tracks stream states from a client's frames: it may not use a stream it ended or reset, nor open one below the last id (RFC
+/// 9113 5.1 and 5.1.1). The state outlives the streams, at one byte each.
 struct PeerStreams {
   enum State: UInt8 { case unused, open, ended }
 
   private(set) var highest: Int32 = 0
-  /// The last streams by number; empty until the first is opened.
+  /// The states of the most recent streams. It is empty until the first stream opens.
   private var states: [UInt8] = []
   private static let remembered = 1024
 

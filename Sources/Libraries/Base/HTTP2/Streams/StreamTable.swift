@@ -1,5 +1,5 @@
-/// The open streams of a session. Identifiers only rise, so a sorted list finds a stream in a few steps, whichever a peer chooses.
-/// Closed streams are used again, with the storage that they have.
+/// The open streams of a session. Stream ids only increase, so a sorted list gives fast lookups whichever ids a peer chooses.
+/// Closed stream objects are reused with their buffers.
 struct StreamTable {
   private static let spareMax: Int = 128
 
@@ -42,7 +42,7 @@ struct StreamTable {
     return true
   }
 
-  /// A stream that a user still holds must not become another one.
+  /// Returns a closed stream for reuse, but never one that is still referenced.
   private mutating func takeSpare() -> HTTP2Stream? {
     while var stream = spare.popLast() {
       if isKnownUniquelyReferenced(&stream) { return stream }

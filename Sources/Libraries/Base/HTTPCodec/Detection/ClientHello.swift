@@ -50,7 +50,7 @@ public struct ClientHello: Hashable, Sendable {
     }
   }
 
-  /// The first bytes of a record, as far as they are there.
+  /// The header of a TLS record, which may still be incomplete.
   private struct RecordHeader {
     var bytesPresent: Int
     var length = 0
@@ -104,7 +104,7 @@ extension ClientHello {
     while !reader.isAtEnd {
       let type = try reader.uint16()
       let content = try reader.bytes(count: Int(reader.uint16()))
-      // RFC 8446 4.2: no two of a type: a server behind the proxy might read the other one.
+      // RFC 8446 4.2 forbids duplicate extensions, and a server behind the proxy might read the other copy.
       guard seen.insert(type).inserted else { throw .malformed }
       switch type {
       case 0: serverName = try Self.serverName(content)

@@ -14,10 +14,10 @@ public enum HTTPInspector: Hashable, Sendable {
   private static let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
   /// Bytes of a method; longer words are no HTTP. The longest registered one, UPDATEREDIRECTREF, has 17.
   private static let methodBytesMax = 20
-  /// Bytes of a request line that are waited for. A longer path is one of HTTP, whose parser knows how long it may be.
+  /// The most request-line bytes to wait for. A longer line counts as HTTP, and the parser applies its own limit.
   public static let requestLineBytesMax = 8 * 1024
 
-  /// Judges the beginning of a stream. Needs nothing but bytes: no answer depends on time.
+  /// Detects the protocol from the first bytes of a stream. The result never depends on timing.
   public init(_ bytes: Span<UInt8>) {
     guard !bytes.isEmpty else {
       self = .undecided
@@ -26,7 +26,7 @@ public enum HTTPInspector: Hashable, Sendable {
     if bytes[0] == 22 {
       self = bytes.count == 1 ? .undecided : bytes[1] == 3 ? .tls : .opaque
     } else if Self.matchesPreface(bytes) {
-      // Sixteen bytes are the request line that no HTTP/1 client sends.
+      // The first 16 bytes of the preface suffice: no client of an older HTTP version sends that request line.
       self = bytes.count >= 16 ? .http2 : .undecided
     } else {
       self = Self.requestLine(bytes)
@@ -63,7 +63,7 @@ public enum HTTPInspector: Hashable, Sendable {
       guard position + offset < bytes.count else { return .undecided }
       guard bytes[position + offset] == version[offset] else { return .opaque }
     }
-    // The target of a CONNECT and an absolute one are for the application to follow (RFC 9112 3.2).
+    // CONNECT and absolute-form requests are forward-proxy traffic, which is left to the application (RFC 9112 3.2).
     return bytes[target] == ASCII.slash || bytes[target] == ASCII.asterisk ? .http1 : .opaque
   }
 }

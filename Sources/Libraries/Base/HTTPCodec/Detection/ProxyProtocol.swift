@@ -1,6 +1,6 @@
 import Primitives
 
-/// The PROXY protocol, versions 1 and 2 (haproxy.org, proxy-protocol.txt): the client of a connection, in front of its bytes.
+/// A PROXY protocol header, version 1 or 2, which carries the original client address (haproxy.org, proxy-protocol.txt).
 public struct ProxyProtocol: Hashable, Sendable {
   /// An end of the proxied connection: 4 or 16 bytes in network order, and its port.
   public struct End: Hashable, Sendable {
@@ -14,8 +14,8 @@ public struct ProxyProtocol: Hashable, Sendable {
 
   public enum Version: Hashable, Sendable { case v1, v2 }
 
-  /// Both ends; nil when the sender speaks for itself (LOCAL, a health check) or does not know: then the connection's own
-  /// addresses count.
+  /// The original source and destination. Nil for LOCAL (such as a health check) and UNKNOWN headers, in which case the
+  /// connection's own addresses apply.
   public var ends: (source: End, destination: End)? {
     guard let source, let destination else { return nil }
     return (source, destination)
@@ -30,7 +30,7 @@ public struct ProxyProtocol: Hashable, Sendable {
 
   private init() {}
 
-  /// The sender names no client.
+  /// A header that carries no client address.
   public static let unknown = ProxyProtocol()
 
   public enum Outcome: Hashable, Sendable {
@@ -110,7 +110,7 @@ extension ProxyProtocol {
     guard bytes[12] == ASCII.space || bytes[12] == ASCII.exclamationMark else { return .malformed }
     guard bytes.count >= 16 else { return .needMore }
     let length = Int(bytes[14]) << 8 | Int(bytes[15])
-    // Checked before its bytes are awaited, which bounds the memory.
+    // Check the length before waiting for the payload, to bound memory use.
     guard length <= payloadBytesMax, let family = Family(rawValue: bytes[13]) else { return .malformed }
     guard bytes.count >= 16 + length else { return .needMore }
     let whole = bytes.extracting(0..<(16 + length))
@@ -120,7 +120,7 @@ extension ProxyProtocol {
   }
 
   private static func read(_ bytes: Span<UInt8>, _ family: Family, isLocal: Bool) -> ProxyProtocol? {
-    // Of a LOCAL header nothing is used, whatever it holds.
+    // Ignore the contents of a LOCAL header.
     if isLocal { return .unknown }
     let addressBytes: Int
     switch family {
@@ -147,7 +147,7 @@ extension ProxyProtocol {
 
   private enum Addition { static let protocolName: UInt8 = 0x01, authority: UInt8 = 0x02, checksum: UInt8 = 0x03 }
 
-  /// Whether the additions (TLVs) fill the rest exactly, say text where they must, and carry a right checksum if any.
+  /// Whether the TLVs fill the rest of the header exactly, with valid text values and a correct checksum, if any.
   private static func areWellFormed(_ reader: inout ByteReader, _ bytes: Span<UInt8>) -> Bool {
     while !reader.isAtEnd {
       guard let type = try? reader.uint8(), let length = try? reader.uint16() else { return false }
@@ -197,7 +197,7 @@ extension ProxyProtocol {
     return bytes
   }
 
-  /// The server of a header that `header(naming:)` has written; nil for all others.
+  /// Returns the server name from a header written by `header(naming:)`, or nil for any other header.
   public static func authority(namedBy header: ArraySlice<UInt8>) -> [UInt8]? {
     let authority = header.dropFirst(signature.count + 7)
     return header.elementsEqual(Self.header(naming: authority)) ? Array(authority) : nil

@@ -14,7 +14,7 @@ public struct CheckedField: Sendable {
     case valid
     /// RFC 9113 forbids blanks at either end, but gRPC's libraries send them, and HTTP/1 ignores them.
     case padded
-    /// It has a control byte.
+    /// The value contains a control character.
     case invalid
   }
 
@@ -63,15 +63,6 @@ public struct CheckedField: Sendable {
     } else {
       self.value = Self.isBlank(value[0]) || Self.isBlank(value[value.count - 1]) ? .padded : .valid
     }
-  }
-
-  /// The part of a value between the blanks at its ends.
-  static func trimmedRange(of value: Span<UInt8>) -> Range<Int> {
-    var start = 0
-    var end = value.count
-    while start < end, isBlank(value[start]) { start += 1 }
-    while start < end, isBlank(value[end - 1]) { end -= 1 }
-    return start..<end
   }
 
   private static func pseudoKind(of name: Span<UInt8>) -> Kind {

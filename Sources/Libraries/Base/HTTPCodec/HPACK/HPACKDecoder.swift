@@ -4,8 +4,8 @@ public struct HPACKError: Error, Hashable, Sendable {}
 /// Decodes the header blocks that one connection receives (RFC 7541).
 public struct HPACKDecoder: Sendable {
   private let predefined: HPACKTable = HPACKTable.predefined
-  private var table: HPACKTable = .init()
-  /// The name and the value of the literal field at hand.
+  private var table = HPACKTable()
+  /// A buffer for the name and value of the literal header that is being decoded.
   private var literal: [UInt8] = []
 
   public init() {}
@@ -51,7 +51,7 @@ public struct HPACKDecoder: Sendable {
     let isNeverIndexed = !isIndexed && block[position] >= 0x10
     let index = try Self.integer(in: block, &position, prefix: isIndexed ? 0x3F : 0x0F)
     if index > 0, !isIndexed, position < block.count, block[position] < 0x80 {
-      // The usual form of a value that differs in each message needs no copy.
+      // Avoid a copy for this encoding, which is the usual one for values that change with each message.
       let value = block.extracting(try Self.stringRange(in: block, &position))
       return try withEntry(index) { field, name, _ in
         var field = field

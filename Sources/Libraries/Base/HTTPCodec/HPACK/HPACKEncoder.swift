@@ -7,27 +7,27 @@ import Primitives
 public struct HPACKEncoder: Sendable {
   /// nghttp2, and so most peers, end the whole connection at a longer string.
   static let stringBytesMax: Int = 65_536
-  /// nginx limits a field by its bytes as they are sent, to 8 KiB and formerly to 4, and ends the connection at a longer one.
+  /// The longest string sent without Huffman coding. nginx disconnects if an encoded header exceeds 8 KiB (formerly 4).
   private static let plainBytesMax: Int = 4000
-  /// What a field takes beyond its line in a `HeaderBlock`, and what all pseudo-fields take beyond their values.
+  /// The encoding overhead of a header over its `HeaderBlock` line, and of all pseudo-headers over their values.
   private static let fieldOverhead: Int = 8
   private static let sectionOverhead: Int = 96
 
   private enum Indexing {
     case ifRepeated
-    /// The value differs in each message, or a guess at it must not show in the size of a message (RFC 7541 7.1).
+    /// Not indexed: the value changes with each message, or compression must not reveal a right guess (RFC 7541 7.1).
     case without
-    /// The same, and proxies further on are told to keep to that (RFC 7541 7.1.3).
+    /// Never indexed, which later proxies must also respect (RFC 7541 7.1.3).
     case never
   }
 
-  private var table: HPACKTable = .init()
+  private var table = HPACKTable()
   /// The number of the newest entry. Numbers wrap around, which does no harm: an entry is compared before it is used.
   private var newest: UInt8 = 0
-  /// The numbers of entries, two for each hash of a field and two for each hash of a name.
+  /// Hash indexes into the dynamic table, by whole header and by name. Each bucket holds two entry numbers.
   private var byField: InlineArray<128, (UInt8, UInt8)> = InlineArray(repeating: (0, 0))
   private var byName: InlineArray<64, (UInt8, UInt8)> = InlineArray(repeating: (0, 0))
-  /// Further bits of the hashes of fields that were sent lately.
+  /// Hash fingerprints of recently sent headers, used to detect a header that repeats.
   private var sentOnce: InlineArray<128, (UInt8, UInt8)> = InlineArray(repeating: (0, 0))
   /// The smallest capacity since the last block, if the peer has yet to learn of a change.
   private var smallestCapacity: Int?
@@ -91,7 +91,7 @@ public struct HPACKEncoder: Sendable {
     }
   }
 
-  /// Whether any field of the block may cross from one connection to another.
+  /// Whether the block has any header that may be forwarded.
   public static func sendsAny(of headers: borrowing HeaderBlock) -> Bool {
     let bytes = headers.bytes
     return headers.fields.contains { indexing(of: $0, in: bytes.span) != nil }
@@ -159,7 +159,7 @@ public struct HPACKEncoder: Sendable {
     let fieldSlot = Int(hash >> 57)
     let (first, second) = byName[nameSlot]
     let nameIndex = StaticIndex.ofName(field) ?? index(of: first, field, name) ?? index(of: second, field, name)
-    // Otherwise a name whose values never repeat would be spelled out in every message.
+    // Index a new name at once, or a header whose values never repeat would send its name literally every time.
     var isInserted = nameIndex == nil
     if indexing == .ifRepeated {
       let mark = UInt8(truncatingIfNeeded: hash >> 49)
@@ -206,7 +206,7 @@ public struct HPACKEncoder: Sendable {
     Bytes.equal(a, b) || Bytes.equalIgnoringCase(a, b)
   }
 
-  /// Its high bits choose a slot. A collision only costs some compression.
+  /// Returns a hash whose high bits select a bucket. A collision only reduces compression.
   @inline(__always) private static func hash(_ value: Span<UInt8>, seed: UInt32) -> UInt64 {
     let factor: UInt64 = 0x9E37_79B9_7F4A_7C15
     var hash = UInt64(seed) &* factor

@@ -18,7 +18,7 @@ struct HPACKTable: Sendable {
   static let entryOverhead: Int = 32
   static let staticCount: Int = 61
 
-  /// RFC 7541 appendix A. Index 1 has the age 0.
+  /// The static table (RFC 7541 appendix A). HPACK index 1 is at `age` 0.
   static let predefined: HPACKTable = {
     var table = HPACKTable()
     for text in predefinedFields.reversed() {
@@ -44,7 +44,7 @@ struct HPACKTable: Sendable {
 
   /// The name and then the value of each entry.
   private(set) var bytes: [UInt8] = []
-  /// The oldest first. Those before `evicted` are no longer in the table.
+  /// The entries, oldest first. Entries before index `evicted` have been evicted.
   private var entries: [Entry] = []
   private var evicted: Int = 0
   private var size: Int = 0
@@ -79,7 +79,7 @@ struct HPACKTable: Sendable {
       size -= entries[evicted].size
       evicted += 1
     }
-    // Storage is moved only after a good part of it has been evicted, so an insertion costs no more than its own bytes.
+    // Compact the storage only once much of it is evicted, so that an insertion's amortised cost is its own size.
     let unused = evicted < entries.count ? Int(entries[evicted].start) : bytes.count
     guard unused + evicted * Self.entryOverhead >= Self.capacityMax / 2 else { return }
     bytes.removeFirst(unused)

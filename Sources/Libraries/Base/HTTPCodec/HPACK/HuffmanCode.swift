@@ -2,9 +2,9 @@ import Primitives
 
 /// HPACK's Huffman code (RFC 7541 appendix B). It is canonical, so the lengths of its codes determine it.
 struct HuffmanCode: Sendable {
-  static let shared: HuffmanCode = .init()
+  static let shared = HuffmanCode()
 
-  /// In bits, of each byte and of the end-of-string symbol.
+  /// The code length in bits of each byte value and of the end-of-string symbol.
   private static let lengths: InlineArray<257, UInt8> = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
     28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
@@ -33,7 +33,7 @@ struct HuffmanCode: Sendable {
   private var symbols: [UInt16] = []
   /// For each length, its first code and that code's place in `symbols`.
   private var firsts: [(code: Int, place: Int)] = []
-  /// By the next eight bits: the symbol times 256 plus its length, or 0 for a longer code.
+  /// A lookup table indexed by the next eight bits. An entry is symbol * 256 + code length, or 0 for a longer code.
   private var short: [UInt16] = Array(repeating: 0, count: 256)
 
   private init() {

@@ -1,9 +1,9 @@
 extension MessageError {
-  public static let unfitForHPACK: MessageError = .init(.headTooLarge, status: 431)
+  public static let unfitForHPACK = MessageError(.headTooLarge, status: 431)
 }
 
 extension RequestHead {
-  /// Whether HTTP/2 can carry every field. Only a listener with a raised limit takes a head for which it cannot.
+  /// Whether every header fits the HPACK string limit. This can be false only on a listener with a raised limit.
   public var fitsHPACK: Bool { headers.bytes.count <= HPACKEncoder.stringBytesMax || everyFieldFits }
 
   private var everyFieldFits: Bool { fits(target) && headers.fields.allSatisfy { $0.isRemoved || fits($0.value) } }

@@ -53,7 +53,7 @@ public final class AEAD {
     seal(plaintext[...], nonce: nonce, authenticating: authenticated)
   }
 
-  /// The plaintext, or nil when anything was changed, the key is another, or it is too short.
+  /// Returns the plaintext, or nil if the input was tampered with, is too short or was sealed with another key.
   public func open(_ sealed: ArraySlice<UInt8>, nonce: ArraySlice<UInt8>, authenticating authenticated: [UInt8] = [])
     -> [UInt8]?
   {

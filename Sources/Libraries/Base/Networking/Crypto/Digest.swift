@@ -1,7 +1,7 @@
 import COpenSSL
 import Primitives
 
-/// SHA-256 (FIPS 180-4), fetched once: fetching costs more than hashing a short message.
+/// SHA-256 (FIPS 180-4). The OpenSSL algorithm is cached, since fetching it costs more than hashing a short message.
 public enum SHA256 {
   public static let byteCount = 32
   nonisolated(unsafe) static let algorithm: OpaquePointer? = EVP_MD_fetch(nil, "SHA256", nil)
@@ -19,8 +19,7 @@ public enum SHA256 {
   }
 }
 
-/// HMAC with SHA-256 (RFC 2104).
-/// Not for security any more: only for the handshake of WebSocket (RFC 6455), which names it.
+/// SHA-1 is no longer secure. It is only for the WebSocket handshake (RFC 6455), which requires it.
 public enum SHA1 {
   public static func hash(_ bytes: [UInt8]) -> [UInt8] {
     var digest = [UInt8](repeating: 0, count: 20)
@@ -48,7 +47,7 @@ public enum HMACSHA256 {
   }
 }
 
-/// HKDF with SHA-256 (RFC 5869): one strong key out of key material, another for each purpose.
+/// HKDF with SHA-256 (RFC 5869), which derives a separate key for each purpose from the same key material.
 public enum HKDF {
   /// Extract and expand. `count` is at most 255 × 32 bytes.
   public static func derive(material: [UInt8], salt: [UInt8], info: [UInt8], count: Int) -> [UInt8] {
@@ -76,7 +75,7 @@ public func secureRandom(count: Int) -> [UInt8] {
   }
 }
 
-/// Compares without telling by its time where the first difference is. Lengths are not secret.
+/// Compares in constant time. The lengths are not treated as secret.
 public func constantTimeEqual(_ a: some Collection<UInt8>, _ b: some Collection<UInt8>) -> Bool {
   guard a.count == b.count else { return false }
   var difference: UInt8 = 0

@@ -1,10 +1,10 @@
 import Glibc
 
-/// Reads a file that an object of the configuration names. Its author is not the host's administrator, so the file must be a regular
-/// one, whose reading ends, and none of a node's own, which hold the keys of other identities.
+/// Reads a file named by a configuration object. The object's author is not the host's administrator, so it must be a regular
+/// file (reads terminate) and not one of a node's own, which hold other identities' keys.
 public enum ConfiguredFile {
   public static func read(_ path: String, bytesMax: Int, within roots: HostRoots = .inForce) throws(FileReadError) -> [UInt8] {
-    // The file is judged before it is opened: opening a device has effects, and closing a database drops this process's locks on it.
+    // Check the file before opening it: opening a device has side effects, and closing a database drops this process's locks.
     let place = try roots.locate(file: path)
     defer { close(place) }
     var status = stat()

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Recognises the data directory of any node of this host, which objects of the configuration must not lead into.
+/// Detects the data directory of any node on this host. Paths in configuration objects must not point into one.
 public enum DataDirectories {
   /// The file that a node locks in its data directory.
   public static let lockName = "node.lock"
@@ -17,7 +17,7 @@ public enum DataDirectories {
     return false
   }
 
-  /// The lock counts only when the directory's owner made it: anybody can put such a name into `/tmp`.
+  /// Whether this is a data directory. Its owner must also own the lock file, since anyone can create one in `/tmp`.
   private static func isOne(_ directory: String) -> Bool {
     var lock = stat()
     var folder = stat()

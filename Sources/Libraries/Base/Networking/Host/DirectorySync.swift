@@ -6,11 +6,11 @@ public func syncDirectory(of path: String) throws(SystemError) {
   let directory = end.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
   let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
   guard descriptor >= 0 else {
-    // Where one may write and not look there is no way to ask for it.
+    // A directory that is writable but not readable cannot be opened for fsync.
     if errno == EACCES { return }
     throw .last("open \(directory)")
   }
   defer { close(descriptor) }
-  // Some file systems know no such thing, and need none.
+  // EINVAL means that the file system neither supports nor needs fsync on directories.
   guard fsync(descriptor) == 0 || errno == EINVAL else { throw .last("sync \(directory)") }
 }

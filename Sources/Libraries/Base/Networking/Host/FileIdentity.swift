@@ -1,6 +1,6 @@
 import Glibc
 
-/// Equal for all names and descriptors of one file.
+/// Identifies a file, regardless of the path or descriptor through which it is accessed.
 public struct FileIdentity: Hashable, Sendable {
   private let device: UInt64
   private let inode: UInt64

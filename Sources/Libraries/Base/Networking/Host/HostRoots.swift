@@ -3,13 +3,13 @@ import Glibc
 import Primitives
 import Synchronization
 
-/// Keeps a path that lies below a root of the cluster file from leaving it by a link.
+/// Stops symbolic links from escaping the root directories that the cluster file allows.
 public struct HostRoots: Sendable, Equatable {
   /// `O_PATH`, which Swift's Glibc does not show.
   private static let pathOnly: Int32 = 0o10_000_000
   private static let current = Mutex(HostRoots())
 
-  /// Those of this process; none while no object is confined.
+  /// The allowed root directories that this process enforces. Empty if paths in configuration objects are unrestricted.
   public static var inForce: HostRoots {
     get { current.withLock { $0 } }
     set { current.withLock { $0 = newValue } }
@@ -42,11 +42,11 @@ public struct HostRoots: Sendable, Equatable {
     guard let place = socketPlace(path) else { return try Socket.connect(to: .unix(path: path)) }
     let located = try Self.locate(place, or: path)
     defer { close(located) }
-    // Only a socket takes the connection, and no link can be changed in between.
+    // Connect through the located descriptor: this works only for a socket, and no symlink can be swapped meanwhile.
     return try Socket.connect(to: .unix(path: "/proc/self/fd/\(located)"))
   }
 
-  /// Throws `EXDEV` where a link leads the directory of a socket that is to be made out of its root.
+  /// Throws `EXDEV` if the directory for a new socket escapes its root through a symbolic link.
   public func checkDirectory(ofSocket path: String) throws(SystemError) {
     guard socketPlace(path)?.rest.isEmpty == false, let slash = path.utf8.lastIndex(of: ASCII.slash) else { return }
     let directory = String(path[...slash])
@@ -57,7 +57,7 @@ public struct HostRoots: Sendable, Equatable {
     }
   }
 
-  /// Whether the path is below a root by its text, and a link leads out of it.
+  /// Whether the path is lexically under an allowed root but escapes it through a symbolic link.
   public func isLeft(by path: String, asSocket: Bool) -> Bool {
     do { close(try Self.locate(asSocket ? socketPlace(path) : files.place(of: path), or: path)) } catch {
       return error.code == EXDEV
@@ -70,13 +70,13 @@ public struct HostRoots: Sendable, Equatable {
   }
 
   private static func locate(_ place: PathRoots.Place?, or path: String) throws(SystemError) -> Int32 {
-    // The links of a root itself are the administrator's.
+    // Follow symbolic links in the root's own path, because the administrator controls them.
     let root = open(place?.root ?? path, pathOnly | O_CLOEXEC)
     guard root >= 0 else { throw .last("find \(path)") }
     guard let rest = place?.rest, !rest.isEmpty else { return root }
     defer { close(root) }
     let result = cl_locate_beneath(root, rest)
-    // Linux before 5.6 has no `openat2`, and systemd's `RestrictSUIDSGID` takes it away: then the found file says where it lies.
+    // `openat2` is missing before Linux 5.6 and under systemd's `RestrictSUIDSGID`. Then check the file's resolved path.
     let isMissing = result == -ENOSYS || result == -EPERM
     // `openat2` refuses every absolute link, also one that stays inside.
     guard isMissing || result == -EXDEV else { return try SystemError.check(result, "find \(path)") }
@@ -86,7 +86,7 @@ public struct HostRoots: Sendable, Equatable {
     if isMissing, inside != nil { return found }
     close(found)
     guard let inside else { throw SystemError("find \(path)", code: EXDEV) }
-    // That name is only a hint, which a link into another mount namespace could forge: the kernel judges it again.
+    // The resolved path could be forged by a link into another mount namespace, so have the kernel check it again.
     return try SystemError.check(cl_locate_beneath(root, inside), "find \(path)")
   }
 

@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// The Unix sockets on which nodes listen. A client of those acts as the node's owner, so no endpoint may lead there.
+/// Tracks nodes' own Unix sockets. Their clients get the node owner's privileges, so no endpoint may point at one.
 ///
 /// A socket's peer credentials do not tell: they name the process that began to listen, which after a reload is another one.
 public enum NodeSockets {
@@ -21,7 +21,7 @@ public enum NodeSockets {
     }
   }
 
-  /// By the descriptor of the listener.
+  /// This process's sockets, keyed by the listener's descriptor.
   private static let own = Mutex<[Int32: Identity]>([:])
 
   static func add(_ descriptor: Int32, at address: SocketAddress) {

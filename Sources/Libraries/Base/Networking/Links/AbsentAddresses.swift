@@ -1,8 +1,7 @@
 import Glibc
 import Synchronization
 
-/// The addresses to which this process binds sockets although its host may not have them: a gateway listens at a moving address
-/// before that comes.
+/// Addresses that this process may bind although the host lacks them: a gateway listens on its VIP before it is assigned.
 public enum AbsentAddresses {
   private static let addresses: Mutex<Set<IPAddress>> = Mutex([])
 
@@ -11,7 +10,7 @@ public enum AbsentAddresses {
     set { addresses.withLock { $0 = newValue } }
   }
 
-  /// Sets `IP_FREEBIND`, which holds for both families, and returns true when the address is one of these.
+  /// If the address is registered here, sets `IP_FREEBIND` (valid for IPv4 and IPv6) and returns true.
   static func permit(_ descriptor: Int32, toBind address: SocketAddress) -> Bool {
     guard let ip = address.ip, inForce.contains(ip) else { return false }
     var on: Int32 = 1

@@ -4,7 +4,7 @@ import Primitives
 public struct HostInterface: Hashable, Sendable {
   public struct Address: Hashable, Sendable {
     public let block: AddressBlock
-    /// A single address that is deprecated and expires, as `RouteSocket.add` makes it.
+    /// Whether this is a deprecated single-host address with a limited lifetime, as `RouteSocket.add` creates.
     public let isTransient: Bool
   }
 
@@ -12,7 +12,7 @@ public struct HostInterface: Hashable, Sendable {
   public let name: String
   /// Empty unless it is an Ethernet interface that speaks ARP.
   public let hardware: [UInt8]
-  /// It is up, and has a carrier.
+  /// Whether the interface is up and has a carrier.
   public let isRunning: Bool
   public var addresses: [Address] = []
 
@@ -29,7 +29,7 @@ public struct HostInterface: Hashable, Sendable {
   private static let withoutARP: UInt32 = 0x80
   private static let ethernet: UInt16 = 1
 
-  /// The interfaces in a dump of links that is followed by one of addresses. Malformed messages are left out.
+  /// Parses the interfaces from a netlink link dump followed by an address dump, skipping malformed messages.
   public static func all(in dump: [UInt8]) -> [HostInterface] {
     var interfaces: [UInt32: HostInterface] = [:]
     for (type, _, body) in RouteSocket.messages(in: dump[...]) {

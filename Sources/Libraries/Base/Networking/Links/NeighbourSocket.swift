@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 
 /// Sends and receives ARP, or IPv6's neighbour discovery, on one interface (packet(7)). It needs CAP_NET_RAW. For one thread.
@@ -13,7 +14,7 @@ public final class NeighbourSocket {
   private static let arp: UInt16 = 0x0806
   private static let ipv6: UInt16 = 0x86DD
   private static let forOtherHost: UInt8 = 3
-  /// Solicitations and advertisements are far shorter.
+  /// The size limit for a received packet. Neighbour solicitations and advertisements are far shorter.
   private static let packetBytesMax: Int = 512
 
   /// Classic BPF that passes ICMPv6 of the types 135 and 136 only: the socket would get a copy of all IPv6 traffic.
@@ -25,7 +26,7 @@ public final class NeighbourSocket {
   public init(interface: UInt32, isV6: Bool) throws(SystemError) {
     self.interface = interface
     etherType = isV6 ? Self.ipv6 : Self.arp
-    // Without a protocol it receives nothing until it is bound, and so nothing unfiltered.
+    // Use protocol 0, so that the socket receives no unfiltered packets before it is bound.
     descriptor = socket(AF_PACKET, Int32(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
     if descriptor < 0 { throw .last("open a packet socket") }
     if isV6 {
@@ -68,7 +69,7 @@ public final class NeighbourSocket {
     return (sender[10] == Self.forOtherHost ? [] : Array(packet[..<count]), Array(sender[12..<18]))
   }
 
-  /// Lends a `sockaddr_ll`.
+  /// Calls `body` with a `sockaddr_ll` for the hardware address.
   private func withAddress<Result>(of hardware: [UInt8], _ body: (UnsafePointer<sockaddr>?, socklen_t) -> Result) -> Result {
     var bytes = Netlink.bytes(UInt16(AF_PACKET)) + Netlink.bytes(etherType.bigEndian) + Netlink.bytes(interface)
     bytes += [0, 0, 0, UInt8(hardware.count)] + hardware

@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 
 /// Lists this host's interfaces, and adds and removes their addresses, by rtnetlink(7). For one thread.
@@ -17,7 +18,7 @@ public final class RouteSocket {
   private static let withoutDAD: UInt32 = 0x2
   private static let withoutRoute: UInt32 = 0x200
   private static let headerBytes: Int = 16
-  /// The kernel fills no more in one part of a dump.
+  /// The most bytes that the kernel returns in one part of a netlink dump.
   private static let partBytesMax: Int = 32_768
 
   public init() throws(SystemError) {
@@ -33,7 +34,7 @@ public final class RouteSocket {
     return HostInterface.all(in: links + addresses)
   }
 
-  /// Whether this process has CAP_NET_ADMIN here. The kernel checks that before it finds that no interface has the number 0.
+  /// Whether this process has CAP_NET_ADMIN. It probes with the invalid interface 0, as the kernel checks privileges first.
   public var mayChangeAddresses: Bool {
     do throws(SystemError) { try remove(.loopback, from: 0) } catch { return error.code != EPERM }
     return true
@@ -60,7 +61,7 @@ public final class RouteSocket {
     return head + Netlink.attribute(HostInterface.localAttribute, bytes) + Netlink.attribute(HostInterface.peerAttribute, bytes)
   }
 
-  /// The messages of the response. The kernel has responded when `send` returns, and goes on with a dump within each `recv`.
+  /// Sends a request and returns the response messages. The kernel replies during `send`, and continues a dump in each `recv`.
   private func ask(_ type: UInt16, _ flags: UInt16, _ body: [UInt8], to operation: String) throws(SystemError) -> [UInt8] {
     sequence &+= 1
     var request = Netlink.bytes(UInt32(Self.headerBytes + body.count)) + Netlink.bytes(type) + Netlink.bytes(flags)

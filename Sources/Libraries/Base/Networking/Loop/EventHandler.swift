@@ -16,7 +16,7 @@ public struct Readiness: OptionSet, Sendable {
   /// The descriptor has a pending error (`Socket.pendingError`).
   public static let error = Readiness(rawValue: 16)
   /// The peer has sent urgent data. A read stops at its mark, although more bytes may wait (tcp(7)).
-  public static let urgent: Readiness = .init(rawValue: 32)
+  public static let urgent = Readiness(rawValue: 32)
 
   init(epoll events: UInt32) {
     var ready: Readiness = []
@@ -30,17 +30,17 @@ public struct Readiness: OptionSet, Sendable {
   }
 }
 
-/// Told on the loop's thread that its descriptor became ready. Edges: each is reported once.
+/// Called on the loop's thread when its descriptor becomes ready. Events are edge-triggered.
 public protocol EventHandler: AnyObject {
   func ready(_ readiness: Readiness)
 }
 
-/// Told on the loop's thread that its timer is due. The token is the one `schedule` returned, and is spent.
+/// Called on the loop's thread when its timer fires. The token from `schedule` is no longer valid by then.
 public protocol TimerHandler: AnyObject {
   func timerFired(_ token: TimerToken)
 }
 
-/// Told on the loop's thread that the turn it asked in ends.
+/// Called on the loop's thread at the end of the event loop iteration in which it was scheduled.
 public protocol TurnHandler: AnyObject {
   func turnEnded()
 }
@@ -51,7 +51,7 @@ final class ClosureTimer: TimerHandler {
   func timerFired(_ token: TimerToken) { action() }
 }
 
-/// Names a watched descriptor of one loop. Its number is never used again, so a stale one reaches no handler.
+/// A handle for a descriptor that an event loop watches. Handles are never reused, so a stale one reaches no handler.
 public struct Registration: Hashable {
   let index: UInt32
   let generation: UInt32

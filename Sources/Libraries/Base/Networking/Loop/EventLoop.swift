@@ -12,7 +12,7 @@ import Synchronization
 /// Unchecked because confinement to the thread is asserted, not expressible: other threads touch only locks and atomics.
 public final class EventLoop: SerialExecutor, @unchecked Sendable {
   public let name: String
-  /// The monotonic time at which this turn began. On the loop only.
+  /// The monotonic time at which this loop iteration began. Read it on the loop only.
   public private(set) var now: Instant
 
   private let epoll: Int32
@@ -68,7 +68,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     close(epoll)
   }
 
-  /// The monotonic clock itself; `now` is cheaper and the same for a whole turn.
+  /// Reads the monotonic clock. `now` is cheaper, but constant for a whole loop iteration.
   public static func monotonicNow() -> Instant { Instant(nanoseconds: cl_monotonic_nanoseconds()) }
 
   // MARK: Life
@@ -143,7 +143,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     _ = write(wakeup, &one, MemoryLayout<UInt64>.size)
   }
 
-  /// Runs the handler once when this turn ends, for example to write what the turn has gathered. On the loop only.
+  /// Runs the handler once at the end of this iteration, for example to flush batched writes. On the loop only.
   public func atEndOfTurn(_ handler: any TurnHandler) {
     assert(isOnLoop)
     turnEnds.append(handler)
@@ -154,11 +154,13 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   /// Watches a nonblocking descriptor, edge-triggered, for both directions until `deregister`.
   ///
   /// The handler is kept until then; it has to read and write until `wouldBlock`. The descriptor must be deregistered
-  /// before it is closed. On the loop only.
-  public func register(_ descriptor: Int32, _ handler: any EventHandler) throws(SystemError) -> Registration {
+  /// before it is closed. On the loop only. A UDP socket reports room after every datagram, which `awaitsRoom: false` prevents.
+  public func register(_ descriptor: Int32, _ handler: any EventHandler, awaitsRoom: Bool = true) throws(SystemError)
+    -> Registration
+  {
     assert(isOnLoop)
     let registration = slots.insert(handler, descriptor: descriptor)
-    let interest = CL_EPOLLIN | CL_EPOLLOUT | CL_EPOLLRDHUP | CL_EPOLLPRI | CL_EPOLLET
+    let interest = CL_EPOLLIN | (awaitsRoom ? CL_EPOLLOUT : 0) | CL_EPOLLRDHUP | CL_EPOLLPRI | CL_EPOLLET
     let code = cl_epoll_add(epoll, descriptor, interest, registration.data)
     guard code == 0 else {
       _ = slots.remove(registration)
@@ -167,7 +169,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     return registration
   }
 
-  /// Ends a registration: its handler is not called again, even for events of this turn. A stale one is ignored.
+  /// Ends a registration, suppressing even the events of the current iteration. A stale registration is ignored.
   ///
   /// - Parameter isClosing: the descriptor has no duplicate and is closed next, which takes it out of the poll (epoll(7)).
   public func deregister(_ registration: Registration, isClosing: Bool = false) {
@@ -184,12 +186,12 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     return timers.insert(handler, at: deadline, now: now)
   }
 
-  /// Calls the handler once when `delay` from the start of this turn has passed.
+  /// Calls the handler once, `delay` after the start of the current loop iteration.
   public func schedule(after delay: Duration, _ handler: any TimerHandler) -> TimerToken {
     schedule(at: now + delay, handler)
   }
 
-  /// As above for a closure, which is allocated: for paths that are not hot.
+  /// Calls a closure once after `delay`. This allocates, so avoid it on hot paths.
   @discardableResult
   public func schedule(after delay: Duration, _ action: @escaping () -> Void) -> TimerToken {
     schedule(after: delay, ClosureTimer(action))
@@ -254,7 +256,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   private func runJobs() {
     if nextJob >= jobs.count {
       inbox.withLock { inbox in
-        // Until here another thread wakes the loop in vain; the lock is taken twice a turn, not three times.
+        // Clearing the flag this late allows needless wake-ups, but takes the lock twice per iteration, not three times.
         inbox.waiting = false
         if !inbox.jobs.isEmpty { swap(&inbox.jobs, &jobs) }
       }
@@ -281,7 +283,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     lend(&turnEndsRunning) { handlers in
       for index in handlers.indices { handlers.lend(at: index) { $0.turnEnded() } }
     }
-    // There are few, and `removeAll` costs as much as five.
+    // There are few handlers, and `removeAll` costs as much as five `popLast` calls.
     while turnEndsRunning.popLast() != nil {}
   }
 }

@@ -39,7 +39,7 @@ struct TimerWheel {
   private var free = ContiguousArray<Int32>()
   private var lists = ContiguousArray<List>(repeating: List(), count: due + 1)
   private var occupied = ContiguousArray<UInt64>(repeating: 0, count: levels)
-  /// The tick up to which timers were taken out.
+  /// The tick up to which expired timers have been processed.
   private var elapsed: UInt64 = 0
   private(set) var count = 0
 
@@ -87,13 +87,13 @@ struct TimerWheel {
     }
   }
 
-  /// When the loop has to look again: a timer's deadline, or an earlier moment at which timers change levels. Inlined, as is
-  /// what it calls: a call would copy the wheel.
+  /// The next wake-up time: a timer's deadline, or an earlier time at which timers cascade to a lower level. This and its callees
+  /// are inlined, because a call would copy the wheel.
   @inline(__always) var nextDeadline: Instant? {
     if lists[Self.due].first >= 0 { return .zero }
     guard let (list, begin) = nextSlot() else { return nil }
     var start: UInt64 = begin
-    // A timer that is alone in its slot needs no wake-up for changing levels. Not in the top level, where later ones wait.
+    // A slot's only timer needs no wake-up to cascade, except in the top level, which also holds far-future timers.
     if list < Self.due - Self.slotsPerLevel, lists[list].first == lists[list].last {
       start = max(start, nodes[Int(lists[list].first)].when)
     }
@@ -119,7 +119,7 @@ struct TimerWheel {
     return nil
   }
 
-  /// Moves what a slot holds to where it belongs now: due, or a lower level.
+  /// Cascades a slot's timers to a lower level, or to the due list.
   private mutating func empty(_ list: Int) {
     var index = lists[list].first
     lists[list] = List()

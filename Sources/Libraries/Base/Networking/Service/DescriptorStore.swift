@@ -14,7 +14,7 @@ public final class DescriptorStore: Sendable {
 
   private struct State {
     var phase = Phase.inactive
-    /// From the previous process and not taken yet, by group and name. The store owns these.
+    /// Descriptors inherited from the previous process and not yet claimed, by group and name. The store owns them.
     var inherited: [String: [String: Int32]] = [:]
     var kept: [String: Int32] = [:]
     var labels = StoreLabels()
@@ -25,10 +25,10 @@ public final class DescriptorStore: Sendable {
     mutating func keep(_ descriptor: Int32, as name: String, isInherited: Bool) {
       guard phase == .active else { return }
       kept[name] = descriptor
-      // An alias will do only where the next process can tell the name from the socket.
+      // Use a short alias only if the next process can derive the full name from the socket.
       let label = labels.assign(name, alias: StoredSocket.name(of: descriptor) == name ? StoredSocket.alias(of: name) : nil)
       if isInherited { withdraw(possibleLabels(of: name).filter { $0 != label }) }
-      // Polled descriptors are dropped at their first error.
+      // Disable polling, because systemd drops a polled descriptor at its first error.
       if let label { ServiceManager.notify("FDSTORE=1", "FDNAME=\(label)", "FDPOLL=0", descriptor: descriptor) }
     }
 
@@ -38,7 +38,7 @@ public final class DescriptorStore: Sendable {
     }
   }
 
-  /// A name up to and with its last hyphen: the sockets of one address share it.
+  /// Returns the name's prefix through its last hyphen, which all sockets bound to one address share.
   private static func group(of name: String) -> String { name.lastIndex(of: "-").map { String(name[...$0]) } ?? "" }
 
   private static func possibleLabels(of name: String) -> [String] { [name, StoredSocket.alias(of: name)].compactMap { $0 } }
@@ -62,14 +62,14 @@ public final class DescriptorStore: Sendable {
     state.withLock { $0.inherited.values.flatMap(\.keys).filter { $0.hasPrefix(prefix) }.sorted() }
   }
 
-  /// The same for a prefix that ends at a name's last hyphen, without a look at all names.
+  /// Returns the unclaimed inherited names in a group (see `group(of:)`), without scanning all names.
   func inheritedNames(inGroup group: String) -> [String] { state.withLock { $0.inherited[group]?.keys.sorted() ?? [] } }
 
   /// Makes the caller the owner of an inherited descriptor, which stays stored.
   public func take(_ name: String) -> Int32? {
     state.withLock { state in
       guard let descriptor = state.takeInherited(name) else { return nil }
-      // A successor that failed may have removed it. systemd ignores a descriptor that it has.
+      // Store it again, in case a failed successor removed it. systemd ignores duplicates.
       state.keep(descriptor, as: name, isInherited: true)
       return descriptor
     }
@@ -90,7 +90,7 @@ public final class DescriptorStore: Sendable {
   /// The descriptors belong to the next process: this one must leave socket files and packet rules as they are.
   public var isFrozen: Bool { state.withLock { $0.phase == .frozen } }
 
-  /// Fixes the contents for the next process. Returns copies of all descriptors, which the caller closes.
+  /// Freezes the store for the handover to the next process. Returns duplicates of all descriptors for the caller to close.
   public func freeze() -> [String: Int32] {
     state.withLock { state in
       state.phase = .frozen
@@ -100,8 +100,8 @@ public final class DescriptorStore: Sendable {
     }
   }
 
-  /// Lets go of the sockets that are still open here, so that they end when the successor closes them. Their numbers stay valid for
-  /// their owners to close.
+  /// Releases this process's references to the sockets, so that they close when the successor closes them. The descriptor numbers
+  /// stay valid for their owners to close.
   public func relinquish() {
     let placeholder = open("/dev/null", O_RDONLY | O_CLOEXEC)
     guard placeholder >= 0 else { return }

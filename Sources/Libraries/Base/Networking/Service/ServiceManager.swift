@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// systemd as its services see it (sd_notify(3), sd_listen_fds(3)).
+/// The systemd notification and socket-passing protocols (sd_notify(3), sd_listen_fds(3)).
 public enum ServiceManager {
   /// nil when no service manager listens to this process.
   private static let address = environment("NOTIFY_SOCKET").map { SocketAddress.unix(path: $0) }

@@ -9,7 +9,7 @@ struct StoreLabels {
 
   subscript(name: String) -> String? { labels[name] }
 
-  /// Returns the label of a name that has none; nil when there is no room, and systemd must not get the descriptor.
+  /// Assigns a label to a new name. Returns nil if there is no room, in which case systemd must not get the descriptor.
   mutating func assign(_ name: String, alias: @autoclosure () -> String?) -> String? {
     if fullBytes + Self.cost(name) <= min(SocketLimits.storedFullNameBytesMax, SocketLimits.storedNameBytesMax - aliasBytes) {
       fullBytes += Self.cost(name)
@@ -26,6 +26,6 @@ struct StoreLabels {
     if label == name { fullBytes -= Self.cost(label) } else { aliasBytes -= Self.cost(label) }
   }
 
-  /// With the colon that follows it.
+  /// The label's length in bytes, including the colon separator.
   private static func cost(_ label: String) -> Int { label.utf8.count + 1 }
 }

@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 import Primitives
 
@@ -5,7 +6,7 @@ import Primitives
 public enum StoredSocket: String, CaseIterable, Sendable {
   case stream, datagram
 
-  /// Sockets of the previous process at this address that have not been taken.
+  /// Returns the number of unclaimed sockets inherited from the previous process for this address.
   public func inheritedCount(at address: SocketAddress) -> Int {
     DescriptorStore.shared.inheritedNames(inGroup: prefix(for: address)).count
   }
@@ -29,14 +30,14 @@ public enum StoredSocket: String, CaseIterable, Sendable {
     return nil
   }
 
-  /// Returns the name; nil for a port of the kernel's choice, which no later process asks for.
+  /// Stores the socket and returns its name. Returns nil for an ephemeral port, which no later process would request.
   func keep(_ descriptor: Int32, at address: SocketAddress) -> String? {
     guard address.port != 0, let name = name(of: descriptor, at: address) else { return nil }
     DescriptorStore.shared.keep(descriptor, as: name)
     return name
   }
 
-  /// The name of a bound socket, by what the kernel knows of it.
+  /// Derives a bound socket's store name by querying the kernel.
   static func name(of descriptor: Int32) -> String? {
     var type: Int32 = 0
     var length = socklen_t(MemoryLayout<Int32>.size)
@@ -46,7 +47,7 @@ public enum StoredSocket: String, CaseIterable, Sendable {
     return (type == Int32(SOCK_STREAM.rawValue) ? Self.stream : .datagram).name(of: descriptor, at: address)
   }
 
-  /// The inode in such a name, in at most seven characters; nil for other names.
+  /// Returns a short alias for a stored socket's name: its inode in at most seven characters. Nil for other names.
   static func alias(of name: String) -> String? {
     let parts = name.split(separator: "-")
     guard parts.count == 3, Self(rawValue: String(parts[0])) != nil else { return nil }

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// A process that is no child of this one.
+/// Detects the exit of a process that is not a child of this one.
 public final class WatchedProcess: Sendable {
   private let descriptor: Int32
 
@@ -11,7 +11,7 @@ public final class WatchedProcess: Sendable {
   /// False for a process that had ended before, or that is in another namespace of process ids.
   public var isWatched: Bool { descriptor >= 0 }
 
-  /// False also for one that is not watched.
+  /// Whether the process has exited. Always false if `isWatched` is false.
   public var hasEnded: Bool {
     var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
     return poll(&entry, 1, 0) > 0

@@ -3,7 +3,7 @@ import Primitives
 
 /// Takes the connections of a listening socket as they come. Confined to its loop.
 public final class Acceptor: EventHandler {
-  /// Carries the listening socket to the loop. Unchecked because its maker only hands it over.
+  /// Transfers the listening socket to the event loop. Unchecked `Sendable` is safe, as the creator only hands it over.
   public final class Box: @unchecked Sendable {
     let listener: Listener
     public init(_ listener: consuming Listener) { self.listener = listener }
@@ -31,7 +31,7 @@ public final class Acceptor: EventHandler {
     registration = nil
   }
 
-  /// A Unix socket judges clients by their user, and only the proxy would come from this process: with the bytes of a stranger.
+  /// Detects connections from this process. Unix sockets authorize by user, and these could only be untrusted proxied traffic.
   private func isOwn(_ socket: borrowing Socket) -> Bool {
     guard case .unix = box.address else { return false }
     return (try? socket.peerCredentials())?.process == getpid()
@@ -43,7 +43,7 @@ public final class Acceptor: EventHandler {
       case .accepted(let socket, let peer): if !isOwn(socket) { accepted(socket, peer) }
       case .wouldBlock: return
       default:
-        // No edge comes for connections that already wait.
+        // Retry on a timer, because edge-triggered epoll does not report already queued connections again.
         loop.schedule(after: Self.pause) { [weak self] in self?.ready(.readable) }
         return
       }

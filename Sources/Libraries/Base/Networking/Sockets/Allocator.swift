@@ -9,8 +9,8 @@ public enum Allocator {
   /// Call before there are threads. Workers hardly allocate while they serve, so they need no arena each.
   public static func limitArenas(workers: Int) { _ = mallopt(M_ARENA_MAX, Int32(clamping: workers + 1)) }
 
-  /// An empty array with room for bytes that are written at once. For a long array, page faults would take more time than the
-  /// writing, so the kernel is asked for huge pages (madvise(2)).
+  /// Returns an empty array with capacity for `bytes` that are about to be written. Large arrays request huge pages (madvise(2)),
+  /// because page faults would cost more than the writing.
   public static func room(of bytes: Int) -> [UInt8] {
     var room: [UInt8] = []
     room.reserveCapacity(bytes)
@@ -19,13 +19,13 @@ public enum Allocator {
       let page = UInt(getpagesize())
       guard let start = UnsafeMutableRawPointer(bitPattern: (UInt(bitPattern: buffer.baseAddress) + page - 1) / page * page)
       else { return }
-      // Without them it is slower, not wrong.
+      // Ignore failure, because huge pages are only an optimisation.
       _ = madvise(start, bytes - Int(page), MADV_HUGEPAGE)
     }
     return room
   }
 
-  /// Gives free pages back to the system when they are worth it; the bytes that were free before.
+  /// Returns free heap pages to the system if there are enough. The result is the number of bytes that were free.
   @discardableResult
   public static func returnFreePages(keeping bytes: Int = SocketLimits.freeHeapBytesKept) -> Int {
     let free = mallinfo2().fordblks

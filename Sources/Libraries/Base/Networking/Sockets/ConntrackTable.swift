@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 
 /// Asks the kernel's connection tracking where a redirected datagram was meant to go: `SO_ORIGINAL_DST` knows only TCP. It needs
@@ -45,7 +46,7 @@ public final class ConntrackTable {
     return .ip(address, port: port.reduce(0) { $0 << 8 | UInt16($1) })
   }
 
-  /// The attributes of the entry. The kernel has responded when `send` returns.
+  /// Queries conntrack and returns the entry's attributes. The kernel replies synchronously, during `send`.
   private func ask(_ attributes: [UInt8], family: Int32) -> ArraySlice<UInt8>? {
     if descriptor < 0 {
       let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)

@@ -1,14 +1,14 @@
 import Primitives
 
-/// The interfaces by which a container's network reaches others without the mesh.
+/// A container's own network interfaces, through which it reaches other networks without the mesh.
 public struct ContainerInterfaces: Sendable, Hashable {
   /// Each address of the container, with the length of its subnet.
   public let addresses: [AddressBlock]
-  /// An `internal` network of Docker has none.
+  /// False for a Docker `internal` network, which has no default route.
   public let hasDefaultRoute: Bool
-  /// Its namespace is its Compose project, so the project's aliases are names of services.
+  /// Whether the workload's mesh namespace is its Docker Compose project, whose network aliases are then service names.
   public let isOfProject: Bool
-  /// The addresses of containers of its service that are being replaced. Calls to those still mean the service.
+  /// The addresses of same-service containers that are being replaced. Calls to them are still routed to the service.
   public var formerAddresses: [IPAddress] = []
 
   public init(addresses: [AddressBlock], hasDefaultRoute: Bool, isOfProject: Bool) {
@@ -27,7 +27,7 @@ public struct ContainerInterfaces: Sendable, Hashable {
     return shared.first { $0 == chosen } ?? shared.first { !$0.isV6 } ?? shared.first
   }
 
-  /// Of the addresses at which a port listens, the one on the client's network, or else the usual one.
+  /// Chooses among a port's listening addresses: the one on the client's subnet, or else the default.
   func address(among listeners: [ListenerTable.Entry], for client: IPAddress?, usual: IPAddress) -> IPAddress? {
     let open = addresses.filter { block in
       IPAddress(bytes: block.address).map { address in listeners.contains { $0.accepts(at: address) } } == true

@@ -1,10 +1,10 @@
 import CLinux
 import Glibc
 
-/// The two addresses of a client's datagrams.
+/// The client's address and the local address of a UDP flow.
 public struct DatagramPath: Hashable, Sendable {
   public let client: SocketAddress
-  /// The address that the client has sent to. It drops replies from any other.
+  /// The address that the client sent to. Replies must come from it, or the client drops them.
   public let local: SocketAddress
 }
 
@@ -27,7 +27,7 @@ extension DatagramSocket {
     return socket
   }
 
-  /// Throws where another program has the address, also one that would share it.
+  /// Throws if another program has bound the address, even if that program allows sharing it.
   public static func checkAvailable(_ address: SocketAddress) throws(SystemError) {
     guard StoredSocket.datagram.inheritedCount(at: address) == 0 else { return }
     let socket = Socket(adopting: try SystemError.check(cl_socket_datagram(address.family), "bind \(address)"))
@@ -56,7 +56,7 @@ extension DatagramSocket {
   }
 }
 
-// A socket of `Socket.datagrams(to:)`. Unlike on a stream, no bytes are a message, too.
+// Operations on a socket from `Socket.datagrams(to:)`. Unlike on a stream, zero bytes are a valid message.
 extension Socket {
   public borrowing func receiveDatagram(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     let count = recv(descriptor, buffer.baseAddress, buffer.count, 0)

@@ -5,14 +5,14 @@ import Primitives
 public struct KernelSocket: Hashable, Sendable {
   public enum State: UInt8, Sendable {
     case established = 1
-    /// Of UDP: bound, and without a peer.
+    /// A UDP socket that is bound but not connected.
     case unconnected = 7
     case listening = 10
   }
 
   public let local: SocketAddress
   public let remote: SocketAddress
-  /// nil while it opens or closes.
+  /// The socket's state, or nil while the connection is opening or closing.
   public let state: State?
   public let owner: uid_t
   public let inode: UInt64

@@ -4,14 +4,14 @@ import Glibc
 /// The outcome of accepting.
 public enum AcceptResult: ~Copyable {
   case accepted(Socket, peer: SocketAddress)
-  /// No connection waits; an edge will tell.
+  /// No connection is pending. Wait for the next epoll event.
   case wouldBlock
-  /// The process or system is out of descriptors or memory. No edge will come for those who wait: try again after a pause.
+  /// Out of descriptors or memory. Queued connections trigger no new epoll event, so retry after a pause.
   case exhausted(SystemError)
   case failed(SystemError)
 }
 
-/// A nonblocking listening socket, owned: it closes, and a Unix socket's path goes, when the value ends.
+/// An owned, nonblocking listening socket. Destroying the value closes it and unlinks a Unix socket's path.
 public struct Listener: ~Copyable {
   public let descriptor: Int32
   /// Where it listens, with the port the kernel chose when 0 was asked for.
@@ -98,13 +98,13 @@ public struct Listener: ~Copyable {
     }
   }
 
-  /// The mode of the path is set before anyone can connect: nobody can before `listen`.
+  /// Binds a Unix socket and sets its file mode. There is no race, because nobody can connect before `listen`.
   private static func bindPrivately(_ descriptor: Int32, to address: SocketAddress) throws(SystemError) {
     try Socket.bind(descriptor, to: address)
     if case .unix(let path) = address, chmod(path, 0o600) < 0 { throw .last("protect \(address)") }
   }
 
-  /// Removes a socket nobody listens on; another kind of file, or a served socket, is left and refused.
+  /// Removes a stale socket file. Throws if the path is another kind of file or a process still listens on it.
   private static func removeStale(_ path: String, _ address: SocketAddress) throws(SystemError) {
     var status = stat()
     guard lstat(path, &status) == 0 else { return }

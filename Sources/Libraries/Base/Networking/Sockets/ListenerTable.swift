@@ -7,21 +7,21 @@ public final class ListenerTable: Sendable {
   public struct Entry: Hashable, Sendable {
     public let address: IPAddress
     public let port: UInt16
-    /// The kernel's number of the control group in which the socket was made; 0 before Linux 5.8.
+    /// The id of the cgroup in which the socket was created, or 0 before Linux 5.8.
     public let controlGroup: UInt64
     public let user: uid_t
     let isV6Only: Bool
     /// By `SO_BINDTODEVICE`.
     let isBoundToDevice: Bool
 
-    /// Whether it gets the connections to an address of its network.
+    /// Whether this socket accepts connections to the given address in its network namespace.
     public func accepts(at called: IPAddress) -> Bool {
       guard address.isUnspecified else { return address == called.unmapped }
       return called.unmapped.isV6 ? address.isV6 : !isV6Only
     }
   }
 
-  public static let ofThisHost: ListenerTable = .init()
+  public static let ofThisHost = ListenerTable()
 
   // From linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h.
   static let netlinkProtocol: Int32 = 4
@@ -33,13 +33,13 @@ public final class ListenerTable: Sendable {
   private static let headerBytes: Int = 16
   private static let requestBytes: Int = 72
   private static let entryBytes: Int = 72
-  /// The kernel fills no more than this for one read.
+  /// The most bytes that the kernel returns in one netlink read.
   private static let responseBytesMax: Int = 32 * 1024
 
   public let descriptor: Int32
   private let buffer: Mutex<[UInt8]> = Mutex([])
 
-  /// Of the calling thread's network.
+  /// Creates the table for the calling thread's network namespace.
   public convenience init() {
     let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
     self.init(adopting: socket(AF_NETLINK, type, Self.netlinkProtocol))
@@ -49,7 +49,7 @@ public final class ListenerTable: Sendable {
 
   deinit { if descriptor >= 0 { close(descriptor) } }
 
-  /// Nil where the kernel does not tell, as without the module `tcp_diag`.
+  /// Returns the listening sockets, or nil if the kernel cannot report them, for example without `tcp_diag`.
   ///
   /// - Parameter port: 0 for all ports.
   public func entries(port: UInt16 = 0) -> [Entry]? {
@@ -67,7 +67,7 @@ public final class ListenerTable: Sendable {
     request += repeatElement(0, count: Self.requestBytes - request.count)
     guard cl_send(descriptor, request, request.count) == request.count else { return nil }
     var found: [Entry] = []
-    // The kernel writes each part of its response during the call before, so no read has to wait.
+    // The kernel queues each part of its response during the previous system call, so no read blocks.
     while case let count = cl_recv(descriptor, &buffer, Self.responseBytesMax), count > 0 {
       var rest = buffer[..<count]
       while rest.count >= Self.headerBytes {

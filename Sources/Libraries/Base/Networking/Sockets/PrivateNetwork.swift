@@ -2,18 +2,18 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// The network of an application that has one for itself, by sockets that were made inside it.
+/// An application's own network namespace, accessed through sockets that were created inside it.
 ///
 /// This process gives each such network an address, which nobody else knows: connecting to it leads to the application, and listening
 /// there takes the calls that the application makes.
 public final class PrivateNetwork: Sendable {
-  /// Ports inside that the application's calls are redirected to. IPv4 and IPv6 have one each.
+  /// The ports inside the namespace to which the application's traffic is redirected, one each for IPv4 and IPv6.
   public enum Port {
     public static let calls: [UInt16] = [15_001, 15_002]
     public static let names: [UInt16] = [15_053, 15_054]
     /// The ports of DNS queries over TCP.
     public static let longNames: [UInt16] = [15_055, 15_056]
-    /// The ports of connections from outside, where the network is a container's.
+    /// The ports to which a container's inbound connections are redirected.
     public static let inbound: [UInt16] = [15_006, 15_007]
     public static let all: [UInt16] = calls + names + longNames + inbound
   }
@@ -21,26 +21,26 @@ public final class PrivateNetwork: Sendable {
   /// Packets of sockets with this mark are not redirected.
   public static let mark: UInt32 = 1
 
-  /// The address by which this process names the network.
+  /// The loopback address that identifies this network namespace within this process.
   public let address: IPAddress
-  /// Where the application listens, as it is called inside.
+  /// The address that the application listens on, as seen inside the namespace.
   public let application: IPAddress
-  /// Nil where the network has nothing but loopback, and from a process of an earlier version.
+  /// Nil if the namespace has only loopback, or was set up by a process of an older version.
   public var container: ContainerInterfaces? { interfaces.withLock { $0 } }
-  /// Nil from a process of an earlier version, whose rules also lack `SYNQueue.Verdict.direct`.
+  /// Lists the namespace's listening sockets. Nil if an older version set it up, without `SYNQueue.Verdict.direct` rules.
   public let listeners: ListenerTable?
-  public let clientAddresses: ClientAddressWay = .init()
+  public let clientAddresses = TransparentDialer()
   private let interfaces: Mutex<ContainerInterfaces?>
   private let maker: (name: String, process: Int32)
   /// Stream sockets of the application's address family.
-  private let stock: SocketStock
-  private let otherStocks: Mutex<[InsideSocketKind: SocketStock]> = Mutex([:])
-  /// By port inside.
+  private let stock: SocketPool
+  private let otherStocks: Mutex<[InsideSocketKind: SocketPool]> = Mutex([:])
+  /// The listening sockets, keyed by their port inside the namespace.
   private let listening: [UInt16: Int32]
-  /// For its `SYNQueue`; nil from a process of an earlier version.
+  /// The netlink socket for the namespace's `SYNQueue`. Nil if an older version set up the namespace.
   private let netlink: Int32?
 
-  /// Gets the sockets of a network from the process that has made it.
+  /// Receives a network namespace's sockets from the helper process that set it up.
   ///
   /// - Parameters:
   ///   - name: the name of that process's Unix socket.
@@ -54,8 +54,8 @@ public final class PrivateNetwork: Sendable {
     var listening: [UInt16: Int32] = [:]
     var others: [Int32] = []
     var table: ListenerTable?
-    _ = SocketStock.send(0, to: connection.descriptor)
-    for descriptor in SocketStock.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) ?? [] {
+    _ = SocketPool.send(0, to: connection.descriptor)
+    for descriptor in SocketPool.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) ?? [] {
       if let port = Socket.address(descriptor, getsockname)?.port {
         if let former = listening.updateValue(descriptor, forKey: port) { close(former) }
       } else if Self.netlinkProtocol(of: descriptor) == ListenerTable.netlinkProtocol {
@@ -76,8 +76,8 @@ public final class PrivateNetwork: Sendable {
     listeners = table
     interfaces = Mutex(container)
     maker = (name, process)
-    stock = SocketStock(from: connection, size: SocketLimits.privateSocketsKept)
-    // Its first query should not have to wait for these.
+    stock = SocketPool(from: connection, size: SocketLimits.privateSocketsKept)
+    // Prefetch these sockets, so that the container's first DNS query need not wait for them.
     for kind in [InsideSocketKind.datagramV4, .netfilter] { _ = stock(of: kind) }
   }
 
@@ -100,10 +100,10 @@ public final class PrivateNetwork: Sendable {
     if let netlink { close(netlink) }
   }
 
-  /// The ports that it can be listened at.
+  /// The ports that have a listening socket inside the namespace.
   public var ports: Set<UInt16> { Set(listening.keys) }
 
-  /// Takes a container's interfaces as they are now.
+  /// Updates the container's interfaces.
   public func use(_ new: ContainerInterfaces) { interfaces.withLock { $0 = new } }
 
   // MARK: Sockets
@@ -118,7 +118,7 @@ public final class PrivateNetwork: Sendable {
     return socket
   }
 
-  /// The same from a client's address, or from the stand-in, where the application can answer that.
+  /// Connects with the client's IP, or a stand-in for it, as the source, if the application can reply to that address.
   func connect(port: UInt16, as client: IPAddress) throws(SystemError) -> Socket {
     let server = address(ofPort: port, for: client)
     let standIn = TransparentProxy.standIn(isV6: server.isV6)
@@ -130,7 +130,7 @@ public final class PrivateNetwork: Sendable {
     return try connect(port: port, from: nil)
   }
 
-  /// Begins to connect as the container itself would: from its address, by its routes, and through the engine's packet rules.
+  /// Starts a connection as the container would, with its source address, its routes and the container engine's firewall.
   public func connect(outTo server: SocketAddress, from source: IPAddress? = nil, isDatagram: Bool = false) throws(SystemError)
     -> Socket
   {
@@ -171,7 +171,7 @@ public final class PrivateNetwork: Sendable {
   /// Nil unless the network is a container's.
   public func makeConntrackTable() -> ConntrackTable? { stock(of: .netfilter)?.take().map(ConntrackTable.init(adopting:)) }
 
-  /// Another descriptor of a socket that is bound inside.
+  /// Duplicates the descriptor of a socket that is bound inside the namespace.
   func bound(to port: UInt16) throws(SystemError) -> Int32 {
     let operation = "listen on \(port) in the network of \(address)"
     guard let descriptor = listening[port] else { throw SystemError(operation, code: EADDRNOTAVAIL) }
@@ -180,45 +180,45 @@ public final class PrivateNetwork: Sendable {
     return copy
   }
 
-  /// Another descriptor of a netlink socket that was made inside, or `-errno`.
+  /// Duplicates the descriptor of the namespace's netlink socket, or returns `-errno`.
   func queueSocket() -> Int32 {
     guard let netlink else { return -EOPNOTSUPP }
     let copy = fcntl(netlink, F_DUPFD_CLOEXEC, 3)
     return copy < 0 ? -errno : copy
   }
 
-  private func stock(of kind: InsideSocketKind) -> SocketStock? {
+  private func stock(of kind: InsideSocketKind) -> SocketPool? {
     guard container != nil else { return nil }
     return otherStocks.withLock { stocks in
       if stocks[kind] == nil, let connection = try? Self.connect(toMaker: maker.name, maker.process),
-        SocketStock.send(kind.rawValue, to: connection.descriptor)
+        SocketPool.send(kind.rawValue, to: connection.descriptor)
       {
-        stocks[kind] = SocketStock(from: connection, size: kind == .netfilter ? 2 : SocketLimits.otherPrivateSocketsKept)
+        stocks[kind] = SocketPool(from: connection, size: kind == .netfilter ? 2 : SocketLimits.otherPrivateSocketsKept)
       }
       return stocks[kind]
     }
   }
 }
 
-/// The private networks of this process's applications, by the addresses that it has given them.
+/// The registry of applications' network namespaces, keyed by the loopback address assigned to each.
 public enum PrivateNetworks {
   private static let known = Mutex<[IPAddress: PrivateNetwork]>([:])
   private static let count = Atomic<Int>(0)
   private static let given = Atomic<UInt32>(0)
 
-  /// The network that the address stands for. Where there is none at all, asking costs a load.
+  /// Returns the namespace that the address identifies. If there are no namespaces, this costs a single load.
   public static func at(_ address: IPAddress) -> PrivateNetwork? {
     count.load(ordering: .relaxed) == 0 ? nil : known.withLock { $0[address] }
   }
 
-  /// The address stood for a network that has gone. A connection to it would reach a server of the host.
+  /// Whether the address identified a namespace that no longer exists. Connecting to it would reach a server on the host.
   static func isStale(_ address: IPAddress) -> Bool {
     guard case .v4(let bits) = address, bits > first, bits <= last else { return false }
     return bits - first <= given.load(ordering: .relaxed) && at(address) == nil
   }
 
-  /// Takes a network in, under an address of a block that programs do not use. None is given again soon: ports that were open at it may
-  /// not be closed yet.
+  /// Registers a namespace under an address from an otherwise unused block. Addresses are not reused soon, because ports on them
+  /// may still be open.
   public static func join(
     from name: String, of process: Int32, application: IPAddress, container: ContainerInterfaces? = nil
   ) throws(SystemError) -> PrivateNetwork {
@@ -233,7 +233,7 @@ public enum PrivateNetworks {
 
   /// Forgets a network whose application is gone.
   public static func leave(_ network: PrivateNetwork) {
-    // A process that is replaced loses its registrations, and still has calls for their applications.
+    // Keep the namespace during a reload: the old process loses its registrations, but still forwards calls to them.
     guard !DescriptorStore.shared.isFrozen else { return }
     let isKnown = known.withLock { $0.removeValue(forKey: network.address) != nil }
     if isKnown { count.subtract(1, ordering: .relaxed) }

@@ -1,11 +1,11 @@
 import CLinux
 import Glibc
 
-/// A queue of netfilter in which the SYNs of an application wait for this process's verdict, and its `connect` with them.
+/// A netfilter queue that holds an application's SYNs, and so its `connect` calls, until this process gives a verdict.
 ///
 /// Without a process at the queue, or when it is full, SYNs go on at once.
 public final class SYNQueue: Sendable {
-  /// The raw value is the mark with which the packet goes on; the network's rules act on it.
+  /// The decision on a held SYN. The raw value becomes the packet mark, on which the namespace's netfilter rules act.
   public enum Verdict: UInt32, Sendable {
     case drop = 0
     case accept = 0x6D65_7301
@@ -28,13 +28,13 @@ public final class SYNQueue: Sendable {
   public let descriptor: Int32
   private let number: UInt16
 
-  /// Takes the queue of a listener to which connections are redirected: it lies in the same network, and has the port's number.
+  /// Binds the queue for a capture listener. The queue is in the same namespace, and its number is the listener's port.
   public init(of listener: SocketAddress) throws(SystemError) {
     let operation = "take the SYN queue of \(listener)"
     let inside = listener.ip.flatMap(PrivateNetworks.at)
     let socket = Socket(adopting: try SystemError.check(inside?.queueSocket() ?? cl_queue_socket(), operation))
     let number = listener.port ?? 0
-    // A private network's socket may have served before, and `cl_queue_bind` takes the first message for its answer.
+    // Drain the socket, which may have been used before: `cl_queue_bind` treats the first message as its reply.
     var byte: UInt8 = 0
     while cl_recv(socket.descriptor, &byte, 1) >= 0 { continue }
     _ = try SystemError.check(cl_queue_bind(socket.descriptor, number, SocketLimits.heldSYNsMax), operation)
@@ -44,7 +44,7 @@ public final class SYNQueue: Sendable {
 
   deinit { close(descriptor) }
 
-  /// Nil when no further one waits.
+  /// Returns the next queued SYN, or nil if there is none.
   public func next() -> SYN? {
     var id = UInt32(0)
     var source = sockaddr_storage()

@@ -1,20 +1,20 @@
 import Glibc
 
-/// Keeps the unsent bytes of a TCP socket near what its line carries in 20 ms. What waits in the kernel cannot be overtaken, so a
-/// connection with many streams has to keep its bulk data back.
+/// Limits a TCP socket's unsent bytes to about 20 ms of the link's throughput. Data queued in the kernel cannot be overtaken, so
+/// a multiplexed connection must hold bulk data back.
 public struct SendBacklog: Sendable {
   private static let bytes: ClosedRange<Int> = (4 << 10)...(512 << 10)
   private static let fillsPerSecond: UInt64 = 50
 
-  /// About one packet. A TLS record is read only when all of it has come, and streams take turns between records.
+  /// The smallest write, about one packet. A TLS record must arrive whole, and streams interleave only between records.
   private static let pieceMin: Int = 1_300
 
   /// Bytes that may be written before the kernel is asked again.
   private var credit: Int = 16 << 10
   private var lowWater: Int32 = 0
-  /// Of one write, once the line has been found full.
+  /// The maximum size of one write, once the link has been found saturated.
   private var piece: Int = .max
-  /// The socket will become writable, and the writer has to go on then.
+  /// Whether the writer is waiting for the socket to become writable, and must resume then.
   public private(set) var isWaiting: Bool = false
 
   public init() {}
@@ -47,7 +47,7 @@ public struct SendBacklog: Sendable {
       _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, &lowWater, socklen_t(MemoryLayout<Int32>.size))
     }
     guard isFull else { return }
-    // Only a socket that has been found full says when it has room.
+    // The kernel signals writability only after the socket has been seen to be full, so poll it.
     var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
     if poll(&entry, 1, 0) == 0 {
       credit = 0

@@ -8,7 +8,7 @@ extension Socket {
     public let timeSinceLastData: Duration
   }
 
-  /// Of `tcpi_notsent_bytes` and `tcpi_delivery_rate` in `struct tcp_info`, which the C library does not declare.
+  /// The offsets of `tcpi_notsent_bytes` and `tcpi_delivery_rate` in `struct tcp_info`, which libc does not declare.
   private static let unsentOffset: Int = 144
   private static let rateOffset: Int = 160
 

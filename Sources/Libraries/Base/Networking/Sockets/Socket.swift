@@ -19,7 +19,7 @@ public struct Socket: ~Copyable {
     return descriptor
   }
 
-  /// Begins to connect. Writable readiness tells the end; then ask `pendingError`.
+  /// Starts a nonblocking connect. Once the socket is writable, `pendingError` has the result.
   public static func connect(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError) -> Socket {
     if let ip = address.ip, let port = address.port, let inside = PrivateNetworks.at(ip) {
       return try inside.connect(port: port, from: source)
@@ -120,7 +120,7 @@ public struct PeerCredentials: Hashable, Sendable {
   }
 }
 
-// The calls themselves, also for those who keep a plain descriptor.
+// The underlying system calls, also for callers that hold a raw descriptor.
 extension Socket {
   public static func read(_ descriptor: Int32, into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     while true {
@@ -131,7 +131,7 @@ extension Socket {
     }
   }
 
-  /// As `read`, for sockets only: it spares the kernel its checks for files.
+  /// Like `read`, but for sockets only, which skips the kernel's file checks.
   public static func receive(_ descriptor: Int32, into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     guard let start = buffer.baseAddress, !buffer.isEmpty else { return .wouldBlock }
     while true {

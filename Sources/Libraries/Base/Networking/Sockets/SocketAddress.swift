@@ -4,7 +4,7 @@ import Primitives
 
 /// An IP address without port or scope.
 public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
-  /// Network order in the most significant byte first.
+  /// An IPv4 address, with the first octet in the most significant byte.
   case v4(UInt32)
   case v6(high: UInt64, low: UInt64)
 
@@ -15,7 +15,7 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
   /// Parses exactly the canonical forms: dotted decimal without leading zeros, or RFC 4291 text without a scope.
   public init?(_ text: some StringProtocol) {
     guard text.utf8.count <= 45 else { return nil }
-    // The bytes of a generic string are many times slower to walk.
+    // Convert to `String`, because iterating over a generic string's bytes is many times slower.
     let text = String(text)
     guard text.utf8.allSatisfy(Self.isAddressByte) else { return nil }
     var v4 = in_addr()
@@ -89,7 +89,7 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
 
   public var description: String {
     if case .v4 = self {
-      // Asked for with every new connection.
+      // This is a hot path: it runs for every new connection.
       var text: [UInt8] = []
       text.append(atMost: Int(INET_ADDRSTRLEN)) { text in
         for byte in bytes {
@@ -128,7 +128,7 @@ public enum SocketAddress: Hashable, Sendable, CustomStringConvertible {
     self = .ip(address, port: UInt16(port))
   }
 
-  /// A name that no file stands for.
+  /// Whether this is an abstract Unix socket, which has no file.
   public var isAbstract: Bool {
     guard case .unix(let path) = self else { return false }
     return path.utf8.first == ASCII.at
@@ -170,7 +170,7 @@ public enum SocketAddress: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// Lends the kernel's form. Nil from a path that is empty, too long or holds NUL.
+  /// Calls `body` with the address as a `sockaddr`. Returns nil for a path that is empty, too long or contains NUL.
   public func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result? {
     switch self {
     case .ip(.v4(let bits), let port):

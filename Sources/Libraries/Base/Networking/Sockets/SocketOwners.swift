@@ -49,7 +49,7 @@ public final class SocketOwners {
     message.deallocate()
   }
 
-  /// nil when the kernel does not tell: the client is on another host or has closed its socket, or the module `tcp_diag` is missing.
+  /// Returns the user who owns the client's socket. Nil if the client is remote or has closed, or `tcp_diag` is missing.
   public func owner(ofClient peer: SocketAddress, connectedTo local: SocketAddress) -> uid_t? {
     guard case .ip(let source, let sourcePort) = peer, case .ip(let destination, let destinationPort) = local else {
       return nil
@@ -73,7 +73,7 @@ public final class SocketOwners {
     put(Self.loopbackInterface, at: Request.interface)
     put(UInt64.max, at: Request.cookie)
     guard cl_send(descriptor, message.baseAddress, Request.bytes) == Request.bytes else { return nil }
-    // The kernel has responded when `send` returns.
+    // The kernel replies synchronously during `send`, so the response is ready to read.
     while case .bytes(let count) = Socket.read(descriptor, into: message) {
       if word(at: Header.sequence) == sequence { return count == Response.bytes ? owner : nil }
     }
@@ -81,7 +81,7 @@ public final class SocketOwners {
   }
 
   private var owner: uid_t? {
-    // Without the connection, the kernel finds a listener at the client's port.
+    // If the connection does not exist, the kernel may return a listener on the client's port instead.
     guard message.load(fromByteOffset: Header.type, as: UInt16.self) == Self.byFamily,
       message[Response.state] != KernelSocket.State.listening.rawValue
     else { return nil }
@@ -105,7 +105,7 @@ public final class SocketOwners {
     }
   }
 
-  /// Tries a lookup on a connection of its own.
+  /// Whether the kernel reports socket owners, as found by looking up a test connection.
   public static var areTold: Bool {
     guard let listener = try? Listener(on: .ip(.loopback, port: 0)), let client = try? Socket.connect(to: listener.address),
       let peer = client.localAddress

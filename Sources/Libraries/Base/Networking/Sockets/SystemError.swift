@@ -3,7 +3,7 @@ import Glibc
 
 /// A failed system call with its error.
 public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// The call with its object: "bind 127.0.0.1:15010".
+  /// The system call and its target, such as "bind 127.0.0.1:15010".
   public let operation: String
   /// The `errno`.
   public let code: Int32
@@ -53,9 +53,9 @@ public enum ProcessSettings {
 
 /// The outcome of a nonblocking read or write.
 public enum IOResult: Hashable, Sendable {
-  /// So many bytes were moved; never 0.
+  /// The number of bytes transferred, which is never 0.
   case bytes(Int)
-  /// Nothing now; an edge will tell when to try again.
+  /// The call would block. Retry after the next epoll event.
   case wouldBlock
   /// The peer ended its side in an orderly way.
   case endOfStream

@@ -9,7 +9,7 @@ final class CertificateHandle: @unchecked Sendable {
   init(owning pointer: OpaquePointer) { self.pointer = pointer }
   deinit { X509_free(pointer) }
 
-  /// What OpenSSL is slow to compute, and each new trust bundle asks of all its certificates.
+  /// Cached values that OpenSSL computes slowly, and that each new trust bundle needs for every certificate.
   struct Derived {
     var publicKey: Result<PublicKey, CertificateError>?
     var keyDigest: [UInt8]??
@@ -19,11 +19,11 @@ final class CertificateHandle: @unchecked Sendable {
   }
   private let derived: Mutex<Derived> = Mutex(Derived())
 
-  /// Without a key path, which takes longer than all else that a bundle does with a certificate.
+  /// The cached key digest. It avoids a Swift key path, which would dominate the cost of building a trust bundle.
   var knownKeyDigest: [UInt8]?? { derived.withLock { $0.keyDigest } }
   var knownSubjectHash: UInt? { derived.withLock { $0.subjectHash } }
 
-  /// Computes outside of the lock, so that one value may need another.
+  /// Returns a cached value, computing it outside the lock so that it may depend on another cached value.
   func remembered<Value: Sendable>(_ field: any WritableKeyPath<Derived, Value?> & Sendable, _ compute: () -> Value) -> Value {
     if let known = derived.withLock({ $0[keyPath: field] }) { return known }
     let value: Value = compute()
@@ -61,7 +61,7 @@ public struct Certificate: Hashable, Sendable {
     }
   }
 
-  /// Takes over a certificate of OpenSSL's.
+  /// Takes ownership of an OpenSSL certificate.
   init(_ handle: CertificateHandle) throws(CertificateError) {
     self.handle = handle
     let pointer = handle.pointer
@@ -83,7 +83,7 @@ public struct Certificate: Hashable, Sendable {
     var critical: Int32 = 0
     let names = X509_get_ext_d2i(pointer, NID_subject_alt_name, &critical, nil)
     ERR_clear_error()
-    // −1: the extension is absent; without a value, anything else is malformed or there twice.
+    // −1 means that the extension is absent. Any other result without names means it is malformed or duplicated.
     guard names != nil || critical == -1 else { throw .malformed("the certificate's subject alternative name") }
     let alternative = AlternativeNames(taking: names.map { OpaquePointer($0) })
     uris = alternative.uris
@@ -120,7 +120,7 @@ public struct Certificate: Hashable, Sendable {
     handle.remembered(\.pem) { PEMFile.withOutput(of: { PEM_write_bio_X509($0, handle.pointer) }) { Array($0) } ?? [] }
   }
 
-  /// The SPIFFE id: exactly one URI name, well formed (X509-SVID §2), beside at most DNS names.
+  /// Returns the SPIFFE id. There must be exactly one valid URI SAN (X509-SVID §2), and any other SANs must be DNS names.
   public func spiffeID() throws(CertificateError) -> SPIFFEID {
     guard !hasOtherNames else { throw .unsupportedName }
     guard let uri = uris.first else { throw .noIdentity }
@@ -173,7 +173,7 @@ public struct Certificate: Hashable, Sendable {
     return handle.remembered(\.keyDigest) { (try? publicKey).map { SHA256.hash($0.der) } }
   }
 
-  /// Equal for names that OpenSSL takes for equal, and for a few others.
+  /// A hash of the subject name. Names that OpenSSL considers equal hash alike, but collisions are possible.
   var subjectHash: UInt {
     handle.knownSubjectHash ?? handle.remembered(\.subjectHash) { X509_subject_name_hash(handle.pointer) }
   }
@@ -182,7 +182,7 @@ public struct Certificate: Hashable, Sendable {
   public static func == (a: Certificate, b: Certificate) -> Bool { a.der == b.der }
   public func hash(into hasher: inout Hasher) { der.withUnsafeBytes { hasher.combine(bytes: $0) } }
 
-  /// Takes a function instead of the time, whose type is opaque in OpenSSL 4 and a struct before.
+  /// Converts an ASN.1 time to Unix seconds. It takes a closure, as the C type is opaque in OpenSSL 4 but a struct before.
   private static func unixSeconds(_ convert: (UnsafeMutablePointer<tm>) -> Int32?) -> Int64? {
     var broken = tm()
     guard convert(&broken) == 1 else { return nil }
@@ -200,7 +200,7 @@ struct AlternativeNames {
   private(set) var dns: [[UInt8]] = []
   private(set) var hasOthers = false
 
-  /// Frees what it is given.
+  /// Copies the names, and frees the OpenSSL object.
   init(taking names: OpaquePointer?) {
     guard let names else { return }
     defer { cossl_names_free(names) }

@@ -2,7 +2,7 @@ extension Certificate {
   /// Whether `now`, in seconds since 1970, is within its validity period.
   public func isValid(at now: Int64) -> Bool { notBefore <= now && now < notAfter }
 
-  /// Why a server should not show this chain; nil when it may.
+  /// Returns the reason why a server should not present this chain, or nil if the chain is usable.
   ///
   /// - Parameters:
   ///   - pem: its own certificate comes first.

@@ -9,7 +9,7 @@ public struct CertificateSigner: Sendable {
   public let intermediates: [Certificate]
   public let key: PrivateKey
 
-  /// Uses an operator's authority. `intermediates` starts with `certificate` unless that is a root all peers trust.
+  /// Uses an operator's CA. `intermediates` starts with `certificate` unless that is a root all peers trust.
   public init(certificate: Certificate, key: PrivateKey, intermediates: [Certificate] = []) throws(CertificateError) {
     guard certificate.isAuthority else { throw .notAnAuthority }
     guard try certificate.publicKey == key.publicKey else { throw .keyMismatch }
@@ -30,9 +30,8 @@ public struct CertificateSigner: Sendable {
     return try CertificateSigner(certificate: draft.sign(with: key), key: key)
   }
 
-  /// This root with a validity period that covers both its own and `now`, and ends later. Name and key stay, so a peer that trusts
-  /// either certificate accepts those that either has signed.
-  /// Nil for an operator's authority, which only its root can renew.
+  /// Returns this root with its validity extended, covering both the old period and `now`. Name and key are unchanged, so either
+  /// certificate verifies what the other signed. Nil for an operator's CA, which only its root can renew.
   public func renewed(now: Int64, lifetime: Int64) throws(CertificateError) -> CertificateSigner? {
     guard intermediates.isEmpty, certificate.isSelfIssued else { return nil }
     let draft = try CertificateDraft(key: key.publicKey)
@@ -45,13 +44,13 @@ public struct CertificateSigner: Sendable {
     return try CertificateSigner(certificate: draft.sign(with: key), key: key)
   }
 
-  /// The same key with another certificate for it.
+  /// Returns a signer with the same key and a different certificate.
   public func replacing(_ certificate: Certificate) throws(CertificateError) -> CertificateSigner {
     try CertificateSigner(certificate: certificate, key: key)
   }
 
-  /// Certifies a leaf key for an identity its holder has been authenticated as. Times are Unix seconds; `lifetime` is cut
-  /// to what is left of this authority's. `mark` names the node that holds the key.
+  /// Issues a leaf certificate for an authenticated identity. Times are Unix seconds, and `lifetime` is capped at this CA's
+  /// remaining validity. `mark` names the node that holds the key.
   public func issue(
     to publicKey: PublicKey, identity: SPIFFEID, now: Int64, lifetime: Int64, mark: NodeMark? = nil
   ) throws(CertificateError) -> Certificate {
@@ -61,7 +60,7 @@ public struct CertificateSigner: Sendable {
     try draft.add("extendedKeyUsage", "serverAuth,clientAuth", issuer: certificate)
     try draft.add("subjectKeyIdentifier", "hash", issuer: certificate)
     try draft.addAuthorityKeyIdentifier(of: certificate)
-    // The subject is empty, so the name is critical (RFC 5280 §4.2.1.6). A SPIFFE id holds nothing this syntax reads.
+    // The subject is empty, so the SAN is critical (RFC 5280 §4.2.1.6). A SPIFFE id needs no escaping in this syntax.
     try draft.add("subjectAltName", "critical,URI:\(identity)", issuer: certificate)
     try mark?.add(to: draft)
     return try draft.sign(with: key)
@@ -75,7 +74,7 @@ public struct CertificateSigner: Sendable {
     return try issue(to: request.publicKey, identity: identity, now: now, lifetime: lifetime, mark: mark)
   }
 
-  /// Certifies a node's authority key under this one, as an operator's root does.
+  /// Issues an intermediate CA certificate for a node's CA key, as an operator's root does.
   package func issueAuthority(
     to publicKey: PublicKey, trustDomain: String, node: NodeName, now: Int64, lifetime: Int64
   ) throws(CertificateError) -> Certificate {
@@ -97,7 +96,7 @@ public struct CertificateSigner: Sendable {
 }
 
 extension Certificate {
-  /// Whether its issuer has its own name, as that of a root.
+  /// Whether the issuer name equals the subject name, as in a root certificate.
   public var isSelfIssued: Bool {
     X509_NAME_cmp(X509_get_issuer_name(handle.pointer), X509_get_subject_name(handle.pointer)) == 0
   }
@@ -114,7 +113,7 @@ extension Certificate {
     X509_NAME_cmp(X509_get_subject_name(handle.pointer), X509_get_subject_name(other.handle.pointer)) == 0
   }
 
-  /// Whether names, key numbers and usages say that the other has signed it; its signature is not looked at.
+  /// Whether names, key identifiers and key usages indicate `other` as the issuer. The signature is not checked.
   public func isIssued(by other: Certificate) -> Bool {
     defer { ERR_clear_error() }
     return X509_check_issued(other.handle.pointer, handle.pointer) == X509_V_OK
@@ -146,7 +145,7 @@ final class CertificateDraft {
 
   deinit { X509_free(pointer) }
 
-  /// Each component is cut to the 64 bytes X.520 allows; the number keeps the names of one node's keys apart.
+  /// Sets a node CA's subject. Components are cut to X.520's 64 bytes, and a numeric suffix distinguishes a node's CAs.
   func setAuthoritySubject(trustDomain: String, node: NodeName) throws(CertificateError) {
     let name = X509_get_subject_name(pointer)
     let number = hexString(secureRandom(count: 4))
@@ -170,7 +169,7 @@ final class CertificateDraft {
     try check(ASN1_TIME_set(X509_getm_notAfter(pointer), time_t(until)) == nil ? 0 : 1)
   }
 
-  /// Nil: itself.
+  /// Sets the issuer's name. Pass nil for a self-signed certificate.
   func setIssuer(_ issuer: Certificate?) throws(CertificateError) {
     try check(X509_set_issuer_name(pointer, X509_get_subject_name(issuer?.handle.pointer ?? pointer)))
   }
@@ -182,7 +181,7 @@ final class CertificateDraft {
     if let issuer { try addAuthorityKeyIdentifier(of: issuer) }
   }
 
-  /// Absent when the issuer, as some operators' roots, does not number its key.
+  /// Omits the extension if the issuer has no subject key identifier, as with some operators' roots.
   func addAuthorityKeyIdentifier(of issuer: Certificate) throws(CertificateError) {
     guard X509_get0_subject_key_id(issuer.handle.pointer) != nil else { return }
     try add("authorityKeyIdentifier", "keyid", issuer: issuer)

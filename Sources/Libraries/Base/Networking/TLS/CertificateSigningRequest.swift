@@ -36,8 +36,8 @@ public struct CertificateSigningRequest: Sendable {
     self.requestedIdentity = requestedIdentity
   }
 
-  /// Reads a request and checks its signature (proof of possession), the strength of its key, and that it asks neither to
-  /// be an authority nor for several names or names that are not SPIFFE ids.
+  /// Parses a CSR, and checks its signature (proof of possession) and key strength. Rejects requests for a CA, for several names,
+  /// or for names that are not SPIFFE ids.
   public init(der: [UInt8]) throws(CertificateError) {
     guard der.count <= TLSLimits.certificateRequestBytesMax else {
       throw .tooLarge("the certificate request", bytesMax: TLSLimits.certificateRequestBytesMax)

@@ -6,11 +6,11 @@ public struct ClientRules: Sendable {
   public let authorities: [Certificate]
   /// A client without a certificate is refused.
   public let isRequired: Bool
-  /// DNS names, addresses or URIs of which its certificate must hold one; empty: any trusted one.
+  /// The allowed SANs (DNS, IP or URI), one of which the client's certificate must have. Empty allows any trusted client.
   public let names: [String]
-  /// Base64 of SHA-256 of its public key (`SubjectPublicKeyInfo`), one of which must fit; empty: any.
+  /// The allowed public key pins, as Base64 SHA-256 of the client's `SubjectPublicKeyInfo`. Empty allows any key.
   public let publicKeyHashes: [String]
-  /// Hexadecimal SHA-256 of its certificate in lower case; empty: any.
+  /// The allowed certificate pins, as lower-case hexadecimal SHA-256. Empty allows any certificate.
   public let certificateHashes: [String]
   /// A client whose certificate is refused is let in as if it had shown none (Envoy, `ACCEPT_UNTRUSTED`).
   public let acceptsUnverified: Bool
@@ -27,7 +27,7 @@ public struct ClientRules: Sendable {
     self.acceptsUnverified = acceptsUnverified
   }
 
-  /// Refuses a trusted client that is not one of those named.
+  /// Throws if a verified client certificate does not match the configured names and pins.
   func check(_ leaf: Certificate) throws(CertificateError) {
     if !names.isEmpty, !names.contains(where: leaf.isFor) { throw .wrongHost(names.joined(separator: ", ")) }
     guard !publicKeyHashes.isEmpty || !certificateHashes.isEmpty else { return }

@@ -25,7 +25,7 @@ extension TLSSession {
     return Array(UnsafeBufferPointer(start: bytes, count: Int(count)))
   }
 
-  /// The name that this client has asked for; nil when it asked for none.
+  /// The SNI name that the client requested, or nil if it sent none.
   public var askedName: String? { SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name).map { String(cString: $0) } }
 
   /// The certificate that this end shows.
@@ -60,7 +60,7 @@ extension TLSSession {
 }
 
 extension Certificate {
-  /// SHA-1 of the DER form, which only names a certificate.
+  /// The SHA-1 fingerprint of the DER form. It is only an identifier, and is not used for security.
   public var fingerprintSHA1: [UInt8] {
     var digest = [UInt8](repeating: 0, count: 20)
     var count: UInt32 = 20
@@ -114,7 +114,7 @@ extension Certificate {
 }
 
 extension IPAddress {
-  /// The network of so many bits that this address is in, as text: `10.1.0.0/16`. All of an address's bits are the most.
+  /// Returns this address's network in CIDR notation. `bits` is capped at the address's length.
   public func network(bits: UInt8) -> String {
     var bytes = self.bytes
     let kept = min(Int(bits), bytes.count * 8)

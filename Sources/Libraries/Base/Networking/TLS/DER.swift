@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// Has one of OpenSSL's `d2i_…` functions read DER: its value, which the caller frees, and whether nothing follows it.
+/// Parses DER with an OpenSSL `d2i_…` function. Returns the value, which the caller frees, and whether all input was used.
 func parseDER(
   _ der: [UInt8], _ parse: (UnsafeMutablePointer<UnsafePointer<UInt8>?>, Int) -> OpaquePointer?
 ) -> (value: OpaquePointer, isWhole: Bool)? {

@@ -4,14 +4,14 @@ import Primitives
 /// Identifies one state of a file without reading it.
 public struct FileStamp: Hashable, Sendable {
   public let path: String
-  /// Under another root the same path may be refused.
+  /// The allowed root directory of the path. It is compared too, because changing it may make the same path forbidden.
   private let root: String?
   private let inode: UInt64
   private let bytes: Int64
   private let seconds: Int
   private let nanoseconds: Int
 
-  /// The file as it is now; a missing one has zeros.
+  /// Reads the file's current metadata. The values are zero if the file is missing.
   public init(path: String) {
     self.path = path
     root = HostRoots.inForce.files.place(of: path)?.root

@@ -1,12 +1,12 @@
 import Primitives
 
-/// The nodes that a trust bundle knows, by the keys of their authorities.
+/// The nodes that a trust bundle knows, identified by the keys of their CAs.
 public struct KnownNodes: Hashable, Sendable {
-  /// A worker node. Its authorities are no part of the bundle: they certify its own name, for links and rows, and nothing else.
+  /// A worker node. Its CAs are not in the bundle: they only authenticate its own links and registry entries.
   public struct Worker: Hashable, Sendable {
     public let name: NodeName
     public let authorities: [Certificate]
-    /// Each is `NAMESPACE` or `NAMESPACE/ACCOUNT`.
+    /// The workload identities that this node may hold, each as `NAMESPACE` or `NAMESPACE/ACCOUNT`.
     public let grant: Set<String>
 
     public init(name: NodeName, authorities: [Certificate], grant: Set<String>) {
@@ -36,19 +36,19 @@ public struct KnownNodes: Hashable, Sendable {
     }
   }
 
-  /// Whether every node of `old` is still there, with its authorities and its grant.
+  /// Whether every node of `old` is still present, with its CAs and its grant.
   func extends(_ old: KnownNodes) -> Bool {
     version >= old.version && keys.isSuperset(of: old.keys) && old.workers.allSatisfy { workers[$0.key] == $0.value }
   }
 
-  /// Whether it is the own authority of one of the control nodes.
+  /// Whether the certificate is a control node's own CA.
   public func contains(authority: Certificate) -> Bool { authority.keyDigest.map(keys.contains) ?? false }
 
-  /// Whether a certificate's node belongs to the cluster, and may have that identity. A node or grant that came after this version
-  /// is not known yet.
+  /// Whether the node that a certificate was issued to is a cluster member and may hold its identity. Nodes and grants added
+  /// after this version of the bundle are not known yet.
   public func admit(_ certificate: Certificate) -> Bool { refusal(of: certificate) == nil }
 
-  /// As `admit`, for one who has kept no more than this of the certificate.
+  /// Like `admit(_:)`, for callers that kept only the certificate's `NodeMark` extension and SPIFFE id.
   public func admit(_ mark: NodeMark, as identity: SPIFFEID) -> Bool { refusal(of: mark, as: identity) == nil }
 
   func refusal(of certificate: Certificate) -> CertificateError? {

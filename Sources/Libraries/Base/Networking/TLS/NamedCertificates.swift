@@ -8,7 +8,7 @@ public enum NamedSubject: Sendable {
 }
 
 extension CertificateSigner {
-  /// The chain, leaf first. Times are Unix seconds.
+  /// Issues a certificate and returns its chain, leaf first. Times are Unix seconds.
   public func issue(
     to publicKey: PublicKey, subject: NamedSubject, now: Int64, lifetime: Int64
   ) throws(CertificateError) -> [Certificate] {

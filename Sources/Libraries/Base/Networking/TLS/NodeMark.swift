@@ -1,16 +1,16 @@
 import COpenSSL
 import Primitives
 
-/// Says in a certificate which node it was issued to: it ends with that node's membership, whoever has signed it.
+/// A certificate extension naming the node it was issued to. The certificate is valid only while that node is a member.
 ///
 /// An extension that others skip. It holds `key 32 · since 8`.
 public struct NodeMark: Hashable, Sendable {
   private static let identifier = "2.25.223728073059570739074212343079942292007"
   private static let byteCount = 40
 
-  /// SHA-256 of the public key of the node's own authority.
+  /// SHA-256 of the public key of the node's own CA.
   public let key: [UInt8]
-  /// The version of the trust bundle since which the node's authority is known; for a worker node, its grant too.
+  /// The first trust bundle version that contains the node's CA and, for a worker node, its allowed identities.
   public let since: UInt64
 
   public init(authority: PublicKey, since: UInt64) {
@@ -18,7 +18,7 @@ public struct NodeMark: Hashable, Sendable {
     self.since = since
   }
 
-  /// Nil without the extension, or when it holds something else.
+  /// Returns nil if the certificate's extension is missing or malformed.
   public init?(of certificate: Certificate) {
     guard let mark = certificate.handle.remembered(\.mark, { NodeMark(reading: certificate) }) else { return nil }
     self = mark

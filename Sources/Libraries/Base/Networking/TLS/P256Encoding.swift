@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// The `SubjectPublicKeyInfo` of a P-256 key (RFC 5480). OpenSSL 3.0 searches all its encoders for each key that it writes.
+/// Encodes a P-256 `SubjectPublicKeyInfo` (RFC 5480) directly, as OpenSSL 3.0 searches all its encoders for each key.
 enum P256Encoding {
   private static let head: [UInt8] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x02, 0x01, 0x06, 0x08, 0x2A, 0x86, 0x48, 0xCE, 0x3D,

@@ -2,7 +2,7 @@ import COpenSSL
 import Glibc
 import Primitives
 
-/// Files of keys and certificates, bounded, and PEM text in and out of OpenSSL.
+/// Size-limited access to key and certificate files, and PEM input and output for OpenSSL.
 enum PEMFile {
   static func read(_ path: String) throws(CertificateError) -> [UInt8] {
     do { return try BoundedFile.read(path, shownAs: path, bytesMax: TLSLimits.pemBytesMax) } catch {
@@ -29,7 +29,7 @@ enum PEMFile {
     try syncDirectory(of: path)
   }
 
-  /// PEM as people save it: with byte-order marks, in UTF-16, or indented as it stood in another file. OpenSSL skips text around it.
+  /// Normalises PEM that has byte-order marks, is in UTF-16 or is indented. OpenSSL itself skips surrounding text.
   private static func plain(_ bytes: [UInt8]) -> [UInt8] {
     let text = (try? SavedText.utf8(bytes)) ?? bytes
     var result: [UInt8] = []
@@ -52,7 +52,7 @@ enum PEMFile {
     }
   }
 
-  /// Lends what `write` puts into a BIO, which is wiped afterwards; nil when it returns other than 1.
+  /// Calls `write` with a BIO, passes on its output and then wipes it. Returns nil unless `write` returns 1.
   static func withOutput<Result>(
     of write: (OpaquePointer) -> Int32, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result? {

@@ -65,7 +65,7 @@ extension PeerVerification {
     case .members(let trust, _), .reported(let trust):
       let bundle: TrustBundle = trust.bundle
       let identity = try bundle.verify(chain: chain, at: Int64(time(nil)), as: peer)
-      // A server of another trust domain has to be asked for by name.
+      // Accept a server from another trust domain only if the client expects a specific identity.
       if peer == .server, case .any = session.expected, bundle.foreign[identity.trustDomain] != nil {
         throw .unexpectedIdentity(identity.description)
       }
@@ -97,7 +97,7 @@ extension PeerVerification {
 }
 
 extension TLSSession {
-  /// Whether the peer was verified under one of `TrustBundle.foreign`.
+  /// Whether the peer was verified against a federated trust domain's bundle (`TrustBundle.foreign`).
   public var isPeerForeign: Bool {
     guard case .member(let identity) = verification, case .members(let trust, _) = context.trust else { return false }
     return trust.bundle.foreign[identity.trustDomain] != nil
@@ -124,7 +124,7 @@ extension Certificate {
     return X509_check_host(handle.pointer, name, name.utf8.count, flags, nil) == 1
   }
 
-  /// OpenSSL looks at the subject only where there are no DNS names.
+  /// Matches a name, falling back to the common name, which OpenSSL checks only if there are no DNS SANs.
   fileprivate func isForByCommonName(_ name: String) -> Bool {
     X509_check_host(handle.pointer, name, name.utf8.count, UInt32(X509_CHECK_FLAG_NO_WILDCARDS), nil) == 1
   }

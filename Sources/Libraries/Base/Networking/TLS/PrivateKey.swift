@@ -32,10 +32,10 @@ public struct PrivateKey: Sendable {
     return PrivateKey(handle: KeyHandle(owning: key))
   }
 
-  /// The P-256 key that follows from random bytes: whoever has them has the key.
+  /// Derives a P-256 key deterministically from the seed, which is therefore as secret as the key.
   public init(seed: [UInt8]) {
     var scalar = HKDF.derive(material: seed, salt: [], info: Array("mesh-node key of a seed".utf8), count: 32)
-    // Above zero and below the order of the curve.
+    // Force the scalar to be above zero and below the order of the curve.
     scalar[0] = scalar[0] & 0x3F | 0x40
     // An ECPrivateKey (RFC 5915) without its public key, which OpenSSL computes.
     let head: [UInt8] = [0x30, 0x31, 0x02, 0x01, 0x01, 0x04, 0x20]
@@ -145,7 +145,7 @@ public struct PublicKey: Hashable, Sendable {
     guard let key = parseDER(der, { d2i_PUBKEY(nil, $0, $1) }) else { throw .malformed("the public key") }
     let handle = KeyHandle(owning: key.value)
     try handle.checkStrength()
-    // Encoded again, so bytes after the key or another form of it do not make another key.
+    // Re-encode and compare, so that trailing bytes or another encoding cannot make one key look like two.
     guard let parsed = PublicKey(of: handle), parsed.der == der else { throw .malformed("the public key") }
     self = parsed
   }

@@ -1,9 +1,9 @@
 import Synchronization
 
-/// Certificates that were parsed lately, by their bytes. OpenSSL 3.0 parses slower than it verifies, and the certificate of a node
-/// that joins comes to each peer several times: in its rows, in its proofs and in the log.
+/// A cache of recently parsed certificates. OpenSSL 3.0 parses more slowly than it verifies, and each peer receives a joining
+/// node's certificate several times: in registry entries, in proofs and in the log.
 final class RecentCertificates: Sendable {
-  static let shared: RecentCertificates = .init()
+  static let shared = RecentCertificates()
 
   private struct Generations {
     var young: [[UInt8]: Certificate] = [:]

@@ -7,7 +7,7 @@ final class RevocationHandle: @unchecked Sendable {
   deinit { X509_CRL_free(pointer) }
 }
 
-/// Certificates that an authority has taken back (RFC 5280 5).
+/// A certificate revocation list (RFC 5280 5).
 public struct RevocationList: Sendable {
   let handle: RevocationHandle
 

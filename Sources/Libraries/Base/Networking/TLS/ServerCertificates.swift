@@ -1,7 +1,7 @@
 import COpenSSL
 import Primitives
 
-// Keys, requests and facts for the certificates that an outside authority issues to servers.
+// Keys, CSRs and helpers for server certificates that an external CA issues.
 
 public enum KeyKind: Hashable, Sendable {
   case rsa(bits: Int)
@@ -49,7 +49,7 @@ extension PrivateKey {
     }
   }
 
-  /// As a JWS has it (RFC 7518 3.3, 3.4).
+  /// Signs the message, and returns the signature in JWS format (RFC 7518 3.3, 3.4).
   public func webSignature(of message: [UInt8]) -> [UInt8] {
     let signature = sign(message)
     guard case .ellipticCurve = kind, let pair = parseDER(signature, { d2i_ECDSA_SIG(nil, $0, $1) })?.value else {
@@ -72,7 +72,7 @@ extension PrivateKey {
     guard let request = X509_REQ_new() else { throw .refused("out of memory") }
     defer { X509_REQ_free(request) }
     var done = X509_REQ_set_version(request, 0) & X509_REQ_set_pubkey(request, handle.pointer)
-    // X.520 allows 64 bytes.
+    // X.520 limits the common name to 64 bytes.
     let subject = commonName.flatMap { $0.utf8.count <= 64 ? Array($0.utf8) : nil }
     if let subject {
       done &= X509_NAME_add_entry_by_txt(X509_REQ_get_subject_name(request), "CN", 0x1000, subject, Int32(subject.count), -1, 0)
@@ -85,7 +85,7 @@ extension PrivateKey {
     return PEMFile.withOutput(of: { i2d_X509_REQ_bio($0, request) }) { Array($0) } ?? []
   }
 
-  /// A certificate that nobody trusts, for a day.
+  /// Creates a self-signed certificate that is valid for a day.
   ///
   /// - Parameter proof: the key authorization that it proves by TLS-ALPN-01 (RFC 8737).
   public func selfSigned(for names: [String], proof: String? = nil, now: Int64) throws(CertificateError) -> Certificate {
@@ -101,7 +101,7 @@ extension PrivateKey {
     return try draft.sign(with: self)
   }
 
-  /// In OpenSSL's syntax, in which a comma would begin another name.
+  /// Formats the SANs in OpenSSL's configuration syntax, where a comma in a name would start another name.
   private func alternativeNames(_ names: [String]) throws(CertificateError) -> String {
     guard !names.contains(where: { $0.contains(",") }) else { throw .unsupportedName }
     return names.map { (AddressForm.isAddress($0) ? "IP:" : "DNS:") + $0 }.joined(separator: ",")

@@ -2,12 +2,12 @@ import COpenSSL
 import Glibc
 import Primitives
 
-// Resumption spares the signatures of a handshake and nothing else: the peer's identity was established by this same
-// context, and is looked at again each time.
+// Resumption skips only the handshake's signatures. This same context verified the peer's identity, which is checked again on
+// each resumption.
 
 extension TLSContext {
-  /// Tickets of a server carry its context's number: another context, even one that listens on the same port under another
-  /// name, does not take them (CVE-2025-23419).
+  /// Binds a server's session tickets to this context's id, so that no other context accepts them, even one that serves another
+  /// name on the same port (CVE-2025-23419).
   func setResumption() {
     guard options.resumesSessions else { return }
     if role == .server {
@@ -22,7 +22,7 @@ extension TLSContext {
 
   private typealias NewSession = @convention(c) (OpaquePointer?, OpaquePointer?) -> Int32
 
-  /// 1 keeps the session that OpenSSL hands over.
+  /// Returning 1 takes ownership of the session from OpenSSL.
   private static let newSession: NewSession = { ssl, session in
     guard let ssl, let session, let connection = TLSSession.of(ssl), let server = connection.resumptionKey else { return 0 }
     connection.context.sessions.give(SessionHandle(owning: session), for: server)
@@ -34,8 +34,8 @@ extension TLSContext {
       OpaquePointer?, OpaquePointer?, UnsafePointer<UInt8>?, Int, SSL_TICKET_STATUS, UnsafeMutableRawPointer?
     ) -> SSL_TICKET_RETURN
 
-  /// A client whose certificate has expired since shows it anew, and is refused then with the reason. A ticket of
-  /// TLS 1.3 is followed by another, since clients use it once.
+  /// Forces a full handshake if the client's certificate has expired, so that it is refused with the right reason. TLS 1.3
+  /// tickets are renewed, since clients use each only once.
   private static let judgeTicket: JudgeTicket = { _, session, _, _, status, _ in
     guard status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW, let session else {
       return SSL_TICKET_RETURN_IGNORE_RENEW
@@ -50,7 +50,7 @@ extension TLSContext {
 }
 
 extension TLSSession {
-  /// Names the peer whose earlier session a client may resume; nil where any peer will do.
+  /// Returns the key under which a client caches sessions with this server, or nil if it accepts any peer.
   static func resumptionKey(_ context: TLSContext, serverName: String?, expecting: ExpectedPeer) -> String? {
     guard context.role == .client, context.options.resumesSessions else { return nil }
     let expected =
@@ -70,7 +70,7 @@ extension TLSSession {
     if SSL_set_session(ssl, session.pointer) != 1 { ERR_clear_error() }
   }
 
-  /// A session of TLS 1.2 is good for the next connection too; those of TLS 1.3 come with their tickets.
+  /// Caches a TLS 1.2 session for the next connection. TLS 1.3 sessions are cached when their tickets arrive.
   func keepSession() {
     guard let key = resumptionKey, SSL_version(ssl) < TLS1_3_VERSION, let session = SSL_get1_session(ssl) else { return }
     context.sessions.give(SessionHandle(owning: session), for: key)
@@ -79,7 +79,7 @@ extension TLSSession {
   /// Whether the handshake continued an earlier session.
   public var isResumed: Bool { SSL_session_reused(ssl) == 1 }
 
-  /// The peer whose certificate was verified when the session began.
+  /// Restores the peer identity that was verified when the resumed session was first established.
   func restoreVerification() throws(CertificateError) {
     guard let pointer = SSL_get0_peer_certificate(ssl) else {
       if context.verifyMode & SSL_VERIFY_FAIL_IF_NO_PEER_CERT != 0 { throw .noCertificate }

@@ -19,19 +19,19 @@ public struct TLSIdentity: Sendable {
 
 /// How a TLS side decides whether the peer is to be trusted.
 public enum TLSTrust: Sendable {
-  /// A server that asks for no certificate; a client that trusts every server (`insecureSkipVerify`).
+  /// No verification: a server requests no certificate, and a client trusts every server (`insecureSkipVerify`).
   case nobody
   /// A mesh member: a SPIFFE id under the bundle. A server refuses clients without a certificate when `required`.
-  case members(GrowingTrust, required: Bool = true)
+  case members(AppendOnlyTrustBundle, required: Bool = true)
   /// Asks for a certificate, reports what verification says of it, and lets the connection be made whatever it says.
   ///
   /// For cluster links, where a joining node proves itself inside the connection before anything else is believed.
-  case reported(GrowingTrust)
-  /// The system's authorities, as a client of servers outside the mesh (`SSL_CERT_FILE` is honoured).
+  case reported(AppendOnlyTrustBundle)
+  /// The system's CAs, for connecting to servers outside the mesh (`SSL_CERT_FILE` is honoured).
   case system
-  /// An operator's authorities, for servers outside the mesh.
+  /// An operator's CAs, for servers outside the mesh.
   case authorities([Certificate])
-  /// A server's clients outside the mesh.
+  /// Verifies clients from outside the mesh by these rules.
   case clients(ClientRules)
 }
 
@@ -39,7 +39,7 @@ public enum TLSTrust: Sendable {
 public enum ExpectedPeer: Sendable {
   /// Any peer that is trusted. For servers, and for `TLSTrust.nobody`.
   case any
-  /// One of these members.
+  /// The peer must have one of these SPIFFE ids.
   case members(Set<SPIFFEID>)
   /// A server whose certificate holds one of these: DNS names (with wildcards as in RFC 6125), IP addresses, or URIs.
   case names([String])
@@ -56,20 +56,19 @@ public enum TLSVersion: Sendable {
 /// Options that few contexts need.
 public struct TLSOptions: Sendable {
   public var maximum: TLSVersion
-  /// OpenSSL's names for TLS 1.2; those it does not know are left out, and without any the default applies.
+  /// The TLS 1.2 cipher suites, by OpenSSL name. Unknown names are skipped, and the default applies if none remain.
   public var cipherSuites: [String]
   /// OpenSSL's names of groups for key exchange, best first; those it does not know are left out, and without any the default
   /// applies.
   public var curves: [String] = []
-  /// With any, every certificate below a root needs a list of its authority's that is current and does not name it (Envoy,
-  /// `crl`). For `system`, `authorities` and `clients`.
+  /// If there are any CRLs, every non-root certificate needs a current CRL from its issuer that does not list it (Envoy, `crl`).
+  /// Applies to `system`, `authorities` and `clients`.
   public var revocations: [RevocationList] = []
-  /// Certificates with keys of another kind than the first's.
+  /// Additional certificates with a different key type from the primary one, such as RSA alongside ECDSA.
   public var otherIdentities: [TLSIdentity] = []
-  /// Peers may resume their sessions with this very context, and with no other. A server that chooses another context by
-  /// name has to say so too.
+  /// Allows session resumption, but only with this same context. A context that selects others by SNI must set this too.
   public var resumesSessions = false
-  /// Seal a server's tickets, in place of keys of its own: they outlive the context that connections begin with.
+  /// Shared keys for session tickets, used instead of the context's own because they outlive the initial context.
   public var ticketKeys: TicketKeys?
 
   public init(maximum: TLSVersion = .tls13, cipherSuites: [String] = []) {
@@ -92,13 +91,13 @@ public final class TLSContext: @unchecked Sendable {
   let options: TLSOptions
   /// Sessions with the servers that this client has talked to.
   let sessions = SessionCache()
-  /// For key exchange, best first.
+  /// The key exchange groups, in order of preference.
   private(set) var groups = "X25519:P-256:P-384"
   /// The server's ticket keys; nil where no session is resumed.
   let ticketKeys: TicketKeys?
-  /// Tells this context's sessions from all others'.
+  /// A random session id context, which prevents other contexts from resuming this one's sessions.
   let sessionContext = secureRandom(count: 32)
-  /// Chooses by the server name asked for, lower-cased and empty when there is none; nil refuses the handshake.
+  /// Selects a context by the lower-cased SNI name, which is empty if absent. Returning nil rejects the handshake.
   let selectByName: (@Sendable ([UInt8]) -> TLSContext?)?
   let pointer: OpaquePointer
 
@@ -151,7 +150,7 @@ public final class TLSContext: @unchecked Sendable {
     guard done else { throw .configuration(OpenSSLErrors.words()) }
   }
 
-  /// AES-128 first: as safe here, and cheaper. The older version's list is Istio's (istio.io, "TLS configuration").
+  /// Prefers AES-128, which is as safe here and cheaper. The TLS 1.2 ciphers are Istio's (istio.io, "TLS configuration").
   private func setProtocol() throws(TLSError) {
     let old =
       "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384"
@@ -234,7 +233,7 @@ public final class TLSContext: @unchecked Sendable {
       if !protocols.isEmpty { SSL_CTX_set_alpn_select_cb(pointer, ApplicationProtocolSelection.callback, nil) }
     } else if !protocols.isEmpty {
       let wire = protocols.flatMap { [UInt8(truncatingIfNeeded: $0.count)] + $0 }
-      // Returns 0 on success, unlike its kin.
+      // Unlike most OpenSSL functions, this one returns 0 on success.
       try check(SSL_CTX_set_alpn_protos(pointer, wire, UInt32(wire.count)) == 0)
     }
   }

@@ -6,7 +6,7 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
   case malformed(String)
   case tooLarge(String, bytesMax: Int)
   case file(SystemError)
-  /// Objects of the configuration may not name it.
+  /// Configuration objects are not allowed to refer to this file.
   case forbiddenFile(String, reason: String)
   case weakKey(String)
   /// The private key is not the one the certificate was issued for.
@@ -34,11 +34,11 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
   case unexpectedIdentity(String)
   case wrongHost(String)
   case noTrustedAuthorities
-  /// The node that it was issued to was forgotten by the cluster.
+  /// The certificate was issued to a node that has since been removed from the cluster.
   case forgottenNode
-  /// It was issued to a worker node whose grant no longer has its identity.
+  /// The certificate was issued to a worker node that is no longer allowed to hold its identity.
   case notGranted
-  /// Further errors of OpenSSL, in its words.
+  /// Any other OpenSSL error, with its message.
   case refused(String)
 
   public var description: String {
@@ -139,7 +139,7 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// The calling thread's queue of OpenSSL errors, which has to be empty before each call whose outcome is asked for.
+/// The thread's OpenSSL error queue, which must be empty before any call whose error will be inspected.
 enum OpenSSLErrors {
   /// Empties the queue and returns its first, innermost error; nil when it was empty.
   static func drain() -> (library: Int32, reason: Int32, words: String)? {

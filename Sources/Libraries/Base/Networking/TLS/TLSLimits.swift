@@ -8,11 +8,11 @@ public enum TLSLimits {
   public static let pemBytesMax = 4 * 1024 * 1024
   /// Certificates in one trust bundle: the 4,096 that a cluster's nodes may have, and as many that operators add.
   public static let trustBundleCertificatesMax = 8192
-  /// Certificates up to which a bundle has one OpenSSL store for all chains; making it costs the square of their number.
+  /// The most certificates for which a bundle builds one OpenSSL store for all chains. Building it takes quadratic time.
   static let wholeStoreCertificatesMax: Int = 16
-  /// Parsed certificates that are kept, about 5 KiB each: the two of each node that has joined in the last seconds.
+  /// The size of the parsed certificate cache (about 5 KiB each). It holds two for each node that has just joined.
   static let recentCertificatesMax: Int = 128
-  /// Revocation lists in one file: one for each authority that may stand in a chain.
+  /// The most CRLs in one file: one for each CA that may appear in a chain.
   public static let revocationListsMax = 256
   /// Certificates of a peer's chain, leaf included: leaf, node CA, operator's intermediate, and room for two more.
   public static let chainCertificatesMax = 5
@@ -24,11 +24,11 @@ public enum TLSLimits {
   public static let sessionSeconds = 3600
   /// Bytes below which a read cannot have filled OpenSSL's buffer: half of the longest record.
   static let shortReadBytes: UInt64 = 8 * 1024
-  /// Tickets a server hands out on one connection. Each costs a write and a copy of the session, and a resumed connection gets the next.
+  /// Session tickets issued per connection. Each costs a write and a session copy, and resuming issues a new one.
   public static let ticketsPerConnection = 1
   /// Sessions that a server's context keeps for clients which take no tickets; a few KiB each.
   public static let sessionsWithoutTicket = 1024
-  /// Servers whose sessions one client context remembers, and sessions of each: a server sends about two a connection.
+  /// Limits on a client's session cache: servers, and sessions per server. A server sends about two per connection.
   public static let resumableServers = 1024
   public static let sessionsPerServer = 4
   /// Bits of an RSA key below which it is refused (NIST SP 800-131A).

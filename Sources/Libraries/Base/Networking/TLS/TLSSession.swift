@@ -29,12 +29,12 @@ public final class TLSSession {
   public private(set) var isOwnCertificateRefused = false
 
   let ssl: OpaquePointer
-  /// Names the peer whose sessions may be resumed; nil where none may.
+  /// The key of this peer in the session cache, or nil if sessions may not be resumed.
   let resumptionKey: String?
   /// The ticket keys of the context that the connection began with.
   let ticketKeys: TicketKeys?
   private var requestedName: [UInt8] = []
-  /// The context for a client without a server name, where names choose.
+  /// The context for clients that send no SNI, when contexts are selected by name.
   private let unnamed: TLSContext?
   private var established = false
 
@@ -46,7 +46,7 @@ public final class TLSSession {
     _ context: TLSContext, descriptor: Int32, serverName: String? = nil, expecting: ExpectedPeer = .any,
     unnamed: TLSContext? = nil
   ) throws(TLSError) {
-    // Before anything is owned: `deinit` does not run for an object that was never whole.
+    // Do this before allocating anything, because `deinit` does not run if initialisation fails.
     expected = try Self.expectation(context, serverName, expecting)
     guard let made = SSL_new(context.pointer) else { throw .configuration(OpenSSLErrors.words()) }
     ssl = made
@@ -131,7 +131,7 @@ public final class TLSSession {
     }
   }
 
-  /// The member the peer has proved to be.
+  /// Returns the peer's verified SPIFFE id.
   public func peerIdentity() throws(TLSError) -> SPIFFEID {
     if let failure { throw failure }
     switch verification {
@@ -157,7 +157,7 @@ public final class TLSSession {
   /// "TLSv1.3", "TLSv1.2".
   public var version: String { SSL_get_version(ssl).map { String(cString: $0) } ?? "" }
 
-  /// Bytes that only the two ends of this connection know (RFC 8446 §7.5), as RFC 9266 binds a proof to a channel.
+  /// Exports keying material (RFC 8446 §7.5), by default for channel binding (RFC 9266).
   public func exporter(label: String = "EXPORTER-Channel-Binding", length: Int = 32) throws(TLSError) -> [UInt8] {
     guard established, failure == nil else { throw .configuration("keys are exported from an established connection") }
     var output = [UInt8](repeating: 0, count: length)
@@ -169,13 +169,13 @@ public final class TLSSession {
 
   // MARK: Data
 
-  /// From now on a connection that is closed without close_notify has ended in order, as if that had come.
+  /// Treats a close without close_notify as a clean shutdown from now on.
   public func acceptSilentEnd() { cossl_accept_silent_end(ssl) }
 
   /// The last `read` left nothing in the socket or in the session.
   public private(set) var hasDrainedSocket = false
 
-  /// Reads decrypted bytes. `failed(ECONNRESET)` with `failure == .truncated`: the peer was cut off without a goodbye.
+  /// Reads decrypted bytes. `failed(ECONNRESET)` with `failure == .truncated` means a close without close_notify.
   public func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
@@ -186,13 +186,14 @@ public final class TLSSession {
     errno = 0
     let result = SSL_read_ex(ssl, buffer.baseAddress, buffer.count, &count)
     let code = errno
-    // OpenSSL reads ahead into room for a whole record. Where it began and ended empty and got far less, its last read was short.
+    // OpenSSL reads ahead by up to a record. If its buffer was empty before and after and it read far less, the socket is
+    // drained.
     let received = BIO_number_read(SSL_get_rbio(ssl)) - before
     hasDrainedSocket = !hadPending && !hasPending && (1..<TLSLimits.shortReadBytes).contains(received)
     return result == 1 ? .bytes(count) : outcome(result, code)
   }
 
-  /// Encrypts and writes a prefix of the bytes. After `wouldBlock`, the same bytes (at any address) come first again.
+  /// Encrypts and writes some of the bytes. After `wouldBlock`, retry with the same bytes, though the buffer may move.
   public func write(_ buffer: UnsafeRawBufferPointer) -> IOResult {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
@@ -202,7 +203,7 @@ public final class TLSSession {
     let result = SSL_write_ex(ssl, buffer.baseAddress, buffer.count, &count)
     let code = errno
     if result == 1 { return .bytes(count) }
-    // A peer that takes nothing more may have said something before: that can still be read.
+    // A failed write must not end the session: data that the peer sent earlier can still be read.
     if code != 0, SSL_get_error(ssl, result) == SSL_ERROR_SYSCALL {
       ERR_clear_error()
       return .failed(code)
@@ -210,12 +211,12 @@ public final class TLSSession {
     return outcome(result, code)
   }
 
-  /// `SSL_get_error` takes whatever is in the thread's queue for this session's. Clearing walks all its places, also when empty.
+  /// `SSL_get_error` would blame this session for stale errors. Peek first, as clearing walks even an empty queue.
   @inline(__always) private static func forgetEarlierErrors() {
     if ERR_peek_error() != 0 { ERR_clear_error() }
   }
 
-  /// Whether bytes wait inside the session, for which no edge will come. A reader that stops early has to look.
+  /// Whether OpenSSL has buffered bytes, which trigger no epoll event. A reader that stops early must check this.
   public var hasPending: Bool { SSL_has_pending(ssl) == 1 }
 
   /// Sends close_notify, so the peer knows that nothing was cut. False when the socket is full: try again when writable.
@@ -257,7 +258,7 @@ public final class TLSSession {
     switch queued.reason {
     case SSL_R_UNEXPECTED_EOF_WHILE_READING: return .truncated
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return .certificate(.noCertificate)
-    // Alerts are reasons from 1000 on (SSL_AD_REASON_OFFSET).
+    // OpenSSL reports TLS alerts as reason codes from 1000 (SSL_AD_REASON_OFFSET).
     case SSL_AD_REASON_OFFSET...(SSL_AD_REASON_OFFSET + 255):
       isOwnCertificateRefused =
         SSL_version(ssl) == TLS1_3_VERSION && Self.certificateAlerts.contains(queued.reason - SSL_AD_REASON_OFFSET)
@@ -287,7 +288,7 @@ public final class TLSSession {
   func record(_ verdict: PeerVerification) { verification = verdict }
   func record(chain: [Certificate]) { peerChain = chain }
 
-  /// Notes the name asked for and changes to the context chosen for it; false refuses the handshake.
+  /// Records the SNI name and switches to the context selected for it. Returns false to reject the handshake.
   func select(byName name: [UInt8]) -> Bool {
     requestedName = name
     guard let select = context.selectByName else { return true }
@@ -296,7 +297,7 @@ public final class TLSSession {
     else { return false }
     let hasSameGroups = chosen.groups == context.groups
     context = chosen
-    // Taken over from the first context when the session was made, so they have to be set again.
+    // The session copied these settings from the initial context, so set them again.
     SSL_set_verify(ssl, chosen.verifyMode, nil)
     cossl_set_session_tickets(ssl, chosen.options.resumesSessions ? 1 : 0)
     let number = chosen.sessionContext

@@ -2,8 +2,8 @@ import COpenSSL
 import Primitives
 import Synchronization
 
-/// The keys of session tickets (RFC 5077 4): one set for all threads, so that a session is resumed whichever of them takes the
-/// connection. A key seals for one lifetime of a session and opens for another; a key that leaks later opens no older ticket.
+/// Session ticket keys (RFC 5077 4), shared so that any thread can resume a session. A key encrypts for one session lifetime and
+/// decrypts for one more, so a later leak exposes no older tickets.
 public final class TicketKeys: Sendable {
   struct Key: Sendable {
     let name = secureRandom(count: 16)
@@ -43,7 +43,7 @@ public final class TicketKeys: Sendable {
       OpaquePointer?, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<UInt8>?, OpaquePointer?, OpaquePointer?, Int32
     ) -> Int32
 
-  /// 0: another key, so a full handshake; 1: done; 2: done, and the client needs a newer ticket.
+  /// Returns 0 for an unknown key (full handshake), 1 for success, and 2 for success with ticket renewal.
   static let callback: Callback = { ssl, name, vector, cipher, mac, seals in
     guard let ssl, let name, let vector, let keys = TLSSession.of(ssl)?.ticketKeys else { return 0 }
     let now = EventLoop.monotonicNow()

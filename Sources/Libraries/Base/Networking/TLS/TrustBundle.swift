@@ -7,21 +7,21 @@ public enum PeerRole: Sendable {
   case client
 }
 
-/// The authorities that are trusted to name members of one trust domain, at one version.
+/// One version of the set of CAs that are trusted to issue identities in a trust domain.
 public struct TrustBundle: Sendable, Hashable {
   public let trustDomain: String
-  /// Other trust domains whose identities these authorities may sign (Istio's `trustDomainAliases`).
+  /// Other trust domains whose identities these CAs may sign (Istio's `trustDomainAliases`).
   public let aliases: Set<String>
   public let authorities: [Certificate]
-  /// Authorities that name members of some trust domains only (Istio, `caCertificates[].trustDomains`).
+  /// CAs that are trusted only for certain trust domains (Istio, `caCertificates[].trustDomains`).
   public let bound: [BoundAuthority]
   public let version: UInt64
   /// Nil where certificates do not depend on nodes.
   public let nodes: KnownNodes?
-  /// Trust domains that are trusted and distinct, such as other sites'. Each is judged by its own bundle alone.
+  /// Federated trust domains, such as other sites'. Each is verified against its own bundle only.
   public private(set) var foreign: [String: TrustBundle] = [:]
   private let store: TrustStore
-  /// For each trust domain that an authority is bound to: that one and those that are not.
+  /// A store for each trust domain that has CAs restricted to it (`bound`), holding those and all unrestricted CAs.
   private let stores: [String: TrustStore]
 
   public struct BoundAuthority: Hashable, Sendable {
@@ -74,9 +74,9 @@ public struct TrustBundle: Sendable, Hashable {
     try identity(of: chain, at: unixSeconds, as: role)
   }
 
-  /// As `verify`, for the certificate of a node. A node's own authority is trusted by its key, whatever its validity period
-  /// (RFC 5280 §6.1.1): that period is renewed through the log, which needs the links that this check opens.
-  /// Only this check knows the authority of a worker node, and only for that node's name.
+  /// Like `verify`, for a node's certificate. A node's CA is trusted by its key even if expired (RFC 5280 §6.1.1), because
+  /// renewing it needs Raft, whose connections must pass this check. Only this check accepts a worker node's CA, and only for
+  /// that node's name.
   public func verifyNode(
     chain: [Certificate], at unixSeconds: Int64, as role: PeerRole
   ) throws(CertificateError) -> SPIFFEID {
@@ -91,12 +91,12 @@ public struct TrustBundle: Sendable, Hashable {
     }
   }
 
-  /// The identity that a chain would have at the right time. It authenticates nobody, and serves to tell a wrong clock from a stranger.
+  /// Returns the chain's identity, ignoring validity periods. It only serves to diagnose clock skew, never to authenticate.
   public func identityIgnoringTime(of chain: [Certificate], as role: PeerRole) -> SPIFFEID? {
     try? (bundle(ofWorkerThatSigned: chain) ?? self).identity(of: chain, at: nil, as: role)
   }
 
-  /// The authorities of the worker node that a chain names, where the chain says that one of them has signed it.
+  /// Returns the CAs of the worker node named in the chain, if the chain claims one of them as its issuer.
   private func bundle(ofWorkerThatSigned chain: [Certificate]) throws(CertificateError) -> TrustBundle? {
     guard chain.count == 1, let name = try? chain[0].spiffeID().node, let own = nodes?.workers[name]?.authorities,
       own.contains(where: chain[0].isIssued)
@@ -131,21 +131,21 @@ public struct TrustBundle: Sendable, Hashable {
     return leaf
   }
 
-  /// The identity that the leaf claims selects the CAs; only their verification makes the claim believed.
+  /// Selects the CAs by the leaf's claimed identity. The claim is trusted only after they verify the chain.
   private func store(for leaf: Certificate) throws(CertificateError) -> TrustStore {
     if stores.isEmpty { return store }
     return stores[try leaf.spiffeID().trustDomain] ?? store
   }
 
-  /// Whether it has all authorities, aliases, nodes and grants of `old`. A chain that verified under `old` then needs no more than
-  /// `KnownNodes.admit`: its node may have come and gone between the two versions.
+  /// Whether this has all CAs, aliases, nodes and grants of `old`. If so, a chain verified under `old` only needs
+  /// `KnownNodes.admit`, since its node may have joined and left between the two versions.
   public func extends(_ old: TrustBundle) -> Bool {
     if self == old { return true }
     guard version >= old.version, trustDomain == old.trustDomain, aliases.isSuperset(of: old.aliases), bound == old.bound,
       old.nodes.map({ nodes?.extends($0) == true }) ?? (nodes == nil),
       old.foreign.allSatisfy({ foreign[$0.key]?.extends($0.value) == true })
     else { return false }
-    // The two mostly share their parsed certificates and their order, which spares hashing bytes.
+    // Both bundles usually hold the same parsed certificates in the same order, which avoids hashing their bytes.
     var found: Int = 0
     for index in authorities.indices where found < old.authorities.count {
       if authorities[index].handle === old.authorities[found].handle { found += 1 }
@@ -165,10 +165,10 @@ public struct TrustBundle: Sendable, Hashable {
 }
 
 extension Certificate {
-  /// Refuses an authority, and a leaf whose usages do not fit (RFC 5280 §4.2.1.3, §4.2.1.12; X509-SVID §4).
+  /// Rejects CA certificates, and leaves with unsuitable key usages (RFC 5280 §4.2.1.3, §4.2.1.12; X509-SVID §4).
   func checkIsLeaf(for role: PeerRole) throws(CertificateError) {
     guard !isAuthority else { throw .authorityAsLeaf }
-    // All bits are set when an extension is absent; here its absence is a refusal.
+    // OpenSSL sets all bits if the extension is absent. Such a certificate is rejected here.
     let usage = X509_get_key_usage(handle.pointer)
     guard usage != .max, usage & UInt32(KU_DIGITAL_SIGNATURE) != 0 else { throw .missingUsage("digital signatures") }
     guard usage & UInt32(KU_KEY_CERT_SIGN | KU_CRL_SIGN) == 0 else { throw .authorityAsLeaf }

@@ -1,13 +1,13 @@
 import COpenSSL
 
-/// Authorities that chains are verified with.
+/// The CAs that chains are verified against.
 ///
 /// OpenSSL sorts its store anew for each certificate that is added, and a cluster gets another authority with each node. So a long list
 /// is never given to OpenSSL: each chain gets a store of the few authorities that its names can lead to.
 struct TrustStore: Sendable {
   private let authorities: [Certificate]
   private let subjects: [UInt]
-  /// Nil for a long list.
+  /// One store with all the CAs, or nil if there are too many.
   private let whole: StoreHandle?
 
   init(_ authorities: [Certificate]) throws(CertificateError) {
@@ -22,7 +22,7 @@ struct TrustStore: Sendable {
     try StoreHandle(reachable(from: chain)).verify(chain: chain, at: unixSeconds)
   }
 
-  /// OpenSSL looks into a store by the issuers of a chain, those that it finds there included, and by the leaf's own subject.
+  /// Returns the CAs that OpenSSL could look up for this chain: by issuer, transitively, and by the leaf's subject.
   private func reachable(from chain: [Certificate]) -> [Certificate] {
     var names: [UInt] = chain.prefix(1).map(\.subjectHash) + chain.map(\.issuerHash)
     var searched: [UInt] = []
@@ -39,7 +39,7 @@ struct TrustStore: Sendable {
   }
 }
 
-/// Owns an OpenSSL store of authorities. It is only read once made, and OpenSSL guards it with a lock.
+/// Owns an OpenSSL CA store. It is read-only after creation, and OpenSSL guards it with a lock.
 private final class StoreHandle: @unchecked Sendable {
   private let pointer: OpaquePointer
 
@@ -74,7 +74,7 @@ private final class StoreHandle: @unchecked Sendable {
     }
     X509_VERIFY_PARAM_set_depth(parameters, Int32(TLSLimits.chainCertificatesMax))
     X509_VERIFY_PARAM_set_auth_level(parameters, 2)  // 112 bits: no SHA-1, no RSA below 2048
-    // An authority of the bundle is an anchor even when a root has signed it.
+    // Treat every CA in the bundle as a trust anchor, even an intermediate.
     X509_VERIFY_PARAM_set_flags(parameters, UInt(X509_V_FLAG_PARTIAL_CHAIN))
     guard X509_verify_cert(context) == 1 else {
       throw CertificateError(verification: X509_STORE_CTX_get_error(context))

@@ -1,9 +1,9 @@
 import Primitives
 
-/// How many lines may be written: so many at once, and after that so many in a second. The others are counted.
+/// Rate-limits audit lines with a burst and a per-second rate, and counts the dropped lines.
 public struct AuditBudget: Sendable {
   private let burst: Int64
-  /// When all that was written would have been, one line after the other.
+  /// The time at which all lines so far would have been written at the steady rate.
   private var caughtUp = Instant.zero
   private var leftOut: UInt64 = 0
 
@@ -20,7 +20,7 @@ public struct AuditBudget: Sendable {
     return true
   }
 
-  /// Counts a line that was written in any case.
+  /// Charges the budget for a line that was written regardless of the limit.
   public mutating func charge(at now: Instant, perSecond rate: Int) {
     caughtUp = max(caughtUp, now) + .nanoseconds(1_000_000_000 / Int64(max(1, rate)))
   }

@@ -16,10 +16,10 @@ public struct AuditLine: Sendable {
     add("event", event)
   }
 
-  /// Nothing is written of an empty text.
+  /// Omits the member if the text is empty.
   public mutating func add(_ name: String, _ text: String) { add(name, Array(text.utf8)) }
 
-  /// Text of a client stays text: what is no UTF-8 is replaced, and what is too long cut off.
+  /// Adds client-supplied text, replacing invalid UTF-8 and truncating long values.
   public mutating func add(_ name: String, _ text: [UInt8]) {
     if text.isEmpty { return }
     begin(name)
@@ -31,7 +31,7 @@ public struct AuditLine: Sendable {
     bytes += String(number).utf8
   }
 
-  /// A list of objects that have only texts.
+  /// Adds an array of JSON objects whose values are all strings.
   public mutating func add(_ name: String, _ objects: [KeyValuePairs<String, String>]) {
     begin(name)
     bytes.append(ASCII.leftBracket)
@@ -61,6 +61,6 @@ public struct AuditLine: Sendable {
       String(decoding: text.prefix(TelemetryLimits.accessLogFieldBytesMax), as: UTF8.self), to: &bytes, isForPeople: true)
   }
 
-  /// With its line end.
+  /// The finished JSON line, including its newline.
   public var written: [UInt8] { bytes + [ASCII.rightBrace, ASCII.newline] }
 }

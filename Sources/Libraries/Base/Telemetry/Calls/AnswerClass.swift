@@ -1,6 +1,6 @@
 import Primitives
 
-/// The classes of responses that `top`, releases and trials compare.
+/// The response classes that `mesh-node top`, releases and configuration trials use to compare traffic.
 public enum AnswerClass: Sendable {
   case success
   /// 3xx, but for 304, which only says that the client has the page already.
@@ -16,8 +16,8 @@ public enum AnswerClass: Sendable {
       ? .failure : status >= 400 || grpcStatus ?? 0 != 0 ? .rejection : status >= 300 && status != 304 ? .redirect : .success
   }
 
-  /// An attempt at a version in a release. A version that hangs fails in no other way than by callers that leave. Nor may one be
-  /// promoted that the policies deny, or that lacks a method.
+  /// Classifies a request attempt for canary analysis. Cancelled calls count as failures, as they are the only sign of a hanging
+  /// version. So do policy denials and missing methods, which must also prevent promotion.
   public init(ofAttempt status: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = []) {
     let isFailed =
       switch CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags) {

@@ -1,4 +1,4 @@
-/// What the proxy saw of a call that did not simply succeed. Nodes tell each other the numbers, so new cases go to the end.
+/// Why a call did not succeed, as the proxy saw it. Nodes exchange the raw values, so add new cases at the end.
 public enum CallCause: UInt8, CaseIterable, Sendable {
   /// The application has answered with the status itself.
   case application = 1
@@ -7,11 +7,11 @@ public enum CallCause: UInt8, CaseIterable, Sendable {
   case connect
   case connectionRefused, connectTimeout, noRouteToHost, noLocalPort
   case noOwnCertificate, certificateExpired, certificateForOtherName, certificateUntrusted, refusedByPeer, notTLS, otherTLS
-  /// These happen before the head of the response.
+  /// The connection was closed or reset, or the response was invalid, before the response headers were complete.
   case closed, reset, invalidResponse
-  /// These happen after it.
+  /// These failures happen after the response head.
   case brokenOff, stalled
-  /// These concern the connection between two nodes.
+  /// The destination node was unreachable, or the connection to it was lost.
   case nodeUnreachable, nodeLost
   /// A policy, a limit or the lack of a route has kept the call from the application.
   case refusedByMesh
@@ -23,7 +23,7 @@ public enum CallCause: UInt8, CaseIterable, Sendable {
   /// The request spent most of its time before its last attempt: in an injected delay, a queue or earlier attempts.
   case heldByNode
 
-  /// Whether the call has failed on the way between two nodes.
+  /// Whether the call failed on the network between two nodes.
   public var isOfNetwork: Bool { self == .nodeUnreachable || self == .nodeLost }
 
   /// Whether the call has reached the application, which may have acted on it.
@@ -31,14 +31,14 @@ public enum CallCause: UInt8, CaseIterable, Sendable {
     [.application, .timeout, .callerLeft, .stalled, .closed, .reset, .brokenOff, .invalidResponse].contains(self)
   }
 
-  /// Whether no connection came about.
+  /// Whether the call failed because no connection could be established.
   public var isOfConnecting: Bool {
     (Self.connect.rawValue...Self.otherTLS.rawValue).contains(rawValue) || self == .nodeUnreachable
   }
 }
 
 extension CallCause: Codable {
-  /// A later version may have further causes.
+  /// Tolerates unknown causes from newer versions.
   public init(from decoder: any Decoder) throws {
     self = CallCause(rawValue: try decoder.singleValueContainer().decode(UInt8.self)) ?? .endedByNode
   }

@@ -1,4 +1,4 @@
-/// Tells calls apart in a few instructions. Who finds two calls with one hash has made his own calls be counted as others.
+/// A fast, non-cryptographic hash of a call. An attacker who finds a collision only miscounts their own calls.
 struct CallHash {
   private(set) var value: UInt64
 
@@ -9,7 +9,7 @@ struct CallHash {
     value = product.high ^ product.low
   }
 
-  /// Eight bytes a step; the last ones may be read twice.
+  /// Hashes eight bytes at a time. The final word may overlap the previous one.
   mutating func add(_ bytes: Span<UInt8>) {
     let count = bytes.count
     mix(UInt64(truncatingIfNeeded: count))
@@ -20,7 +20,7 @@ struct CallHash {
       return mix(word)
     }
     var at = 0
-    // In bounds by the conditions of the loop, and above.
+    // The loop condition and the check above keep these reads in bounds.
     while at + 8 < count {
       mix(unsafe raw.unsafeLoadUnaligned(fromUncheckedByteOffset: at, as: UInt64.self))
       at += 8

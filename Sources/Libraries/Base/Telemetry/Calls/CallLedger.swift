@@ -1,13 +1,13 @@
 import Primitives
 
-/// Where a call went, beyond the labels of Istio's metrics. An empty text is unknown.
-public struct CallWay: Hashable, Sendable {
+/// Details of a call's destination that Istio's standard metric labels lack. An empty string means unknown.
+public struct CallPath: Hashable, Sendable {
   public var fromNode: String = ""
   public var toNode: String = ""
-  /// The name of the workload, or the address of an endpoint that is none.
+  /// The workload's name, or the address if the endpoint is not a workload.
   public var replica: String = ""
   public var route: String = ""
-  /// The method and path, as `FailingPaths` tells them apart.
+  /// The request's method and path template, as returned by `FailingPaths`.
   public var path: String = ""
   /// The proxy speaks TLS to a server outside the mesh.
   public var isTLS: Bool = false
@@ -15,16 +15,16 @@ public struct CallWay: Hashable, Sendable {
   public init() {}
 }
 
-/// The calls of one worker since the ledger was last taken, by flow, way and result. `top`, the dashboard and trials go by it.
+/// A worker's call counts since the last collection, by flow, `CallPath` and result, for `top`, the dashboard and trials.
 ///
 /// It is apart from Istio's metrics, whose series stay for the life of the process and must not multiply.
 public struct CallLedger: Sendable {
   public struct Entry: Sendable {
     public let flow: FlowID
-    public let way: CallWay
+    public let way: CallPath
     public let result: CallResult
     /// The calls in each bucket of `RequestMetrics.durationScale`.
-    public fileprivate(set) var buckets: InlineArray<20, UInt32> = .init(repeating: 0)
+    public fileprivate(set) var buckets = InlineArray<20, UInt32>(repeating: 0)
     public fileprivate(set) var nanoseconds: UInt64 = 0
     /// When the earliest of the calls began, by the monotonic clock.
     public fileprivate(set) var earliestStart: UInt64 = .max
@@ -37,7 +37,7 @@ public struct CallLedger: Sendable {
   }
 
   public private(set) var entries: [Entry] = []
-  private var table: SeriesTable = .init()
+  private var table = SeriesTable()
 
   public init() {}
 
@@ -45,15 +45,15 @@ public struct CallLedger: Sendable {
   ///   - wayKey: differs between the ways of one flow.
   ///   - way: is called only for the first such call.
   public mutating func count(
-    _ flow: FlowID, _ result: CallResult, nanoseconds: UInt64, at now: Instant, wayKey: UInt64, way: () -> CallWay
+    _ flow: FlowID, _ result: CallResult, nanoseconds: UInt64, at now: Instant, wayKey: UInt64, way: () -> CallPath
   ) {
     let key = SeriesTable.Key(flow: wayKey << 16 ^ UInt64(flow.index), outcome: result.packed)
     guard let index = table.value(for: key) ?? add(flow, result, key, way) else { return }
     entries[Int(index)].count(taking: nanoseconds, in: RequestMetrics.durationScale.bucket(of: nanoseconds), until: now)
   }
 
-  /// Beyond one limit a call loses its way, and beyond another it is left out.
-  @inline(never) private mutating func add(_ flow: FlowID, _ result: CallResult, _ key: SeriesTable.Key, _ way: () -> CallWay)
+  /// Past a first limit on entries, a call is counted without its `CallPath`. Past a second limit, it is dropped.
+  @inline(never) private mutating func add(_ flow: FlowID, _ result: CallResult, _ key: SeriesTable.Key, _ way: () -> CallPath)
     -> Int32?
   {
     let keepsWay = entries.count < TelemetryLimits.ledgerWaysMax
@@ -62,7 +62,7 @@ public struct CallLedger: Sendable {
     guard entries.count < TelemetryLimits.requestSeriesMax else { return nil }
     let index = Int32(entries.count)
     table.insert(index, for: key)
-    entries.append(Entry(flow: flow, way: keepsWay ? way() : CallWay(), result: result))
+    entries.append(Entry(flow: flow, way: keepsWay ? way() : CallPath(), result: result))
     return index
   }
 }

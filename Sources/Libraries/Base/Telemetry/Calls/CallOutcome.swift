@@ -2,7 +2,7 @@ import Primitives
 
 /// Whether a call has succeeded, and why not. `top`, the dashboard, `explain`, releases and trials all go by it.
 public enum CallOutcome: Hashable, Sendable {
-  /// Also the caller's own errors, such as a 404 or an upload that it has cancelled.
+  /// Success, which includes client errors such as a 404 or a cancelled upload.
   case succeeded
   /// A policy, a limit or the application has not let the caller in, or nothing serves the method or route.
   case refused
@@ -10,9 +10,9 @@ public enum CallOutcome: Hashable, Sendable {
   case abandoned
   case failed(CallCause)
 
-  /// A caller that leaves sooner has probably changed its mind. One that leaves later has probably given up.
+  /// A caller that disconnects sooner probably cancelled on purpose. After this time it probably gave up waiting.
   public static let abandonedAfterMilliseconds: Double = 500
-  /// A request that has waited so long probably hangs. It is a bound of the histogram of durations.
+  /// A request that has waited this long is probably hung. The value is a bucket bound of the duration histogram.
   public static let unansweredAfterSeconds: Int = 10
 
   /// - Parameters:
@@ -66,7 +66,7 @@ public enum CallOutcome: Hashable, Sendable {
 }
 
 extension ResponseFlags {
-  /// From short names with commas between them.
+  /// Parses a comma-separated list of short flag names.
   public init(shortNames text: String) {
     let names = Set(text.split(separator: ",").map(String.init))
     self.init(

@@ -1,11 +1,11 @@
 import Primitives
 
-/// Who called what, as one worker has seen it: every call counts, under its method, host and path, in which ids are folded.
+/// One worker's record of who called what. It counts every call by method, host and path, with ids as wildcards.
 ///
 /// A call that is like one of the last ones costs a hash and a look. What is new goes down a tree of path segments. Where one place
 /// has more different segments than an application has words, they are taken for values and folded, too.
 public struct CallRecord: Sendable {
-  /// Where a call came in, and from whom.
+  /// Identifies a caller together with the destination port on which its calls arrive.
   public struct Entrance: Hashable, Sendable {
     var flow: FlowID
     var port: UInt16
@@ -25,13 +25,13 @@ public struct CallRecord: Sendable {
     }
   }
 
-  /// Plain numbers apart from the names: they change with every call, and a reader's copy of them is cheap.
+  /// Counters are stored separately from names, because they change with every call and are cheap to copy.
   struct Count: Sendable {
     var calls: UInt64 = 0
     var refused: UInt64 = 0
     var first: Instant
     var last: Instant
-    /// Bits of `PlainSources`, of the calls that were admitted.
+    /// A bit mask of the source addresses of the allowed calls. `PlainSources` assigns the bits.
     var sources: UInt32 = 0
 
     mutating func add(isRefused: Bool, at now: Instant) {
@@ -42,10 +42,10 @@ public struct CallRecord: Sendable {
   }
 
   struct Name: Sendable {
-    /// Where the path ends, or what is told apart of it; −1 for a free place.
+    /// The trie node for the path, or for its recorded prefix. −1 marks a free slot.
     var node: Int32
     var isLonger: Bool
-    /// Empty: any, beyond the limit.
+    /// Empty for the overflow entry, which matches any method.
     var method: [UInt8]
     var host: [UInt8]
 
@@ -53,13 +53,13 @@ public struct CallRecord: Sendable {
   }
 
   struct Node: Sendable {
-    /// −1 for the root of an entrance.
+    /// The index of the parent node in the path trie, or −1 for the root node of an `Entrance`.
     var parent: Int32
     var isValue: Bool
     var text: [UInt8]
     var children: [Int32] = []
     var calls: [Int32] = []
-    /// All children are values, but for the end of a path with a slash behind it.
+    /// Whether all child segments are collapsed into a wildcard, except a trailing slash.
     var isFolded = false
 
     var isEmpty: Bool { !isValue && text.isEmpty }
@@ -67,7 +67,7 @@ public struct CallRecord: Sendable {
 
   private struct Recent: Sendable {
     var hash: UInt64 = 0
-    /// −1: it is not in the record.
+    /// The call's index, or −1 if it is not in the record.
     var call: Int32 = -1
     var source = PlainSources.Place()
   }
@@ -82,7 +82,7 @@ public struct CallRecord: Sendable {
   private(set) var counts: [Count] = []
   private var freeCalls: [Int32] = []
   private(set) var sources = PlainSources()
-  /// Calls that there was no room for.
+  /// The number of calls that were dropped because the record was full.
   public private(set) var missed: UInt64 = 0
 
   /// - Parameter seed: keeps clients from knowing which calls are taken for one.
@@ -139,7 +139,7 @@ public struct CallRecord: Sendable {
     {
       return call
     }
-    // What is left to say is that there were others.
+    // As a last resort, count the call in the root's catch-all entry.
     return call(at: root, isLonger: true, method.extracting(0..<0), host.extracting(0..<0), now, isLast: true) ?? -1
   }
 
@@ -226,7 +226,7 @@ public struct CallRecord: Sendable {
 
   private func value(below node: Int32) -> Int32? { nodes[Int(node)].children.first { !nodes[Int($0)].isEmpty } }
 
-  /// Takes all children of a node for values.
+  /// Collapses all children of a node into a wildcard segment.
   private mutating func fold(_ node: Int32) {
     let children = nodes[Int(node)].children
     let words = children.filter { !nodes[Int($0)].isEmpty }

@@ -3,20 +3,22 @@ import Primitives
 /// How a call has ended, with all that the proxy knows of the reason.
 public struct CallResult: Hashable, Sendable {
   public enum Kind: UInt8, Sendable {
-    /// A request with its last attempt.
+    /// A finished request, with the result of its final attempt.
     case request
-    /// An attempt of a request or a connection, after which another one was made.
+    /// A request or connection attempt that was followed by a retry.
     case retriedAttempt
     /// Every opaque connection counts when it begins, since it may last for days.
     case connectionOpened
-    /// It counts again at its end, when its outcome is known.
+    /// An opaque connection is counted again when it ends and its outcome is known.
     case connectionEnded
     /// A request that has had no response for long, and still waits.
     case waiting
     /// The TLS handshake of a gateway's client.
     case handshake
-    /// An open connection has moved bytes, which keeps its pair in the graph.
+    /// An open connection has transferred bytes, which keeps its edge in the service graph.
     case connectionUsed
+    /// A latency sample of an opaque TCP connection. Status 200 means the server replied, and 0 that the client is waiting.
+    case roundTrip
   }
 
   public var kind: Kind
@@ -24,7 +26,7 @@ public struct CallResult: Hashable, Sendable {
   public var status: UInt16
   public var grpcStatus: UInt8?
   public var flags: ResponseFlags
-  /// Set where the proxy, or that of the called workload, knows more than the flags say.
+  /// A more specific cause than the response flags give, if this proxy or the destination's proxy knows one.
   public var cause: CallCause?
 
   public init(_ kind: Kind, status: UInt16 = 0, grpcStatus: UInt8? = nil, flags: ResponseFlags = [], cause: CallCause? = nil) {
@@ -35,10 +37,12 @@ public struct CallResult: Hashable, Sendable {
     self.cause = cause
   }
 
-  public var isOpaque: Bool { kind == .connectionOpened || kind == .connectionEnded || kind == .connectionUsed }
+  public var isOpaque: Bool {
+    kind == .connectionOpened || kind == .connectionEnded || kind == .connectionUsed || kind == .roundTrip
+  }
 
   public var outcome: CallOutcome {
-    // Anybody can fail a handshake, as anybody can ask for a page that does not exist.
+    // Any client can cause a failed handshake, just like a 404, so it counts as refused and not as failed.
     if kind == .handshake { return cause == nil ? .succeeded : .refused }
     let byFlags = CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags, isOpaque: isOpaque)
     return switch cause {
@@ -58,7 +62,7 @@ public struct CallResult: Hashable, Sendable {
     }
   }
 
-  /// The one cause that people are told.
+  /// The single cause that is shown to users.
   public var reason: CallCause {
     switch outcome {
     case .failed(let cause): cause
@@ -74,7 +78,7 @@ public struct CallResult: Hashable, Sendable {
     return UInt64(kind.rawValue) << 58 | UInt64(cause?.rawValue ?? 0) << 50 | ofResponse << 32 | UInt64(flags.rawValue)
   }
 
-  /// Nil for a kind of a later version.
+  /// Returns nil if the packed value has an unknown `kind` from a newer version.
   public init?(packed: UInt64) {
     guard let kind = Kind(rawValue: UInt8(packed >> 58)) else { return nil }
     let grpcStatus = UInt8(truncatingIfNeeded: packed >> 32)

@@ -1,9 +1,9 @@
 import Primitives
 
-/// The paths at which requests have failed lately. Only those are counted apart, so clients cannot multiply the counts, and the
-/// requests to a service without failures pay nothing.
+/// Tracks the request paths that failed recently. Only these get their own counters, so clients cannot inflate the cardinality,
+/// and services without failures have no overhead.
 public struct FailingPaths: Sendable {
-  /// Stands for the remaining paths of a service that has failing ones.
+  /// The catch-all name for the paths of a service that are not tracked as failing.
   public static let others: String = "*"
 
   private struct Path: Sendable {
@@ -13,7 +13,7 @@ public struct FailingPaths: Sendable {
   }
 
   private var byService: [UInt32: [Path]] = [:]
-  /// A bit for each of these services, which spares most others the search.
+  /// A bit mask of the services with failing paths, which lets most other services skip the lookup.
   private var mask: UInt64 = 0
 
   public init() {}
@@ -60,7 +60,7 @@ public struct FailingPaths: Sendable {
     }
   }
 
-  /// `GET /items/{*}`
+  /// Formats the method and path as a template, such as `GET /items/{*}`.
   private static func text(_ bytes: Span<UInt8>, _ method: Range<Int>, _ path: Range<Int>) -> String {
     var text: [UInt8] = []
     for index in method.prefix(TelemetryLimits.callSegmentBytesMax) { text.append(bytes[index]) }

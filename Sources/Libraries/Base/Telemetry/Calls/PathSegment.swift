@@ -1,10 +1,10 @@
 import Primitives
 
-/// A part of a path between two slashes, as the record of calls keeps it: as it is, or as `{*}` where it is a value.
+/// A URL path segment as `CallRecord` stores it: literally, or as `{*}` if it looks like a variable such as an id.
 struct PathSegment {
-  /// It looks like an id, a name or another value that changes from call to call.
+  /// Whether the segment looks like a variable, such as an id or a user name.
   let isValue: Bool
-  /// What is kept of it: all, or of a value the ending of a file's name (`.png`), by which policies often go.
+  /// The recorded part: the whole segment, or only a variable segment's extension (`.png`), which policies often match.
   let kept: Range<Int>
 
   init(_ bytes: Span<UInt8>, _ range: Range<Int>) {
@@ -29,7 +29,7 @@ struct PathSegment {
     return !isVersion && (digits > 3 || digits * 2 > segment.count)
   }
 
-  /// Letters and `-_.~:`; an operator of a policy's path, an escape or an address of mail has others.
+  /// Accepts letters and `-_.~:`. Path template operators, percent escapes and email addresses contain other bytes.
   private static func isOfWords(_ byte: UInt8) -> Bool {
     ASCII.lowerA...ASCII.lowerZ ~= byte | 0x20 || byte == ASCII.hyphen || byte == ASCII.underscore || byte == ASCII.dot
       || byte == ASCII.tilde || byte == ASCII.colon
@@ -47,8 +47,8 @@ struct PathSegment {
     return range.upperBound..<range.upperBound
   }
 
-  /// A value, in the words of policies.
+  /// The path template operator with which policies match one segment.
   static let value = "{*}"
-  /// All that follows in a longer path.
+  /// The path template operator that matches all remaining segments.
   static let rest = "{**}"
 }

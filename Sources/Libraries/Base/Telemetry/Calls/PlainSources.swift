@@ -1,6 +1,6 @@
 import Primitives
 
-/// The addresses from which callers without an identity have reached each entrance, and when they did last.
+/// The source addresses of unauthenticated callers at each `Entrance`, with the time of their last call.
 ///
 /// A call of the record has a bit for each of its entrance's addresses, so that many clients do not make many calls.
 public struct PlainSources: Sendable {
@@ -8,13 +8,13 @@ public struct PlainSources: Sendable {
   public typealias Address = SIMD2<UInt64>
 
   struct Place: Sendable {
-    /// Into `last`; −1 for an address beyond the limits.
+    /// An index into `last`, or −1 for an address beyond the limits.
     var index: Int16 = -1
-    /// 0 for a caller that has an identity.
+    /// The address's bit in a mask of sources, or 0 for an authenticated caller.
     var bit: UInt32 = 0
   }
 
-  /// Stands for all addresses beyond the limits.
+  /// The overflow bit, shared by all source addresses that exceed the tracking limits.
   private static let otherBit: UInt32 = 1 << UInt32(TelemetryLimits.plainSourcesOfEntranceMax)
 
   private var byEntrance: [UInt64: [(address: Address, index: Int16)]] = [:]
@@ -36,7 +36,7 @@ public struct PlainSources: Sendable {
 
   mutating func note(_ place: Place, at now: Instant) { if place.index >= 0 { last[Int(place.index)] = now } }
 
-  /// Nil where some are not known.
+  /// Returns the source addresses in a bit mask, or nil if the mask includes untracked addresses (`otherBit`).
   func sources(_ bits: UInt32, at entrance: UInt64) -> [(address: Address, last: Instant)]? {
     guard bits & Self.otherBit == 0 else { return nil }
     return (byEntrance[entrance] ?? []).enumerated().filter { bits >> $0.offset & 1 == 1 }

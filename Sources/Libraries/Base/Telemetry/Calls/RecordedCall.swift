@@ -1,35 +1,35 @@
 import Primitives
 
-/// Calls that are alike, as a node has counted them.
+/// A node's aggregated count of calls with the same caller, destination, method, host and path.
 public struct RecordedCall: Hashable, Sendable, Codable {
-  /// The caller's SPIFFE id; empty of one that has shown none, such as any client of a gateway.
+  /// The caller's SPIFFE id. Empty for unauthenticated callers, including all gateway clients.
   public var caller: String
   /// The workload that was called.
   public var namespace: String
   public var workload: String
   public var app: String
-  /// Set where a listener of a gateway was called, not an application: the Gateways that it is of, as `namespace/name`.
+  /// For calls to a gateway listener, the Gateways that it belongs to, as `namespace/name`. Nil for calls to applications.
   public var gateways: [String]?
-  /// The service that was called, by its host; empty: none that the mesh knows.
+  /// The host name of the destination service, or empty if the mesh does not know the service.
   public var service: String
   public var port: UInt16
   /// http, grpc or tcp.
   public var `protocol`: String
-  /// Empty: any, or none of an opaque connection.
+  /// Empty for any method, and for opaque connections.
   public var method: String
-  /// In the form of a policy's path: `{*}` stands for an id or another value, which may keep its ending, and `{**}` for the rest of
-  /// a long path.
+  /// The path as an AuthorizationPolicy template. `{*}` replaces a variable segment such as an id, and may keep its file
+  /// extension. `{**}` replaces the rest of a long path.
   public var path: String
-  /// As it was sent; empty: any, or none.
+  /// The request's host as it was sent. Empty means any host, or that there was none.
   public var host: String
   public var count: UInt64
-  /// Refused by a policy, of those.
+  /// How many of these calls a policy denied.
   public var refused: UInt64
   /// In milliseconds since 1970.
   public var first: UInt64
   public var last: UInt64
-  /// Of a caller without an identity: the addresses that the admitted calls came from, each with the time of its last call to this
-  /// port. Nil where some are not known.
+  /// For an unauthenticated caller, the source addresses of the allowed calls, each with the time of its last call to this port.
+  /// Nil if some addresses were not tracked.
   public var sources: [String: UInt64]?
 
   public init(
@@ -56,7 +56,7 @@ public struct RecordedCall: Hashable, Sendable, Codable {
   public var isGateway: Bool { gateways != nil }
   public var isRequest: Bool { `protocol` != RequestProtocol.tcp.text }
 
-  /// Calls of several workers or nodes, those that are alike added up; the most frequent first.
+  /// Merges the records of several workers or nodes by summing matching calls, and sorts the most frequent first.
   public static func merged(_ calls: some Sequence<RecordedCall>) -> [RecordedCall] {
     var sums: [RecordedCall: RecordedCall] = [:]
     for call in calls {
@@ -90,14 +90,14 @@ public struct RecordedCall: Hashable, Sendable, Codable {
   }
 }
 
-/// What a node says of the calls to its workloads.
+/// A node's report of the calls to its workloads.
 public struct CallReport: Hashable, Sendable, Codable {
-  /// When it began to write them down, in milliseconds since 1970.
+  /// When the node began recording, in milliseconds since 1970.
   public var since: UInt64
   public var calls: [RecordedCall]
-  /// Calls that are not among them, since there was no room.
+  /// The number of calls that were dropped because the record was full.
   public var missed: UInt64
-  /// Its cluster file says that it keeps no record.
+  /// Whether the node's cluster file disables recording.
   public var isOff: Bool
 
   public init(since: UInt64, calls: [RecordedCall], missed: UInt64 = 0, isOff: Bool = false) {
@@ -109,7 +109,7 @@ public struct CallReport: Hashable, Sendable, Codable {
 }
 
 extension CallRecord {
-  /// The calls by the names of who took part.
+  /// Returns the recorded calls with the names of their callers and destinations.
   ///
   /// - Parameters:
   ///   - flows: of the worker's metrics.
@@ -127,7 +127,7 @@ extension CallRecord {
       guard let entrance, flows.indices.contains(Int(entrance.flow.index)) else { continue }
       let flow = flows[Int(entrance.flow.index)]
       let called = flow.destination
-      // Beyond the limit on flows nobody knows who called whom.
+      // Flows past the cardinality limit have no known source or destination.
       guard !called.workload.isEmpty, !flow.isOther else {
         report.missed &+= count.calls
         continue

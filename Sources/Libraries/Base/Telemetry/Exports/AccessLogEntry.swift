@@ -1,9 +1,9 @@
 import Primitives
 import Protobuf
 
-/// Entries of Envoy's access-log service (`envoy.data.accesslog.v3`), from the values that lines of text are made of.
+/// Encodes entries for Envoy's access log service (`envoy.data.accesslog.v3`) from the same values as the text log.
 public enum AccessLogEntry {
-  /// Header fields whose values an entry has; names in lower case.
+  /// The lower-case names of the headers to include in each log entry.
   public struct Fields: Sendable {
     public var request: [String]
     public var response: [String]
@@ -76,7 +76,7 @@ public enum AccessLogEntry {
 
     func write(_ field: Int, _ value: [UInt8], to message: inout ProtobufWriter) { message.text(field) { $0 += value } }
 
-    /// Of header fields.
+    /// Writes the named headers and their values.
     func write(_ field: Int, _ names: [String], of part: CommandOperator.Message, to message: inout ProtobufWriter) {
       for name in names {
         let value = self.field(part, name)
@@ -120,7 +120,7 @@ public enum AccessLogEntry {
     message.write(field) { write(nanoseconds: nanoseconds, to: &$0) }
   }
 
-  /// Of a `Timestamp` or a `Duration`.
+  /// Writes the fields of a protobuf `Timestamp` or `Duration`.
   private static func write(nanoseconds: UInt64, to message: inout ProtobufWriter) {
     message.write(1, nanoseconds / 1_000_000_000)
     message.write(2, nanoseconds % 1_000_000_000)
@@ -159,7 +159,7 @@ public enum AccessLogEntry {
     }
   }
 
-  /// Envoy's fields are numbered as the flags are, from 1; one of them is a message with a reason.
+  /// Writes Envoy's `ResponseFlags`. Field numbers follow the flag order from 1, and one field is a nested reason message.
   private static func flags(_ flags: ResponseFlags, to message: inout ProtobufWriter) {
     for bit in 0..<28 where flags.rawValue & 1 << UInt32(bit) != 0 {
       if flags.intersection(.unauthorizedExternalService).rawValue == 1 << UInt32(bit) {

@@ -1,11 +1,11 @@
 import Primitives
 
-/// Items that have gone to one receiver, and those that have not.
+/// Counts the telemetry items that were exported to one collector, and those that were lost.
 public struct ExportCounts: Hashable, Sendable {
   public var sent: UInt64 = 0
-  /// For want of room, as the receiver was away or too slow.
+  /// Items dropped from a full queue because the receiver was down or too slow.
   public var dropped: UInt64 = 0
-  /// The receiver would not have them.
+  /// Items that the receiver rejected.
   public var refused: UInt64 = 0
 
   public init() {}
@@ -28,11 +28,11 @@ public struct ExportCounts: Hashable, Sendable {
   }
 }
 
-/// The batches of one receiver that are full, from the oldest: which of them is sent when, and which is dropped.
+/// A FIFO queue of full batches for one receiver. It decides when to send each, and which to drop.
 public struct ExportQueue: Sendable {
   public struct Batch: Sendable, Hashable {
     public var bytes: [UInt8]
-    /// Spans, records or series.
+    /// The number of spans, log records or metric series in the batch.
     public var count: Int
 
     public init(_ bytes: [UInt8], count: Int) {
@@ -48,13 +48,13 @@ public struct ExportQueue: Sendable {
   /// The bytes in `waiting`.
   public private(set) var byteCount = 0
   public private(set) var counts = ExportCounts()
-  /// The receiver took nothing the last time.
+  /// Whether the last export attempt failed.
   public private(set) var isFailing = false
 
   public init() {}
 
   public var isEmpty: Bool { waiting.isEmpty && underWay == 0 }
-  /// The queue waits for a receiver that accepts nothing.
+  /// Whether exports are failing and no attempt is currently in flight.
   public var isStuck: Bool { isFailing && underWay == 0 }
   public var hasWaiting: Bool { !waiting.isEmpty }
 
@@ -63,7 +63,7 @@ public struct ExportQueue: Sendable {
     byteCount += batch.bytes.count
   }
 
-  /// Makes room; false when nothing waits.
+  /// Drops the oldest queued batch. Returns false if the queue is empty.
   public mutating func dropOldest() -> Bool {
     guard !waiting.isEmpty else { return false }
     let batch = waiting.removeFirst()
@@ -72,8 +72,7 @@ public struct ExportQueue: Sendable {
     return true
   }
 
-  /// The batch to send now; nil where there is none, or its receiver is left alone for now. A receiver that has failed is tried with
-  /// one.
+  /// Returns the next batch to send, or nil if there is none or during backoff. A failing receiver gets one at a time.
   public mutating func next(at now: Instant) -> Batch? {
     guard !waiting.isEmpty, now >= pausedUntil, underWay < (isFailing ? 1 : TelemetryLimits.exportsAtOnce) else { return nil }
     underWay += 1
@@ -82,7 +81,7 @@ public struct ExportQueue: Sendable {
     return batch
   }
 
-  /// When `next` may have one again, where it had none for now.
+  /// When the backoff ends and `next` may return a batch again.
   public var retriesAt: Instant? { waiting.isEmpty || underWay > 0 ? nil : pausedUntil }
 
   public mutating func ended(_ batch: Batch, _ verdict: ExportVerdict, at now: Instant, random: inout SeededGenerator) {
@@ -92,9 +91,9 @@ public struct ExportQueue: Sendable {
     case .later(let asked):
       waiting.insert(batch, at: 0)
       byteCount += batch.bytes.count
-      // Others that were under way fail for the same reason.
+      // Extend the backoff only once: other in-flight batches fail for the same reason.
       if now >= pausedUntil || backoff.isReset {
-        // Workers and nodes do not all come back at once.
+        // Add jitter, so that workers and nodes do not all retry at once.
         pausedUntil = now + max(asked ?? .zero, random.jittered(backoff.next()))
       }
       isFailing = true

@@ -1,13 +1,13 @@
 import Primitives
 import Protobuf
 
-/// What a receiver's answer means for the batch that it is for (OpenTelemetry, "OTLP Specification").
+/// The outcome of exporting a batch, derived from the collector's response (OpenTelemetry, "OTLP Specification").
 public enum ExportVerdict: Hashable, Sendable {
-  /// But for so many of its items, which are not sent again.
+  /// The batch was accepted except for `rejected` items, which are not retried.
   case taken(rejected: Int)
   /// To be tried again, no sooner than the receiver asks for.
   case later(after: Duration?)
-  /// Nothing will make the receiver take it.
+  /// The batch was rejected permanently.
   case refused
 
   /// - Parameter retryAfter: the header of that name: seconds, or a date, which counts as none.
@@ -26,13 +26,13 @@ public enum ExportVerdict: Hashable, Sendable {
     case 0: self = .taken(rejected: Self.rejected(message))
     // Cancelled, deadline exceeded, aborted, out of range, unavailable, data loss.
     case 1, 4, 10, 11, 14, 15: self = .later(after: delay ?? nil)
-    // Exhausted: only where the receiver says that it will recover.
+    // Retry RESOURCE_EXHAUSTED only if the receiver signals that it will recover.
     case 8: if let delay { self = .later(after: delay) } else { self = .refused }
     default: self = .refused
     }
   }
 
-  /// `partial_success.rejected_…`.
+  /// Reads the number of rejected items from the response's `partial_success` field.
   private static func rejected(_ message: [UInt8]) -> Int {
     var answer = ProtobufReader(message[...])
     while let field = try? answer.next() {
@@ -43,9 +43,9 @@ public enum ExportVerdict: Hashable, Sendable {
     return 0
   }
 
-  /// The delay of a `google.rpc.RetryInfo` among a status' details; nil without one, and nil within where it says none.
+  /// The delay of a `google.rpc.RetryInfo` in the status details. Outer nil: no RetryInfo. Inner nil: it has no delay.
   private static func delay(_ details: [UInt8]) -> Duration?? {
-    // Some write it without padding.
+    // Some servers omit the base64 padding.
     let padded = details + Array(repeating: ASCII.equals, count: (4 - details.count % 4) % 4)
     guard let bytes = Base64.decode(padded.span) else { return nil }
     var status = ProtobufReader(bytes[...])
@@ -76,6 +76,6 @@ public enum ExportVerdict: Hashable, Sendable {
     return min(sum, longestDelay)
   }
 
-  /// A receiver cannot keep a node silent for ever.
+  /// Caps the retry delay that a receiver can request, so that it cannot stop exports for ever.
   private static let longestDelay: Duration = .seconds(3600)
 }

@@ -1,9 +1,9 @@
 import Primitives
 import Protobuf
 
-// Texts that clients have sent. A receiver refuses a whole message for one that is not UTF-8.
+// Writes client-supplied strings. A collector rejects the whole message if one string is not valid UTF-8.
 extension ProtobufWriter {
-  /// Ends a string whose bytes may be any.
+  /// Ends a string field whose bytes may not be valid UTF-8.
   mutating func closeText(_ start: Int) {
     bytes.repairText(from: start)
     close(start)
@@ -13,13 +13,13 @@ extension ProtobufWriter {
     let start = open(field)
     value(&bytes)
     if bytes.count > start { return closeText(start) }
-    // Nothing: neither tag nor length.
+    // Omit an empty string entirely, including its tag and length.
     bytes.removeLast(field < 16 ? 2 : 3)
   }
 }
 
 extension [UInt8] {
-  /// Makes what stands there UTF-8, and not too long.
+  /// Repairs invalid UTF-8 in the bytes from `start`, and truncates them to the limit.
   fileprivate mutating func repairText(from start: Int) {
     cut(from: start)
     if span.extracting(droppingFirst: start).isASCII { return }
@@ -27,7 +27,7 @@ extension [UInt8] {
     replaceSubrange(start..., with: repaired)
   }
 
-  /// Ends the string in JSON whose quote stands before `start`.
+  /// Truncates, escapes and closes the JSON string whose content begins at `start`.
   mutating func quote(from start: Int) {
     cut(from: start)
     guard hasOther(than: { $0 >= ASCII.space && $0 < ASCII.delete && $0 != ASCII.quote && $0 != ASCII.backslash }, from: start)

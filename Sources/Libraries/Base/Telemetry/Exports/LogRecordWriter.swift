@@ -1,6 +1,6 @@
 import Primitives
 
-/// Writes log records for OpenTelemetry: the line of one format is the body, the members of another one's object are attributes.
+/// Writes OpenTelemetry log records. One access log format yields the body, and a JSON format yields the attributes.
 public struct LogRecordWriter: Sendable {
   private var body: AccessLogWriter
   private var labels: AccessLogWriter?
@@ -27,7 +27,7 @@ public struct LogRecordWriter: Sendable {
       trace: Self.trace(of: texts), to: &items)
   }
 
-  /// By which the record is found from its trace.
+  /// Returns the trace context that links the log record to its trace.
   private static func trace(of texts: some AccessLogTexts) -> TraceContext? {
     func value(_ name: String) -> [UInt8] {
       var bytes: [UInt8] = []
@@ -39,7 +39,7 @@ public struct LogRecordWriter: Sendable {
     return B3Context(header: value).parent(isSampled: true)
   }
 
-  /// nil: it is no object in JSON.
+  /// Returns nil if the line is not a JSON object.
   private static func labels(of line: [UInt8]) -> [(name: String, value: String)]? {
     var reader = JSONReader(line, depthMax: 16)
     guard case .beginObject? = try? reader.next() else { return nil }
@@ -51,7 +51,7 @@ public struct LogRecordWriter: Sendable {
       case .bool(let flag): labels.append((name, "\(flag)"))
       case .null: labels.append((name, "-"))
       case .beginObject, .beginArray:
-        // One attribute with what is written in it.
+        // A nested value becomes one attribute that holds its JSON text.
         let start = reader.offset
         var depth = 1
         while depth > 0 {

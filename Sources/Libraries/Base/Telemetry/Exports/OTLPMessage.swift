@@ -4,7 +4,7 @@ import Protobuf
 public enum OTLPSignal: Sendable, Hashable {
   case traces, metrics, logs
 
-  /// Below the path of a receiver that speaks HTTP.
+  /// The signal's path relative to an HTTP receiver's base path.
   public var path: String {
     switch self {
     case .traces: "/v1/traces"
@@ -13,7 +13,7 @@ public enum OTLPSignal: Sendable, Hashable {
     }
   }
 
-  /// Of gRPC.
+  /// The gRPC method that exports this signal.
   public var method: String {
     switch self {
     case .traces: "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
@@ -25,11 +25,11 @@ public enum OTLPSignal: Sendable, Hashable {
 
 /// Messages of OpenTelemetry's protocol.
 public enum OTLPMessage {
-  /// A request of any signal, around spans, metrics or log records that were encoded as its field 2.
+  /// Builds an OTLP export request around spans, metrics or log records that are already encoded as field 2.
   ///
   /// - Parameter resource: attributes of what they tell of.
   public static func request(_ items: [UInt8], of resource: [(name: String, value: String)]) -> [UInt8] {
-    // From the inside out, so that the items are copied once.
+    // Build the nested messages from the inside out, so that the items are copied only once.
     var scope = ProtobufWriter()
     var group = ProtobufWriter()
     var message = ProtobufWriter()

@@ -30,7 +30,7 @@ public enum OTLPMetrics {
         repeat {
           let series = rest.removeFirst()
           points.write(1) { point in
-            // A gauge is as it is now.
+            // A gauge is a current value, so it has no start time.
             if family.kind != .gauge { point.write(2, fixed: started) }
             point.write(3, fixed: now)
             write(series, of: family, to: &point)

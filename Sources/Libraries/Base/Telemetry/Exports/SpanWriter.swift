@@ -4,7 +4,7 @@ import Protobuf
 /// Writes spans one after another, each straight into the bytes of its batch, as Envoy's tracers write them.
 public struct SpanWriter: Sendable {
   public enum Form: Sendable, Hashable {
-    /// Items of `OTLPMessage`.
+    /// Protobuf spans, to be wrapped by `OTLPMessage.request`.
     case otlp
     /// Objects in JSON with a comma after each (Zipkin, version 2).
     case zipkin
@@ -47,11 +47,11 @@ public struct SpanWriter: Sendable {
   public var bytes: [UInt8] { message.bytes }
   public var byteCount: Int { message.bytes.count }
 
-  /// Gives away what was written, and begins anew.
+  /// Returns the current batch with its span count, and starts a new one.
   public mutating func take() -> (bytes: [UInt8], count: Int) {
     let batch = (bytes: message.bytes, count: count)
     self = SpanWriter(form)
-    // A full batch is followed by another, which need not grow step by step.
+    // After a full batch, expect another and reserve its capacity in advance.
     if batch.bytes.count >= TelemetryLimits.exportBatchBytes {
       message.bytes.reserveCapacity(TelemetryLimits.exportBatchBytes + TelemetryLimits.exportedTextBytesMax)
     }
@@ -89,7 +89,7 @@ public struct SpanWriter: Sendable {
       quoted { $0 += name }
       message.bytes += ",\"timestamp\":".utf8
       message.bytes.appendDecimal(times.began / 1000)
-      // Of less than a microsecond Zipkin says that it has none.
+      // Zipkin treats a duration below one microsecond as missing.
       message.bytes += ",\"duration\":".utf8
       message.bytes.appendDecimal(max(1, (times.ended - times.began) / 1000))
       message.bytes += ",\"localEndpoint\":".utf8
@@ -147,7 +147,7 @@ public struct SpanWriter: Sendable {
 
   public mutating func add(_ tags: Tags) { message.bytes.append(atMost: tags.bytes.count) { $0.write(tags.bytes.span) } }
 
-  /// Up to this size each length within an attribute takes one byte, so that it is written in one go.
+  /// Up to this size, all of an attribute's length prefixes fit in one byte, so it can be written in a single pass.
   @inlinable static var shortAttributeBytes: Int { 0x81 }
 
   @inlinable @inline(__always) func isShort(_ name: StaticString, _ valueBytes: Int) -> Bool {
@@ -204,7 +204,7 @@ public struct SpanWriter: Sendable {
     }
   }
 
-  /// Two bytes were left for the length, which is right for nearly every span.
+  /// Fills in the span's length prefix. Two bytes were reserved for it, which fits nearly every span.
   private mutating func closeSpan() {
     let length = message.bytes.count - start
     guard (0x80..<0x4000).contains(length) else {
@@ -218,7 +218,7 @@ public struct SpanWriter: Sendable {
 
 /// Field numbers of `opentelemetry.proto.trace.v1.Span`.
 @usableFromInline enum SpanField {
-  /// Of the span itself, in `ScopeSpans`.
+  /// The field number of the span itself within `ScopeSpans`.
   static let span = 2
   static let traceID = 1
   static let spanID = 2
@@ -260,9 +260,9 @@ extension ByteCursor {
     write(littleEndian: times.ended)
   }
 
-  /// A `KeyValue` up to the bytes of its string value.
+  /// Writes the start of an OTLP `KeyValue`: everything before the bytes of its string value.
   @inlinable @inline(__always) mutating func writeAttribute(_ name: StaticString, valueBytes: Int) {
-    /// Two keys with their lengths, the outer field's and that of its field 1.
+    /// Packs four bytes: the protobuf tag and length of an outer field, then those of its nested field 1.
     func keys(_ field: Int, _ outer: Int, _ inner: Int) -> UInt32 {
       UInt32(truncatingIfNeeded: field << 3 | 2 | outer << 8 | 0x0A << 16 | inner << 24)
     }

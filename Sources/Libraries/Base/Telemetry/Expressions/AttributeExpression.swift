@@ -3,21 +3,21 @@
 /// What is missing has no value, as an error has none in CEL: `request.headers['x'] != 'y'` holds only where there is such a field,
 /// and `||` and `&&` ask only the side that decides.
 public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
-  /// As it was written.
+  /// The expression's source text.
   public let description: String
   private let root: ExpressionNode
   private let kind: ValueKind
-  /// Whether it needs values that have to be kept until a request's end.
+  /// Whether the expression needs values that must be retained until the request ends.
   public let asksForPast: Bool
-  /// Whether it has a value only for a given `isServer`.
+  /// Whether evaluating the expression requires knowing the side, client or server (`isServer`).
   let asksForSide: Bool
-  /// Whether it reads a header field that holds secrets: fine for a test, not for a text that is shown.
+  /// Whether the expression reads a sensitive header. That is allowed in a condition, but not in a displayed value.
   public let readsSecrets: Bool
-  /// The text, where it is the same for every call.
+  /// The expression's value as a string if it is constant, and otherwise nil.
   public let constantText: String?
-  /// A sentence for each attribute that no call has here.
+  /// A warning for each attribute that never has a value in this proxy.
   public let unknownAttributes: [String]
-  /// Those of these sentences that hold for Envoy, too.
+  /// The warnings in `unknownAttributes` for attributes that Envoy does not know either.
   public let slips: [String]
 
   /// - Parameters:
@@ -59,7 +59,7 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
 
   public func value(_ attributes: some CallAttributes) -> AttributeValue { ExpressionEvaluation(attributes).value(of: root) }
 
-  /// Whether it holds; what cannot be said does not.
+  /// Whether the expression is true. It counts as false if it cannot be evaluated.
   public func holds(for attributes: some CallAttributes, isServer: Bool? = nil) -> Bool {
     ExpressionEvaluation(attributes, isServer: isServer).value(of: root) == .bool(true)
   }
@@ -86,12 +86,12 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
 
 public struct AttributeExpressionError: Error, Sendable, Hashable {
   public var description: String
-  /// Istio refuses only these.
+  /// Whether this is a syntax error, the only kind that Istio rejects.
   public internal(set) var isOfSyntax = true
   public init(description: String) { self.description = description }
 }
 
-/// A regular expression that somewhere in a text matches.
+/// A regular expression that may match anywhere in a string.
 public protocol TextPattern: Sendable {
   func matches(_ text: [UInt8]) -> Bool
 }

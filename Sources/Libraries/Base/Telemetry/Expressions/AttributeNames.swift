@@ -1,8 +1,8 @@
 import Primitives
 
-/// The names that expressions have for attributes (Envoy, "Attributes"), and those of Istio for the two workloads of a call.
+/// The attribute names available in CEL expressions: Envoy's ("Attributes"), and Istio's for source and destination.
 enum AttributeNames {
-  /// An attribute that has a value for each name.
+  /// A map-valued attribute, which is indexed by a key.
   enum Group: Sendable {
     case fields(CommandOperator.Message)
     case labels(isSource: Bool)
@@ -53,7 +53,7 @@ enum AttributeNames {
       switch groups[names[..<count].joined(separator: ".")] {
       case .fields(let message) where rest.isEmpty:
         return (.command(.field(message, key.utf8.map(ASCII.lowercased), else: nil, hasQuery: true), .string), .string)
-      // Istio's labels are objects with a value.
+      // In Istio a label is an object with a `value` field, so accept that suffix too.
       case .labels(let isSource) where rest.isEmpty || rest == ["value"]:
         return (.fact(isSource ? .source(.label(key)) : .destination(.label(key))), .string)
       default: continue

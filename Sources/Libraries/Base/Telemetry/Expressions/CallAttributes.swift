@@ -1,20 +1,20 @@
-/// A call that expressions ask about. Most attributes are values that Envoy's operators name as well.
+/// Supplies a call's attributes to CEL expressions. Most have an equivalent among Envoy's command operators.
 public protocol CallAttributes: CommandValues {
   func value(of fact: CallFact) -> AttributeValue
 }
 
-/// An attribute of a call that no operator stands for.
+/// An attribute of a call that has no equivalent access log command operator.
 public enum CallFact: Hashable, Sendable {
-  /// A number, as the operators are text.
+  /// These are numeric, whereas the corresponding command operators yield text.
   case responseCode, responseFlags
   /// Whether the caller has proved who it is by a certificate of the mesh.
   case isMutualTLS
-  /// Whether the call has come to this node for one of its workloads, and not from one or through a gateway.
+  /// Whether the call is inbound to a workload on this node, rather than outbound or through a gateway.
   case isInbound
   case source(WorkloadFact)
   case destination(WorkloadFact)
   case service(ServiceFact)
-  /// Of the calling or the called workload, which do not see each other's.
+  /// Dynamic metadata or filter state of the client or the server workload. Neither side sees the other's values.
   case filterValue(FilterValue, isOfServer: Bool)
 }
 

@@ -1,4 +1,4 @@
-/// What kind of value an expression has, as far as that is known before there is a call.
+/// The static type of an expression, as far as it is known before evaluation.
 enum ValueKind: Sendable {
   case bool, number, string, duration
   case null, any
@@ -38,7 +38,7 @@ indirect enum ExpressionNode: Sendable {
   case constant(AttributeValue)
   case command(CommandOperator, ValueKind)
   case fact(CallFact)
-  /// These are of the workload that evaluates the expression.
+  /// Attributes of the local workload, for which the expression is evaluated.
   case own(WorkloadFact)
   case filterValue(FilterValue)
   /// Envoy's `TrafficDirection`: 1 is inbound, 2 outbound.
@@ -54,13 +54,13 @@ indirect enum ExpressionNode: Sendable {
   case textTest(TextTest, ExpressionNode, ExpressionNode)
   case matches(ExpressionNode, any TextPattern)
   case size(ExpressionNode)
-  /// The whole units of a duration; a unit is so many nanoseconds.
+  /// Converts a duration to a whole number of units, each `unit` nanoseconds long.
   case count(ExpressionNode, unit: Int64)
   case converted(ExpressionNode, to: ValueKind, isWhole: Bool)
   case letterCase(ExpressionNode, isUpper: Bool)
 }
 
-/// Asks one call.
+/// Evaluates expressions against one call.
 struct ExpressionEvaluation<Attributes: CallAttributes> {
   private let attributes: Attributes
   private let isServer: Bool?
@@ -114,7 +114,7 @@ struct ExpressionEvaluation<Attributes: CallAttributes> {
     }
   }
 
-  /// One side is enough where it decides, whatever the other one is.
+  /// Evaluates `&&` or `||`. If either operand decides the result, the other is ignored even if it has no value.
   private func joined(_ first: ExpressionNode, _ second: ExpressionNode, decisive: Bool) -> AttributeValue {
     let one = value(of: first)
     if one == .bool(decisive) { return one }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Reads the subset of CEL that expressions are written in, by descent: one function a level of precedence.
+/// A recursive descent parser for the supported subset of CEL, with one function per precedence level.
 struct ExpressionParser {
   typealias Failure = AttributeExpressionError
   typealias Typed = (node: ExpressionNode, kind: ValueKind)
@@ -14,7 +14,7 @@ struct ExpressionParser {
   private(set) var readsSecrets = false
   private(set) var unknownAttributes: [String] = []
   private(set) var slips: [String] = []
-  /// Something in it is not the same for every call.
+  /// Whether the expression depends on the call instead of being constant.
   private(set) var asksForCall = false
 
   init(_ text: String) { scanner = ExpressionScanner(text) }
@@ -44,7 +44,7 @@ struct ExpressionParser {
     )
   }
 
-  /// CEL has no `nil`. People write it for "no value", which is what an unknown name gives in Envoy.
+  /// Parses a branch of a conditional. `nil` is not CEL, but means "no value" here, as any unknown name does in Envoy.
   private mutating func branch(_ pattern: PatternMaker) throws(Failure) -> Typed {
     scanner.take(word: "nil") ? (try term(.constant(.missing)), .any) : try choice(pattern)
   }
@@ -188,7 +188,7 @@ struct ExpressionParser {
     return try attribute(names)
   }
 
-  /// The names of a path and of the `['name']` and `.name` behind it, up to a method.
+  /// Splits an attribute path into names, adding any following `['name']` and `.name` selectors up to a method call.
   private mutating func selectors(after path: String) throws(Failure) -> [String] {
     var names = path.split(separator: ".").map(String.init)
     while true {

@@ -1,6 +1,6 @@
 import Primitives
 
-/// The words, numbers and texts of an expression, one after another.
+/// The tokeniser for CEL expressions.
 struct ExpressionScanner {
   private let bytes: [UInt8]
   private var position = 0
@@ -14,7 +14,7 @@ struct ExpressionScanner {
     }
   }
 
-  /// What stands next, for a message.
+  /// The upcoming input, quoted for an error message.
   var nextText: String { "'\(String(decoding: bytes[position...].prefix(12), as: UTF8.self))'" }
 
   func failure(_ reason: String) -> AttributeExpressionError {
@@ -43,7 +43,7 @@ struct ExpressionScanner {
 
   mutating func take(oneOf signs: String) -> Character? { signs.first { take(String($0)) } }
 
-  /// A word of its own, not the beginning of a longer one.
+  /// Consumes `word` only if it is a whole word and not the prefix of a longer one.
   mutating func take(word: String) -> Bool {
     let before = position
     if name() == word { return true }
@@ -54,18 +54,16 @@ struct ExpressionScanner {
   private static func isLetter(_ byte: UInt8) -> Bool {
     (ASCII.lowerA...ASCII.lowerZ).contains(byte | 0x20) || byte == ASCII.underscore
   }
-  private static func isDigit(_ byte: UInt8) -> Bool { (ASCII.zero...ASCII.nine).contains(byte) }
-
   mutating func name() -> String? {
     skipBlanks()
     let start = position
-    while position < bytes.count, Self.isLetter(bytes[position]) || position > start && Self.isDigit(bytes[position]) {
+    while position < bytes.count, Self.isLetter(bytes[position]) || position > start && ASCII.isDigit(bytes[position]) {
       position += 1
     }
     return position == start ? nil : String(decoding: bytes[start..<position], as: UTF8.self)
   }
 
-  /// Names with dots between them.
+  /// Scans a dotted name, such as `request.path`.
   mutating func path() -> String? {
     guard var path = name() else { return nil }
     while true {
@@ -78,7 +76,7 @@ struct ExpressionScanner {
     }
   }
 
-  /// `[x-user]`, which CEL reads as a calculation with unknown names.
+  /// Scans a map key that lacks quotes, such as `[x-user]`, which CEL would read as a subtraction of unknown names.
   mutating func unquotedKey() -> String? {
     var ahead = self
     guard ahead.take("["), var key = ahead.name() else { return nil }
@@ -91,15 +89,15 @@ struct ExpressionScanner {
   mutating func number() throws(AttributeExpressionError) -> AttributeValue? {
     skipBlanks()
     let start = position
-    while position < bytes.count, Self.isDigit(bytes[position]) { position += 1 }
+    while position < bytes.count, ASCII.isDigit(bytes[position]) { position += 1 }
     guard position > start else { return nil }
-    let isWhole = !(position + 1 < bytes.count && bytes[position] == ASCII.dot && Self.isDigit(bytes[position + 1]))
+    let isWhole = !(position + 1 < bytes.count && bytes[position] == ASCII.dot && ASCII.isDigit(bytes[position + 1]))
     if !isWhole {
       position += 1
-      while position < bytes.count, Self.isDigit(bytes[position]) { position += 1 }
+      while position < bytes.count, ASCII.isDigit(bytes[position]) { position += 1 }
     }
     let text = String(decoding: bytes[start..<position], as: UTF8.self)
-    // Unsigned numbers have an ending in CEL.
+    // CEL marks unsigned integers with the suffix `u`.
     if isWhole, position < bytes.count, bytes[position] | 0x20 == UInt8(ascii: "u") { position += 1 }
     if position < bytes.count, Self.isLetter(bytes[position]) { throw failure("a number ends with a letter") }
     let value = isWhole ? Int64(text).map { AttributeValue.int($0) } : Double(text).map { .double($0) }
@@ -107,7 +105,7 @@ struct ExpressionScanner {
     return value
   }
 
-  /// A text in single or double quotes; after `r` a backslash is a letter as any other.
+  /// Scans a string in single or double quotes. With the prefix `r` it is raw, so backslashes are literal.
   mutating func string() throws(AttributeExpressionError) -> String? {
     skipBlanks()
     var start = position
@@ -151,17 +149,7 @@ struct ExpressionScanner {
 
   /// `1h2m3.5s`, in nanoseconds.
   static func duration(_ text: String) -> Int64? {
-    let units: [(String, Double)] = [("ms", 1e6), ("us", 1e3), ("ns", 1), ("h", 3600e9), ("m", 60e9), ("s", 1e9)]
-    var rest = text[...]
-    var sum = 0.0
-    while !rest.isEmpty {
-      let digits = rest.prefix { $0.isASCII && $0.isNumber || $0 == "." }
-      guard let number = Double(digits) else { return nil }
-      rest = rest.dropFirst(digits.count)
-      guard let unit = units.first(where: { rest.hasPrefix($0.0) }) else { return nil }
-      rest = rest.dropFirst(unit.0.count)
-      sum += number * unit.1
-    }
-    return text.isEmpty ? nil : Int64(exactly: sum.rounded())
+    let units: [Substring: Double] = ["ns": 1, "us": 1e3, "ms": 1e6, "s": 1e9, "m": 60e9, "h": 3600e9]
+    return DurationForm.value(of: text, units: units).flatMap { Int64(exactly: $0.rounded()) }
   }
 }

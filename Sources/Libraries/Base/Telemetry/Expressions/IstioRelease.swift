@@ -1,4 +1,4 @@
-/// The release of Istio whose proxies this one stands for.
+/// The Istio release whose proxies this proxy emulates.
 package enum IstioRelease {
   package static let version = "1.32.0"
 }

@@ -1,4 +1,4 @@
-/// The attributes of a call that have a name of their own, kept beyond the call. Labels and other header fields are not among them.
+/// A copy of a call's named attributes that outlives the call. It excludes labels and arbitrary headers.
 public struct RecordedAttributes: CallAttributes {
   private var commands: [CommandOperator: [UInt8]] = [:]
   private var facts: [CallFact: AttributeValue] = [:]

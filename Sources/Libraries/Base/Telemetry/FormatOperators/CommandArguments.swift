@@ -7,7 +7,7 @@ extension CommandOperator {
     case decoded = "DECODED"
   }
 
-  /// One of several words; nothing means the usual one.
+  /// Parses one of several keywords. An empty argument selects the default.
   static func choice<Word: RawRepresentable<String>>(
     _ written: String, of words: [Word], or usual: Word
   ) throws(CommandArgumentError) -> Word {
@@ -26,7 +26,7 @@ extension CommandOperator {
     return (words[0], words.count == 2 ? words[1] : "")
   }
 
-  /// `name` or `name?other`.
+  /// Parses a header name with an optional fallback header: `name` or `name?other`.
   static func field(
     _ message: Message, _ written: String, hasQuery: Bool
   ) throws(CommandArgumentError) -> CommandOperator {
@@ -64,7 +64,7 @@ extension CommandOperator {
       try choice(host, of: RequestHost.allCases, or: .originalOrCurrent))
   }
 
-  /// `KEY`, `KEY:PLAIN` or `KEY:TYPED`. Values here have no fields.
+  /// Parses `KEY`, `KEY:PLAIN` or `KEY:TYPED`. Filter state values have no sub-fields in this proxy.
   static func filterState(_ written: String) -> CommandOperator {
     let words = written.split(separator: ":", omittingEmptySubsequences: false).map(String.init)
     guard words.count <= 2, let key = words.first else { return .absent }
@@ -98,7 +98,7 @@ extension CommandOperator {
     guard let from = TimePoint.names[words[0]], let to = TimePoint.names[words[1]] else {
       for word in words.prefix(2) where TimePoint.names[word] == nil && !TimePoint.absent.contains(word) {
         let near = Spelling.nearest(to: word, among: TimePoint.names.keys.sorted())
-        // Envoy takes other words for points that a filter of its own may set.
+        // Envoy accepts unknown names as custom time points that a filter may set.
         if let near, near != word, word.hasPrefix("DS_") || word.hasPrefix("US_") {
           throw CommandArgumentError(
             reason: "names '\(word.prefix(40))', which is no point in time", hint: "did you mean '\(near)'?")
@@ -120,7 +120,7 @@ extension CommandOperator {
     }
   }
 
-  /// Bits of a network; nil: the address itself.
+  /// Parses a CIDR prefix length. Nil means that the address is not masked.
   static func networkBits(_ written: String) throws(CommandArgumentError) -> UInt8? {
     if written.isEmpty { return nil }
     guard let bits = parseDecimal(written.utf8, max: 128) else {

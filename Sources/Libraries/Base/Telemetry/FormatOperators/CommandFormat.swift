@@ -8,9 +8,9 @@ public struct CommandFormat: Hashable, Sendable {
     case command(CommandOperator, max: Int?)
   }
   public let parts: [Part]
-  /// Operators that Envoy refuses as well. They stand for nothing.
+  /// Invalid operators, which Envoy rejects too. They yield no value.
   public let problems: [CommandProblem]
-  /// Operators that are right, and for which nothing here stands.
+  /// Valid operators that have no value in this proxy.
   public let absent: [String]
 
   /// nil when a `%` stands alone: a literal one is written `%%`.
@@ -35,7 +35,7 @@ public struct CommandFormat: Hashable, Sendable {
       if !text.isEmpty { parts.append(.text(text)) }
       text = []
       let isFull = failures >= TelemetryLimits.formatProblemsMax
-      // Advice on a name that is not known takes a search among all that are.
+      // No more problems can be reported, so skip parsing an unknown name: suggesting a correction searches all names.
       if isFull, !CommandOperator.isKnown(written) {
         parts.append(.command(.absent, max: nil))
         continue
@@ -74,18 +74,18 @@ public struct CommandFormat: Hashable, Sendable {
     return nil
   }
 
-  /// `AttributeExpression.slips` of its expressions.
+  /// Warnings for attributes in the format's CEL expressions that neither this proxy nor Envoy knows.
   public var slips: [String] {
     parts.flatMap { if case .command(.expression(let expression), _) = $0 { expression.slips } else { [String]() } }
   }
 
-  /// The value where nothing has to be filled in.
+  /// The literal text if the format has no operators, and otherwise nil.
   public var fixed: [UInt8]? {
     if case .text(let text) = parts.first, parts.count == 1 { text } else { nil }
   }
 }
 
-/// Why an operator is refused, as Envoy refuses it with all of the configuration around it.
+/// Why an operator is invalid. Envoy would reject the whole enclosing configuration.
 public struct CommandProblem: Error, Hashable, Sendable, CustomStringConvertible {
   /// The operator as it is written, without its `%`.
   public let written: String

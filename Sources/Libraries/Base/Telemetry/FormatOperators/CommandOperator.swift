@@ -1,8 +1,7 @@
-/// A value of one request or connection that configuration names (Envoy, "Command operators"), in header values and in
-/// access logs.
+/// An Envoy command operator, which names a value of a request or connection in header values and access logs.
 public enum CommandOperator: Hashable, Sendable {
   public enum Message: Hashable, Sendable { case request, response, trailers }
-  /// The first that is there of two fields, lower-case names.
+  /// The value of the first header, or else of the second. Names are in lower case.
   case field(Message, [UInt8], else: [UInt8]?, hasQuery: Bool)
   /// Bytes of all names and values.
   case headBytes(Message)
@@ -26,7 +25,7 @@ public enum CommandOperator: Hashable, Sendable {
   public enum Way: Hashable, Sendable { case clientReceived, clientSent, upstreamReceived, upstreamSent }
   /// Heads and bodies, without the framing of bodies.
   case wireBytes(Way)
-  /// Heads alone.
+  /// The byte count of the headers only.
   case headerBytes(Way)
 
   case `protocol`, upstreamProtocol
@@ -43,14 +42,14 @@ public enum CommandOperator: Hashable, Sendable {
   public enum Place: Hashable, Sendable { case clientDirect, client, clientLocal, upstream, upstreamLocal }
   public enum AddressPart: Hashable, Sendable {
     case whole, port
-    /// The address, or the network of so many bits.
+    /// The IP address, masked to a prefix of `bits` if that is given.
     case address(bits: UInt8?)
   }
   case address(Place, AddressPart)
 
   case requestedServerName(ServerNameSource, RequestHost)
   case hostName, traceID, streamID, connectionID, uniqueID
-  /// When the line is written (`DownstreamEnd`).
+  /// The access log type, which says at what point the line is written, such as `DownstreamEnd`.
   case logType
 
   public enum Side: Hashable, Sendable { case client, upstream }
@@ -72,13 +71,13 @@ public enum CommandOperator: Hashable, Sendable {
 
   /// The first of them that has a value (`COALESCE`).
   case first([BoundedOperator])
-  /// Values of QUIC.
+  /// QUIC operators, which are always zero here.
   case zero
   /// Operators of Envoy that have no value here.
   case absent
 }
 
-/// An operator, and the bytes of its value that are kept.
+/// A command operator with an optional limit on the length of its value.
 public struct BoundedOperator: Hashable, Sendable {
   public let command: CommandOperator
   public let max: Int?
@@ -94,7 +93,7 @@ public enum TimePoint: Hashable, Sendable {
     "US_RX_BEG": .responseBegan, "US_RX_END": .responseEnded, "DS_TX_BEG": .answerBegan, "DS_TX_END": .answerEnded,
     "DS_CX_BEG": .requestBegan, "DS_CX_END": .answerEnded,
   ]
-  /// Further times of Envoy: those of making connections, which later requests find made.
+  /// Envoy's time points that have no value here: those of connection set-up, which later requests skip.
   static let absent: Set<String> = ["US_CX_BEG", "US_CX_END", "US_HS_END", "US_RX_BODY_BEG"]
 }
 
@@ -170,7 +169,7 @@ extension CommandOperator {
     }
   }
 
-  /// Whether a log needs values that have to be kept until a request's end.
+  /// Whether logging this operator needs values that the proxy must retain until the request ends.
   var asksForPast: Bool {
     switch self {
     case .field(.response, _, _, _), .field(.trailers, _, _, _), .headBytes(.response), .headBytes(.trailers),
@@ -193,13 +192,13 @@ extension TimePoint {
   }
 }
 
-/// Gives the values of operators; appends nothing for what there is not.
+/// Supplies the values of command operators, and appends nothing for a missing value.
 public protocol CommandValues {
   func append(_ command: CommandOperator, to out: inout [UInt8])
 }
 
 extension CommandValues {
-  /// At most so many bytes of a value; of several operators the first that has one.
+  /// Appends at most `max` bytes of the value. For `COALESCE`, it uses the first operator that has a value.
   public func append(_ command: CommandOperator, max: Int?, to out: inout [UInt8]) {
     let start = out.count
     if case .first(let all) = command {

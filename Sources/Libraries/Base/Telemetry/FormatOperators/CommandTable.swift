@@ -28,7 +28,7 @@ extension CommandOperator {
     static func absent(_ argument: Argument) -> Row { Row(argument) { _ in .absent } }
   }
 
-  /// Every name that means something.
+  /// All known operator names.
   static let names = plain.keys.sorted() + rows.keys.sorted()
 
   /// Operators without an argument.
@@ -71,7 +71,7 @@ extension CommandOperator {
     "UPSTREAM_CONNECTION_POOL_READY_DURATION": .duration(.tryBegan, .sendBegan, .milliseconds),
   ]
 
-  /// Addresses whole, and their ports.
+  /// The operators that yield a full socket address, or only its port.
   private static let addresses: [String: CommandOperator] = {
     var all: [String: CommandOperator] = ["UPSTREAM_HOST": .address(.upstream, .whole)]
     for (name, place) in places {
@@ -150,7 +150,7 @@ extension CommandOperator {
         else { return .absent }
         return .expression(expression)
       },
-      // An author of configuration would read the environment of every node, secrets included.
+      // `ENVIRONMENT` has no value: it would let configuration authors read every node's environment, including secrets.
       "ENVIRONMENT": .absent(.required), "TYPED_CEL": .absent(.required),
     ]
     let messages: [(String, Message)] = [

@@ -1,4 +1,4 @@
-/// A value that a workload's scripts and plug-ins leave on a request, or the claims that the workload has verified.
+/// A per-request value that a Lua script or Wasm plug-in has set, or the request's verified JWT claims.
 public enum FilterValue: Hashable, Sendable {
   /// Envoy's dynamic metadata: a namespace, and the keys below it.
   case metadata([String])
@@ -7,7 +7,7 @@ public enum FilterValue: Hashable, Sendable {
 
   public static let claimsNamespace = "envoy.filters.http.jwt_authn"
 
-  /// Envoy's and Istio's own filters fill these namespaces, and nothing does here.
+  /// Metadata namespaces that only Envoy's and Istio's built-in filters populate, so they are always empty in this proxy.
   private static let unfilledNamespaces =
     ["istio_authn", "istio.authn", "envoy.common", "envoy.filters.network.", "envoy.filters.listener."]
     + [
@@ -16,7 +16,7 @@ public enum FilterValue: Hashable, Sendable {
     ].map { "envoy.filters.http.\($0)" }
   private static let unfilledState = ["envoy.", "io.istio.", "istio.", "upstream_peer", "downstream_peer"]
 
-  /// False where only a filter of Envoy would set it.
+  /// Whether this proxy can have the value. False if only a built-in Envoy filter would set it.
   public var mayExist: Bool {
     switch self {
     case .metadata(let path): path.first.map { !Self.unfilledNamespaces.contains(where: $0.hasPrefix) } ?? false

@@ -5,19 +5,19 @@ public struct TimePattern: Hashable, Sendable {
   private enum Piece: Hashable, Sendable {
     case text([UInt8])
     case directive(UInt8)
-    /// So many digits of the second's fraction; `%ES` has the seconds before it.
+    /// Fractional seconds with this many digits. `%ES` puts the whole seconds before them.
     case fraction(digits: Int, hasSeconds: Bool)
     /// `%Ez`: an offset with a colon.
     case offset
   }
   private let pieces: [Piece]
 
-  /// Every plain directive but `%n`: a line feed has no place in a header or in a line.
+  /// The supported `strftime` directives. `%n` is excluded, because headers and log lines must not contain a newline.
   private static let directives = Set("aAbBcCdDeFgGhHIjklmMpPrRsStTuUVwWxXyYzZ%".utf8)
-  /// Directives that another locale would write otherwise.
+  /// The `strftime` directives that have a locale-dependent alternative form.
   private static let alternatives = Set("cCxXyYdeHImMSuUVwW".utf8)
 
-  /// nil when a directive is not known, or there is nothing.
+  /// Returns nil if the pattern is empty or has an unknown directive.
   public init?(_ written: String) {
     var pieces: [Piece] = []
     var text: [UInt8] = []
@@ -66,7 +66,7 @@ public struct TimePattern: Hashable, Sendable {
     }
   }
 
-  /// Appends a moment as it is in `zone`. Milliseconds are all that is known of a second.
+  /// Appends the time formatted in `zone`, with millisecond precision.
   public func append(_ millisecondsSince1970: UInt64, in zone: TimeZoneOffset = .utc, to out: inout [UInt8]) {
     let time = CivilTime(millisecondsSince1970, zone)
     for piece in pieces {
@@ -96,7 +96,7 @@ public struct TimePattern: Hashable, Sendable {
   }
 }
 
-/// How far a place's clocks are from UTC.
+/// A time zone's offset from UTC.
 public struct TimeZoneOffset: Hashable, Sendable {
   /// Seconds east of UTC.
   public let seconds: Int
@@ -119,9 +119,9 @@ public struct TimeZoneOffset: Hashable, Sendable {
 private struct CivilTime {
   let date: (year: Int, month: Int, day: Int)
   let hour, minute, second, millisecond: Int
-  /// From 0, Sunday.
+  /// The day of the week, where Sunday is 0.
   let weekday: Int
-  /// From 0, the first of January.
+  /// The day of the year, where 1 January is 0.
   let dayOfYear: Int
   let secondsSince1970: UInt64
   let zone: TimeZoneOffset
@@ -130,7 +130,7 @@ private struct CivilTime {
     self.zone = zone
     let known = min(milliseconds, UTCTime.last)
     secondsSince1970 = known / 1000
-    // Before 1970 there is nothing to be told.
+    // Clamp times before 1970 to the epoch.
     let seconds = max(0, Int(known / 1000) + zone.seconds)
     let days = seconds / 86_400
     date = UTCTime.civil(daysSince1970: days)
@@ -203,7 +203,7 @@ private struct CivilTime {
     }
   }
 
-  /// The week of ISO 8601, and the year it is of: that of its Thursday.
+  /// The ISO 8601 week number and week-based year, which is the year of that week's Thursday.
   private var isoWeek: (year: Int, week: Int) {
     let thursday = dayOfYear + 3 - (weekday + 6) % 7
     let length = UTCTime.days(since1970: date.year + 1) - UTCTime.days(since1970: date.year)

@@ -1,6 +1,6 @@
 import Primitives
 
-/// A metric that an application shows itself, with its samples as they are: buckets and quantiles are samples like others.
+/// A metric family scraped from an application, with raw samples. Buckets and quantiles are ordinary samples.
 public struct ApplicationFamily: Hashable, Sendable {
   public enum Kind: String, Hashable, Sendable {
     case counter, gauge, histogram, summary, untyped
@@ -28,13 +28,13 @@ public struct ApplicationFamily: Hashable, Sendable {
   public var type = Kind.untyped
   public var samples: [Sample] = []
 
-  /// What the name may say in OpenMetrics: there a counter's samples end in `_total`.
+  /// The metric type that this name permits. OpenMetrics requires a counter's samples to end in `_total`.
   func type(isOpenMetrics: Bool) -> String {
     guard isOpenMetrics else { return type.rawValue }
     return type == .untyped || type == .counter && !name.hasSuffix("_total") ? "unknown" : type.rawValue
   }
 
-  /// The metrics of several applications as one list: by name, each name once.
+  /// Merges the metric families of several applications into one list, with one family per name.
   public static func merged(_ applications: [[ApplicationFamily]]) -> [ApplicationFamily] {
     var families: [String: ApplicationFamily] = [:]
     for family in applications.joined() {
@@ -105,7 +105,7 @@ public struct ApplicationMetrics {
       ApplicationFamily.Sample(name: name, labels: labels, value: value, unixMilliseconds: time))
   }
 
-  /// `HELP`, `TYPE`, or something that says nothing.
+  /// Parses a `HELP` or `TYPE` line, and ignores other comments.
   private mutating func readComment(_ line: inout TextLine) {
     line.skipBlanks()
     let word = line.word()
@@ -127,7 +127,7 @@ public struct ApplicationMetrics {
     return families.count - 1
   }
 
-  /// A sample of a histogram or summary has the family's name and an ending.
+  /// Returns the index of a sample's family. Histogram and summary samples add a suffix to the family's name.
   private mutating func family(of sample: String) -> Int {
     if let known = index[sample] { return known }
     for ending in ["_bucket", "_sum", "_count"] where sample.hasSuffix(ending) {
@@ -166,7 +166,7 @@ private struct ReadingError: Error {
   init(_ reason: String) { self.reason = reason }
 }
 
-/// A line of which the beginning has been read.
+/// A cursor over the unread part of a line.
 private struct TextLine {
   private var bytes: ArraySlice<UInt8>
 
@@ -214,7 +214,7 @@ private struct TextLine {
     return nil
   }
 
-  /// Without the escapes of a help text.
+  /// The rest of the line, with `HELP` escape sequences decoded.
   var rest: String {
     var text: [UInt8] = []
     var bytes = bytes

@@ -1,4 +1,4 @@
-/// A growing list in blocks: a copy of it is free, and a change afterwards copies one block instead of everything.
+/// A growable list stored in copy-on-write blocks, so that a change after a copy duplicates only one block.
 struct BlockList<Element: Sendable>: Sendable {
   private static var shift: Int { 6 }
   private static var mask: Int { 1 << shift - 1 }

@@ -1,4 +1,4 @@
-/// How dry-run authorization policies would have decided, as one worker has counted.
+/// One worker's counts of the decisions that dry-run authorization policies would have made.
 public struct DryRunMetrics: Sendable {
   public struct Policy: Hashable, Sendable {
     public var namespace: String
@@ -15,7 +15,7 @@ public struct DryRunMetrics: Sendable {
 
   /// All policies of one action at one port, which Envoy counts as a filter's shadow rules.
   public struct Filter: Hashable, Sendable {
-    /// As Prometheus sees Envoy's statistics of it.
+    /// The Prometheus name of Envoy's statistic for this filter.
     public var metric: String
     public var app: String
     public var namespace: String
@@ -74,7 +74,7 @@ public struct DryRunMetrics: Sendable {
     return Cell(index: counts.count - 1)
   }
 
-  /// Forgets what was counted of a policy.
+  /// Resets a policy's counters.
   public mutating func restart(_ policy: Policy) {
     if let cell = policies[policy] { counts[cell.index] = (0, 0) }
   }
@@ -83,12 +83,12 @@ public struct DryRunMetrics: Sendable {
     if isAllowed { counts[cell.index].allowed &+= 1 } else { counts[cell.index].denied &+= 1 }
   }
 
-  /// What was counted of each policy.
+  /// The counts for each policy.
   public var ofPolicies: [(policy: Policy, count: (allowed: UInt64, denied: UInt64))] {
     policies.map { ($0.key, counts[$0.value.index]) }
   }
 
-  /// None where there have been no such policies.
+  /// Empty if there have been no dry-run policies.
   public var snapshot: [MetricFamily] {
     if counts.isEmpty { return [] }
     let ofPolicies = MetricFamily(

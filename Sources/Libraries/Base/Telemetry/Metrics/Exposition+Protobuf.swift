@@ -1,7 +1,7 @@
 import Primitives
 import Protobuf
 
-// Prometheus' messages (io.prometheus.client), each after its length.
+// The Prometheus protobuf exposition format: length-delimited `io.prometheus.client` messages.
 extension Exposition {
   /// The numbers of `MetricType`.
   private enum WireType: UInt64 {
@@ -49,7 +49,7 @@ extension Exposition {
     }
   }
 
-  /// Samples of histograms and summaries go by their own names: Prometheus stores them as it does those of text.
+  /// Writes histogram and summary samples under their own names, so Prometheus stores them as it would from text.
   static func append(_ family: ApplicationFamily, to out: inout [UInt8]) {
     let type: WireType =
       switch family.type {
@@ -95,13 +95,14 @@ extension ProtobufWriter {
     guard let native = series.native else { return }
     write(5, UInt64(Self.zigzag(NativeBuckets.schema)))
     write(6, fixed: NativeBuckets.zeroThreshold.bitPattern)
-    // Scrapers take differences, so that what was before the buckets are counted does no harm here.
+    // Observations from before native buckets were enabled go into the zero bucket. That is harmless, as scrapers take
+    // differences.
     write(7, total &- native.total)
     spans(native)
     for exemplar in series.exemplars { write(16) { $0.exemplar(exemplar) } }
   }
 
-  /// Runs of buckets that have something, each by its distance from the one before, and the difference from bucket to bucket.
+  /// Writes the spans of non-empty buckets, each with its offset from the previous one, and the delta-encoded counts.
   private mutating func spans(_ native: NativeBuckets) {
     var end = 0
     var index = 0
@@ -126,10 +127,10 @@ extension ProtobufWriter {
       end = first + (index - start)
     }
     if deltas.isEmpty {
-      // A span without buckets tells a native histogram that has seen only zeros.
+      // An empty span marks a native histogram that has observed only zeros.
       write(12) { _ in }
     }
-    // Packed, as proto3 has repeated numbers; a zero has to be written, too.
+    // Write the numbers as a packed repeated field, in which zeros must not be omitted.
     let start = open(13)
     for delta in deltas { varint(Self.zigzag(delta)) }
     close(start)

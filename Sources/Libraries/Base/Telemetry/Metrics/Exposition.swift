@@ -21,7 +21,7 @@ public enum Exposition {
     }
   }
 
-  /// About how many bytes of text these families take; rather more than fewer.
+  /// Estimates the size of these families in text format, erring on the high side.
   public static func textBytes(of families: [MetricFamily]) -> Int {
     families.reduce(0) { sum, family in
       let lines = (family.scale?.shownBounds.count).map { $0 + 3 } ?? 1
@@ -35,7 +35,7 @@ public enum Exposition {
     String(decoding: page(families, format: format), as: UTF8.self)
   }
 
-  /// A label value as it is shown: of a longer one, so many bytes of whole characters.
+  /// Truncates a label value to `bytesMax` bytes at a character boundary.
   public static func shown(_ value: String, bytesMax: Int = TelemetryLimits.labelValueBytesMax) -> String {
     guard value.utf8.count > bytesMax else { return value }
     var end = value.utf8.index(value.startIndex, offsetBy: bytesMax)

@@ -6,7 +6,7 @@ public enum ExpositionFormat: Hashable, Sendable {
   case prometheus
   /// OpenMetrics 1.0.0, which has exemplars.
   case openMetrics
-  /// Prometheus' messages, each after its length: the only ones that have native histograms.
+  /// Length-delimited Prometheus protobuf, the only format with native histograms.
   case protobuf
 
   public var contentType: String {
@@ -17,7 +17,7 @@ public enum ExpositionFormat: Hashable, Sendable {
     }
   }
 
-  /// The one that the `Accept` header prefers, the first among equals; without one, 0.0.4.
+  /// Picks the format that `Accept` prefers, the first on a tie. The default is text 0.0.4.
   public init(accept: some Collection<UInt8>) {
     var best = (quality: -1, format: ExpositionFormat.prometheus)
     for range in accept.split(separator: ASCII.comma) {
@@ -38,7 +38,7 @@ public enum ExpositionFormat: Hashable, Sendable {
     self = best.quality > 0 ? best.format : .prometheus
   }
 
-  /// Whether a page is sent as gzip to a scraper with this `Accept-Encoding`. Messages name their labels only once.
+  /// Whether to gzip the page for this `Accept-Encoding`. Protobuf needs no gzip, as it does not repeat labels.
   public func isCompressed(for encodings: some Collection<UInt8>) -> Bool {
     self != .protobuf
       && encodings.split(separator: ASCII.comma).contains { encoding in

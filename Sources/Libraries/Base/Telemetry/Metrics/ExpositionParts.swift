@@ -1,13 +1,13 @@
-/// A page of text, written part by part. A series has some 57 KB, so the whole page of a busy node is larger than all else that
-/// the node holds.
+/// Renders the metrics page in chunks. A series takes about 57 KB, so a busy node's whole page would be larger than the rest of
+/// its memory use.
 public struct ExpositionParts {
   private var writer: TextExposition
   private var families: ArraySlice<MetricFamily>
-  /// Of the first of `families`.
+  /// The index of the next series in the first of `families`.
   private var nextSeries = 0
-  /// Samples of applications that go with a family of the node's own.
+  /// Application metric families that share a name with one of the node's own, and are written together with it.
   private let joined: [String: ApplicationFamily]
-  /// Nil once they are written.
+  /// The remaining application families, or nil once they are written.
   private var others: [ApplicationFamily]?
 
   public init(
@@ -20,7 +20,7 @@ public struct ExpositionParts {
     others = applications.filter { !own.contains($0.name) }
   }
 
-  /// The next part, which ends with the series that takes it to `bytesMin`; nil after the last.
+  /// Returns the next chunk, which ends after the series that reaches `bytesMin`, or nil at the end of the page.
   ///
   /// Its storage is used again once the caller has let go of it.
   public mutating func next(bytesMin: Int) -> [UInt8]? {

@@ -1,10 +1,10 @@
 import Primitives
 
-/// Bytes that stand many times in a page.
+/// Text that occurs many times in a metrics page.
 final class RepeatedText {
   let bytes: [UInt8]
   fileprivate let remainder: UInt32
-  /// Four tables, for the bytes of a state. Empty where the checksum has to read the text.
+  /// Four tables, one per byte of the CRC state, that advance it past this text. If empty, the text has to be read.
   fileprivate let shift: [UInt32]
 
   convenience init(_ bytes: [UInt8]) { self.init(bytes, remainder: 0, shift: []) }
@@ -16,14 +16,14 @@ final class RepeatedText {
   }
 }
 
-/// The CRC-32 of RFC 1952, which takes a prepared text without reading it again.
+/// The gzip CRC-32 (RFC 1952). It can add a precomputed `RepeatedText` without reading its bytes again.
 ///
 /// The checksum is linear: after a text it is the text's own remainder, plus the state before, shifted by the text's length.
 struct GzipChecksum {
   private static let polynomial: UInt32 = 0xEDB8_8320
-  /// Of 4 KiB each. The labels of a mesh have up to some hundred lengths.
+  /// The most cached shift tables, at 4 KiB each. A mesh's label sets have up to a few hundred distinct lengths.
   private static let shiftTablesMax = 1024
-  /// Eight tables, for the bytes of a word.
+  /// The lookup tables for slicing-by-8.
   private static let slices: [UInt32] = {
     var table = (0..<256).map { (0..<8).reduce(UInt32($0)) { value, _ in timesX(value) } }
     for index in 0..<7 * 256 { table.append(table[index] >> 8 ^ table[Int(table[index] & 0xFF)]) }
@@ -40,7 +40,7 @@ struct GzipChecksum {
 
   mutating func add(_ text: RepeatedText) { state = remainder(of: text, after: state) }
 
-  /// Adds bytes up to their last cut, with two texts at each cut.
+  /// Checksums the bytes up to the last offset in `cuts`, as if `first` and `second` were inserted at each offset.
   mutating func add(_ bytes: Span<UInt8>, cuts: [Int], _ first: RepeatedText, _ second: RepeatedText) {
     var sum = state
     var start = 0
@@ -59,7 +59,7 @@ struct GzipChecksum {
     if let known = shiftTables[length] { return known }
     guard shiftTables.count < Self.shiftTablesMax else { return [] }
     var made = [UInt32](repeating: 0, count: 4 * 256)
-    // The highest bit is the polynomial 1, and each lower one is x times the last.
+    // In this bit-reflected CRC, the highest bit represents the polynomial 1, and each lower bit is x times the previous.
     var shifted = remainder(of: [UInt8](repeating: 0, count: length).span, after: 1 << 31)
     for bit in (0..<32).reversed() {
       made[(bit / 8) << 8 | 1 << (bit % 8)] = shifted
@@ -98,7 +98,7 @@ struct GzipChecksum {
       }
       index &+= 8
     }
-    // The rest in one step, too.
+    // Process the remaining bytes in a single slicing step as well.
     let rest = bytes.count &- index
     var before = sum
     var result = rest < 4 ? sum &>> UInt32(8 &* rest) : 0

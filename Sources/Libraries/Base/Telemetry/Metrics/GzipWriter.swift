@@ -14,12 +14,12 @@ struct GzipWriter {
   private var lastText: [UInt8] = []
   private var lastLabels = RepeatedText([])
 
-  /// The longest start of a line that `repeatLine` takes; the rest of deflate's window is for the line's end.
+  /// The longest line prefix that `repeatLine` accepts. The other half of the deflate window is for the rest of the line.
   static let lineStartBytesMax = DeflateCodes.distanceMax / 2
 
   mutating func prepare(_ bytes: [UInt8]) -> RepeatedText { checksum.prepare(bytes) }
 
-  /// Appends a text, which it leaves empty, and the labels that follow it.
+  /// Compresses `text` followed by the labels, and empties `text`.
   mutating func write(_ text: inout [UInt8], labels repeated: RepeatedText) {
     if !exchange(&hasBegun, with: true) { out += [0x1F, 0x8B, 8, 0, 0, 0, 0, 0, 0, 0xFF] }
     let labels = repeated.bytes
@@ -47,7 +47,7 @@ struct GzipWriter {
     text.removeAll(keepingCapacity: true)
   }
 
-  /// Appends a text up to its last cut, with `name` and the last labels at each cut, and leaves the rest of it.
+  /// Appends `text` up to the last offset in `cuts`, inserting `name` and the last labels at each. The rest stays in `text`.
   ///
   /// - Parameter name: stands before the last labels, too.
   mutating func repeatLine(_ text: inout [UInt8], cuts: [Int], name: RepeatedText) {
@@ -60,7 +60,7 @@ struct GzipWriter {
       var start = 0
       var codes = codes
       for cut in cuts {
-        // Most lines end with the number of the line before.
+        // Most lines end with the same value as the previous line, so include the common suffix in the back-reference.
         let line = text.span.extracting(start..<cut)
         let shared = Self.commonSuffix(line, text.span.extracting(lineStart..<start))
         codes.write(line.extracting(droppingLast: shared), to: &out)
@@ -93,7 +93,7 @@ struct GzipWriter {
   }
 }
 
-/// The bits of one block with fixed codes, which is the last.
+/// Encodes a single, final deflate block with fixed Huffman codes.
 private struct DeflateCodes {
   static let distanceMax = 32_768
   static var copyLengths: ClosedRange<Int> { 3...258 }
@@ -101,7 +101,7 @@ private struct DeflateCodes {
   private static let longestCopy = 285
   private static let quote = UInt8(ascii: "\"")
 
-  /// For each symbol its code in the order of writing, above four bits with its length.
+  /// Each symbol's code in output bit order, with the code's length in the low four bits.
   private let symbols: [UInt16] = (0..<288).map { symbol in
     let (code, count) =
       switch symbol {
@@ -115,7 +115,7 @@ private struct DeflateCodes {
   private let distanceCodes = (0..<30).map { UInt8(reversed($0, 5)) }
   private var pending = PendingBits(bits: 0b011, count: 3)
 
-  /// The shortest copy takes up to 25 bits.
+  /// An upper bound on the encoded size of `count` bytes. The shortest back-reference takes up to 25 bits.
   static func bytesMax(for count: Int) -> Int { count + count / 4 + 24 }
 
   @inline(__always) mutating func write(_ bytes: Span<UInt8>, to out: inout ByteCursor) {
@@ -134,7 +134,7 @@ private struct DeflateCodes {
     }
   }
 
-  /// Bytes that stand `distance` before, too.
+  /// Encodes bytes that also occur `distance` bytes earlier in the output.
   mutating func write(_ bytes: Span<UInt8>, distance: Int, to out: inout ByteCursor) {
     if bytes.count < Self.copyLengths.lowerBound { return write(bytes, to: &out) }
     copy(bytes.count, distance: distance, to: &out)
@@ -162,7 +162,7 @@ private struct DeflateCodes {
     }
   }
 
-  /// Labels that differ in some values from those that begin `distance` before them.
+  /// Encodes a label set using back-references to a similar one, `old`, which starts `distance` bytes earlier.
   mutating func write(_ new: Span<UInt8>, like old: Span<UInt8>, distance: Int, to out: inout ByteCursor) {
     var here = 0
     var there = 0

@@ -4,7 +4,7 @@ import Primitives
 public struct LabelChanges: Hashable, Sendable {
   public enum Label: Hashable, Sendable {
     case removed
-    /// The place of its value among `FlowLabels.tagValues`.
+    /// The index of the label's value in `FlowLabels.tagValues`.
     case value(Int)
   }
 
@@ -16,7 +16,7 @@ public struct LabelChanges: Hashable, Sendable {
     self.labels = labels
   }
 
-  /// Names and values of a series' labels; new ones follow the standard ones by name. nil: as they are.
+  /// Returns a series' labels after overrides, with added labels last and sorted by name. Nil if nothing changes.
   func changed(
     _ metric: StandardMetric, _ names: [String], _ values: [String], _ tagValues: [String]
   ) -> (names: [String], values: [String])? {

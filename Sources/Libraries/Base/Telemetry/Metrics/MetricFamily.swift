@@ -12,7 +12,7 @@ public enum MetricKind: String, Hashable, Sendable, Codable {
 public struct HistogramScale: Hashable, Sendable {
   /// Upper bounds as shown, inclusive, ascending, without +Inf.
   public let shownBounds: [Double]
-  /// Observed units in one shown unit.
+  /// The number of recorded units per exposed unit, such as nanoseconds per millisecond.
   public let unitsPerShown: UInt64
   /// The bounds in observed units.
   @usableFromInline let bounds: [UInt64]
@@ -32,7 +32,7 @@ public struct HistogramScale: Hashable, Sendable {
   }
 }
 
-/// One number of a series, or a histogram's.
+/// The value of a series: a single number or a histogram.
 public enum MetricValue: Hashable, Sendable {
   case number(Double)
   /// `counts` are per bucket, not cumulative; the last is +Inf. `sum` is in the scale's own unit.
@@ -54,12 +54,12 @@ public enum MetricValue: Hashable, Sendable {
 /// One series: label values in the order of the family's label names.
 public struct MetricSeries: Hashable, Sendable {
   public var labelValues: [String]
-  /// nil: the family's.
+  /// The series' own label names, or nil to use those of its family.
   public var labelNames: [String]?
   public var value: MetricValue
-  /// Of a histogram, where its observations are counted in them, too. What is in none of them was zero, or before they were counted.
+  /// A histogram's native buckets, if enabled. Observations in none of them were zero, or were made before enabling.
   public var native: NativeBuckets?
-  /// Of a histogram, at most one a bucket.
+  /// A histogram's exemplars, at most one per bucket.
   public var exemplars: [Exemplar] = []
 
   public init(labelValues: [String], value: MetricValue) {

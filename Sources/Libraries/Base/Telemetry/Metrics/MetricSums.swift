@@ -1,6 +1,6 @@
 import Primitives
 
-/// Adds up what the workers have counted, and makes families of it.
+/// Sums the counters of all workers, and builds metric families from the totals.
 struct MetricSums {
   private typealias Rows = RequestMetrics
 
@@ -8,7 +8,7 @@ struct MetricSums {
     var flow: Int
     var outcome: RequestOutcome
     var cells: [UInt64]
-    /// nil where some worker has none.
+    /// The summed native histograms, or nil if any worker lacks them for this series.
     var native: NativeHistograms?
     var exemplars: [Int: MetricsReading.TracedRequest] = [:]
   }
@@ -73,9 +73,9 @@ struct MetricSums {
     var metric: StandardMetric
     var name: String
     var help: String
-    /// The first of its cells.
+    /// The index of the metric's first counter within a series' row of counters.
     var cell: Int
-    /// Of a histogram, and its number among those of a series.
+    /// For a histogram, its scale and its index among the histograms of a series.
     var histogram: (scale: HistogramScale, number: Int)?
   }
 
@@ -112,7 +112,7 @@ struct MetricSums {
       metric: .tcpSentBytes, name: "istio_tcp_sent_bytes_total", help: "Bytes sent to clients on opaque connections.", cell: 2),
   ]
 
-  /// By name, and their series by labels.
+  /// The metric families sorted by name, each with its series sorted by labels.
   var families: [MetricFamily] {
     let flowValues = flows.map(StandardLabels.values)
     let order = flows.indices.sorted { MetricFamily.precedes(flowValues[$0], flowValues[$1]) }
@@ -159,7 +159,7 @@ struct MetricSums {
       }
       family.series.append(series)
     }
-    // Without a label, or where only other metrics have a value, two series are one.
+    // Merge series that became identical because a label was removed or applies only to other metrics.
     return isChanged ? MetricFamily.merged([[family]])[0] : family
   }
 

@@ -1,11 +1,11 @@
-/// Istio's standard metrics of one worker at one moment: a copy that shares everything with the worker until it counts on.
+/// A copy-on-write snapshot of one worker's Istio standard metrics.
 public struct MetricsReading: Sendable {
   struct Series: Sendable {
     let flow: UInt32
     let outcome: RequestOutcome
   }
 
-  /// Series of HTTP or of TCP, each with its row of cells.
+  /// The HTTP or the TCP series, each with its row of counters.
   struct SeriesRows: Sendable {
     private(set) var series = BlockList<Series>()
     var cells: CellBlocks
@@ -22,7 +22,7 @@ public struct MetricsReading: Sendable {
 
   struct ExemplarPlace: Hashable, Sendable {
     var row: Int
-    /// Of the histogram of durations.
+    /// The bucket's index in the duration histogram.
     var bucket: Int
 
     func hash(into hasher: inout Hasher) { hasher.combine(UInt32(truncatingIfNeeded: row << 5 ^ bucket)) }
@@ -37,14 +37,14 @@ public struct MetricsReading: Sendable {
   var flows = BlockList<FlowLabels>()
   var http = SeriesRows(width: RequestMetrics.httpCells)
   var tcp = SeriesRows(width: RequestMetrics.tcpCells)
-  /// Of the first series of HTTP, once somebody has asked for them.
+  /// Native histograms for a limited number of HTTP series. They are recorded only once a scraper has requested them.
   var native = BlockList<NativeHistograms>()
   /// The last traced request of each bucket.
   var exemplars: [ExemplarPlace: TracedRequest] = [:]
 
   init() {}
 
-  /// By the numbers of the flows.
+  /// The labels of each flow, indexed by its number.
   public var flowLabels: [FlowLabels] {
     var labels: [FlowLabels] = []
     labels.reserveCapacity(flows.count)
@@ -54,7 +54,7 @@ public struct MetricsReading: Sendable {
 
   public func labels(of flow: FlowID) -> FlowLabels { flows[Int(flow.index)] }
 
-  /// The standard families with the sums of all workers: by name, and their series by labels.
+  /// Returns Istio's standard metrics summed over all workers. Families are sorted by name, and series by labels.
   public static func families(_ workers: [MetricsReading]) -> [MetricFamily] {
     var sums = MetricSums()
     for worker in workers { sums.add(worker) }

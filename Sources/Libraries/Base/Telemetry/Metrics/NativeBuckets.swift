@@ -3,7 +3,7 @@
 /// Bucket `i` holds what is greater than 2^((i−1)/8) and at most 2^(i/8).
 public struct NativeBuckets: Hashable, Sendable {
   public static let schema = 3
-  /// What is not greater is in no bucket (2^−10): an empty message, or a microsecond of milliseconds.
+  /// Values up to this threshold (2^−10) count as zero: an empty message, or a duration of about a microsecond.
   public static let zeroThreshold = 0x1p-10
 
   /// The number of the first bucket in `counts`.
@@ -33,7 +33,7 @@ public struct NativeBuckets: Hashable, Sendable {
     for (offset, count) in other.counts.enumerated() where count > 0 { add(count, at: other.first + offset) }
   }
 
-  /// By exponent and mantissa, without a logarithm.
+  /// Computes the bucket index from the value's exponent and mantissa, which avoids a logarithm.
   ///
   /// - Parameter value: greater than 0.
   static func bucket(of value: Double) -> Int {
@@ -45,7 +45,7 @@ public struct NativeBuckets: Hashable, Sendable {
     return bucket
   }
 
-  /// The fractions of 2^(k/8), k from 0 to 7.
+  /// The mantissas of the bucket bounds 2^(k/8), for k from 0 to 7.
   private static let bounds: [UInt64] = {
     let half = 2.0.squareRoot()
     let quarter = half.squareRoot()
@@ -55,13 +55,13 @@ public struct NativeBuckets: Hashable, Sendable {
   }()
 }
 
-/// A request that stands for others of its bucket, by the trace that shows it.
+/// A sample request in a histogram bucket, identified by its trace.
 public struct Exemplar: Hashable, Sendable {
-  /// Of a histogram's buckets.
+  /// The index of the histogram bucket.
   public var bucket: Int
   /// 32 hexadecimal digits.
   public var traceID: String
-  /// As shown.
+  /// The observed value in the exposed unit.
   public var value: Double
   public var unixMilliseconds: UInt64
 

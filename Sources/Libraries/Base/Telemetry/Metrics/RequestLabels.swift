@@ -80,7 +80,7 @@ public struct FlowLabels: Hashable, Sendable {
     self.service = service
   }
 
-  /// The other labels nearly always follow from these.
+  /// Hashes only some labels, because these nearly always determine the others.
   public func hash(into hasher: inout Hasher) {
     hasher.combine(source.workload)
     hasher.combine(source.namespace)
@@ -90,10 +90,10 @@ public struct FlowLabels: Hashable, Sendable {
   }
 }
 
-/// A flow's number in one worker's `RequestMetrics`; a plain integer, cheap to keep beside an endpoint.
+/// The index of a `FlowLabels` set in one worker's `RequestMetrics`. As an integer, it is cheap to cache per endpoint.
 public struct FlowID: Hashable, Sendable {
   let index: UInt32
-  /// The same number for all flows to one service.
+  /// An id of the destination service, shared by all flows to that service.
   var service: UInt32 = 0
 }
 
@@ -156,7 +156,7 @@ enum StandardLabels {
   static let http = flow + ["response_code", "grpc_response_status", "response_flags", "connection_security_policy"]
   static let tcp = flow + ["response_flags", "connection_security_policy"]
 
-  /// Of the labels that a flow has in common, which are all of `flow` but the last.
+  /// Returns the values of a flow's shared labels, which are all of `flow` except the last.
   static func values(_ labels: FlowLabels) -> [String] {
     func known(_ value: String) -> String { value.isEmpty ? "unknown" : value }
     func revision(_ value: String) -> String { value.isEmpty ? "latest" : value }

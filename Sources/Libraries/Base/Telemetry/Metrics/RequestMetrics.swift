@@ -15,15 +15,15 @@ public struct RequestMetrics: Sendable {
 
   public static let buckets = shownBounds.count + 1
   static let histogramCells = buckets + 1
-  /// Cells of an HTTP series: count, three histograms, two message counts.
+  /// The offset of the two gRPC message counters in an HTTP series, after the request count and three histograms.
   static let messagesAt = 1 + 3 * histogramCells
   static let httpCells = messagesAt + 2
   static let tcpCells = 4
 
-  /// What has been counted until now. To take it costs nothing, and the worker goes on at once.
+  /// The counts so far. Taking a copy is free and does not block the worker.
   public private(set) var reading = MetricsReading()
   private var flowOf: [FlowLabels: UInt32] = [:]
-  /// Flows with the values of labels that depend on the request, by the flow without them.
+  /// The flow variants for per-request label values, keyed by base flow and then by those values.
   private var taggedFlows: [UInt32: [[String]: UInt32]] = [:]
   private var services: [String: UInt32] = [:]
   private var serviceOfFlow: [UInt32] = []
@@ -37,7 +37,7 @@ public struct RequestMetrics: Sendable {
 
   // MARK: Flows
 
-  /// The number of a flow; assigned on first use. Beyond the limits a flow is counted with its names replaced by `other`.
+  /// Returns the id of a label set, assigned on first use. Beyond the cardinality limits, its names become `other`.
   public mutating func flow(_ labels: FlowLabels) -> FlowID {
     let index = index(of: labels)
     return id(of: index)
@@ -61,7 +61,7 @@ public struct RequestMetrics: Sendable {
     return append(kept)
   }
 
-  /// The same flow where these are the values of its labels that depend on the request. Beyond the limit they are `other`.
+  /// Returns the flow's variant for these per-request label values. Past the limit, the values become `other`.
   public mutating func flow(_ flow: FlowID, tagged values: [String]) -> FlowID {
     if let known = taggedFlows[flow.index]?[values] { return id(of: known) }
     var labels = reading.flows[Int(flow.index)]
@@ -124,7 +124,7 @@ public struct RequestMetrics: Sendable {
     }
   }
 
-  /// Remembers the trace of a request that has been counted, for whoever asks what made a bucket grow.
+  /// Records the trace of an already counted request as an exemplar for its bucket.
   public mutating func recordTrace(
     _ trace: TraceID, _ flow: FlowID, _ outcome: RequestOutcome, duration: Duration, unixMilliseconds: UInt64
   ) {
@@ -132,7 +132,7 @@ public struct RequestMetrics: Sendable {
     let place = MetricsReading.ExemplarPlace(row: row(of: flow, outcome), bucket: Self.durationScale.bucket(of: nanoseconds))
     guard place != lastExemplar.place || unixMilliseconds != lastExemplar.unixMilliseconds else { return }
     lastExemplar = (place, unixMilliseconds)
-    // The newest say more than those of a busier hour.
+    // At the limit, prefer new exemplars to old ones from a busier period.
     if reading.exemplars.count >= TelemetryLimits.exemplarsMax, reading.exemplars[place] == nil { reading.exemplars = [:] }
     reading.exemplars[place] = MetricsReading.TracedRequest(
       trace: trace, nanoseconds: nanoseconds, unixMilliseconds: unixMilliseconds)
@@ -157,7 +157,7 @@ public struct RequestMetrics: Sendable {
     cells[start + buckets] &+= value
   }
 
-  /// Counts in exponential buckets, too, from now on; what was before is told apart from it by nothing but its sum.
+  /// Enables native histogram buckets from now on. Earlier observations are reflected only in the totals.
   public mutating func countNativeBuckets() {
     guard !countsNativeBuckets else { return }
     countsNativeBuckets = true
@@ -166,7 +166,7 @@ public struct RequestMetrics: Sendable {
 
   // MARK: Series
 
-  /// Where a series is counted, among those of HTTP or of TCP.
+  /// Returns the index of the series' row of counters in the HTTP or the TCP table.
   private mutating func row(of flow: FlowID, _ outcome: RequestOutcome) -> Int {
     let key = SeriesTable.Key(flow.index, outcome)
     if let row = table.value(for: key) { return Int(row) }
@@ -201,7 +201,7 @@ public struct RequestMetrics: Sendable {
 
 /// The exponential buckets of an HTTP series.
 struct NativeHistograms: Sendable {
-  /// Of duration, request and response, in the order of the cells.
+  /// The buckets for duration, request size and response size, in that order.
   private var buckets = (NativeBuckets(), NativeBuckets(), NativeBuckets())
 
   mutating func observe(_ nanoseconds: UInt64, _ requestBytes: UInt64, _ responseBytes: UInt64) {
@@ -220,6 +220,6 @@ struct NativeHistograms: Sendable {
 }
 
 extension FlowLabels {
-  /// It stands for all flows beyond the limit.
+  /// Whether this is the overflow flow, which counts all flows beyond the limit.
   var isOther: Bool { self == RequestMetrics.otherFlow(reporter) }
 }

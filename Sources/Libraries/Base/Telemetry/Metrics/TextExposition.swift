@@ -1,14 +1,14 @@
 import Primitives
 
-/// Prometheus' text, and OpenMetrics'.
+/// Writes metrics in the Prometheus or OpenMetrics text format.
 struct TextExposition {
-  /// With compression, only the text since the last labels.
+  /// The output buffer. With gzip, it holds only the text written since the last label set.
   private var out: [UInt8] = []
   private var gzip: GzipWriter?
   private let isOpenMetrics: Bool
-  /// The labels of the series in the same place of the family before: the families of a kind of traffic share them.
+  /// Caches the previous family's rendered labels by series index, since families for one kind of traffic share them.
   private var written: [(names: [String], values: [String], text: RepeatedText)] = []
-  /// The places in `out` where a line begins like the one before.
+  /// The offsets in `out` at which the previous line's metric name and labels repeat.
   private var cuts: [Int] = []
 
   init(_ format: ExpositionFormat, isCompressed: Bool) {
@@ -77,7 +77,7 @@ struct TextExposition {
     return family.series.count
   }
 
-  /// For each bucket, all that stands between the other labels and the number.
+  /// The text of each bucket's line between the other labels and the count.
   private struct Bounds {
     var text: [UInt8] = []
     var starts = [0]
@@ -104,7 +104,7 @@ struct TextExposition {
         out.append(name.bytes)
         append(labels: labels)
       }
-      // As many lines as follow each other without labels or exemplars between them.
+      // Batch consecutive lines until labels or an exemplar have to be written.
       let first = next
       let end = repeats && !showsExemplars ? counts.count : next + 1
       var length = out.count
@@ -143,7 +143,7 @@ struct TextExposition {
   private mutating func repeated(_ bytes: [UInt8]) -> RepeatedText { gzip?.prepare(bytes) ?? RepeatedText(bytes) }
 
   private mutating func labels(_ names: [String], _ values: [String], at index: Int) -> RepeatedText {
-    // Arrays that share their storage are equal at once.
+    // This comparison is cheap, because arrays that share storage compare equal in constant time.
     if index < written.count, written[index].values == values, written[index].names == names { return written[index].text }
     let start = out.count
     for place in 0..<min(names.count, values.count) {

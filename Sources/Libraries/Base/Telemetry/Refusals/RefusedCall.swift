@@ -1,3 +1,5 @@
+import Primitives
+
 /// Calls of one caller to one service that the mesh itself has refused for one reason.
 public struct RefusedCall: Hashable, Sendable, Codable {
   public struct Party: Hashable, Sendable, Codable {
@@ -11,7 +13,7 @@ public struct RefusedCall: Hashable, Sendable, Codable {
     }
 
     public static let unknown = Party(name: "unknown")
-    /// Stands for all parties beyond a limit.
+    /// The overflow value for all callers or services beyond the cardinality limit.
     public static let other = Party(name: "other")
 
     public var isInMesh: Bool { !namespace.isEmpty }
@@ -19,7 +21,7 @@ public struct RefusedCall: Hashable, Sendable, Codable {
     public var id: String { isInMesh ? "\(namespace)/\(name)" : name }
   }
 
-  /// Not an enum: a node has to read the reasons of a later version.
+  /// The reason for a refusal. It is not an enum, because a node must decode reasons from newer versions.
   public struct Reason: RawRepresentable, Hashable, Sendable, Codable {
     public let rawValue: String
     public init(rawValue: String) { self.rawValue = rawValue }
@@ -32,7 +34,7 @@ public struct RefusedCall: Hashable, Sendable, Codable {
     public static let noRoute = Reason(rawValue: "no_route")
     public static let registryOnly = Reason(rawValue: "registry_only")
     public static let protocolError = Reason(rawValue: "protocol_error")
-    /// An HTTP/2 connection has gone beyond a budget for resets or for frames without work.
+    /// A connection has exceeded its budget for resets or control frames.
     public static let flood = Reason(rawValue: "flood")
     public static let rateLimited = Reason(rawValue: "rate_limited")
     /// A filter has answered with an error, or closed the stream.
@@ -51,7 +53,7 @@ public struct RefusedCall: Hashable, Sendable, Codable {
     self.reason = reason
   }
 
-  /// The key under which a table counts these calls. Clients choose addresses and hosts, so those lose their names first.
+  /// The table key for these calls. As the table fills, client-chosen addresses and hosts are the first to become `other`.
   public func key(in table: [RefusedCall: some Any]) -> RefusedCall {
     if table.count < TelemetryLimits.refusedOutsidersMax || table.keys.contains(self) { return self }
     func folded(_ party: Party) -> Party { party.isInMesh || party == .unknown ? party : .other }
@@ -61,15 +63,20 @@ public struct RefusedCall: Hashable, Sendable, Codable {
   }
 }
 
-/// The refusals since somebody last took them.
+/// Counts the calls that the mesh has refused since the last collection.
 public struct RefusalCounts: Sendable {
-  /// `detail` is that of the latest refusal.
-  public private(set) var calls: [RefusedCall: (count: UInt64, detail: String)] = [:]
+  /// `detail` is that of the latest refusal. `times` spans the refusals, and is nil for those that the kernel has counted.
+  public private(set) var calls: [RefusedCall: (count: UInt64, detail: String, times: ClosedRange<Instant>?)] = [:]
 
   public init() {}
 
-  public mutating func add(_ call: RefusedCall, count: UInt64 = 1, detail: String) {
+  public mutating func add(_ call: RefusedCall, count: UInt64 = 1, detail: String, during times: ClosedRange<Instant>? = nil) {
     let key = call.key(in: calls)
-    calls[key] = ((calls[key]?.count ?? 0) &+ count, detail)
+    let known = calls[key]
+    var span = times
+    if let times, let earlier = known?.times {
+      span = min(times.lowerBound, earlier.lowerBound)...max(times.upperBound, earlier.upperBound)
+    }
+    calls[key] = ((known?.count ?? 0) &+ count, detail, span)
   }
 }

@@ -3,7 +3,7 @@ import Primitives
 import Transport
 
 extension ControlCommand {
-  /// The bytes for the log. Throws unless they decode, since an entry that does not would stop every node for good.
+  /// Encodes the command for the Raft log. Throws unless it decodes again, as a bad entry would halt every node for good.
   @discardableResult
   public func checkedBytes() throws(MeshError) -> [UInt8] {
     let bytes = encoded()

@@ -2,8 +2,8 @@ import Consensus
 import Networking
 import Primitives
 
-/// Keeps nodes outside of the consensus as new as the voters: the leader says how far the log is, those that follow pull, and
-/// everybody gives what they ask for. Confined to the control loop.
+/// Keeps observers (nodes outside Raft) up to date: the leader announces its log position, observers pull entries, and peers
+/// serve the pulls. Confined to the control loop.
 final class ObserverDriver: TimerHandler, TurnHandler {
   struct Outputs {
     var send: (_ message: [UInt8], _ node: NodeName, _ isBulk: Bool) -> Void
@@ -11,7 +11,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     var peers: () -> [NodeName]
     var apply: ([LogEntry]) -> Void
     var install: (ControlState) -> Void
-    /// The voters have this state, which is of another history.
+    /// Called with the voters' state when its history has diverged from this node's.
     var diverged: (ControlState) -> Void
     var leaderHeard: () -> Void
     var gracePeriod: () -> Duration = { .zero }
@@ -24,12 +24,12 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   private var observer: Observer
   private var states = StateServer()
   private var pacer = PullPacer()
-  /// The worker nodes that the observer's peers were last chosen without.
+  /// The number of worker nodes that were excluded when the observer's peers were last chosen.
   private var workerCount = 0
   private var timer: TimerToken?
   private var nextAnnouncement = Instant.zero
   private var isAnnouncing = false
-  /// Who last said how far the log is, and when.
+  /// The leader that last announced its log position, and when.
   private var heard: (leader: NodeName, at: Instant)?
   private(set) var rejectedPeers: UInt64 = 0
 
@@ -47,7 +47,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     if let timer = timer.take() { loop.cancel(timer) }
   }
 
-  /// The leader that this node follows from outside, while it is heard.
+  /// The leader that this node follows as an observer, as long as its announcements keep arriving.
   var leader: NodeName? {
     guard let heard, EventLoop.monotonicNow() - heard.at < ClusterLimits.leaderSilence + outputs.gracePeriod() else {
       return nil
@@ -55,25 +55,25 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     return heard.leader
   }
 
-  /// This node hears from the log itself now: the leader that it followed from outside may have handed over to it.
+  /// Called once this node takes part in Raft, because the leader that it observed may have handed over to it.
   func forgetLeader() { heard = nil }
 
   func peersChanged() {
     let peers = outputs.peers()
     if let leader = heard?.leader, !peers.contains(leader) { heard = nil }
-    // Nothing that a worker node says about the log is believed, so none is asked.
+    // Worker nodes are not trusted about the log, so never pull from them.
     workerCount = raft.state.rights.workers.count
     feed(.peers(peers.filter { !raft.state.rights.isWorker($0) }))
   }
 
   func use(sources: [NodeName]?) { observer.linked = sources }
 
-  /// For a node that is new or back, or whose link is: it may have missed the last word.
+  /// Sends the log position to a new or reconnected peer, which may have missed the last announcement.
   func greet(_ peer: NodeName) {
     if raft.isLeader, !participants.contains(peer) { send(.head(raft.state.head), to: peer) }
   }
 
-  /// Tells those outside how far the log is, once for everything that is applied in this turn of the loop.
+  /// Announces the log position to observers, once for all entries applied in this event loop iteration.
   func announce() {
     guard raft.isLeader, !isAnnouncing else { return }
     isAnnouncing = true
@@ -93,7 +93,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     for peer in outputs.peers() where !members.contains(peer) { outputs.send(message, peer, false) }
   }
 
-  /// Who hears from the log itself. A member whose disk is full follows from outside meanwhile.
+  /// The nodes that receive the log through Raft. A member with a full disk temporarily follows as an observer.
   private var participants: Set<NodeName> {
     let status = raft.status
     return Set(status.configuration.members).subtracting(status.absentMembers(at: EventLoop.monotonicNow()))
@@ -130,7 +130,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   }
 
   private func respond(to request: CatchUpMessage, of peer: NodeName, isPaced: Bool) {
-    // The asker's log lags, and would not believe this node once it knows it.
+    // A worker node serves no pulls. The peer only asks because its log does not yet show that this is a worker.
     guard !raft.state.rights.isWorker(local) else { return }
     let now = EventLoop.monotonicNow()
     let response: CatchUpMessage =
@@ -148,7 +148,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   private var voters: [NodeName] {
     observer.voters(applied: raft.state.configuration.voters, logged: raft.status.configuration.voters)
   }
-  /// A node that has no state yet has authenticated its peers, and knows nothing else.
+  /// A node without state knows no voters yet, so it trusts any authenticated peer.
   private var believesAnyone: Bool { voters.isEmpty }
 
   private func feed(_ input: Observer.Input, believingSender: Bool = false) {

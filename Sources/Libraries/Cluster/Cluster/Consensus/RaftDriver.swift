@@ -12,25 +12,25 @@ final class RaftDriver: TimerHandler, TurnHandler {
   struct Outputs {
     var send: (_ message: [UInt8], _ node: NodeName, _ isBulk: Bool) -> Void
     var applied: (AppliedEntry) -> Void
-    /// Proposers are about to be told that their entries are applied.
+    /// Called just before proposers are notified that their entries have been applied.
     var settling: () -> Void
     var restored: () -> Void
     var leadershipChanged: () -> Void
-    /// Nil when the fault is over.
+    /// Called when a storage fault occurs, and with nil when it clears.
     var faultChanged: (StorageFault?) -> Void
-    /// The log of that leader contradicts this node's.
+    /// Called with the name of a leader whose log contradicts this node's.
     var contradicted: (NodeName) -> Void = { _ in }
-    /// The leader has sent this state, which is of another history.
+    /// Called when the leader has sent a state whose history has diverged from this node's.
     var diverged: (ControlState) -> Void = { _ in }
     var gracePeriod: () -> Duration = { .zero }
   }
 
-  /// The state after the last applied entry: of this node's log, or pulled from others while it takes no part in the log.
+  /// The state machine after the last applied entry, which came from the local Raft log or, on an observer, from a peer.
   private(set) var state: ControlState
   /// The entries that this node can send to observers.
   private(set) var recent: RecentEntries
   private var raft: Raft
-  /// Makes a server of what the disk holds.
+  /// Creates a Raft server from the state recovered from disk.
   private let makeRaft: (RecoveredState) -> Raft
   private let loop: EventLoop
   private let storage: NodeStorage
@@ -42,16 +42,16 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private var isPersisting = false
   private var isPerforming = false
   let disk: WatchedDisk
-  /// Why this server has left the consensus. Unless it cannot read the log, it follows from outside meanwhile.
+  /// Why this server has left Raft. It follows as an observer meanwhile, unless it cannot read the log.
   private(set) var fault: StorageFault? { didSet { if fault != oldValue { outputs.faultChanged(fault) } } }
-  /// The state takes no more entries in this process.
+  /// Whether this process has permanently stopped applying log entries.
   private var isFrozen: Bool = false
   private var isStopped = false
 
   private var nextToken: UInt64 = 0
   private var proposals: [RequestToken: ProposalCompletion] = [:]
   private var accepted: [LogIndex: (term: Term, token: RequestToken)] = [:]
-  /// Proposals of this turn, and those that came while the disk wrote: they share one write and one message to each follower.
+  /// Proposals from this loop iteration or from during a disk write, batched into one write and one message per follower.
   private var gathered: [Gathered] = []
   private var settled: [(completion: ProposalCompletion, result: Result<AppliedEntry, MeshError>)] = []
   private var reads: [RequestToken: ReadCompletion] = [:]
@@ -62,7 +62,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   private struct Gathered {
     let proposal: Proposal
-    /// Where its proposer expects it, and what comes after it builds on that.
+    /// The log index that the proposer expects, on which later proposals depend.
     let place: LogIndex?
   }
 
@@ -78,7 +78,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     state =
       try storage.recovered.snapshot.map { (snapshot) throws(ControlStateError) in try ControlState(restoring: snapshot.state) }
       ?? ControlState()
-    // Applied entries are committed: a later state than the log's snapshot is as good, and may be all there is.
+    // Prefer a saved state that is newer than the Raft snapshot. It holds only committed entries, and may be the only copy.
     if let known = try? storage.controlState(), known.applied.index > state.applied.index { state = known }
     recent = RecentEntries(after: state.head)
     snapshotIndex = storage.recovered.snapshot?.position.index ?? .zero
@@ -93,9 +93,9 @@ final class RaftDriver: TimerHandler, TurnHandler {
     noteHistory()
   }
 
-  /// State from other nodes proves that a history exists: a node without a log of its own then starts none.
+  /// State from other nodes proves that the cluster exists, so a node without a log must not bootstrap a new one.
   private func noteHistory() {
-    if state.applied.index > .zero { raft.handle(.historyKnown, at: EventLoop.monotonicNow(), into: &effects) }
+    if state.hasHistory { raft.handle(.historyKnown, at: EventLoop.monotonicNow(), into: &effects) }
   }
 
   func start() { arm() }
@@ -109,16 +109,16 @@ final class RaftDriver: TimerHandler, TurnHandler {
   var status: RaftStatus { raft.status }
   var isLeader: Bool { raft.isLeader }
   var logCoversState: Bool { raft.covers(state.applied) }
-  /// False while this node's disk lets it promise nothing.
+  /// False while this node cannot persist votes and entries.
   var takesPart: Bool { fault == nil && !isFrozen }
   func holdsLease(at now: Instant) -> Bool { raft.holdsLease(at: now) }
 
   // MARK: Requests
 
-  /// Where the next proposal comes to stand, unless this node ceases to lead.
+  /// The log index that the next proposal will get, provided that this node stays the leader.
   var nextPlace: LogIndex { raft.nextIndex.advanced(by: gathered.count) }
 
-  /// Proposes a command; `completion` gets what the committed entry did. With a place it is proposed there or not at all.
+  /// Proposes a command, and passes its committed outcome to `completion`. With `place`, only at that log index.
   func propose(_ command: ControlCommand, at place: LogIndex? = nil, completion: @escaping ProposalCompletion) {
     guard !isStopped else { return completion(.failure(MeshError(.unavailable, "this node is stopping"))) }
     guard proposals.count < ClusterLimits.proposalsWaitingMax else {
@@ -157,7 +157,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   private static let displaced = MeshError(.conflict, "another entry came first; nothing was changed", retryable: true)
 
-  /// Asks for the revision that holds all that was decided before this call; this node has to lead.
+  /// Requests a revision that includes everything committed before this call. This node must be the leader.
   func readRevision(completion: @escaping ReadCompletion) {
     guard !isStopped, takesPart else { return completion(.failure(MeshError(.unavailable, "this node decides nothing"))) }
     let token = makeToken()
@@ -165,23 +165,23 @@ final class RaftDriver: TimerHandler, TurnHandler {
     feed(.read(token))
   }
 
-  /// Hands leadership to the follower that is furthest, before this node leaves.
+  /// Transfers leadership to the most up-to-date follower before this node leaves.
   func transferLeadership() { feed(.transferLeadership(to: nil)) }
 
-  /// Asks for a change of the members; what comes of it is seen in the configuration.
+  /// Requests a Raft membership change. The result appears later in the Raft configuration.
   func change(_ change: ConfigurationChange) {
     proposeGathered()
     feed(.changeConfiguration(makeToken(), change))
   }
 
-  /// Takes committed entries that another node gave.
+  /// Applies committed entries that were pulled from another node.
   func follow(_ entries: [LogEntry]) {
     for entry in entries { take(entry) }
     tellProposers()
     noteHistory()
   }
 
-  /// Takes a whole state that a voter gave.
+  /// Installs a full state snapshot received from a voter.
   func follow(_ whole: ControlState) {
     guard !isFrozen else { return }
     state = whole
@@ -277,18 +277,18 @@ final class RaftDriver: TimerHandler, TurnHandler {
     }
   }
 
-  /// Ends this process's part in the log, and keeps its state as it is.
+  /// Stops this process from taking part in Raft, and leaves its state unchanged.
   func freeze(because reason: String) {
     isFrozen = true
     withdraw(because: reason)
   }
 
-  /// For the others it is as if this server had crashed: nothing happens that was to follow a write (`RaftEffect`'s contract).
+  /// Leaves Raft as if this server had crashed: all effects waiting for a write are dropped (`RaftEffect`'s contract).
   private func withdraw(because reason: String) {
     effects.removeAll()
     nextEffect = 0
     feed(.withdraw)
-    // The notice of the lost leadership may be among the effects that were dropped.
+    // Notify explicitly, because the dropped effects may have included the loss of leadership.
     outputs.leadershipChanged()
     fail(everyoneWith: MeshError(.unavailable, "\(reason); the change may come into force all the same"))
   }
@@ -305,7 +305,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     reopen(ClusterLimits.roomBackoff)
   }
 
-  /// Begins anew with what the disk holds, once that has room.
+  /// Restarts Raft from the state on disk, once the disk has free space.
   private func reopen(_ backoff: Backoff) {
     var backoff = backoff
     let delay = backoff.next()
@@ -351,7 +351,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   private func accept(_ token: RequestToken, at position: LogPosition) {
     let displaced = accepted.updateValue((position.term, token), forKey: position.index)
-    // This node led before and its entry at this index was replaced while it did not: that one is lost.
+    // An entry that this node proposed at this index in an earlier term was overwritten, so fail that proposal.
     if let displaced { proposals.removeValue(forKey: displaced.token)?(.failure(Self.lost)) }
   }
 
@@ -365,14 +365,14 @@ final class RaftDriver: TimerHandler, TurnHandler {
     settled.append((completion, waiting.term == result.position.term ? .success(result) : .failure(Self.lost)))
   }
 
-  /// Once everything that was decided together is applied and can be seen.
+  /// Notifies proposers once the whole committed batch is applied and visible.
   private func tellProposers() {
     guard !settled.isEmpty else { return }
     outputs.settling()
     for item in exchange(&settled, with: []) { item.completion(item.result) }
   }
 
-  /// Serializes the state off the loop: with many objects that takes longer than a leader may be silent.
+  /// Takes a snapshot if one is due. It serialises off the event loop, since a large state would delay heartbeats too long.
   private func compactIfDue() {
     let applied = state.applied.index
     guard applied <= raft.commitIndex, applied.number >= snapshotIndex.number &+ UInt64(ClusterLimits.entriesBetweenSnapshots)
@@ -399,7 +399,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
       state = arrived
       recent = RecentEntries(after: state.head)
     }
-    // The entries of these proposals, or others in their place, are inside the snapshot: nobody will say which.
+    // The snapshot covers these proposals' indexes, so it is unknown whether they committed or were overwritten.
     for index in accepted.keys.filter({ $0 <= snapshotIndex }).sorted() {
       guard let waiting = accepted.removeValue(forKey: index) else { continue }
       proposals.removeValue(forKey: waiting.token)?(.failure(Self.unknown))
@@ -410,7 +410,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private static let unknown = MeshError(
     .timeout, "this node fell behind the other voters; the change may or may not have come into force")
 
-  /// Later effects would build on a state that this node does not have.
+  /// Stops applying entries after an error, because later ones would build on state that this node lacks.
   private func stopApplying(_ error: ControlStateError) {
     freeze(because: error.description)
     fault = .unreadable(error.description)

@@ -12,7 +12,7 @@ final class RoleDriver: TimerHandler {
     var leaderHoldsLease: () -> Bool
     /// Proposes locally when this node leads, else asks the leader.
     var propose: (ControlCommand) -> Void
-    /// Proposes only while this node leads in the term that the assignment knows of.
+    /// Proposes only if this node is still the leader in the term that role assignment last saw.
     var proposeAsLeader: (ControlCommand) -> Void
     var heldRolesChanged: () -> Void
     var gracePeriod: () -> Duration = { .zero }
@@ -41,7 +41,7 @@ final class RoleDriver: TimerHandler {
     if let timer = timer.take() { loop.cancel(timer) }
   }
 
-  /// The epoch this node may act under at this very moment, or nil.
+  /// Returns the role's fencing epoch if this node may currently act in the role, and otherwise nil.
   func epoch(of role: Role) -> RoleEpoch? { lease.epoch(of: role, at: EventLoop.monotonicNow()) }
 
   func feed(_ input: RoleAssignmentInput) {
@@ -59,7 +59,7 @@ final class RoleDriver: TimerHandler {
     arm()
   }
 
-  /// Both sides see the table that was applied.
+  /// Passes the committed role table to both state machines: role assignment and lease renewal.
   func rolesApplied(_ table: RoleTable) {
     feed(RoleAssignmentInput.roles(table))
     feed(RoleLeaseInput.roles(table))
@@ -118,7 +118,7 @@ final class RoleDriver: TimerHandler {
   private func arm() {
     if let timer { loop.cancel(timer) }
     let deadline = min(assignment.nextDeadline, lease.nextDeadline)
-    // A deadline in the past means that the core waits for an answer; it is looked at again soon, not at once.
+    // A past deadline means that the state machine awaits a response, so check again shortly instead of spinning.
     timer =
       deadline == .distantFuture ? nil : loop.schedule(at: max(deadline, EventLoop.monotonicNow() + .milliseconds(5)), self)
   }

@@ -3,20 +3,21 @@ import Membership
 import Networking
 import Primitives
 
-/// On the node that leads: moves the voters towards what they should be, a step at a time. Confined to the control loop.
+/// Reconciles the Raft voter set on the leader, one membership change at a time. Confined to the control loop.
 final class VoterDriver {
   private let loop: EventLoop
   private let local: ClusterLocal
   private let raft: RaftDriver
   private let members: () -> [Member]
-  private let rollCall: RollCallDriver
+  private let healthPoll: HealthPollDriver
   private var isStopped = false
 
-  init(loop: EventLoop, local: ClusterLocal, raft: RaftDriver, rollCall: RollCallDriver, members: @escaping () -> [Member]) {
+  init(loop: EventLoop, local: ClusterLocal, raft: RaftDriver, healthPoll: HealthPollDriver, members: @escaping () -> [Member])
+  {
     self.loop = loop
     self.local = local
     self.raft = raft
-    self.rollCall = rollCall
+    self.healthPoll = healthPoll
     self.members = members
   }
 
@@ -26,12 +27,12 @@ final class VoterDriver {
   private func look() {
     guard !isStopped else { return }
     step()
-    // Only a voter can come to lead before the next look.
+    // Non-voters check less often, because only a voter can become the leader before the next check.
     let interval: Duration = ClusterLimits.voterInterval * (raft.status.configuration.contains(local.name) ? 1 : 8)
     loop.schedule(after: interval) { [weak self] in self?.look() }
   }
 
-  /// Takes one step, if this node leads and one is due.
+  /// Makes one membership change, if this node is the leader and a change is needed.
   func step() {
     let now = EventLoop.monotonicNow()
     guard raft.holdsLease(at: now) else { return }
@@ -40,7 +41,7 @@ final class VoterDriver {
     if candidates.contains(where: { $0.name == local.name && $0.isGoing }),
       status.followers.contains(where: { $0.isActive && status.configuration.isVoter($0.name) })
     {
-      // Another leader takes this node's vote away.
+      // Transfer leadership, so that the next leader removes this node from the voters.
       return raft.transferLeadership()
     }
     let caughtUp = status.followers.filter {
@@ -62,7 +63,7 @@ final class VoterDriver {
     return names.sorted().map { name in
       VoterCandidate(
         name, runs: seen[name]?.state == .alive, zone: Self.zone(seen[name]?.locality ?? ""), raft: status, state: control,
-        roll: rollCall.health.roll, at: now)
+        roll: healthPoll.health.roll, at: now)
     }
   }
 

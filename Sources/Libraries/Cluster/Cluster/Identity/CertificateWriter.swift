@@ -1,9 +1,9 @@
 import Networking
 import Synchronization
 
-/// Writes certificates that can be had again, so a disk that is full or stalls must not keep them from use.
+/// Writes certificates in the background. They can be reissued, so a full or stalled disk must not delay their use.
 enum CertificateWriter {
-  /// The latest content of each path, which bounds what a stalled disk piles up. Nil while no thread writes.
+  /// Only the latest content per path is queued, which bounds memory if the disk stalls. Nil while no writer thread runs.
   private static let pending: Mutex<[String: [Certificate]]?> = Mutex(nil)
 
   static func write(_ certificates: [Certificate], to path: String) {

@@ -2,23 +2,25 @@ import Consensus
 import Primitives
 import Synchronization
 
-/// The join secret and the key of the Secrets as they are in force on this node. Any thread may ask.
+/// This node's current join secret and the encryption key for Secret objects. Thread-safe.
 public final class ClusterSecrets: Sendable {
   private struct State {
-    /// Nil on a node that joined with a token, until a member has given it.
+    /// Nil on a node that joined with a token, until a member sends it the join secret.
     var joinSecret: JoinSecret?
-    /// What opens the Secrets on such a node while no member gives it the secret.
+    /// The key that decrypts Secrets on a token-joined node until it receives the join secret.
     var key: [UInt8]?
-    /// Secrets that may come into force.
+    /// Pending join secrets from rotations that have not yet taken effect.
     var prepared: [JoinSecret] = []
-    var mark: SecretMark?
+    var mark: SecretFingerprint?
     var seal: SecretSeal
   }
 
   public let cluster: DNSLabel
   private let state: Mutex<State>
 
-  public init(cluster: DNSLabel, joinSecret: JoinSecret?, key: [UInt8]?, prepared: JoinSecret? = nil, mark: SecretMark? = nil) {
+  public init(
+    cluster: DNSLabel, joinSecret: JoinSecret?, key: [UInt8]?, prepared: JoinSecret? = nil, mark: SecretFingerprint? = nil
+  ) {
     self.cluster = cluster
     state = Mutex(
       State(
@@ -27,7 +29,9 @@ public final class ClusterSecrets: Sendable {
     _ = follow(mark)
   }
 
-  private static func seal(_ secret: JoinSecret?, _ key: [UInt8]?, _ mark: SecretMark?, _ cluster: DNSLabel) -> SecretSeal {
+  private static func seal(_ secret: JoinSecret?, _ key: [UInt8]?, _ mark: SecretFingerprint?, _ cluster: DNSLabel)
+    -> SecretSeal
+  {
     secret.map { SecretSeal(joinSecret: $0.bytes, cluster: cluster, mark: mark) }
       ?? SecretSeal(key: key, cluster: cluster, mark: mark)
   }
@@ -35,11 +39,11 @@ public final class ClusterSecrets: Sendable {
   public var joinSecret: JoinSecret? { state.withLock { $0.joinSecret } }
   public var seal: SecretSeal { state.withLock { $0.seal } }
 
-  /// Tells which secret this node has; empty while it has none.
+  /// The fingerprint of this node's join secret, or empty while it has none.
   var check: [UInt8] { state.withLock { $0.joinSecret == nil && $0.key == nil ? [] : $0.seal.check } }
 
-  /// Takes what the log says of the present join secret. Whether that is news.
-  func follow(_ mark: SecretMark?) -> Bool {
+  /// Adopts the log's fingerprint of the current join secret. Returns whether it changed.
+  func follow(_ mark: SecretFingerprint?) -> Bool {
     state.withLock { state in
       guard let mark, mark != state.mark else { return false }
       state.mark = mark
@@ -48,7 +52,7 @@ public final class ClusterSecrets: Sendable {
     }
   }
 
-  /// Takes the key of the Secrets that a member gave. Whether it is the present one.
+  /// Accepts the Secrets' encryption key from a member. Returns whether it is the current key.
   public func take(key: [UInt8]) -> Bool {
     state.withLock { state in
       state.key = key
@@ -57,20 +61,20 @@ public final class ClusterSecrets: Sendable {
     }
   }
 
-  /// Takes all Secrets that control nodes have opened for this worker node.
-  public func take(borrowed: [RecordKey: BorrowedSecret]) { state.withLock { $0.seal.borrowed = borrowed } }
+  /// Stores all Secrets that control nodes have decrypted for this worker node.
+  public func take(borrowed: [RecordKey: FetchedSecret]) { state.withLock { $0.seal.borrowed = borrowed } }
 
-  /// Takes a join secret that may come into force, and uses it once it has. Whether it is in force.
+  /// Stores a pending join secret for use once it takes effect. Returns whether it already has.
   public func take(_ secret: JoinSecret) -> Bool {
     state.withLock { state in
-      // Two operators may change it at the same time; the log says whose counts.
+      // Keep several, because two operators may rotate the secret concurrently. The Raft log decides which one wins.
       state.prepared = (state.prepared + [secret]).suffix(ClusterLimits.preparedSecretsMax)
       refresh(&state)
       return state.seal.isShared && state.joinSecret?.isSame(as: secret) == true
     }
   }
 
-  /// Of all that this node knows, the log says which it is.
+  /// Selects the current secret from those this node knows, by the fingerprint in the log.
   private func refresh(_ state: inout State) {
     if let mark = state.mark {
       let candidates = (state.joinSecret?.readings ?? []) + state.prepared

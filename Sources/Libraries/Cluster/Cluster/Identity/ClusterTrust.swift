@@ -2,16 +2,16 @@ import Consensus
 import Networking
 import Primitives
 
-/// Whose certificates are believed. Control nodes may sign every identity; a worker node's authority proves its own name alone.
+/// Which CAs are trusted. A control node's CA may sign any identity, and a worker node's only its own name.
 extension ControlState {
-  /// The authorities of the control nodes: the only ones that go into a bundle for workloads, users or other meshes.
+  /// The control nodes' CAs, which are the only ones in bundles for workloads, users or other meshes.
   public var signingAuthorities: [Certificate] { Self.certificates(trust.anchors.filter { !rights.isWorker($0.node) }) }
 
   private static func certificates(_ anchors: some Sequence<TrustAnchor>) -> [Certificate] {
     anchors.compactMap(\.parsed).filter(\.isAuthority)
   }
 
-  /// The bundle of a node. A control node trusts its own authority, also before the log has it.
+  /// Builds a node's trust bundle. A control node trusts its own CA even before it is in the log.
   public func trustBundle(
     of node: NodeName, own: Certificate, trustDomain: String, operatorRoots: [Certificate]
   ) throws(CertificateError) -> TrustBundle {
@@ -29,16 +29,16 @@ extension ControlState {
       nodes: KnownNodes(authorities: authorities, workers: workers, version: version))
   }
 
-  /// The mark of the certificates that a node gets now; nil while the log has no authority of it.
+  /// The `NodeMark` for certificates issued to the node now, or nil while its CA is not in the log.
   public func mark(of node: NodeName) throws(CertificateError) -> NodeMark? {
     guard let anchor = trust.anchors(of: node).max(by: { $0.added < $1.added }) else { return nil }
-    // A peer that has not heard of a wider grant yet must not refuse its certificates.
+    // Use the current version for a worker node, so that peers unaware of its newly allowed identities do not reject it.
     let since = rights.isWorker(node) ? trust.version : anchor.added
     guard let certificate = anchor.parsed else { throw .malformed("the certificate") }
     return NodeMark(authority: try certificate.publicKey, since: since.number)
   }
 
-  /// Why a certificate cannot be the authority of a worker node, at its join or as a renewal; nil when it can.
+  /// Why a certificate cannot be a worker node's CA, on joining or renewal. Nil if it can.
   ///
   /// The key of an authority identifies its node in every `NodeMark`, and the subject selects it when a chain is built.
   public func refusal(ofAuthority der: [UInt8], forWorker node: NodeName) -> String? {
@@ -57,15 +57,15 @@ extension ControlState {
 }
 
 extension Rights {
-  /// The refusal of an identity that a worker node is not granted; nil where the node may have it.
-  public func denial(toHost namespace: DNSLabel, account: DNSLabel, on node: NodeName) -> DeniedAct? {
+  /// Returns the denial if a worker node is not allowed to host this service account, and otherwise nil.
+  public func denial(toHost namespace: DNSLabel, account: DNSLabel, on node: NodeName) -> DeniedAction? {
     guard !mayHost(node, namespace: namespace, account: account) else { return nil }
-    return DeniedAct(
+    return DeniedAction(
       .node(node), mayNot: "run workloads as \(namespace)/\(account)", needs: "a grant for that service account",
       remedy: remedy(granting: "\(namespace)/\(account)", to: node))
   }
 
-  /// The command that adds an entry to a worker node's grant.
+  /// Returns the CLI command that allows a worker node to host another namespace or service account.
   public func remedy(granting entry: String, to node: NodeName) -> String {
     let entries = (workers[node]?.entries.map(\.description) ?? []) + [entry]
     return "on a control node: mesh-node node grant \(node) \(entries.map { "--allow \($0)" }.joined(separator: " "))"

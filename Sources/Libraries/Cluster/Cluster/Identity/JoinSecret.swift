@@ -7,10 +7,10 @@ import Transport
 /// The secret that all hosts of a cluster share: knowing it is what lets a node in.
 public struct JoinSecret: Sendable, Hashable {
   public let bytes: [UInt8]
-  /// What else the file could mean: an editor's mark in front was part of the secret once, and is in clusters that began so.
+  /// Other interpretations of the file. A byte-order mark used to be part of the secret, and still is in older clusters.
   public let otherReadings: [[UInt8]]
 
-  /// Nil for one that is too short.
+  /// Returns nil if the secret is too short.
   public init?(bytes: [UInt8]) {
     guard bytes.count >= LinkLimits.joinSecretBytesMin else { return nil }
     self.bytes = bytes
@@ -22,10 +22,10 @@ public struct JoinSecret: Sendable, Hashable {
     otherReadings = Array(readings.dropFirst())
   }
 
-  /// A new random one, as text.
+  /// Generates a random secret as hexadecimal text.
   public static func random() -> JoinSecret { JoinSecret([Array(hexString(secureRandom(count: 32)).utf8)]) }
 
-  /// Reads a secret file; surrounding blanks, line ends and editors' marks do not count.
+  /// Reads a secret file, ignoring surrounding whitespace, line ends and byte-order marks.
   public init(path: String) throws(FileError) {
     var info = stat()
     guard stat(path, &info) == 0 else {
@@ -64,7 +64,7 @@ public struct JoinSecret: Sendable, Hashable {
     return Array(text.drop(while: isBlank).reversed().drop(while: isBlank).reversed())
   }
 
-  /// All that the file could mean, the likeliest first.
+  /// All interpretations of the secret file, the most likely first.
   var readings: [JoinSecret] {
     let all = [bytes] + otherReadings
     return all.indices.map { index in JoinSecret([all[index]] + all[..<index] + all[(index + 1)...]) }
@@ -83,11 +83,11 @@ public struct JoinSecret: Sendable, Hashable {
 
   func write(to path: String) throws(FileError) { try replaceFile(path, with: bytes + [ASCII.newline], mode: 0o600) }
 
-  /// Whether both are one secret, whatever else their files could mean.
+  /// Whether both secrets are equal, ignoring alternative interpretations of their files.
   func isSame(as other: JoinSecret) -> Bool { constantTimeEqual(bytes, other.bytes) }
 }
 
-/// The join secret on a node's disk: in the file that the operator gives to all hosts, and as the node has found it to be the cluster's.
+/// The join secret's files: the one that the operator gives to all hosts, and the node's copy of the confirmed secret.
 ///
 /// An edited file is found out at the start, before anything was sealed with it. A node that learns the cluster's next secret brings both
 /// up to date.
@@ -109,7 +109,7 @@ public struct JoinSecretFiles: Sendable {
 
   private static func kept(in pki: String) -> String { "\(pki)/join-secret" }
 
-  /// Finds out whether there is a secret, before anything is begun.
+  /// Checks that a join secret is available before the node starts anything.
   public func check() throws(FileError) {
     guard fileExists(shared) || !fileExists(kept) else {
       throw FileError("there is no join secret at \(shared); this node has a copy: cp \(kept) \(shared)")
@@ -117,7 +117,7 @@ public struct JoinSecretFiles: Sendable {
     _ = try JoinSecret(path: shared)
   }
 
-  /// The secret to begin with, and what the operator should know of the file.
+  /// Returns the join secret to start with, and any warning about its file for the operator.
   public func load(cluster: DNSLabel, remembered: ControlState?) throws(FileError) -> (secret: JoinSecret, warning: String?) {
     let file = try JoinSecret(path: shared)
     // The log knows which secret is the cluster's, even where this node's copy of it is damaged.
@@ -127,7 +127,7 @@ public struct JoinSecretFiles: Sendable {
       return (present, nil)
     }
     guard fileExists(kept) else {
-      // Before clusters had an identity, a mark in front was a part of the secret.
+      // Before clusters had an identity, a leading byte-order mark was part of the secret.
       let isOld = remembered != nil && remembered?.identity == nil
       return (isOld ? file.readings.last ?? file : file, nil)
     }
@@ -135,8 +135,8 @@ public struct JoinSecretFiles: Sendable {
     if let same = file.readings.first(where: { $0.isSame(as: known) }) { return (same, nil) }
     let seal = SecretSeal(joinSecret: known.bytes, cluster: cluster, mark: remembered?.identity?.secret)
     guard seal.isFormer(SecretSeal(joinSecret: file.bytes, cluster: cluster).check) else {
-      // Nodes of one host share the file: another one has written the next secret while this one was down, or fell in the middle of
-      // the change. The others hand it over to who knows the former one.
+      // Nodes on one host share the file, and the next secret may have been written while this node was down or crashed
+      // mid-rotation. Peers deliver the new secret to any node that knows the previous one.
       if ([next] + keptByNeighbours).contains(where: { (try? JoinSecret(path: $0))?.isSame(as: file) == true }) {
         return (known, nil)
       }
@@ -154,8 +154,8 @@ public struct JoinSecretFiles: Sendable {
     )
   }
 
-  /// Remembers the secret that the cluster has, and gives it to the shared file when it is new. Returns what the operator has to do where
-  /// that is not possible.
+  /// Saves the cluster's confirmed join secret, and also writes a new one to the shared file. If that fails, returns instructions
+  /// for the operator.
   public func keep(_ secret: JoinSecret, isNew: Bool) -> String? {
     do {
       if (try? JoinSecret(path: kept))?.isSame(as: secret) != true { try secret.write(to: kept) }
@@ -167,7 +167,7 @@ public struct JoinSecretFiles: Sendable {
     let file = try? JoinSecret(path: shared)
     guard isNew, file?.readings.contains(where: { $0.isSame(as: secret) }) != true else { return nil }
     do {
-      // A node that joined with a token has had no such file.
+      // Create the directory, because a node that joined with a token has never had a join secret file.
       try JoinSecret.createDirectory(of: shared)
       try secret.write(to: shared)
       return nil
@@ -176,7 +176,7 @@ public struct JoinSecretFiles: Sendable {
     }
   }
 
-  /// A secret that is about to come into force, kept until it does.
+  /// The next join secret of a rotation, stored until it takes effect.
   public var prepared: JoinSecret? { try? JoinSecret(path: next) }
   public func prepare(_ secret: JoinSecret) throws(FileError) { try secret.write(to: next) }
 }

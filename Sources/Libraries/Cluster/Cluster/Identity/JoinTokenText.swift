@@ -4,10 +4,9 @@ import Networking
 import Primitives
 import Transport
 
-/// A join token as people carry it: the secret, and what a node needs to know to reach the cluster.
+/// A join token in the text form that users copy. It holds the secret and the details needed to reach the cluster.
 ///
-/// The secret stands nowhere else. The log keeps what is derived from it, which is what both sides prove to each other; of a
-/// signed token it keeps the public key.
+/// The secret is stored nowhere else. The Raft log holds a derived key that both sides prove, or a signed token's public key.
 public struct JoinTokenText: Hashable, Sendable {
   public let id: JoinTokenID
   let secret: [UInt8]
@@ -15,21 +14,21 @@ public struct JoinTokenText: Hashable, Sendable {
   public let trustDomain: String
   /// Voters that the cluster should have.
   public let voters: Int
-  /// Ports of link, mesh, metrics, health, and the first outbound one.
+  /// The node-to-node, mesh, metrics and health ports, followed by the first outbound port.
   public let ports: [UInt16]
-  /// Nodes to ask, by name and address of their link.
+  /// The names and addresses of the members to contact when joining.
   public private(set) var contacts: [Seed]
-  /// What else all nodes have to have in common.
+  /// The remaining settings that must be the same on all nodes.
   public let common: Common
-  /// In a signed token: checks the answer of a control node.
+  /// In a signed token, the public key that verifies a control node's response.
   private var clusterKey: PublicKey?
 
   public struct Common: Hashable, Sendable {
-    /// What names of services end in.
+    /// The DNS suffix of service names.
     public var domain = "cluster.local"
-    /// Objects may not direct what other namespaces send to hosts that are not their own namespace's.
+    /// If set, an object may affect other namespaces' traffic only for hosts of its own namespace.
     public var isolatesTenants = false
-    /// Lifetimes of certificates that are not the default: a node makes its authority before it has the log.
+    /// Non-default certificate lifetimes, included because a node creates its CA before it has the log.
     public var lifetimes = ClusterSettings()
 
     public init() {}
@@ -53,7 +52,7 @@ public struct JoinTokenText: Hashable, Sendable {
     self.common = common
   }
 
-  /// What the log keeps and links prove.
+  /// The key that the Raft log stores for this token, against which a joining node authenticates.
   public var key: [UInt8] {
     HKDF.derive(material: secret, salt: Array(cluster.string.utf8), info: Array("mesh-node join token".utf8), count: 32)
   }
@@ -62,8 +61,8 @@ public struct JoinTokenText: Hashable, Sendable {
       ?? LinkToken(id: id.number, key: key)
   }
 
-  /// Makes it a token that is proved by signatures, and returns what the log keeps of it. The answer has a key of its own, so that one
-  /// holder of the token cannot pose as the cluster to another.
+  /// Turns this into a signed token, and returns the part that the log stores. The cluster's response uses a separate key, so
+  /// that one token holder cannot impersonate the cluster to another.
   public mutating func sign(sealingWith seal: SecretSeal, grant: WorkerGrant?, node: NodeName?) -> TokenTerms {
     let answerSeed = secureRandom(count: Self.secretBytes)
     clusterKey = PrivateKey(seed: answerSeed).publicKey
@@ -71,7 +70,7 @@ public struct JoinTokenText: Hashable, Sendable {
       publicKey: PrivateKey(seed: secret).publicKey.der, sealedAnswerSeed: seal.seal(answerSeed), grant: grant, node: node)
   }
 
-  /// Asks the contact at that address first; false when there is none.
+  /// Moves the contact with this address to the front. Returns false if there is no such contact.
   public mutating func prefer(contactAt address: String) -> Bool {
     let withPort = try? SocketAddress(parsing: address)
     guard let ip = withPort?.ip ?? IPAddress(AddressForm.unbracketed(address)),
@@ -82,7 +81,7 @@ public struct JoinTokenText: Hashable, Sendable {
     return true
   }
 
-  /// The contacts in words.
+  /// The contacts, formatted for messages.
   public var contactList: String { contacts.map { "\($0.name) at \($0.address)" }.joined(separator: ", ") }
 
   public var text: String {
@@ -100,7 +99,7 @@ public struct JoinTokenText: Hashable, Sendable {
       writer.uint16(contact.address.port)
     }
     let isDualStack = contacts.contains { $0.hosts.second != nil }
-    // Left out where it is as everywhere, so that versions before this can read the token.
+    // Default values are omitted, so that older versions can read the token.
     let hasLifetimes = !common.lifetimes.isEmpty || clusterKey != nil
     if common != Common() || isDualStack || hasLifetimes {
       writer.string(common.domain)

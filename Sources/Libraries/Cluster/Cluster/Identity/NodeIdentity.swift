@@ -1,29 +1,29 @@
 import Networking
 import Primitives
 
-/// The node's key and certificate. The key stays the same over renewals, so the rows it signed stay good.
+/// The node's key and certificate. Renewals keep the key, so the registry entries it signed stay valid.
 ///
 /// Renewal needs links, and links need a valid certificate. So a node without one certifies itself with its own authority, which the
 /// others trust, until the holder of the role does.
 public struct NodeIdentity: Sendable {
   public let id: SPIFFEID
   public let key: PrivateKey
-  /// Tells of a damaged key that was replaced.
+  /// A message for the operator if a damaged key was replaced.
   public let repair: String?
   /// Leaf first.
   public private(set) var chain: [Certificate]
-  /// The last certificate from the holder of the role is not valid any more, and the node's own stands in for it.
+  /// Whether the certificate from the CA role's holder is no longer valid, and a self-issued one is in use.
   public private(set) var hasLapsed = false
   private let chainPath: String
   private let lifetime: Duration
-  /// Seconds before its end at which a certificate is given up, so that links are replaced in time.
+  /// The most seconds before expiry at which a certificate is replaced, so that connections can be renewed in time.
   private static let marginSecondsMax: Int64 = 5
 
   /// Loads the identity of a data directory, or makes one.
   ///
   /// - Parameter trust: a stored certificate that it refuses is replaced, since no link would open to renew it.
   public init(
-    directory: String, authority: NodeAuthority, node: NodeName, now: Int64, lifetime: Duration, trust: TrustBundle? = nil
+    directory: String, authority: NodeCA, node: NodeName, now: Int64, lifetime: Duration, trust: TrustBundle? = nil
   ) throws {
     id = try SPIFFEID.node(trustDomain: authority.trustDomain, name: node)
     (key, repair) = try StoredKey.loadOrMake("\(directory)/node-key.pem")
@@ -44,13 +44,13 @@ public struct NodeIdentity: Sendable {
   }
 
   /// Replaces a certificate that is missing, about to expire or not valid yet; false when it is none of these.
-  public mutating func selfIssueIfInvalid(by authority: NodeAuthority, at now: Int64) throws -> Bool {
+  public mutating func selfIssueIfInvalid(by authority: NodeCA, at now: Int64) throws -> Bool {
     guard try certify(by: authority, at: now) else { return false }
     CertificateWriter.writeSoon(chain, to: chainPath)
     return true
   }
 
-  private mutating func certify(by authority: NodeAuthority, at now: Int64) throws -> Bool {
+  private mutating func certify(by authority: NodeCA, at now: Int64) throws -> Bool {
     if let leaf {
       let life = leaf.notAfter - leaf.notBefore - TLSLimits.certificateBackdateSeconds
       if leaf.isValid(at: now), leaf.notAfter - now > min(Self.marginSecondsMax, life / 5) { return false }

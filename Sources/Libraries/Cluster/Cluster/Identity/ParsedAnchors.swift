@@ -2,9 +2,9 @@ import Consensus
 import Networking
 import Synchronization
 
-/// The certificates of the log's anchors, each parsed once in a process: every join makes a new bundle of all of them.
+/// Caches the parsed CA certificates from the Raft log, because every join rebuilds the trust bundle from all of them.
 enum ParsedAnchors {
-  /// Nil for bytes that are no certificate.
+  /// The parsed certificates by fingerprint. A value is nil if parsing failed.
   private static let byFingerprint: Mutex<[Digest: Certificate?]> = Mutex([:])
 
   static func certificate(of anchor: TrustAnchor) -> Certificate? {

@@ -1,12 +1,12 @@
 import Glibc
 
-/// Keeps the keys of a node to its user.
+/// Restricts a node's key files to the user that runs the node.
 public enum PrivateFiles {
-  /// A group may pass through the data directory, to the admin socket, and see nothing of what is in it.
+  /// The permission bits to clear on the data directory. The group may traverse it to the admin socket, but not list it.
   private static let directoryMask: mode_t = 0o067
   private static let keyMask: mode_t = 0o077
 
-  /// Takes from others what they could read or change of a data directory and its keys. Returns a sentence for each thing that was open.
+  /// Removes other users' access to a data directory and its keys. Returns a message for each path that was exposed.
   public static func protect(_ directory: String) throws(FileError) -> [String] {
     let pki = "\(directory)/pki"
     var lines: [String] = []
@@ -14,7 +14,7 @@ public enum PrivateFiles {
       if try mend(path, directoryMask) { lines.append("other users could look into \(path), and no longer can") }
     }
     for path in files(in: directory) + files(in: pki) where isDraft(path) { unlink(path) }
-    // Whoever may pass through to the admin socket could read databases of earlier versions.
+    // Restrict the files too: anyone who can traverse the directory could read databases created by earlier versions.
     for path in files(in: directory) {
       var info = stat()
       if lstat(path, &info) == 0, info.st_mode & S_IFMT == S_IFREG { _ = try mend(path, keyMask) }
@@ -33,7 +33,7 @@ public enum PrivateFiles {
     return lines
   }
 
-  /// Whether others had what `mask` names, which they then have no longer. Links are left to whoever made them.
+  /// Clears the permission bits in `mask`, and returns whether any were set. Symbolic links are left alone.
   private static func mend(_ path: String, _ mask: mode_t) throws(FileError) -> Bool {
     var info = stat()
     guard lstat(path, &info) == 0, info.st_mode & S_IFMT != S_IFLNK, info.st_mode & mask != 0 else { return false }

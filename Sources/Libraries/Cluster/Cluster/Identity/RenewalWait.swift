@@ -1,7 +1,7 @@
 import Primitives
 
-/// The nodes for which `forget` waits: those that still have a certificate of the leaving CA, and were alive at some time of the wait.
-/// The slowest node is the one most likely to be called dead for a moment.
+/// The nodes that the `forget` command waits for: those that still hold a certificate from the CA being removed and were alive at
+/// any point of the wait, since a slow node may briefly be declared dead.
 public struct RenewalWait {
   private var seenAlive: Set<NodeName> = []
 

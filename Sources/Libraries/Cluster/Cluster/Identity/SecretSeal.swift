@@ -10,21 +10,21 @@ public struct SecretSeal: Sendable {
   private static let format: UInt8 = 1
   public static let keyBytes = AEAD.keyBytes
   private let key: [UInt8]
-  /// Newest first.
+  /// The keys of previous join secrets, newest first.
   private let former: [FormerSecret]
   private let authenticated: [UInt8]
-  /// False where the cluster's key is not known yet: what was sealed here could be opened by nobody.
+  /// False until the cluster's key is known, because no other node could decrypt what is encrypted here.
   public let isShared: Bool
-  /// On a worker node, the Secrets that it was given in place of the key; nil on a control node.
-  public var borrowed: [RecordKey: BorrowedSecret]?
+  /// On a worker node, which has no key, the Secrets that control nodes decrypted for it. Nil on a control node.
+  public var borrowed: [RecordKey: FetchedSecret]?
 
   /// - Parameter mark: what the log says of the present join secret; nil where it says nothing yet.
-  public init(joinSecret: [UInt8], cluster: DNSLabel, mark: SecretMark? = nil) {
+  public init(joinSecret: [UInt8], cluster: DNSLabel, mark: SecretFingerprint? = nil) {
     self.init(key: Self.key(of: joinSecret, cluster: cluster), cluster: cluster, mark: mark)
   }
 
   /// - Parameter key: of the cluster, as another member gave it; nil while it is not known.
-  public init(key: [UInt8]?, cluster: DNSLabel, mark: SecretMark? = nil) {
+  public init(key: [UInt8]?, cluster: DNSLabel, mark: SecretFingerprint? = nil) {
     let known = key.flatMap { $0.count == Self.keyBytes ? $0 : nil }
     self.key = known ?? secureRandom(count: Self.keyBytes)
     authenticated = [Self.format] + Array(cluster.string.utf8)
@@ -37,20 +37,20 @@ public struct SecretSeal: Sendable {
       material: joinSecret, salt: Array(cluster.string.utf8), info: Array("mesh-node secrets 1".utf8), count: AEAD.keyBytes)
   }
 
-  /// The key, for a member that joined with a token; nil where it is not known. It opens Secrets and lets nobody in.
+  /// The key to give a token-joined member, or nil if unknown. It decrypts Secrets, but admits no new node.
   public var sharedKey: [UInt8]? { isShared ? key : nil }
 
-  /// The key and those before it, newest first: what a member knows, and a node that was away knew.
+  /// The current key and all previous keys, newest first. A member that was offline may know only an older one.
   var memberKeys: [[UInt8]] { isShared ? [key] + former.map(\.key) : [] }
 
-  /// One for each of `memberKeys`: worker nodes know the public half, and by it the control nodes.
+  /// One key for each of `memberKeys`. Worker nodes use the public half to authenticate control nodes.
   public var controlKeys: [PrivateKey] { memberKeys.map { PrivateKey(seed: Array("mesh-node control 1".utf8) + $0) } }
 
-  /// Tells this key from others and gives nothing of it away.
+  /// A fingerprint that identifies the key without revealing it.
   public var check: [UInt8] { Self.check(of: key) }
 
   private static func check(of key: [UInt8]) -> [UInt8] {
-    HKDF.derive(material: key, salt: [], info: Array("mesh-node secrets check".utf8), count: SecretMark.checkBytes)
+    HKDF.derive(material: key, salt: [], info: Array("mesh-node secrets check".utf8), count: SecretFingerprint.checkBytes)
   }
 
   public func seal(_ plain: [UInt8]) -> [UInt8] { Self.seal(plain, key: key, authenticating: authenticated) }
@@ -68,7 +68,7 @@ public struct SecretSeal: Sendable {
     return nil
   }
 
-  /// Whether it was sealed with the present key.
+  /// Whether the data was encrypted with the current key.
   public func isPresent(_ sealed: [UInt8]) -> Bool { Self.open(sealed, key: key, authenticating: authenticated) != nil }
 
   fileprivate static func open(_ sealed: [UInt8], key: [UInt8], authenticating authenticated: [UInt8]) -> [UInt8]? {
@@ -78,14 +78,14 @@ public struct SecretSeal: Sendable {
   }
 }
 
-/// What is kept of a join secret that another has taken the place of.
+/// The keys that are retained from a join secret after its rotation.
 private struct FormerSecret {
-  /// Opens what was sealed under it.
+  /// The key that decrypts Secrets which were encrypted before the rotation.
   let key: [UInt8]
-  /// Takes its successors to members that have missed them.
+  /// The key that encrypts later join secrets for members that missed a rotation.
   let delivery: [UInt8]
 
-  /// Each is sealed with the key of the one after it.
+  /// Decrypts the chain of former secrets, each of which is encrypted with its successor's key.
   static func chain(_ sealed: [[UInt8]], openedWith key: [UInt8], authenticating authenticated: [UInt8]) -> [FormerSecret] {
     var chain: [FormerSecret] = []
     var key = key
@@ -104,7 +104,7 @@ private struct FormerSecret {
 // MARK: Changing the join secret
 
 extension SecretSeal {
-  /// What the log has to know for `next` to take the place of `present`.
+  /// Builds the Raft log change that rotates the join secret from `present` to `next`.
   public static func change(from present: JoinSecret, to next: JoinSecret, cluster: DNSLabel) -> SecretChange {
     let old = SecretSeal(joinSecret: present.bytes, cluster: cluster)
     let new = SecretSeal(joinSecret: next.bytes, cluster: cluster)
@@ -112,7 +112,7 @@ extension SecretSeal {
       from: old.check, check: new.check, former: new.seal(old.key + delivery(present.bytes, cluster)))
   }
 
-  /// The same where the present secret is lost, and only this key is left of it.
+  /// Builds a rotation to `next` when the current join secret is lost and only its derived key remains.
   public func change(to next: JoinSecret, cluster: DNSLabel) -> SecretChange {
     let new = SecretSeal(joinSecret: next.bytes, cluster: cluster)
     return SecretChange(from: check, check: new.check, former: new.seal(key + secureRandom(count: Self.keyBytes)))
@@ -128,19 +128,19 @@ extension SecretSeal {
     seal(secret.bytes, key: delivery(former.bytes, cluster), authenticating: Array(cluster.string.utf8))
   }
 
-  /// Seals the present join secret for a member that still has the one with that check; nil for one that this cluster never had.
+  /// Encrypts the current join secret for a member whose secret has this fingerprint. Nil if the cluster never had that one.
   public func pack(_ secret: JoinSecret, forHolderOf check: [UInt8], cluster: DNSLabel) -> [UInt8]? {
     guard let former = former.first(where: { Self.check(of: $0.key) == check }) else { return nil }
     return Self.seal(secret.bytes, key: former.delivery, authenticating: Array(cluster.string.utf8))
   }
 
-  /// Opens what either `pack` has sealed.
+  /// Decrypts a join secret that was encrypted by either `pack` overload.
   public static func unpack(_ sealed: [UInt8], with former: JoinSecret, cluster: DNSLabel) -> JoinSecret? {
     open(sealed, key: delivery(former.bytes, cluster), authenticating: Array(cluster.string.utf8)).flatMap {
       JoinSecret(bytes: $0)
     }
   }
 
-  /// Whether that is the check of a join secret that this cluster had before.
+  /// Whether this is the fingerprint of one of the cluster's former join secrets.
   public func isFormer(_ check: [UInt8]) -> Bool { former.contains { Self.check(of: $0.key) == check } }
 }

@@ -11,7 +11,7 @@ enum StoredChain {
     return chain
   }
 
-  /// Throws only when the chain does not fit.
+  /// Stores the chain. Throws only if it does not match the key and identity.
   static func replace(_ path: String, with chain: [Certificate], key: PrivateKey, id: SPIFFEID) throws {
     guard let leaf = chain.first, try fits(leaf, key, id) else {
       throw FileError("the issued certificate is not for the key and identity \(id)")

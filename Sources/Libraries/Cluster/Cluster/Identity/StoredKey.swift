@@ -2,7 +2,7 @@ import Networking
 
 /// Keys on disk: created exclusively, readable by their owner only.
 enum StoredKey {
-  /// For a key whose certificate can be issued again. `repair` tells of a damaged one that was replaced.
+  /// Loads or creates a key whose certificate can be reissued. `repair` is a message if a damaged key was replaced.
   static func loadOrMake(_ path: String) throws -> (key: PrivateKey, repair: String?) {
     guard fileExists(path) else { return (try make(path), nil) }
     if let key = try load(path) { return (key, nil) }
@@ -10,7 +10,7 @@ enum StoredKey {
     return (try make(path), "\(event); this node has made a new key")
   }
 
-  /// Nil when the file is damaged. One that cannot be read now may be whole, so that is an error.
+  /// Returns nil if the file is corrupt. Throws if it cannot be read, since it may still be intact.
   static func load(_ path: String) throws -> PrivateKey? {
     do {
       let key = try PrivateKey(contentsOf: path)

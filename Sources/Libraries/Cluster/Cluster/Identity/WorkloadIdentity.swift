@@ -3,17 +3,17 @@ import Primitives
 
 /// The key and certificate of one service account on this node.
 public struct WorkloadIdentity: Sendable {
-  /// Its trust domain follows the certificate: the cluster may be renamed.
+  /// The workload's SPIFFE id. Its trust domain is taken from the certificate, because the cluster may be renamed.
   public private(set) var id: SPIFFEID
   public let key: PrivateKey
-  /// Tells of a damaged key that was replaced.
+  /// A message for the operator if a damaged key was replaced.
   public let repair: String?
   /// Leaf first; empty until the first certificate is issued.
   public private(set) var chain: [Certificate]
   private let chainPath: String
 
-  /// Loads what the data directory has of this identity, so that running workloads keep their mTLS when no authority is
-  /// reachable; makes a key when there is none.
+  /// Loads the identity from the data directory, so that workloads keep their mTLS while no CA is reachable. Creates a key if
+  /// there is none.
   public init(
     directory: String, trustDomain: String, aliases: Set<String> = [], namespace: String, serviceAccount: String, now: Int64
   ) throws {
@@ -33,7 +33,7 @@ public struct WorkloadIdentity: Sendable {
 
   public var leaf: Certificate? { chain.first }
 
-  /// The file stays until `renew` replaces it.
+  /// Discards the certificate from memory. Its file remains until `renew` replaces it.
   public mutating func dropCertificate() { chain = [] }
 
   /// - Parameter chain: verified by the node's trust bundle.
@@ -46,7 +46,7 @@ public struct WorkloadIdentity: Sendable {
 }
 
 extension Certificate {
-  /// When half of its life is over, plus up to a hundredth of it: nodes that started together renew apart (Istio: 1 %).
+  /// Returns the renewal time: half the lifetime plus up to 1% jitter (as in Istio), so that nodes do not renew together.
   public func renewalTime(jitter: Double) -> Int64 {
     let life = Double(notAfter - notBefore)
     return notBefore + Int64(life * (0.5 + 0.01 * min(1, max(0, jitter))))

@@ -5,12 +5,12 @@ import Primitives
 /// A gossip key for each peer, which no third node can derive: from ECDH between the keys of the two nodes' own CAs.
 ///
 /// The log's gossip keys cannot tell senders apart, and worker nodes read the log.
-struct PairKeys {
+final class PairKeys {
   private let cluster: DNSLabel
   private let own: PrivateKey
   /// Sorted by node.
   private var anchors: [TrustAnchor] = []
-  /// Derived at the first datagram, from the peer's newest CA; nil for a key that ECDH cannot use.
+  /// Each peer's cipher, derived on first use from its newest CA. The cipher is nil if ECDH cannot use that CA's key.
   private var ciphers: [NodeName: (authority: Digest, cipher: AEAD?)] = [:]
 
   init(cluster: DNSLabel, authority: PrivateKey) {
@@ -18,7 +18,7 @@ struct PairKeys {
     own = authority
   }
 
-  mutating func update(_ anchors: [TrustAnchor]) {
+  func update(_ anchors: [TrustAnchor]) {
     self.anchors = anchors
     ciphers = ciphers.filter { newest(of: $0.key)?.fingerprint == $0.value.authority }
   }
@@ -27,7 +27,7 @@ struct PairKeys {
     anchors[anchors.partitionPoint { $0.node < node }...].prefix { $0.node == node }.max { $0.added < $1.added }
   }
 
-  mutating func cipher(for peer: NodeName) -> AEAD? {
+  func cipher(for peer: NodeName) -> AEAD? {
     if let known = ciphers[peer] { return known.cipher }
     guard let anchor = newest(of: peer) else { return nil }
     let cipher = (try? anchor.parsed?.publicKey).flatMap(own.sharedSecret(with:)).map { secret in

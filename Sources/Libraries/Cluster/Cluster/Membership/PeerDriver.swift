@@ -1,3 +1,4 @@
+import ActorCluster
 import Consensus
 import Membership
 import Networking
@@ -6,12 +7,12 @@ import Transport
 
 /// Keeps the `AddressBook` on the disk, and has gossip and links dial the nodes that it names. Confined to the control loop.
 final class PeerDriver {
-  /// Of a token that this process was started with.
+  /// The contacts from the join token that this process was started with.
   var contacts: [Seed] = []
   private(set) var seeds: [Seed] = []
-  /// Of `seeds`.
+  /// The names of the nodes in `seeds`.
   private(set) var names: Set<NodeName> = []
-  /// Nil while this node keeps links to all of them.
+  /// The peers that this node stays connected to, or nil while it connects to all nodes.
   private(set) var neighbourhood: Neighbourhood?
   /// Members or the log's nodes have changed since the last `update`.
   var isStale: Bool = true
@@ -22,7 +23,7 @@ final class PeerDriver {
   private let membership: MembershipDriver
   private let storage: NodeStorage
   private var book: AddressBook
-  /// nil after a write that failed.
+  /// The address book as last written to disk, or nil after a failed write.
   private var stored: AddressBook?
   private var addresses: [NodeName: SocketAddress] = [:]
   private var isDiallingDue: Bool = false
@@ -32,12 +33,12 @@ final class PeerDriver {
     self.links = links
     self.membership = membership
     self.storage = storage
-    // The log has addresses, too.
+    // An unreadable address book is harmless, because the log has addresses too.
     book = (try? storage.value(StoredFact.addressBook).map(AddressBook.init(decoding:))) ?? AddressBook()
     stored = book
   }
 
-  /// Whether the nodes with an address have changed. `keep` dials them.
+  /// Updates the address book, and returns whether the set of nodes to dial has changed. `keep` then dials them.
   @discardableResult
   func update(_ control: ControlState, hasLeader: Bool) -> Bool {
     guard isStale || hasLeader != hadLeader || stored == nil else { return false }
@@ -82,7 +83,7 @@ final class PeerDriver {
     }
     known.members = membership.members
     known.trusted = control.trust.nodes
-    known.departed = Set(control.postures.filter { $0.value == .leaving || $0.value == .gone }.keys)
+    known.departed = Set(control.desiredStates.filter { $0.value == .leaving || $0.value == .gone }.keys)
     known.hasLeader = hasLeader
     return known
   }

@@ -2,14 +2,14 @@ import Membership
 import Networking
 import Primitives
 
-/// Tells the voters this node's `NodeProgress`, keeps that of others where this node votes, and fetches a voter's table for those who
-/// read it. Confined to the control loop.
+/// Reports this node's `NodeProgress` to the voters. On a voter it also collects other nodes' reports, and it fetches a voter's
+/// table on demand. Confined to the control loop.
 final class ProgressDriver {
   private let loop: EventLoop
   private let local: NodeName
   private let send: (_ message: ProgressMessage, _ node: NodeName) -> Void
 
-  /// With this node's own.
+  /// The latest progress of each node, including this one.
   private(set) var table: [NodeName: NodeProgress] = [:]
   /// The voters that have this node's present progress.
   private var told: Set<NodeName> = []
@@ -23,7 +23,7 @@ final class ProgressDriver {
   }
 
   func advance(to progress: NodeProgress) {
-    // A row that is written again after a reload has the numbers of its first writing, and would win over the last report.
+    // Report every change: a registry entry republished after a reload has stale progress that would override the last report.
     if table.updateValue(progress, forKey: local) != progress { told = [] }
   }
 
@@ -33,12 +33,12 @@ final class ProgressDriver {
     for voter in voters where told.insert(voter).inserted { send(.report(own), voter) }
   }
 
-  /// A report may have been lost with the link before this one, or with the voter's process.
+  /// Schedules a new report after a reconnect, since the last may have been lost with the old connection or a voter restart.
   func linkUp(_ node: NodeName) { told.remove(node) }
 
   func forget(_ node: NodeName) { if node != local { table[node] = nil } }
 
-  /// Whether the voter's table has come in time.
+  /// Requests a voter's progress table, and calls `answered` with whether it arrived in time.
   func fetch(from voter: NodeName, then answered: @escaping (Bool) -> Void) {
     nextNumber &+= 1
     let number: UInt64 = nextNumber

@@ -2,12 +2,12 @@ import Membership
 import Networking
 import Primitives
 
-/// Runs the registry core over links: signs this node's rows, verifies everyone else's. Confined to the control loop.
+/// Runs the registry over links, signing this node's entries and verifying all others. Confined to the control loop.
 final class RegistryDriver: TimerHandler, TurnHandler {
   struct Outputs {
     var send: (_ message: [UInt8], _ node: NodeName) -> Void
-    var changed: ([RowChange]) -> Void
-    /// The membership shows this to peers, so that they notice differences.
+    var changed: ([RegistryChange]) -> Void
+    /// Called with the new registry digest, which is gossiped so that peers can detect divergence.
     var digestChanged: (UInt64) -> Void
     var gracePeriod: () -> Duration = { .zero }
   }
@@ -16,13 +16,13 @@ final class RegistryDriver: TimerHandler, TurnHandler {
   private let loop: EventLoop
   private let outputs: Outputs
   private let sign: Registry.Sign
-  private let verifier: RowVerifier
+  private let verifier: EntryVerifier
   private var timer: TimerToken?
   private var dueAt: Instant = .distantFuture
   private var isDueInThisTurn: Bool = false
   private var shownDigest: UInt64 = 0
 
-  init(loop: EventLoop, registry: Registry, sign: @escaping Registry.Sign, verifier: RowVerifier, outputs: Outputs) {
+  init(loop: EventLoop, registry: Registry, sign: @escaping Registry.Sign, verifier: EntryVerifier, outputs: Outputs) {
     self.loop = loop
     self.registry = registry
     self.sign = sign
@@ -40,7 +40,7 @@ final class RegistryDriver: TimerHandler, TurnHandler {
     guard let message = try? RegistryMessage(decoding: bytes) else { return }
     let hadSynchronised = registry.hasSynchronised
     act { registry, now, effects in registry.handle(message, from: peer, verify: verifier.verify, at: now, into: &effects) }
-    // Also news where no row has changed: applications wait for it.
+    // Report the first sync even if no entry changed, because applications wait for it.
     if registry.hasSynchronised, !hadSynchronised { outputs.changed([]) }
   }
 
@@ -50,32 +50,32 @@ final class RegistryDriver: TimerHandler, TurnHandler {
 
   func use(_ neighbourhood: Neighbourhood?) { registry.neighbourhood = neighbourhood }
 
-  /// Gossip showed that a peer holds other rows.
+  /// Called when gossip shows that a peer's registry differs from ours.
   func heard(digest: UInt64, from peer: NodeName) {
     act { registry, now, effects in registry.heard(digest: digest, from: peer, at: now, into: &effects) }
   }
 
-  func publish(node: NodeRow) throws(PublishError) {
+  func publish(node: NodeRegistryEntry) throws(PublishError) {
     try attempt { (registry, now, effects) throws(PublishError) in
       try registry.publish(node: node, sign: sign, at: now, into: &effects)
     }
   }
 
-  func publish(workload: WorkloadRow) throws(PublishError) {
+  func publish(workload: WorkloadRegistryEntry) throws(PublishError) {
     try attempt { (registry, now, effects) throws(PublishError) in
       try registry.publish(workload: workload, sign: sign, at: now, into: &effects)
     }
   }
 
-  func publish(addresses: [AddressStance]) throws(PublishError) {
+  func publish(addresses: [VIPClaim]) throws(PublishError) {
     try attempt { (registry, now, effects) throws(PublishError) in
       try registry.publish(addresses: addresses, sign: sign, at: now, into: &effects)
     }
   }
 
-  func publish(opaque rows: [(key: RowKey, body: [UInt8]?)]) throws(PublishError) {
+  func publish(opaque entries: [(key: RegistryKey, body: [UInt8]?)]) throws(PublishError) {
     try attempt { (registry, now, effects) throws(PublishError) in
-      try registry.publish(opaque: rows, sign: sign, at: now, into: &effects)
+      try registry.publish(opaque: entries, sign: sign, at: now, into: &effects)
     }
   }
 
@@ -123,12 +123,12 @@ final class RegistryDriver: TimerHandler, TurnHandler {
   }
 
   private func perform(_ effects: [Registry.Effect]) {
-    var changes: [RowChange]?
+    var changes: [RegistryChange]?
     for effect in effects {
       switch effect {
       case .send(let message, let node): outputs.send(message.encoded(), node)
       case .changed(let more): changes = (changes ?? []) + more
-      case .rejected(.ownRowAhead(let version), _): raiseIncarnation(to: version.incarnation &+ 1)
+      case .rejected(.ownEntryAhead(let version), _): raiseIncarnation(to: version.incarnation &+ 1)
       case .rejected: break
       case .compactionDue: compact()
       }
@@ -148,7 +148,7 @@ final class RegistryDriver: TimerHandler, TurnHandler {
     if dueAt <= EventLoop.monotonicNow(), !exchange(&isDueInThisTurn, with: true) { loop.atEndOfTurn(self) }
   }
 
-  /// Rows go on without the wait for a timer.
+  /// Forwards pending registry entries without waiting for a timer.
   func turnEnded() {
     isDueInThisTurn = false
     if timer != nil { tick() }
@@ -167,8 +167,8 @@ final class RegistryDriver: TimerHandler, TurnHandler {
   }
 }
 
-/// Checks that a row was signed by its owner's node key. Remembers chains that were found good. Confined to the control loop.
-final class RowVerifier {
+/// Verifies that a registry entry is signed by its owner, and caches verified chains. Confined to the control loop.
+final class EntryVerifier {
   private var trust: TrustBundle
   private let wallSeconds: () -> Int64
   private var latestSeconds: Int64 = .max
@@ -187,20 +187,20 @@ final class RowVerifier {
     self.wallSeconds = wallSeconds
   }
 
-  /// A bundle that has lost something makes every chain prove itself again.
+  /// If anything was removed from the trust bundle, all cached chains must be verified again.
   func update(_ trust: TrustBundle) {
     if !trust.extends(self.trust) { known = [:] }
     self.trust = trust
   }
 
-  /// Judges certificates as at an earlier time. Those that have not expired since need no second verification.
+  /// Runs `body` with certificates verified as of an earlier time. Those still valid now need no second verification.
   func looking(backTo seconds: Int64, _ body: () -> Void) {
     latestSeconds = seconds
     body()
     latestSeconds = .max
   }
 
-  func verify(_ signed: SignedRow, _ owner: NodeName, _ certificates: [[UInt8]]) -> Bool {
+  func verify(_ signed: SignedEntry, _ owner: NodeName, _ certificates: [[UInt8]]) -> Bool {
     guard let key = key(of: owner, certificates) else { return false }
     return key.isValid(signed.signature, for: signed.payload)
   }

@@ -6,7 +6,7 @@ public enum PeerVersion: Sendable {
   case supported, tooOld, unanswered
 }
 
-/// Holds back a peer's frames about the log until its version is known, so that a node before 0.3.0 is sent no configuration.
+/// Buffers a peer's Raft log frames until its version is known, so that nodes older than 0.3.0 receive no configuration.
 ///
 /// The hello and the registry entry of 0.2.0 equal those of 0.3.0, so it takes a call to tell them apart. This goes with the
 /// support for 0.3, when a node can refuse every peer whose frames carry no generation.
@@ -18,7 +18,7 @@ struct VersionGate {
     case supported, tooOld
   }
 
-  /// The protocols repeat what is dropped beyond this.
+  /// The most frames that are buffered. Further ones are dropped, and the protocols retransmit them.
   static let heldMax: Int = 32
 
   private var states: [LinkID: State] = [:]
@@ -32,7 +32,7 @@ struct VersionGate {
   }
 
   mutating func receive(_ frame: Frame, on link: LinkID) -> Step {
-    // The roll call came with 0.4.0. `recover-quorum` begins with it, and has neither a generation nor actors to ask.
+    // A health poll proves version 0.4.0 or later. `recover-quorum` sends one first, as its version cannot be queried.
     if frame.kind == .rollCall { states[link] = .supported }
     guard [.raft, .lease, .catchUp].contains(frame.kind) else { return .pass }
     switch states[link] {
@@ -47,7 +47,7 @@ struct VersionGate {
     }
   }
 
-  /// Returns the frames that may pass now. Without an answer, the next frame asks again.
+  /// Records the peer's version and returns the frames to release. If it is still unknown, the next frame retries the query.
   mutating func learn(_ version: PeerVersion, on link: LinkID) -> [Frame] {
     guard case .asking(let held)? = states[link] else { return [] }
     switch version {

@@ -11,9 +11,9 @@ public struct Backup: Sendable {
 
   /// The cluster's name.
   public let cluster: String
-  /// The node that gave it.
+  /// The node from which the backup was taken.
   public let node: String
-  /// When, by that node's wall clock, since 1970.
+  /// The time of the backup in Unix milliseconds, by that node's clock.
   public let milliseconds: UInt64
   /// The version of the program that wrote it.
   public let version: String
@@ -44,7 +44,7 @@ public struct Backup: Sendable {
     return writer.bytes
   }
 
-  /// Reads and verifies what `bytes` gave.
+  /// Decodes and verifies a backup file.
   public init(bytes: [UInt8]) throws(BackupError) {
     guard bytes.starts(with: Self.magic), bytes.count > Self.magic.count + Digest.byteCount else { throw .notABackup }
     let body = Array(bytes.dropLast(Digest.byteCount))

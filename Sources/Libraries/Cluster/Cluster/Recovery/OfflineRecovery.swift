@@ -1,9 +1,9 @@
 import Consensus
 import Primitives
 
-/// What is done to the data directory of a node that does not run.
+/// Recovery operations on the data directory of a stopped node.
 public enum OfflineRecovery {
-  /// Writes the beginning of a cluster of one voter into an empty data directory, which exists.
+  /// Bootstraps a single-voter cluster in an existing, empty data directory.
   public static func begin(
     _ state: ControlState, directory: String, cluster: String, node: NodeName
   ) throws(StorageError) {
@@ -13,7 +13,7 @@ public enum OfflineRecovery {
     try store.write(Persistence(replacingLogBy: state, after: HardState()))
   }
 
-  /// The Raft log of a node, and the state that it has applied, which may reach further.
+  /// Reads a node's Raft log and its applied state, which may be ahead of that log.
   public static func read(
     directory: String, cluster: String, node: NodeName
   ) throws(StorageError) -> (log: RecoveredState, applied: ControlState?) {
@@ -23,7 +23,7 @@ public enum OfflineRecovery {
     return (log, try? LocalStore(directory: directory).controlState())
   }
 
-  /// Puts a state in the place of the node's history.
+  /// Replaces the node's Raft history with the given state.
   public static func replaceHistory(
     by state: ControlState, directory: String, cluster: String, node: NodeName
   ) throws(StorageError) {
@@ -36,7 +36,7 @@ public enum OfflineRecovery {
       try store.forgetHealing()
     }
     do { try LocalStore(directory: directory).keep(state.snapshot()) } catch {
-      // The next start sets a damaged file aside.
+      // Ignore a corrupt file, because the next start moves it aside.
       guard case .corrupt = error else { throw error }
     }
   }

@@ -5,23 +5,23 @@ import Primitives
 import Synchronization
 import Transport
 
-/// Asks the running control nodes for their states, in the name of a node that is stopped.
+/// Fetches the running control nodes' states for quorum recovery, using the identity of a stopped node.
 public final class SurvivorSurvey: Sendable {
   public struct Result: Sendable {
     public var states: [NodeName: ControlState] = [:]
-    /// A leader that one of them hears: the cluster has a quorum.
+    /// A leader that one of the survivors follows, which shows that the cluster has a quorum.
     public var leader: NodeName?
-    /// The refusal by a cluster that has been recovered without this node, or in which another host has its name.
+    /// A peer's refusal, if the cluster was already recovered without this node or another host now uses its name.
     public var objection: String?
   }
 
   private struct Progress {
-    var result: Result = .init()
+    var result = Result()
     var awaited: [NodeName: [UInt8]] = [:]
   }
 
   private let progress: Mutex<Progress> = Mutex(Progress())
-  private let news: DispatchSemaphore = .init(value: 0)
+  private let news = DispatchSemaphore(value: 0)
 
   public init() {}
 
@@ -42,7 +42,7 @@ public final class SurvivorSurvey: Sendable {
     links.prove(keys)
     links.learn(peers)
     links.onFrame(.rollCall) { [self] _, body in
-      guard case .answer(let answer)? = try? RollCallMessage(decoding: body), let leader = answer.leader else { return }
+      guard case .answer(let answer)? = try? HealthPollMessage(decoding: body), let leader = answer.leader else { return }
       if leader != local.name { progress.withLock { $0.result.leader = leader } }
     }
     links.onFrame(.catchUp) { [self] node, body in
@@ -50,7 +50,7 @@ public final class SurvivorSurvey: Sendable {
       links.send(.catchUp, .urgent, to: node, body: next.encoded())
     }
     for node in peers.keys {
-      links.send(.rollCall, .urgent, to: node, body: RollCallMessage.ask.encoded())
+      links.send(.rollCall, .urgent, to: node, body: HealthPollMessage.ask.encoded())
       links.send(.catchUp, .urgent, to: node, body: CatchUpMessage.pullState(at: nil, offset: 0).encoded())
     }
     let silence = (LinkLimits.connectTimeout + LinkLimits.handshakeTimeout).inSeconds
@@ -69,7 +69,7 @@ public final class SurvivorSurvey: Sendable {
     }
   }
 
-  /// Returns the request for the next piece.
+  /// Stores one chunk of a node's state, and returns the request for the next chunk.
   private func take(_ piece: CatchUpMessage.StatePiece, from node: NodeName) -> CatchUpMessage? {
     defer { news.signal() }
     return progress.withLock { progress in

@@ -1,9 +1,9 @@
 import Consensus
 import Transport
 
-/// The frames about the log that only control nodes may send. Gossip and rows are judged by their content, calls by `CallRights`.
+/// The log frames that only control nodes may send. Gossip and registry entries are authorized by content, calls by `CallRights`.
 enum FrameRights {
-  /// The act that the frame attempts; nil where every peer may send it.
+  /// The restricted action that the frame attempts, or nil if any peer may send it.
   static func reservedAct(of frame: Frame) -> String? {
     switch frame.kind {
     case .raft: "send Raft messages"
@@ -13,7 +13,7 @@ enum FrameRights {
     }
   }
 
-  /// Requests are short, so no entries or states are decoded to find out.
+  /// Whether the message is a request. Requests are short, so large messages are ruled out without decoding.
   private static func isRequest(_ body: [UInt8]) -> Bool {
     guard body.count <= ClusterLimits.catchUpRequestBytesMax else { return false }
     switch try? CatchUpMessage(decoding: body) {

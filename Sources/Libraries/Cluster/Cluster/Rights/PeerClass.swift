@@ -5,17 +5,17 @@ import Transport
 /// The class of the node at the other end of a link, as far as this node can know it.
 public enum PeerClass: Hashable, Sendable, CaseIterable {
   case control
-  /// The log does not have it yet, and its link has proved a key that only control nodes get.
+  /// A node that is not yet in the Raft log, but has authenticated with a key that only control nodes receive.
   case joiningControl
-  /// A control node that is being forgotten. It may still lead or vote, and asks for nothing.
+  /// A control node that is being removed. It may still lead or vote, but makes no requests.
   case departingControl
   case worker
-  /// A worker node on its way in or out, or a node that was just forgotten.
+  /// A worker node that is joining or leaving, or a node that was just removed.
   case unknown
 
   /// - Parameter local: this node.
   public init(of peer: LinkPeer, in control: ControlState, on local: NodeName) {
-    let isGone = control.posture(of: peer.node) == .gone
+    let isGone = control.desiredState(of: peer.node) == .gone
     let isAdmitted = control.trust.nodes.contains(peer.node)
     if control.rights.isWorker(peer.node) {
       self = isAdmitted && !isGone ? .worker : .unknown
@@ -30,20 +30,20 @@ public enum PeerClass: Hashable, Sendable, CaseIterable {
     switch trust {
     case .joinSecret, .laterMember: true
     case .token(let id): control.token(JoinTokenID(id)) != nil && control.rights.admissions.terms[JoinTokenID(id)]?.grant == nil
-    // Once this node has the log, the log names the control nodes.
+    // Rely on the join token only until this node has the Raft log, which then determines the control nodes.
     case .ownToken: !control.trust.nodes.contains(local)
     case .bundle, nil: false
     }
   }
 
-  /// Whether this node believes its Raft messages, leases and copies of the log.
+  /// Whether this node trusts the peer's Raft messages, leases and copies of the log.
   public var speaksForTheLog: Bool { self != .worker && self != .unknown }
 
   /// The refusal of an act that is reserved for control nodes.
-  public func denial(of act: String, to node: NodeName) -> DeniedAct {
+  public func denial(of act: String, to node: NodeName) -> DeniedAction {
     self == .worker
-      ? DeniedAct(.node(node), mayNot: act, needs: "the rights of a control node", remedy: Self.workersRemedy(node))
-      : DeniedAct(
+      ? DeniedAction(.node(node), mayNot: act, needs: "the rights of a control node", remedy: Self.workersRemedy(node))
+      : DeniedAction(
         .node(node), mayNot: act, needs: "membership of the cluster",
         remedy: "the cluster has not admitted \(node) yet, or is forgetting it; see: mesh-node members")
   }

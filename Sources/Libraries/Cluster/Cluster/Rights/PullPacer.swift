@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-/// Spaces the responses to the pulls of peers that are no control nodes, so that none of them occupies the control loop.
+/// Rate-limits responses to log pulls from non-control nodes, so that none of them can monopolise the control loop.
 ///
 /// An early pull waits instead of being dropped: a lost one would restart the transfer of a whole state. A correct node has one
 /// pull under way, so only the latest is kept.

@@ -2,11 +2,11 @@ import Glibc
 
 /// A file that the node cannot read, and can fetch or make again.
 enum DamagedFile {
-  /// Keeps it for whoever looks for the cause, in the place of an earlier one. Returns a sentence that says so.
+  /// Renames the file for later diagnosis, replacing any earlier such file. Returns a message that says so.
   @discardableResult static func setAside(_ path: String, because reason: String) -> String {
     let aside = "\(path).damaged"
     guard rename(path, aside) == 0 else {
-      // A full disk may have no room for a new name.
+      // Delete the file instead, because renaming can fail on a full disk.
       unlink(path)
       return "\(path) was damaged (\(reason))"
     }

@@ -30,7 +30,7 @@ final class Database {
     try execute("PRAGMA journal_mode=WAL")
     try execute("PRAGMA synchronous=FULL")
     try execute("PRAGMA cell_size_check=ON")
-    // What is stored is written once and read at the next start: nothing is worth 2 MiB of cached pages.
+    // Shrink the default 2 MiB page cache, because the data is only read again at the next start.
     try execute("PRAGMA cache_size=-256")
   }
 
@@ -77,7 +77,7 @@ final class Database {
     }
   }
 
-  /// All of `body` on the disk, or nothing of it.
+  /// Runs `body` in an atomic, durable transaction.
   func transaction(_ body: () throws(StorageError) -> Void) throws(StorageError) {
     try execute("BEGIN IMMEDIATE")
     do {
@@ -134,7 +134,7 @@ final class Database {
     // The statements are fixed, so a general error means that the file's header or schema has changed.
     case SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR: return .corrupt(file: file, detail: detail)
     case SQLITE_FULL: return .full(file: file, detail: reasonForRefusal() ?? detail)
-    // Quotas and limits have no code of their own: to SQLite they are errors of the disk.
+    // SQLite reports exceeded quotas and file size limits as generic I/O errors.
     case SQLITE_IOERR where sqlite3_extended_errcode(handle) == Self.failedWrite:
       return .full(file: file, detail: reasonForRefusal() ?? detail)
     case SQLITE_CANTOPEN, SQLITE_PERM, SQLITE_READONLY: return .cannotOpen(file: file, detail: detail)
@@ -145,7 +145,7 @@ final class Database {
   /// SQLITE_IOERR_WRITE, which Swift does not see.
   private static let failedWrite = SQLITE_IOERR | 3 << 8
 
-  /// Why the system takes no bytes, which SQLite keeps to itself: by trying as much at the same place of a file that is not there yet.
+  /// Finds the cause of a failed write, which SQLite hides, by writing as much at the same offset in a new file.
   private func reasonForRefusal() -> String? {
     var status = stat()
     let end = stat("\(file)-wal", &status) == 0 ? status.st_size : 0
@@ -158,7 +158,7 @@ final class Database {
     }
     let bytes = [UInt8](repeating: 1, count: 64 << 10)
     let taken = pwrite(descriptor, bytes, bytes.count, end)
-    // A part of it may still fit.
+    // The first write may have succeeded partially, so write again to get the error.
     guard taken < bytes.count, pwrite(descriptor, bytes, bytes.count, end + off_t(max(0, taken))) < 0 else { return nil }
     return String(cString: strerror(errno))
   }

@@ -19,7 +19,7 @@ public final class DirectoryLock {
     }
     let text = Array("\(getpid())\n".utf8)
     ftruncate(descriptor, 0)
-    // For people only; the lock holds without it.
+    // The file's content is only informational, so a failed write does not affect the lock.
     _ = text.withUnsafeBytes { pwrite(descriptor, $0.baseAddress, $0.count, 0) }
     self.descriptor = descriptor
   }

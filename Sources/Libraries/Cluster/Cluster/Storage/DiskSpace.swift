@@ -3,7 +3,7 @@ import Networking
 
 /// The room on the file system that holds a path.
 public struct DiskSpace {
-  /// Less counts as full: the next snapshot or module would not fit.
+  /// With less free space the disk counts as full, because the next snapshot or Wasm module would not fit.
   public static let bytesMin: UInt64 = 16 << 20
 
   /// The bytes that are free for an unprivileged user.

@@ -2,16 +2,16 @@ import Consensus
 import Membership
 import Primitives
 
-/// Durable facts of this node alone (`local.db`): its incarnation, the control state as last applied, the registry rows.
+/// Node-local durable state (`local.db`): the incarnation, the last applied control state and the registry entries.
 ///
 /// Confined to whoever opened it.
 final class LocalStore {
   private let database: Database
-  private var rows: RowStore
+  private var rows: RegistryStore
 
   init(directory: String) throws(StorageError) {
     database = try Database(file: directory + "/local.db")
-    rows = RowStore(database)
+    rows = RegistryStore(database)
     try database.execute(
       "CREATE TABLE IF NOT EXISTS facts(key TEXT PRIMARY KEY, value BLOB NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID")
     try database.execute(
@@ -59,8 +59,8 @@ final class LocalStore {
 
   // MARK: The registry
 
-  func savedRows() throws(StorageError) -> SavedRows? {
-    if let whole = try value(StoredFact.registryRows) { return SavedRows(bytes: whole) }
+  func savedEntries() throws(StorageError) -> SavedRegistry? {
+    if let whole = try value(StoredFact.registryEntries) { return SavedRegistry(bytes: whole) }
     return try rows.saved()
   }
 
@@ -68,7 +68,7 @@ final class LocalStore {
 
   // MARK: The control state
 
-  /// Bytes of the whole state and of the entries after it; nil without a state.
+  /// Returns the sizes of the stored state snapshot and of the entries after it, or nil if no state is stored.
   func controlBytes() throws(StorageError) -> (state: Int, entries: Int)? {
     var found: (state: Int, entries: Int)?
     try database.execute(
@@ -80,7 +80,7 @@ final class LocalStore {
     return found
   }
 
-  /// Keeps a whole state in place of what was kept before.
+  /// Replaces the stored control state with a full snapshot.
   func keep(_ state: [UInt8]) throws(StorageError) {
     try database.transaction { () throws(StorageError) in
       try set(StoredFact.controlState, state)
@@ -88,7 +88,7 @@ final class LocalStore {
     }
   }
 
-  /// Keeps what was applied since.
+  /// Stores the entries that were applied since the last stored state.
   func keep(_ entries: [LogEntry]) throws(StorageError) {
     try database.transaction { () throws(StorageError) in
       for entry in entries {
@@ -100,7 +100,7 @@ final class LocalStore {
     }
   }
 
-  /// The state as last kept. Entries that cannot be read end it early: an earlier state is old, and not wrong.
+  /// Loads the stored state. Replay stops at an unreadable entry, which yields a stale but consistent state.
   func controlState() throws(StorageError) -> ControlState? {
     guard let bytes = try value(StoredFact.controlState), var state = try? ControlState(restoring: bytes) else { return nil }
     var isWhole = true
@@ -115,7 +115,7 @@ final class LocalStore {
 }
 
 extension LogEntry {
-  /// As a row of a database holds it.
+  /// The encoded form that is stored in a database row.
   var stored: [UInt8] {
     var writer = ByteWriter(reserving: 64)
     writer.uint64(index.number)

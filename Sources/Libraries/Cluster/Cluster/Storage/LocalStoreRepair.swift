@@ -1,11 +1,11 @@
 import Consensus
 import Glibc
 
-/// Replaces a damaged `local.db` by one with the facts that can still be read. The node has promised nothing by that file.
+/// Rebuilds a damaged `local.db` from the values that are still readable. Raft's safety does not depend on this file.
 struct LocalStoreRepair {
   let directory: String
 
-  /// The facts that no other node has, each with what its loss means to the operator.
+  /// The stored values that cannot be recovered from peers, each with a message that explains the effect of losing it.
   private static let ownFacts: KeyValuePairs<String, String> = [
     StoredFact.gateways: "gateways that were added by command have to be added again (mesh-node gateway add)",
     StoredFact.attachedUnits: "the ports of a stopped attached unit are not guarded until it has run again",
@@ -15,11 +15,11 @@ struct LocalStoreRepair {
 
   private var file: String { "\(directory)/local.db" }
 
-  /// Leaves a file that opens, or none. Returns what the operator has to know, or nil if all was well.
+  /// Repairs or removes a damaged file. Returns a message for the operator, or nil if the file was intact.
   func run() throws(StorageError) -> String? {
     var status = stat()
     guard stat(file, &status) == 0, status.st_size > 0 else {
-      // The node makes this key after the file, at its first start.
+      // A node creates this key after `local.db` on its first start, so without the key nothing has been lost.
       guard fileExists("\(directory)/pki/node-key.pem") else { return nil }
       return Self.note("\(file) was missing or empty", losses: Self.ownFacts.map(\.value))
     }
@@ -49,7 +49,7 @@ struct LocalStoreRepair {
     }
   }
 
-  /// Files of another user are not damaged.
+  /// Whether this user may access the files. A permission error must not be mistaken for corruption.
   private var isAccessible: Bool {
     [directory, file, "\(file)-wal"].allSatisfy { (path: String) in access(path, R_OK | W_OK) == 0 || errno == ENOENT }
   }
@@ -62,7 +62,7 @@ struct LocalStoreRepair {
     for (key, loss) in Self.ownFacts {
       do { facts[key] = try store.value(key) } catch { losses.append(loss) }
     }
-    // Without the entries that were applied since, the stored state would bring back old policies.
+    // Include the entries applied after the stored snapshot, which on its own would restore outdated policies.
     facts[StoredFact.controlState] = (try? store.controlState())?.snapshot()
     return (facts, losses)
   }

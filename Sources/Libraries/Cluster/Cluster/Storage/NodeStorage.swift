@@ -5,28 +5,28 @@ import Networking
 import Primitives
 import Synchronization
 
-/// Everything a node keeps on disk, in one locked data directory, behind two threads: the log has one of its own.
+/// All of a node's persistent state, in one locked data directory. One thread writes the Raft log, and another the rest.
 public final class NodeStorage: Sendable {
   private struct Stores {
     let lock: DirectoryLock
     let raft: RaftStore
   }
 
-  /// What the Raft server had promised before this start.
+  /// The Raft state that was persisted before this start.
   public let recovered: RecoveredState
-  /// What people have to know of the files that were found, a line each.
+  /// Warnings for the operator about the files that were found, one line each.
   public let notes: [String]
-  /// Nil once closed. Locked by the storage thread, and before it has work.
+  /// The open stores, or nil once closed. Only the storage thread takes the lock, except before it has any work.
   private let stores: Mutex<Stores?>
   private let executor: StorageExecutor
   private let local: Mutex<LocalStore?>
   private let snapshotFiles: SnapshotFiles
-  /// For writes that grow with the mesh, which no entry of the log is to wait for.
+  /// The thread for writes whose size grows with the mesh, so that they never delay Raft log appends.
   private let background: StorageExecutor
 
   /// Opens or creates the stores of `node` in an existing directory and verifies them; blocks while it reads.
   public init(directory: String, cluster: String, node: NodeName) throws(StorageError) {
-    // A write beyond `ulimit -f` is to fail, not to end the process.
+    // Make a write beyond `ulimit -f` fail with an error instead of killing the process.
     signal(SIGXFSZ, SIG_IGN)
     let lock = try DirectoryLock(directory: directory)
     let raft = try RaftStore(directory: directory, cluster: cluster, node: node)
@@ -54,7 +54,7 @@ public final class NodeStorage: Sendable {
     }
   }
 
-  /// Syncs the disk of the Raft log in the order of `write`, and changes nothing.
+  /// Probes the Raft log's disk with an fsync, queued in order with `write` calls. It changes no data.
   func probe(writing: Bool, completion: @escaping @Sendable ((any Error)?) -> Void) {
     executor.run { completion(self.stores.withLock { Self.attempt($0) { try $0.raft.probe(writing: writing) } }) }
   }
@@ -74,8 +74,8 @@ public final class NodeStorage: Sendable {
     }
   }
 
-  /// After a write that found the disk full: what the Raft server has promised, once there is room again; nil while there is none.
-  /// `completion` runs on the storage thread.
+  /// After a disk-full error, reloads the persisted Raft state once there is space, and yields nil until then. `completion` runs
+  /// on the storage thread.
   public func recover(completion: @escaping @Sendable (Result<RecoveredState?, StorageError>) -> Void) {
     executor.run {
       completion(
@@ -91,13 +91,13 @@ public final class NodeStorage: Sendable {
     background.run { completion(self.withLocalStore { try $0.set(key, value) }) }
   }
 
-  /// Keeps a whole control state (`ControlState.snapshot`) to serve from after a restart; false when the disk does not take it.
+  /// Saves a full `ControlState.snapshot` to serve from after a restart. Returns false if the write fails.
   public func keep(_ state: [UInt8]) async -> Bool { await writeInBackground { try $0.keep(state) } }
 
-  /// Keeps what was applied since the state that was kept; false when the disk does not take it.
+  /// Saves the entries applied since the last saved state. Returns false if the write fails.
   public func keep(_ entries: [LogEntry]) async -> Bool { await writeInBackground { try $0.keep(entries) } }
 
-  /// Keeps the rows of other nodes that have changed since the last call. What the disk does not take is written with the next.
+  /// Saves other nodes' registry entries that changed since the last call. A failed write is retried with the next call.
   public func keep(_ registry: Registry, wallSeconds: Int64) async {
     _ = await writeInBackground { try $0.keep(registry, wallSeconds: wallSeconds) }
   }
@@ -108,12 +108,12 @@ public final class NodeStorage: Sendable {
     }
   }
 
-  /// The rows as last kept; blocks, so it is for starting up.
-  public func savedRows() throws(StorageError) -> SavedRows? {
-    try local.withLock { (store) throws(StorageError) in try store?.savedRows() }
+  /// Loads the saved registry entries. It blocks, so use it only at start-up.
+  public func savedEntries() throws(StorageError) -> SavedRegistry? {
+    try local.withLock { (store) throws(StorageError) in try store?.savedEntries() }
   }
 
-  /// Bytes of the control state that was kept, and of the entries after it; blocks, so it is for starting up.
+  /// Returns the sizes of the saved control state and of the entries after it. It blocks, so use it only at start-up.
   public func controlBytes() throws(StorageError) -> (state: Int, entries: Int)? {
     try local.withLock { (store) throws(StorageError) in try store?.controlBytes() }
   }
@@ -153,7 +153,7 @@ public final class NodeStorage: Sendable {
 
   private func withLocalStore(_ body: @Sendable (LocalStore) throws -> Void) -> (any Error)? {
     let error = local.withLock { Self.attempt($0, body) }
-    // The next start repairs this file, so the remedy for a lost disk would be wrong.
+    // The next start repairs this file, so do not tell the operator to treat the disk as lost.
     if case .corrupt(let file, let detail)? = error as? StorageError { return StorageError.io(file: file, detail: detail) }
     return error
   }

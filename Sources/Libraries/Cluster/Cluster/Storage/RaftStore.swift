@@ -9,16 +9,16 @@ import Primitives
 /// than it was. Confined to whoever opened it.
 final class RaftStore {
   private static let format: UInt64 = 1
-  /// While the state of the snapshot is in a file of its own.
+  /// The format version used while the snapshot's state is in a separate file.
   private static let formatWithSnapshotFile: UInt64 = 2
   let snapshotFiles: SnapshotFiles
   /// The snapshot whose file was written last.
   var staged: (index: LogIndex, digest: Digest)?
   let database: Database
   private let marks: WatermarkFile
-  /// How far everything written goes.
+  /// The high-water mark of everything written.
   private var mark = Watermark()
-  /// What people have to know of what was loaded.
+  /// Warnings for the operator about the loaded state.
   private(set) var notes: [String] = []
   private var file: String { database.file }
 
@@ -161,7 +161,7 @@ final class RaftStore {
 
   private func checksum(_ bytes: [UInt8]) -> Database.Value { .integer(UInt64(CRC32C.checksum(of: bytes))) }
 
-  /// Whether the next writes will find room: there is some to spare, and a write goes through.
+  /// Whether the disk has enough free space and a test write succeeds.
   func hasRoom() throws(StorageError) -> Bool {
     let free: UInt64
     do { free = try DiskSpace(at: file).freeBytes } catch {
@@ -177,8 +177,8 @@ final class RaftStore {
 
   // MARK: Loading
 
-  /// Reads and verifies everything. What others can give back is dropped and marked as missing; a log that nobody else has is refused
-  /// when it lacks entries, unless `acceptsLoss`.
+  /// Loads and verifies everything. Damaged data that peers can resend is dropped and marked as missing. An incomplete log that
+  /// no peer has is refused, unless `acceptsLoss`.
   func load(acceptsLoss: Bool = false) throws(StorageError) -> RecoveredState {
     let known = marks.latest
     var state = RecoveredState(hardState: try loadHardState(orAs: known), snapshot: try loadSnapshot())
@@ -198,7 +198,7 @@ final class RaftStore {
     }
     if isOlder { try keep(state.hardState, healUntil: state.healUntil) }
     var found = Watermark(state)
-    // The voters of now may be among what is missing.
+    // The current voter configuration may be among the missing entries.
     if state.healUntil != nil { found.hasOthers = hasOthers }
     if mark != found {
       mark = found
@@ -219,7 +219,7 @@ final class RaftStore {
       ? ["the Raft log on this disk came back older than it was; its term and vote were kept elsewhere; check the disk"] : []
   }
 
-  /// What the watermark has given back.
+  /// Persists the state that was recovered from the watermark.
   private func keep(_ hardState: HardState, healUntil: LogPosition?) throws(StorageError) {
     try database.transaction { () throws(StorageError) in
       try write(hardState)
@@ -269,7 +269,7 @@ final class RaftStore {
     return Snapshot(position: position, configuration: configuration, state: state, digest: digest)
   }
 
-  /// The entries, or those before the first that rotted when the others can give back the rest.
+  /// Loads the entries, stopping before the first corrupt one if peers can resend the rest.
   ///
   /// - Parameter mayDrop: whether they can, where that is known from elsewhere than this log.
   private func loadEntries(after snapshot: Snapshot?, mayDrop: Bool?) throws(StorageError) -> [LogEntry] {
@@ -282,13 +282,13 @@ final class RaftStore {
     return entries
   }
 
-  /// Removes entries that rotted and what follows, and remembers how far this server had promised to hold the log.
+  /// Removes a corrupt entry and all later ones, and records how far this server had acknowledged the log.
   private func dropEntries(from index: LogIndex) throws(StorageError) {
     var last = LogIndex.zero
     try database.execute("SELECT max(idx) FROM entries") { row in
       if case .integer(let number) = row[0] { last = LogIndex(number) }
     }
-    // Their terms may be what rotted: none is later than the server's own.
+    // The entries' terms may themselves be corrupt, but none can exceed the server's own term.
     let promised = mark.last.index >= last ? mark.last : LogPosition(index: last, term: try loadHardState(orAs: mark).term)
     try database.transaction { () throws(StorageError) in
       try database.execute("DELETE FROM entries WHERE idx >= ?", [.integer(index.number)])
@@ -304,7 +304,7 @@ final class RaftStore {
     try keep(Self.healTermKey, "\(position.term.number)")
   }
 
-  /// Where the log has to be made whole again, unless it has been since. An earlier version kept the index alone.
+  /// The position up to which the log still needs repair, if any. Older versions stored only the index.
   private func loadHealing(last: LogPosition, term: Term) throws(StorageError) -> LogPosition? {
     var numbers: [String: UInt64] = [:]
     try database.execute("SELECT key, value FROM meta WHERE key IN (?, ?)", [.text(Self.healKey), .text(Self.healTermKey)]) {
@@ -318,7 +318,7 @@ final class RaftStore {
     return nil
   }
 
-  /// What this server had promised and lost comes back from nobody, or is here again.
+  /// Clears the repair marker, because the lost entries are either restored or unrecoverable.
   func forgetHealing() throws(StorageError) {
     try database.execute("DELETE FROM meta WHERE key IN (?, ?)", [.text(Self.healKey), .text(Self.healTermKey)])
   }

@@ -2,7 +2,7 @@ import Consensus
 import Glibc
 import Primitives
 
-/// The states of large snapshots, each in a file beside `raft.db`: the log takes entries while one is written.
+/// Stores large Raft snapshots in separate files beside `raft.db`, so that writing one does not block log appends.
 ///
 /// A file is on the disk before the database refers to it, and is removed only when the database refers to a later snapshot.
 struct SnapshotFiles: Sendable {

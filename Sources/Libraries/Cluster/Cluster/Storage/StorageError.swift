@@ -1,4 +1,4 @@
-/// Why durable state could not be read or written. Nothing is ever reset silently: what a node promised may be in it.
+/// Why durable state could not be read or written. It is never reset silently, as it may hold Raft votes and entries.
 public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case cannotOpen(file: String, detail: String)
   /// A checksum, a sequence or SQLite's own structure is broken.
@@ -9,15 +9,15 @@ public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case foreign(file: String, what: String, found: String, expected: String)
   case newerFormat(file: String, found: UInt64)
   case locked(directory: String, processID: Int?)
-  /// The system took no more bytes, because the disk, a quota or the largest file size is used up or the file system is read-only:
-  /// nothing of the write is there, and all before it is.
+  /// The write failed on a full disk, a quota, the file size limit or a read-only file system. None of it was stored, and earlier
+  /// writes are intact.
   case full(file: String, detail: String)
-  /// The log ends earlier than it did, and no other voter has the rest.
+  /// The log has lost its last entries, and no other voter has them.
   case shortened(file: String, last: UInt64, lost: UInt64)
   /// A failed write or fsync: whether earlier bytes are on the disk is no longer known.
   case io(file: String, detail: String)
 
-  /// What to do where a node cannot go on with what is on its disk.
+  /// Instructions for the operator when a node's stored data is unusable.
   static let lostDisk: String = """
     let the cluster forget this node (mesh-node node forget, on another one), move the data directory away and start this node again; \
     if the cluster is hardened or has grown by tokens, move cluster.json away too, and join with a new token; \

@@ -6,10 +6,10 @@ import Primitives
 final class WatchedDisk {
   typealias Completion = ((any Error)?) -> Void
 
-  private(set) var watch: DiskWatch = .init()
+  private(set) var watch = DiskWatch()
   private let loop: EventLoop
   private let storage: NodeStorage
-  /// In the order in which the storage thread works.
+  /// The pending writes, in the order in which the storage thread runs them.
   private var waiting: [(since: Instant, completion: Completion)] = []
   private var lastEnd: Instant = .zero
 

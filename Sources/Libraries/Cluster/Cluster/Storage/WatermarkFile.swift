@@ -2,19 +2,19 @@ import Consensus
 import Glibc
 import Primitives
 
-/// The watermark of the Raft store, `raft.mark`: written in place after each write of the store, in two slots by turns, so that a write
-/// which is cut short leaves the one before.
+/// The Raft store's high-water mark, `raft.mark`, updated in place after each write to the store. It alternates between two
+/// slots, so that a torn write leaves the previous mark intact.
 ///
 /// A slot is `length u32 · sequence u64 · hard state · last index u64 · its term u64 · other voters u8 · CRC-32C u32`.
 final class WatermarkFile {
-  /// A page of the disk each, so that one bad sector takes one slot.
+  /// Each slot fills one disk page, so that a bad sector damages only one of them.
   private static let slotBytes = 4_096
   private static let slots = 2
 
   let file: String
   private let descriptor: Int32
   private var sequence: UInt64 = 0
-  /// Nil before the first one.
+  /// The most recent watermark, or nil if none has been written.
   private(set) var latest: Watermark?
 
   init(directory: String) throws(StorageError) {
@@ -30,7 +30,7 @@ final class WatermarkFile {
 
   deinit { close(descriptor) }
 
-  /// Replaces the older slot. Only with `isSynced` is it sure to outlast a power cut; a process that ends loses nothing.
+  /// Overwrites the older slot. The write always survives a process crash, but a power cut only with `isSynced`.
   func write(_ mark: Watermark, isSynced: Bool) throws(StorageError) {
     var body = ByteWriter(reserving: 128)
     body.uint64(sequence &+ 1)
@@ -41,7 +41,7 @@ final class WatermarkFile {
     var slot = ByteWriter(reserving: 160)
     slot.lengthPrefixed(body.bytes)
     slot.uint32(CRC32C.checksum(of: body.bytes))
-    // The first write takes all of its room, so that no later one finds the disk full.
+    // The first write allocates the whole file, so that later ones cannot hit a full disk.
     let bytes =
       latest == nil ? slot.bytes + [UInt8](repeating: 0, count: Self.slotBytes * Self.slots - slot.bytes.count) : slot.bytes
     let offset = latest == nil ? 0 : Int(truncatingIfNeeded: sequence % UInt64(Self.slots)) * Self.slotBytes
@@ -85,7 +85,7 @@ extension HardState {
     let term = Term(try reader.uint64())
     let vote = try reader.string(max: NodeName.bytesMax)
     self.init(term: term, vote: try? NodeName(vote))
-    // Written since format 1 had only term and vote.
+    // The remaining fields were added later: format 1 originally had only the term and the vote.
     guard !reader.isAtEnd else { return }
     isFounder = try reader.bool()
     let since = try reader.uint64()

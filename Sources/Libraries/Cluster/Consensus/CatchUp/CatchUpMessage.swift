@@ -1,27 +1,27 @@
 import Primitives
 
-/// What nodes that take no part in the log's consensus, and those that serve them, say to each other.
+/// Messages between observers (nodes outside Raft) and the nodes that serve them the log.
 public enum CatchUpMessage: Hashable, Sendable {
-  /// The sender leads, and has applied everything up to here. From a voter this is the word that entries are checked against.
+  /// The leader's applied position. If it comes from a voter, pulled entries are verified against it.
   case head(Head)
-  /// Give me what follows on this, up to `through`.
+  /// Requests the entries after this position, up to `through`.
   case pull(after: Head, through: LogIndex)
-  /// Entries after the index asked for; none when the sender holds no more than the asker.
+  /// The entries after the requested index. Empty if the sender is not ahead of the requester.
   case entries([LogEntry], after: LogIndex)
   /// The entries were compacted away, or the asker's history is not the sender's: ask a voter for the state.
   case unavailable(after: LogIndex)
-  /// Give me a piece of your state.
+  /// Requests one chunk of the receiver's state snapshot.
   case pullState(at: LogIndex?, offset: Int)
   case state(StatePiece)
-  /// How far are you? Answered with `reached` by whoever is asked.
+  /// Requests the receiver's applied position. Any node responds with `reached`.
   case askHead
-  /// As `head`, but the sender need not lead.
+  /// The response to `askHead`: the sender's applied position. Unlike `head`, it may come from a non-leader.
   case reached(Head)
 
-  /// A place in the history of the control state.
+  /// A position in the Raft log, with the digest of the history up to it.
   public struct Head: Hashable, Sendable {
     public let index: LogIndex
-    /// `ControlState.history` after that entry.
+    /// The hash chain (`ControlState.history`) after applying the entry at this index.
     public let digest: Digest
     public init(index: LogIndex, digest: Digest) {
       self.index = index
@@ -29,7 +29,7 @@ public enum CatchUpMessage: Hashable, Sendable {
     }
   }
 
-  /// Bytes of a `ControlState.snapshot`.
+  /// One chunk of an encoded `ControlState.snapshot`.
   public struct StatePiece: Hashable, Sendable {
     public let index: LogIndex
     public let total: Int

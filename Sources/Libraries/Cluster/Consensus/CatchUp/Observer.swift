@@ -1,6 +1,6 @@
 import Primitives
 
-/// Keeps the control state of a node that takes no part in the log's consensus as new as the voters' (ZooKeeper, observers).
+/// Keeps the control state up to date on a node that is not a Raft member, like a ZooKeeper observer.
 ///
 /// Voters say how far they are and what the history's digest is there. A node that slept while the voters were replaced hears only
 /// nodes that it does not know for voters; it then asks those it does know, who are followers by now and know who took their place. The entries in between are pulled from any peer, put on a
@@ -11,7 +11,7 @@ public struct Observer: Sendable, Equatable {
     /// Live members besides this node, sorted.
     case peers([NodeName])
     case received(CatchUpMessage, from: NodeName)
-    /// That leader has found that this node has another history.
+    /// The named leader reports that this node's history has diverged from its own.
     case diverged(from: NodeName)
   }
 
@@ -19,18 +19,18 @@ public struct Observer: Sendable, Equatable {
     case send(CatchUpMessage, to: NodeName)
     /// Committed entries that follow on the present state.
     case apply([LogEntry])
-    /// Takes the place of the present state; `diverged` when that was not an earlier one of the same history.
+    /// Replaces the current state. `diverged` is true if the current state is not an ancestor of the new one.
     case install(ControlState, diverged: Bool)
-    /// The peer gave entries that are not the voters'.
+    /// The peer sent entries that do not match the voters' history.
     case distrusted(NodeName)
   }
 
   private struct Pull: Sendable, Equatable {
     let peer: NodeName
-    /// The target at the beginning: a pull that followed a growing log would apply nothing until the log rests.
+    /// The target fixed at the pull's start. Chasing a growing log would apply nothing until writes stop.
     let goal: CatchUpMessage.Head
     var until: Instant
-    /// Not yet known to be the voters'.
+    /// The state with the pulled entries applied, not yet verified against the voters' digest.
     var trial: ControlState
     var entries: [LogEntry] = []
     var bytes = 0
@@ -41,20 +41,20 @@ public struct Observer: Sendable, Equatable {
     var until: Instant
     var index: LogIndex?
     var total = 0
-    /// The state is taken even if it is an earlier one, or this node's own: then its log has to go.
+    /// Installs the state even if it is older than or equal to this node's, whose log must then be discarded.
     var isForced: Bool = false
     var bytes: [UInt8] = []
   }
 
   public let local: NodeName
-  /// The peers that this node keeps links to; nil where that is all.
+  /// The peers that this node stays connected to, or nil if it connects to all.
   public var linked: [NodeName]?
-  /// Added to its waits while processors are short: an answer that comes too late is work thrown away.
+  /// Extra time added to timeouts under CPU overload, because a response that arrives too late is wasted work.
   public var gracePeriod: Duration = .zero
   private var timeout: Duration { Self.timeout + gracePeriod }
   private var generator: SeededGenerator
   private var peers: [NodeName] = []
-  /// The furthest that a voter has said, and who did.
+  /// The highest log position that a voter has reported, and that voter.
   private var target: (head: CatchUpMessage.Head, voter: NodeName)? {
     get { targetHead.flatMap { head in targetVoter.map { (head, $0) } } }
     set {
@@ -64,21 +64,21 @@ public struct Observer: Sendable, Equatable {
   }
   private var targetHead: CatchUpMessage.Head?
   private var targetVoter: NodeName?
-  /// Only a leader's word makes this node give up its history: two voters that ask each other would swap theirs.
+  /// Only a leader can make this node discard its history. Otherwise two voters querying each other would swap theirs.
   private var isTargetOfLeader: Bool = false
   private var pull: Pull?
   private var transfer: Transfer?
   private var distrusted: [NodeName: Instant] = [:]
-  /// When the known voters may be asked again how far they are.
+  /// When the voters may next be queried for their log positions.
   private var nextQuestion = Instant.zero
-  /// When somebody whose word counts last said how far the log is.
+  /// When a trusted node last reported its log position.
   private var heardAt = Instant.zero
 
   public static let timeout: Duration = .seconds(2)
-  /// Without a word for this long the voters are asked: more than two beats of a leader that has nothing new to say.
+  /// The voters are queried after this much silence: more than two announcement intervals of an idle leader.
   public static let silence: Duration = .seconds(7)
   static let distrustTime: Duration = .seconds(60)
-  /// As many as there may be voters.
+  /// The most nodes queried at once, which equals the maximum number of voters.
   static let askedAtOnce = 7
 
   public init(local: NodeName, seed: UInt64) {
@@ -102,7 +102,7 @@ public struct Observer: Sendable, Equatable {
       func isLost(_ peer: NodeName?) -> Bool { peer.map { before.contains($0) && !live.contains($0) } ?? false }
       if isLost(pull?.peer) { pull = nil }
       if isLost(transfer?.voter) { transfer = nil }
-      // Its successor says how far the log is.
+      // Drop a lost voter's target, because its successor will announce the log position.
       if isLost(targetVoter), pull == nil { target = nil }
     case .diverged(let leader):
       guard transfer?.isForced != true else { break }
@@ -134,17 +134,17 @@ public struct Observer: Sendable, Equatable {
     advance(state, at: now, into: &effects)
   }
 
-  /// The voters whose word counts: those of the applied state. A first node whose state still shows it as the sole voter has nobody to
-  /// ask; when its log has further voters, it went down while the cluster grew, and those count.
+  /// The trusted voters, normally those of the applied state. If that lists only this node but its log has more voters, it went
+  /// down while the cluster was growing, and the log's voters are used.
   public func voters(applied: [NodeName], logged: @autoclosure () -> [NodeName]) -> [NodeName] {
     applied == [local] ? logged() : applied
   }
 
-  /// Whether a leader is believed although it is none of the voters that this node knows: all of those are away, and may have been
-  /// replaced while this node slept. A sole voter is its own leader.
+  /// Whether to trust a leader that is not a known voter. That requires all known voters to be down, as they may have been
+  /// replaced while this node was offline. A sole voter is its own leader.
   public func believesUnknownLeader(voters: [NodeName]) -> Bool { voters != [local] && !voters.contains(where: peers.contains) }
 
-  /// Asks the trusted nodes: none of them has reported, or another node claims that there are more entries.
+  /// Queries the trusted nodes for their log positions, when none has reported or another node claims newer entries.
   private mutating func ask(_ others: [NodeName], at now: Instant, into effects: inout [Effect]) {
     guard now >= nextQuestion else { return }
     nextQuestion = now + Self.timeout / 2
@@ -153,7 +153,7 @@ public struct Observer: Sendable, Equatable {
     for peer in live.prefix(Self.askedAtOnce) { effects.append(.send(.askHead, to: peer)) }
   }
 
-  /// Entries another way (a log that this node takes part in) may have brought the state further than a pull.
+  /// Compares histories only at the same index, because Raft may have advanced the state beyond the pull.
   private func isDiverged(_ state: ControlState, _ head: CatchUpMessage.Head) -> Bool {
     state.applied.index == head.index && state.history != head.digest
   }
@@ -162,7 +162,7 @@ public struct Observer: Sendable, Equatable {
 
   private mutating func expire(at now: Instant) {
     if let pull, now >= pull.until {
-      // Silence is no lie, but the next attempt goes to the voter itself.
+      // A timeout is not proof of bad data, but send the next attempt to the voter itself.
       distrusted[pull.peer] = now + Self.timeout
       self.pull = nil
     }
@@ -174,8 +174,8 @@ public struct Observer: Sendable, Equatable {
     guard let target, pull == nil, transfer == nil, !mutated(.neverPull) else { return }
     let gap = target.head.index.distance(from: state.applied.index)
     guard gap > 0, gap <= RaftLimits.recentEntriesMax else { return beginTransfer(at: now, into: &effects) }
-    // A newcomer's neighbours may be newcomers, and without the log it can open no link to those.
-    let peer = state.applied.index == .zero ? target.voter : source(target.voter)
+    // A node without state pulls from a voter. Its neighbours may also be new, and it needs the log to connect to them.
+    let peer = state.hasHistory ? source(target.voter) : target.voter
     pull = Pull(peer: peer, goal: target.head, until: now + timeout, trial: state)
     effects.append(.send(.pull(after: state.head, through: target.head.index), to: peer))
   }
@@ -185,7 +185,7 @@ public struct Observer: Sendable, Equatable {
     return near
   }
 
-  /// In a small cluster the voter; in a large one every other pull goes to a neighbour, so that voters are not asked by all.
+  /// Picks the node to pull from: the voter, or in a large cluster a neighbour for half of the pulls, to spread the load.
   private mutating func source(_ voter: NodeName) -> NodeName {
     guard peers.count > 16, generator.chance(0.5) else { return voter }
     let others = nearPeers.filter { distrusted[$0] == nil }
@@ -218,7 +218,7 @@ public struct Observer: Sendable, Equatable {
       return
     }
     guard pull.trial.history == pull.goal.digest else { return distrust(peer, at: now, into: &effects) }
-    // The log of a node that has just become a learner may have brought some of them meanwhile.
+    // Skip entries that Raft has applied meanwhile, which happens if this node has just become a learner.
     let news = pull.entries.filter { $0.index > state.applied.index }
     guard news.first?.index == state.applied.index.next else { return }
     effects.append(.apply(news))
@@ -228,7 +228,7 @@ public struct Observer: Sendable, Equatable {
   private mutating func distrust(_ peer: NodeName, at now: Instant, into effects: inout [Effect]) {
     effects.append(.distrusted(peer))
     distrusted[peer] = now + Self.distrustTime
-    // The voter's own entries do not lead to its own digest: only its whole state can tell where the histories part.
+    // If the voter's own entries do not yield its digest, only its full state can show where the histories diverge.
     if peer == targetVoter { beginTransfer(at: now, into: &effects) }
   }
 
@@ -266,7 +266,7 @@ public struct Observer: Sendable, Equatable {
     guard let arrived = try? ControlState(restoring: transfer.bytes) else {
       return effects.append(.distrusted(peer))
     }
-    // The log that this node takes part in may have been quicker: nothing that it has decided is taken back.
+    // Raft may have advanced the state during the transfer, and committed entries must never be rolled back.
     guard transfer.isForced || arrived.applied.index >= state.applied.index && arrived.head != state.head else { return }
     let hasDiverged = transfer.isForced || !arrived.continues(state)
     let isTaken = !hasDiverged || isOfLeader && arrived.outranks(state)

@@ -1,9 +1,9 @@
-/// The latest entries that were applied, with the history after each: what a node can give to others that are behind.
+/// The most recently applied entries with the history digest after each, for serving nodes that lag.
 public struct RecentEntries: Sendable, Equatable {
   private var entries: [LogEntry] = []
   private var digests: [Digest] = []
   private var bytes = 0
-  /// The history before the first entry held.
+  /// The log position and history digest just before the first retained entry.
   private var base: CatchUpMessage.Head
 
   public init(after head: CatchUpMessage.Head) { base = head }
@@ -16,7 +16,7 @@ public struct RecentEntries: Sendable, Equatable {
     entries.append(entry)
     digests.append(history)
     bytes += entry.cost
-    // Dropped by halves, so that appending stays cheap.
+    // Drop half of the entries at a time, so that appending stays cheap.
     if entries.count > RaftLimits.recentEntriesMax || bytes > RaftLimits.recentBytesMax {
       drop(max(1, entries.count / 2))
     }
@@ -34,20 +34,20 @@ public struct RecentEntries: Sendable, Equatable {
     return CatchUpMessage.Head(index: entry.index, digest: digest)
   }
 
-  /// The history after an entry, or nil when it is not held.
+  /// Returns the history digest after the entry at `index`, or nil if that entry is not retained.
   func digest(at index: LogIndex) -> Digest? {
     if index == base.index { return base.digest }
     guard index > base.index, index <= last.index else { return nil }
     return digests[index.distance(from: base.index) - 1]
   }
 
-  /// Everything held after a place in the history; nil when that place is not known.
+  /// Returns all retained entries after `head`, or nil if that position is unknown.
   public func entries(after head: CatchUpMessage.Head) -> [LogEntry]? {
     guard digest(at: head.index) == head.digest else { return nil }
     return Array(entries[head.index.distance(from: base.index)...])
   }
 
-  /// What answers `CatchUpMessage.pull`.
+  /// Builds the response to `CatchUpMessage.pull`.
   public func answer(after head: CatchUpMessage.Head, through end: LogIndex) -> CatchUpMessage {
     if head.index >= last.index, head.index != last.index { return .entries([], after: head.index) }
     guard digest(at: head.index) == head.digest else { return .unavailable(after: head.index) }

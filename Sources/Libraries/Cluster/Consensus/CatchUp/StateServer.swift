@@ -1,6 +1,6 @@
 import Primitives
 
-/// Serves whole states to observers; the bytes are made once for all that ask within a few seconds.
+/// Serves full state snapshots to observers. One encoded snapshot is reused for all requests within a few seconds.
 public struct StateServer: Sendable, Equatable {
   private var bytes: [UInt8] = []
   private var index: LogIndex?

@@ -1,7 +1,7 @@
-/// The addresses of services by host. Copies share what they have in common, as those of `ObjectTable`.
+/// The virtual IPs of services by host name. Like `ObjectTable`, it is sharded and copy-on-write.
 public struct AddressTable: Sendable, Equatable, Sequence {
   private typealias Part = [String: ServiceAddress]
-  /// With all addresses given, a part has some five hundred.
+  /// With every address allocated, each shard holds about 500.
   private static let partsCount = 128
 
   private var parts = [Part](repeating: [:], count: Self.partsCount)
@@ -32,7 +32,7 @@ public struct AddressTable: Sendable, Equatable, Sequence {
 
   private static func part(of host: String) -> Int { host.hashValue & (partsCount - 1) }
 
-  /// Hosts that have another address than in an earlier table, and those that have none any more. Shared parts are not looked into.
+  /// Returns the hosts whose address was allocated, changed or freed since `old`. Shards shared with `old` are skipped.
   public func changes(since old: AddressTable) -> (allocated: [String: ServiceAddress], freed: [String]) {
     var allocated: [String: ServiceAddress] = [:]
     var freed: [String] = []
@@ -43,7 +43,7 @@ public struct AddressTable: Sendable, Equatable, Sequence {
     return (allocated, freed)
   }
 
-  /// In no order.
+  /// Iterates in unspecified order.
   public func makeIterator() -> some IteratorProtocol<(key: String, value: ServiceAddress)> {
     parts.lazy.joined().makeIterator()
   }

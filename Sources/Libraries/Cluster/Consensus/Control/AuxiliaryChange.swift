@@ -4,7 +4,7 @@ import Primitives
 public struct AuxiliaryChange: Hashable, Sendable {
   public var puts: [ObjectPut] = []
   public var deletes: [RecordKey] = []
-  /// `ControlState.version(of:)` as the writer read it.
+  /// The version that each record must still have, as the writer read it from `ControlState.version(of:)`.
   public var preconditions: [RecordKey: LogIndex] = [:]
 
   public init() {}
@@ -29,14 +29,14 @@ public struct AuxiliaryChange: Hashable, Sendable {
       let key = try RecordKey(from: &r)
       return ObjectPut(key: key, bytes: Array(try r.lengthPrefixed(max: ControlLimits.objectBytesMax)))
     }
-    deletes = try reader.list(max: ControlLimits.changesMax) { r throws(ByteError) in try RecordKey(from: &r) }
+    deletes = try reader.list(max: ControlLimits.changesMax, RecordKey.init(from:))
     for _ in 0..<(try reader.count(max: ControlLimits.changesMax)) {
       let key = try RecordKey(from: &reader)
       preconditions[key] = LogIndex(try reader.boundedNumber())
     }
   }
 
-  /// Whether the holder of the configuration role can decode it.
+  /// Whether the change is within the size limits that the receiving node's decoder enforces.
   public var isWithinLimits: Bool {
     let keys = puts.map(\.key) + deletes + preconditions.keys
     return max(puts.count, deletes.count, preconditions.count) <= ControlLimits.changesMax

@@ -10,7 +10,7 @@ public struct AuxiliaryStore: Sendable, Equatable {
   public private(set) var mesh = MeshRecords()
   /// The last entry that changed a record; zero in a cluster that never had one.
   public private(set) var revision = LogIndex.zero
-  /// Oldest first; complete for all entries after `compacted`.
+  /// The recent writes, oldest first. It is complete for all log entries after `compacted`.
   public private(set) var history: [Write] = []
   public private(set) var compacted = LogIndex.zero
   private(set) var bytes = 0
@@ -24,7 +24,7 @@ public struct AuxiliaryStore: Sendable, Equatable {
     fileprivate var cost: Int { AuxiliaryStore.cost(key, before?.bytes ?? []) }
   }
 
-  /// Bytes in a snapshot, at most.
+  /// Returns an upper bound on the record's size in a snapshot.
   private static func cost(_ key: RecordKey, _ bytes: [UInt8]?) -> Int {
     let numbersAndLengths = 48
     return bytes.map { $0.count + key.description.utf8.count + numbersAndLengths } ?? 0
@@ -46,7 +46,7 @@ public struct AuxiliaryStore: Sendable, Equatable {
     remember(Write(index: index, key: key, before: old))
   }
 
-  /// For a change of the kubeconfigs: a node that has caught up with the store for a request then knows of every revocation.
+  /// Bumps the revision when kubeconfigs change, so that a node that has caught up for a request sees every revocation.
   mutating func advance(to index: LogIndex) { revision = index }
 
   private mutating func remember(_ write: Write) {

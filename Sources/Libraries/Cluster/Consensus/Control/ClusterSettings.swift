@@ -4,16 +4,16 @@ import Primitives
 ///
 /// Nodes that joined with a token have files of their own, so the log decides. A setting that it lacks is taken from the node's file.
 public struct ClusterSettings: Hashable, Sendable {
-  /// Named as in the cluster file. The numbers are the log's.
+  /// The settings, named as in the cluster file. The raw values are stored in the Raft log.
   public enum Key: UInt8, CaseIterable, Sendable {
     case voters = 1
     case tenantIsolation = 2
     case workloadSeconds = 3
     case nodeSeconds = 4
     case authoritySeconds = 5
-    /// 0: never.
+    /// The time after which dead nodes are removed. 0 means never.
     case forgetDeadNodesSeconds = 6
-    /// The most CAs. No file has it: the leader raises it.
+    /// The maximum number of CAs. It is not in the cluster file, and the leader raises it as needed.
     case authorities = 7
 
     public var defaultValue: UInt64 {
@@ -37,7 +37,7 @@ public struct ClusterSettings: Hashable, Sendable {
     }
   }
 
-  /// From a time in which a renewal can be repeated, to ten years.
+  /// The allowed lifetimes, from just long enough to retry a renewal up to ten years.
   public static let lifetimeSeconds: ClosedRange<UInt64> = 10...(3650 * 86_400)
 
   private var values: [Key: UInt64]
@@ -55,8 +55,8 @@ public struct ClusterSettings: Hashable, Sendable {
 
   public func changed(by change: ClusterSettings) -> ClusterSettings { ClusterSettings(values.merging(change.values) { $1 }) }
 
-  /// What a node proposes when these are the log's settings: the values that an operator has edited in its file, and those that the log
-  /// lacks. A file that is merely old changes nothing.
+  /// Returns the changes that a node should propose to these settings: values that an operator edited in its file, and values
+  /// missing from the log. A merely outdated file changes nothing.
   ///
   /// - Parameter last: the file as it was when the log last had its edits; nil at the first start.
   public func change(toward file: ClusterSettings, last: ClusterSettings?) -> ClusterSettings {
@@ -87,7 +87,7 @@ public struct ClusterSettings: Hashable, Sendable {
 }
 
 extension ControlState {
-  /// The change that makes room for more CAs; nil while there is enough, or no more to be had.
+  /// The settings change that raises the limit on CAs. Nil if the limit suffices or is already at its maximum.
   public var roomForAuthorities: ClusterSettings? {
     guard settings[.authorities] == nil, trust.anchors.count > ControlLimits.trustAnchorsBeforeRaise else { return nil }
     return ClusterSettings([.authorities: UInt64(ControlLimits.trustAnchorsMax)])

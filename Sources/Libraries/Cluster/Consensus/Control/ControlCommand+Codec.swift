@@ -54,10 +54,10 @@ extension ControlCommand {
     case .joinByToken(let join):
       writer.uint8(12)
       join.encode(to: &writer)
-    case .setPosture(let node, let posture):
+    case .setDesiredState(let node, let desiredState):
       writer.uint8(13)
       writer.string(node.string)
-      writer.uint8(posture.rawValue)
+      writer.uint8(desiredState.rawValue)
     case .transferRole(let role, let node):
       writer.uint8(14)
       writer.uint8(role.rawValue)
@@ -97,7 +97,7 @@ extension ControlCommand {
       let role = try Role(from: &reader)
       return .releaseRole(role, RoleEpoch(try reader.boundedNumber()))
     case 4:
-      let node = try reader.nodeName()
+      let node = try reader.dnsLabel()
       return .addTrustAnchor(
         node: node, certificate: Array(try reader.lengthPrefixed(max: ControlLimits.certificateBytesMax)))
     case 5:
@@ -105,26 +105,24 @@ extension ControlCommand {
       return .removeTrustAnchor(fingerprint: fingerprint, epoch: RoleEpoch(try reader.boundedNumber()))
     case 6:
       let epoch = RoleEpoch(try reader.boundedNumber())
-      let allocations = try reader.list(max: ControlLimits.allocationsMax) { r throws(ByteError) in
-        try AddressAllocation(from: &r)
-      }
+      let allocations = try reader.list(max: ControlLimits.allocationsMax, AddressAllocation.init(from:))
       return .allocateAddresses(allocations, epoch: epoch)
     case 7:
       let epoch = RoleEpoch(try reader.boundedNumber())
       let hosts = try reader.list(max: ControlLimits.allocationsMax) { r throws(ByteError) in try r.hostName() }
       return .freeAddresses(hosts, epoch: epoch)
     case 8: return .admitNode(try AdmittedNode(from: &reader))
-    case 9: return .forgetNode(try reader.nodeName())
+    case 9: return .forgetNode(try reader.dnsLabel())
     case 10: return .createToken(try JoinToken(from: &reader))
     case 11: return .revokeToken(JoinTokenID(try reader.uint64()))
     case 12: return .joinByToken(try TokenJoin(from: &reader))
     case 13:
-      let node = try reader.nodeName()
-      guard let posture = NodePosture(rawValue: try reader.uint8()) else { throw .malformed }
-      return .setPosture(node, posture)
+      let node = try reader.dnsLabel()
+      guard let desiredState = DesiredNodeState(rawValue: try reader.uint8()) else { throw .malformed }
+      return .setDesiredState(node, desiredState)
     case 14:
       let role = try Role(from: &reader)
-      return .transferRole(role, to: try reader.nodeName())
+      return .transferRole(role, to: try reader.dnsLabel())
     case 15: return .addGossipKey(try GossipKey(from: &reader))
     case 16: return .identify(try ClusterIdentity(from: &reader))
     case 17: return .changeSecret(try SecretChange(from: &reader))
@@ -140,16 +138,6 @@ extension ControlCommand {
 }
 
 extension ByteReader {
-  /// A counted list; memory grows only with bytes that are really there.
-  mutating func list<Element>(
-    max: Int, _ element: (inout ByteReader) throws(ByteError) -> Element
-  ) throws(ByteError) -> [Element] {
-    let count = try count(max: max)
-    var elements: [Element] = []
-    for _ in 0..<count { elements.append(try element(&self)) }
-    return elements
-  }
-
   /// A host name in lower-case ASCII, so that equal strings are equal bytes.
   mutating func hostName() throws(ByteError) -> String {
     let host = try string(max: ControlLimits.keyFieldBytesMax)
@@ -190,7 +178,7 @@ extension ObjectTransaction {
       let key = try RecordKey(from: &r)
       return ObjectPut(key: key, bytes: Array(try r.lengthPrefixed(max: RaftLimits.commandBytesMax)))
     }
-    deletes = try reader.list(max: ControlLimits.changesMax) { r throws(ByteError) in try RecordKey(from: &r) }
+    deletes = try reader.list(max: ControlLimits.changesMax, RecordKey.init(from:))
   }
 }
 
@@ -205,7 +193,7 @@ extension RoleGrant {
 
   fileprivate init(from reader: inout ByteReader) throws(ByteError) {
     role = try Role(from: &reader)
-    holder = try reader.nodeName()
+    holder = try reader.dnsLabel()
     epoch = RoleEpoch(try reader.boundedNumber())
     at = try reader.uint64()
     reason = try reader.string(max: ControlLimits.noteBytesMax)
@@ -233,7 +221,7 @@ extension AdmittedNode {
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
-    name = try reader.nodeName()
+    name = try reader.dnsLabel()
     address = try reader.string(max: ControlLimits.addressBytesMax)
     locality = try reader.string(max: ControlLimits.addressBytesMax)
     canIssue = try reader.bool()

@@ -9,26 +9,26 @@ public enum ControlCommand: Hashable, Sendable {
   case releaseRole(Role, RoleEpoch)
   /// A node's own CA certificate enters the trust bundle.
   case addTrustAnchor(node: NodeName, certificate: [UInt8])
-  /// Under the certificate-authority role.
+  /// Removes a CA from the trust bundle. Fenced by the epoch of the certificate-authority role.
   case removeTrustAnchor(fingerprint: Digest, epoch: RoleEpoch)
-  /// Under the discovery role: stable addresses for service hosts.
+  /// Allocates stable virtual IPs to service hosts. Fenced by the epoch of the discovery role.
   case allocateAddresses([AddressAllocation], epoch: RoleEpoch)
-  /// In the epoch of the discovery role, by its holder or an operator: addresses of hosts that are gone.
+  /// Frees the virtual IPs of removed hosts. Sent by the discovery role's holder or an operator, and fenced by its epoch.
   case freeAddresses([String], epoch: RoleEpoch)
   case admitNode(AdmittedNode)
-  /// Removes a dead node: its admission, its authority, its posture.
+  /// Removes a dead node's admission, CA and desired state.
   case forgetNode(NodeName)
   case createToken(JoinToken)
   case revokeToken(JoinTokenID)
   case joinByToken(TokenJoin)
-  case setPosture(NodeName, NodePosture)
+  case setDesiredState(NodeName, DesiredNodeState)
   /// Moves a role to a node as soon as the present lease is over.
   case transferRole(Role, to: NodeName)
   case addGossipKey(GossipKey)
   /// Gives the cluster its identity, unless it has one.
   case identify(ClusterIdentity)
   case changeSecret(SecretChange)
-  /// Replaces the settings that it has, and leaves the others.
+  /// Updates the given settings, and leaves the others unchanged.
   case changeSettings(ClusterSettings)
   case changeRights(RightsChange)
 }
@@ -91,7 +91,7 @@ public struct TransactionID: Hashable, Sendable, CustomStringConvertible {
 public struct RoleGrant: Hashable, Sendable {
   public let role: Role
   public let holder: NodeName
-  /// One more than the role's epoch, or the grant is stale.
+  /// The new epoch. Unless it is exactly one above the role's current epoch, the assignment is stale.
   public let epoch: RoleEpoch
   /// Wall-clock milliseconds since 1970, for people only.
   public let at: UInt64
@@ -130,10 +130,10 @@ public struct AddressAllocation: Hashable, Sendable {
   }
 }
 
-/// A node that may take part, as it was admitted.
+/// A cluster member's details, as recorded when it was admitted.
 public struct AdmittedNode: Hashable, Sendable {
   public let name: NodeName
-  /// The link's IP address.
+  /// The IP address for node-to-node connections.
   public let address: String
   /// `region/zone/subzone`.
   public let locality: String

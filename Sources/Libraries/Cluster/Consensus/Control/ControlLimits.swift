@@ -1,4 +1,4 @@
-/// Bounds of what the control state keeps. A command that would pass one changes nothing and says so.
+/// Limits on the control state. A command that would exceed one changes nothing, and its outcome names the limit.
 ///
 /// The bounds of the decoder are part of a command's format: a higher one takes a new kind of command, or the nodes would differ.
 public enum ControlLimits {
@@ -18,17 +18,17 @@ public enum ControlLimits {
   public static let outcomesMax = 1024
   /// Certificates in the trust bundle. Nodes that were installed together renew theirs together, and then have two each.
   public static let trustAnchorsMax = 4096
-  /// The same until the log raises it: nodes of earlier versions refuse more, and all nodes have to decide alike.
+  /// The initial limit until the log raises it. Older versions refuse more, and all nodes must apply entries identically.
   static let firstTrustAnchorsMax: Int = 1024
-  /// From here on the limit is raised: one renewal of all would reach the first one.
+  /// The count at which the limit is raised, because renewing every CA would then reach the initial limit.
   static let trustAnchorsBeforeRaise: Int = firstTrustAnchorsMax / 2
-  /// Anchors of one node: the present one, and during a rotation the next.
+  /// The most CA certificates per node: the current one, plus the next during a rotation.
   public static let trustAnchorsPerNodeMax = 2
   /// DER bytes of one CA certificate.
   public static let certificateBytesMax = 16 << 10
   /// Nodes admitted to the cluster.
   public static let nodesMax = 10_000
-  /// Nodes that are made voters at the same time: each takes the whole state first.
+  /// The most learners being promoted to voters at once, since each must first receive the full state.
   static let learnersMax = 2
   /// Bytes of a node's address or locality.
   public static let addressBytesMax = 256
@@ -40,17 +40,17 @@ public enum ControlLimits {
   public static let tokenUsesMax: UInt32 = 1_000
   /// Gossip keys at once: the present one and the one before.
   public static let gossipKeysMax = 2
-  /// Join secrets before the present one whose Secrets can still be opened: years of regular changes.
+  /// The most former join secrets retained for decrypting old Secrets, enough for years of regular rotation.
   public static let formerSecretsMax = 16
-  /// Bytes of what is kept of one: two keys, sealed.
+  /// The most bytes stored for a former join secret: two encrypted keys.
   public static let formerSecretBytesMax = 128
-  /// Configuration revisions that can be looked at and returned to.
+  /// The number of configuration revisions kept for inspection and rollback.
   public static let revisionsMax = 100
-  /// Bytes of what they replaced: with the objects themselves a snapshot still fits.
+  /// The most bytes of old object versions in the revision history, so that a snapshot still fits.
   public static let revisionBytesMax = 8 << 20
   /// Writes of auxiliary records that a watch can resume over: minutes of ten leases that are renewed every 2 s.
   static let auxiliaryWritesMax = 1_000
-  /// Bytes of the records that they replaced. The records themselves count towards `objectsBytesMax`.
+  /// The most bytes of old record versions kept for watches. Current records count towards `objectsBytesMax`.
   static let auxiliaryHistoryBytesMax = 2 << 20
   /// Allocations in one command.
   public static let allocationsMax = 4096

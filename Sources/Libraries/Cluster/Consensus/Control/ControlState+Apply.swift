@@ -42,8 +42,8 @@ extension ControlState {
     case .joinByToken(let join):
       outcome = self.join(join, at: position.index)
       touched = [.nodes, .trust]
-    case .setPosture(let node, let posture):
-      outcome = setPosture(posture, of: node)
+    case .setDesiredState(let node, let desiredState):
+      outcome = setDesiredState(desiredState, of: node)
       touched = .nodes
     case .transferRole(let role, let node):
       outcome = prefer(node, for: role)
@@ -80,14 +80,14 @@ extension ControlState {
   private mutating func answer(_ change: ObjectTransaction, at index: LogIndex) -> Outcome {
     if let first = outcomes[change.id] { return first }
     let outcome = write(change, at: index)
-    // A stale epoch is the proposer's matter, not the request's: it may come again under the next one.
+    // Do not remember a stale-epoch outcome, because the same request may be retried in the next epoch.
     if case .staleEpoch = outcome { return outcome }
     outcomes.remember(outcome, for: change.id)
     return outcome
   }
 
-  /// What the state will be once a change that was put into the log at `index` is applied, so that the next one can be decided before.
-  /// Changes nothing but objects, revisions and the memory of changes, by which a second copy of this one is known.
+  /// Speculatively applies a change proposed at `index`, so that the next can be validated before it commits. Only objects,
+  /// revisions and the deduplication cache change.
   public mutating func applyPending(_ change: ObjectTransaction, at index: LogIndex) { _ = answer(change, at: index) }
 
   private mutating func write(_ change: ObjectTransaction, at index: LogIndex) -> Outcome {
@@ -115,7 +115,7 @@ extension ControlState {
     return .applied(revision: index)
   }
 
-  /// The limit for which the log would refuse a change whose puts and deletes all have an effect.
+  /// Returns the limit that the change would exceed, assuming that all its puts and deletes take effect.
   public func limit(passedBy change: ObjectTransaction) -> Outcome.Limit? {
     if case .limit(let limit)? = refusal(of: change, puts: change.puts, deletes: change.deletes) { limit } else { nil }
   }
@@ -144,7 +144,7 @@ extension ControlState {
     return .applied(revision: revision)
   }
 
-  /// The epoch stays: acts of the former holder are refused only once the next one has the role, and none comes between.
+  /// Keeps the epoch. The former holder is fenced only when the next one is assigned, and there is no holder in between.
   private mutating func release(_ role: Role, _ epoch: RoleEpoch) -> Outcome {
     guard !isStale(epoch, for: role) else { return .staleEpoch(current: roles[role].epoch) }
     guard roles[role].holder != nil else { return .unchanged(revision: revision) }
@@ -204,8 +204,8 @@ extension ControlState {
     return .applied(revision: revision)
   }
 
-  /// Free addresses for hosts that have none: where the name's hash points, or the next free one after it, so that a
-  /// host mostly gets the same address in every cluster. What the holder of the discovery role proposes.
+  /// Picks unused addresses for hosts that have none, for the discovery role to propose. It probes linearly from the name's hash,
+  /// so that a host usually gets the same address in every cluster.
   public func freeAddresses(for hosts: [String]) -> [AddressAllocation] {
     var taken: Set<ServiceAddress> = []
     var allocations: [AddressAllocation] = []

@@ -1,9 +1,9 @@
 import Primitives
 
-/// Who belongs to the cluster: tokens, joins, postures, gossip keys, and the forgetting of the dead.
+/// Commands for cluster membership: tokens, joins, desired node states, gossip keys and removal of dead nodes.
 extension ControlState {
   public func token(_ id: JoinTokenID) -> JoinToken? { tokens.first { $0.id == id } }
-  public func posture(of node: NodeName) -> NodePosture { postures[node] ?? .active }
+  public func desiredState(of node: NodeName) -> DesiredNodeState { desiredStates[node] ?? .active }
 
   /// The id that the next gossip key has to have.
   public var nextGossipKeyID: UInt8 { GossipKey.id(after: gossipKeys.last?.id) }
@@ -13,7 +13,7 @@ extension ControlState {
       (1...ControlLimits.tokenUsesMax).contains(token.usesLeft)
     else { return .invalid(.malformedToken) }
     if let known = self.token(token.id) { return known == token ? .unchanged(revision: revision) : .invalid(.duplicateKey) }
-    // What has expired is of no use to anybody; the newcomer's time is the log's word for now.
+    // Remove expired tokens, using the new token's creation time as the current time.
     for old in tokens where old.expiresAt <= token.createdAt { _ = revokeToken(old.id) }
     guard tokens.count < ControlLimits.tokensMax else { return .limit(.tokens) }
     tokens.append(token)
@@ -28,7 +28,7 @@ extension ControlState {
     return .applied(revision: revision)
   }
 
-  /// Admits a node and trusts its authority, with its class, once for each use of the token.
+  /// Admits a node with its class and trusts its CA, consuming one use of the token.
   mutating func join(_ join: TokenJoin, at index: LogIndex) -> Outcome {
     let name = join.node.name
     let anchors = trust.anchors(of: name)
@@ -42,7 +42,7 @@ extension ControlState {
     let outcome = addAnchor(name, join.certificate, at: index)
     guard case .applied = outcome else { return outcome }
     nodes[name] = join.node
-    postures[name] = nil
+    desiredStates[name] = nil
     rights.workers[name] = rights.admissions.terms[join.token]?.grant
     rights.admissions.forgotten.removeAll { $0 == name }
     tokens[slot].usesLeft -= 1
@@ -50,28 +50,28 @@ extension ControlState {
     return outcome
   }
 
-  /// Removes everything that lets the node be taken for a member; it may come back as a new one under its name.
+  /// Removes all of a node's membership records and credentials. It may later join as a new node under the same name.
   mutating func forget(_ name: NodeName, at index: LogIndex) -> Outcome {
-    guard nodes[name] != nil || trust.nodes.contains(name) || postures[name] != nil else {
+    guard nodes[name] != nil || trust.nodes.contains(name) || desiredStates[name] != nil else {
       return .unchanged(revision: revision)
     }
     nodes[name] = nil
-    postures[name] = nil
+    desiredStates[name] = nil
     rights.kubeconfigs.removeAll { $0.node == name }
     rememberForgotten(name)
     trust.remove(at: index) { $0.node == name }
     for role in Role.allCases {
       if roles[role].preferred == name { roles[role].preferred = nil }
-      // Its lease cannot be renewed without its certificate; the next assignment raises the epoch.
+      // Vacate the role, since the removed node cannot renew its lease. The next assignment raises the epoch.
       if roles[role].holder == name { roles[role].holder = nil }
     }
     return .applied(revision: revision)
   }
 
-  mutating func setPosture(_ posture: NodePosture, of node: NodeName) -> Outcome {
-    guard self.posture(of: node) != posture else { return .unchanged(revision: revision) }
-    guard postures[node] != nil || postures.count < ControlLimits.nodesMax else { return .limit(.nodes) }
-    postures[node] = posture == .active ? nil : posture
+  mutating func setDesiredState(_ desiredState: DesiredNodeState, of node: NodeName) -> Outcome {
+    guard self.desiredState(of: node) != desiredState else { return .unchanged(revision: revision) }
+    guard desiredStates[node] != nil || desiredStates.count < ControlLimits.nodesMax else { return .limit(.nodes) }
+    desiredStates[node] = desiredState == .active ? nil : desiredState
     return .applied(revision: revision)
   }
 

@@ -2,8 +2,8 @@ import Primitives
 
 /// The canonical bytes of a control state: equal states have equal bytes, and the last 32 are the SHA-256 of the rest.
 extension ControlState {
-  /// 2 added tokens, gossip keys, postures and preferred holders, 3 the history of revisions, 4 the identity, 5 auxiliary records,
-  /// 6 settings, 7 rights, 8 settings of large clusters; older ones are still read.
+  /// The snapshot format. Version 2 added tokens, gossip keys, desired node states and preferred role holders, 3 revision
+  /// history, 4 identity, 5 auxiliary records, 6 settings, 7 rights and 8 large-cluster settings. Older ones are still read.
   private static let version: UInt8 = 8
 
   public func snapshot() -> [UInt8] {
@@ -63,11 +63,9 @@ extension ControlState {
     try state.decodeObjects(from: &reader)
     try state.decodeRoles(from: &reader)
     try state.decodeTrust(from: &reader)
-    let allocations = try reader.list(max: ControlLimits.serviceAddressesMax) { r throws(ByteError) in
-      try AddressAllocation(from: &r)
-    }
+    let allocations = try reader.list(max: ControlLimits.serviceAddressesMax, AddressAllocation.init(from:))
     for allocation in allocations { state.addresses[allocation.host] = allocation.address }
-    let nodes = try reader.list(max: ControlLimits.nodesMax) { r throws(ByteError) in try AdmittedNode(from: &r) }
+    let nodes = try reader.list(max: ControlLimits.nodesMax, AdmittedNode.init(from:))
     for node in nodes { state.nodes[node.name] = node }
     state.outcomes = try RecentOutcomes(from: &reader)
     if version >= 2 { try state.decodeMembership(from: &reader) }
@@ -130,10 +128,10 @@ extension ControlState {
     for token in tokens { token.encode(to: &writer) }
     writer.count(gossipKeys.count)
     for key in gossipKeys { key.encode(to: &writer) }
-    writer.count(postures.count)
-    for (node, posture) in postures.sorted(by: { $0.key < $1.key }) {
+    writer.count(desiredStates.count)
+    for (node, desiredState) in desiredStates.sorted(by: { $0.key < $1.key }) {
       writer.string(node.string)
-      writer.uint8(posture.rawValue)
+      writer.uint8(desiredState.rawValue)
     }
     let preferences = Role.allCases.filter { roles[$0].preferred != nil }
     writer.count(preferences.count)
@@ -145,16 +143,16 @@ extension ControlState {
 
   private mutating func decodeMembership(from reader: inout ByteReader) throws(ByteError) {
     configuration = try ClusterConfiguration(from: &reader)
-    tokens = try reader.list(max: ControlLimits.tokensMax) { r throws(ByteError) in try JoinToken(from: &r) }
-    gossipKeys = try reader.list(max: ControlLimits.gossipKeysMax) { r throws(ByteError) in try GossipKey(from: &r) }
+    tokens = try reader.list(max: ControlLimits.tokensMax, JoinToken.init(from:))
+    gossipKeys = try reader.list(max: ControlLimits.gossipKeysMax, GossipKey.init(from:))
     for _ in 0..<(try reader.count(max: ControlLimits.nodesMax)) {
-      let node = try reader.nodeName()
-      guard let posture = NodePosture(rawValue: try reader.uint8()) else { throw .malformed }
-      postures[node] = posture
+      let node = try reader.dnsLabel()
+      guard let desiredState = DesiredNodeState(rawValue: try reader.uint8()) else { throw .malformed }
+      desiredStates[node] = desiredState
     }
     for _ in 0..<(try reader.count(max: Role.allCases.count)) {
       let role = try Role(from: &reader)
-      roles[role].preferred = try reader.nodeName()
+      roles[role].preferred = try reader.dnsLabel()
     }
   }
 
@@ -171,7 +169,7 @@ extension ControlState {
   private mutating func decodeTrust(from reader: inout ByteReader) throws(ByteError) {
     let version = LogIndex(try reader.boundedNumber())
     let anchors = try reader.list(max: ControlLimits.trustAnchorsMax) { r throws(ByteError) in
-      let node = try r.nodeName()
+      let node = try r.dnsLabel()
       let added = LogIndex(try r.boundedNumber())
       let certificate = Array(try r.lengthPrefixed(max: ControlLimits.certificateBytesMax))
       return TrustAnchor(
@@ -201,7 +199,7 @@ extension RecentOutcomes {
 }
 
 extension Outcome {
-  /// Also the form in which an outcome travels to the node that asked.
+  /// Encodes the outcome, both for snapshots and for the response to the proposing node.
   public func encode(to writer: inout ByteWriter) {
     switch self {
     case .applied(let revision):

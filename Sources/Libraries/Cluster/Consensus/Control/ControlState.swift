@@ -6,10 +6,12 @@ import Primitives
 public struct ControlState: Sendable, Equatable {
   /// The last entry applied.
   public internal(set) var applied: LogPosition
+  /// Whether any entry of the log has been applied.
+  public var hasHistory: Bool { applied.index > .zero }
   /// The index of the last entry that changed configuration objects; the number of the configuration state.
   public internal(set) var revision: LogIndex
-  /// SHA-256 over every entry applied since the beginning, each chained to the one before: equal at one index exactly
-  /// when the histories are equal, so entries pulled from any peer can be checked against a voter's word.
+  /// A SHA-256 hash chain over all applied entries. Digests at an index match exactly when the histories do, so entries pulled
+  /// from any peer can be verified against a voter's digest.
   public internal(set) var history: Digest
   public internal(set) var objects: ObjectTable
   public internal(set) var auxiliary = AuxiliaryStore()
@@ -21,14 +23,14 @@ public struct ControlState: Sendable, Equatable {
   public internal(set) var tokens: [JoinToken] = []
   /// Oldest first; empty while gossip is sealed with the key made from the join secret.
   public internal(set) var gossipKeys: [GossipKey] = []
-  /// Who takes part in consensus, as the last entry that said so.
+  /// The Raft membership from the last applied configuration entry.
   public internal(set) var configuration = ClusterConfiguration()
-  /// Nil until all nodes can apply what gives the cluster one.
+  /// Nil until all nodes support the command that assigns an identity.
   public internal(set) var identity: ClusterIdentity?
   public internal(set) var settings = ClusterSettings()
   public internal(set) var rights = Rights()
   /// Nodes that are not `active`.
-  public internal(set) var postures: [NodeName: NodePosture] = [:]
+  public internal(set) var desiredStates: [NodeName: DesiredNodeState] = [:]
   /// The latest changes of the configuration, oldest first.
   public internal(set) var revisions = RevisionHistory()
   var outcomes: RecentOutcomes
@@ -60,7 +62,7 @@ public struct ControlState: Sendable, Equatable {
     switch entry.payload {
     case .command(let bytes):
       do { result = perform(try ControlCommand(decoding: bytes), at: entry.position) } catch {
-        // Leaders before 0.5.0 commit commands that are past a limit. No version can read those, so all refuse them alike.
+        // Leaders before 0.5.0 could commit oversized commands. No version can decode those, so all nodes reject them alike.
         guard error == .tooLong else { throw .undecodable(entry.position, error) }
         result = AppliedEntry(position: entry.position, outcome: .limit(.fieldBytes), touched: [])
       }
@@ -83,7 +85,7 @@ public struct ControlState: Sendable, Equatable {
   }
 }
 
-/// A configuration object as it stands.
+/// A stored configuration object, with its creation and modification revisions.
 public struct ObjectRecord: Hashable, Sendable {
   public let bytes: [UInt8]
   /// The entry that created it; kept by updates, new after delete and create. Orders objects by age.
@@ -99,7 +101,7 @@ public struct ObjectRecord: Hashable, Sendable {
 }
 
 extension ControlState {
-  /// Whether a change set is part of the state, as far as that is remembered.
+  /// Whether the transaction was applied, according to the bounded cache of recent outcomes.
   public func hasApplied(_ id: TransactionID) -> Bool {
     if case .applied? = outcomes[id] { true } else { false }
   }
@@ -119,7 +121,7 @@ struct RecentOutcomes: Hashable, Sendable {
   }
 }
 
-/// Why the control state could not go on. Never answered by starting over: data would be lost silently.
+/// Why the control state could not be restored or advanced. It is never reset, as that would silently lose data.
 public enum ControlStateError: Error, Hashable, Sendable, CustomStringConvertible {
   case gap(expected: LogIndex, found: LogIndex)
   case undecodable(LogPosition, ByteError)

@@ -10,7 +10,7 @@ public struct DeadNodeWatch: Sendable {
 
   public init() {}
 
-  /// The nodes that are due, sorted. To be called again and again by one leader, in one term.
+  /// Returns the nodes that are due for removal, sorted. A leader calls it periodically within a single term.
   ///
   /// - Parameters:
   ///   - live: members that are alive or suspect, this node among them.
@@ -27,8 +27,8 @@ public struct DeadNodeWatch: Sendable {
     }
     absentSince = Dictionary(uniqueKeysWithValues: absent.map { ($0, max(absentSince[$0] ?? now, lost[$0] ?? .zero)) })
     return absentSince.filter { node, since in
-      // An operator has drained it, and means to bring it back.
-      now - since >= period && control.posture(of: node) != .draining && !consensus.contains(node)
+      // Keep a draining node, because the operator who drained it intends to bring it back.
+      now - since >= period && control.desiredState(of: node) != .draining && !consensus.contains(node)
         && control.roles.roles(heldBy: node).isEmpty
     }.keys.sorted()
   }

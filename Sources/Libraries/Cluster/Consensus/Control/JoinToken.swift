@@ -27,23 +27,23 @@ public struct JoinTokenID: Hashable, Comparable, Sendable, CustomStringConvertib
   }
 }
 
-/// Lets nodes into the cluster that no cluster file names, a counted number of them, until it expires.
+/// A token that admits a limited number of nodes until it expires, without their being listed in a cluster file.
 public struct JoinToken: Hashable, Sendable {
   public static let verifierBytes = 32
 
   public let id: JoinTokenID
-  /// What a proof of the token is checked with, derived one way from its secret; the secret is kept nowhere. Random, and
-  /// without use, in a token that has `TokenTerms`.
+  /// A key derived one way from the token's secret, used to verify proofs. The secret is never stored. In a token with
+  /// `TokenTerms` this is random and unused.
   public let verifier: [UInt8]
   /// Wall-clock milliseconds since 1970.
   public let createdAt: UInt64
-  /// Wall-clock milliseconds since 1970 from which it lets nobody in.
+  /// The expiry time in Unix milliseconds.
   public let expiresAt: UInt64
-  /// Nodes it may still let in.
+  /// The number of nodes that may still join with this token.
   public internal(set) var usesLeft: UInt32
   /// Who made it, for audit.
   public let author: String
-  /// The nodes it let in, in order.
+  /// The nodes that joined with this token, in order.
   public internal(set) var joined: [NodeName] = []
 
   public init(
@@ -57,7 +57,7 @@ public struct JoinToken: Hashable, Sendable {
     self.author = author
   }
 
-  /// Why it lets nobody in at that wall-clock time, or nil when it does.
+  /// Returns the reason why the token is unusable at this wall-clock time, or nil if it is valid.
   public func refusal(at milliseconds: UInt64) -> Outcome.Reason? {
     if milliseconds >= expiresAt { return .tokenExpired }
     return usesLeft == 0 ? .tokenUsed : nil
@@ -82,17 +82,17 @@ public struct JoinToken: Hashable, Sendable {
     usesLeft = try reader.uint32()
     guard usesLeft <= ControlLimits.tokenUsesMax else { throw .malformed }
     author = try reader.string(max: ControlLimits.noteBytesMax)
-    joined = try reader.list(max: Int(ControlLimits.tokenUsesMax)) { r throws(ByteError) in try r.nodeName() }
+    joined = try reader.list(max: Int(ControlLimits.tokenUsesMax)) { r throws(ByteError) in try r.dnsLabel() }
   }
 }
 
-/// A node that proved a token to a member, which vouches for it.
+/// A node's join by token, proposed by the member that verified the token.
 public struct TokenJoin: Hashable, Sendable {
   public let token: JoinTokenID
   public let node: AdmittedNode
-  /// The authority that the node offered, in DER.
+  /// The CA certificate that the node presented, in DER.
   public let certificate: [UInt8]
-  /// Wall-clock milliseconds at the member that vouches: what the token's end is compared with.
+  /// The sponsoring member's wall-clock milliseconds, which are compared with the token's expiry.
   public let at: UInt64
 
   public init(token: JoinTokenID, node: AdmittedNode, certificate: [UInt8], at: UInt64) {

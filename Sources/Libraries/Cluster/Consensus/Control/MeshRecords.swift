@@ -1,4 +1,4 @@
-/// The auxiliary records that the mesh writes for its own features, by kind. Writing them makes no revision, and `rollback` leaves them.
+/// The mesh's internal auxiliary records, by kind. Writes create no configuration revision, and `rollback` ignores them.
 public struct MeshRecords: Sendable, Equatable {
   public struct Kind: Hashable, Sendable {
     let group: String

@@ -1,19 +1,19 @@
 import Primitives
 
-/// Objects by key. Copies share what they have in common: changing one object copies the part that it stands in, not the table.
+/// A sharded copy-on-write table of objects. Changing one object copies only its shard.
 public struct ObjectTable: Sendable, Equatable, Sequence {
   private typealias Part = [RecordKey: ObjectRecord]
-  /// With the most objects that a state may hold, a part has some two hundred.
+  /// At the maximum number of objects, each shard holds about 200.
   private static let partsCount = 256
 
   private var parts = [Part](repeating: [:], count: Self.partsCount)
   /// Groups without objects have no entry.
   private var countsByGroup: [String: Int] = [:]
-  public private(set) var count = 0
 
   init() {}
 
-  public var isEmpty: Bool { count == 0 }
+  public var count: Int { countsByGroup.values.reduce(0, +) }
+  public var isEmpty: Bool { countsByGroup.isEmpty }
 
   public func hasAny(in group: String) -> Bool { countsByGroup[group] != nil }
 
@@ -26,7 +26,6 @@ public struct ObjectTable: Sendable, Equatable, Sequence {
       let added = parts[part].count - before
       let inGroup = countsByGroup[key.group, default: 0] + added
       countsByGroup[key.group] = inGroup > 0 ? inGroup : nil
-      count += added
     }
   }
 
@@ -55,7 +54,7 @@ public struct ObjectTable: Sendable, Equatable, Sequence {
     let order = found.indices.sorted { a, b in
       var left = starts[a]
       var right = starts[b]
-      // No sort key is the beginning of another.
+      // No sort key is a prefix of another, so two keys always differ before either ends.
       while left + 1 < starts[a + 1], words[left] == words[right] {
         left += 1
         right += 1
@@ -65,7 +64,7 @@ public struct ObjectTable: Sendable, Equatable, Sequence {
     return order.map { found[$0] }
   }
 
-  /// In no order.
+  /// The keys, in unspecified order.
   public var keys: some Sequence<RecordKey> { lazy.map(\.key) }
   public var values: some Sequence<ObjectRecord> { lazy.map(\.value) }
 

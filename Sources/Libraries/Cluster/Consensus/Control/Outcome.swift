@@ -2,18 +2,18 @@
 public enum Outcome: Hashable, Sendable {
   /// Applied; for a change set, `revision` is the new revision.
   case applied(revision: LogIndex)
-  /// Nothing to change: the state is already so.
+  /// The command had no effect, because the state already matched it.
   case unchanged(revision: LogIndex)
   /// The expected revision is not the present one.
   case conflict(revision: LogIndex)
-  /// The command came under an epoch that is over.
+  /// The command carried an outdated role epoch.
   case staleEpoch(current: RoleEpoch)
   /// A limit would be passed; nothing was changed.
   case limit(Limit)
   /// The command contradicts the state.
   case invalid(Reason)
 
-  /// In words for whoever asked.
+  /// A description for the user.
   public var words: String {
     switch self {
     case .applied: "the change was applied"
@@ -28,7 +28,7 @@ public enum Outcome: Hashable, Sendable {
   public enum Limit: UInt8, Hashable, Sendable {
     case objects = 1, objectBytes, allBytes, changes, trustAnchors, nodes, addresses, fieldBytes, tokens, kubeconfigs
 
-    /// What there is too much of, in words for whoever asked.
+    /// A description of the exceeded limit for the user.
     public var words: String {
       switch self {
       case .objects: "the number of objects"
@@ -54,7 +54,7 @@ public enum Outcome: Hashable, Sendable {
     case tokenUnknown
     case tokenExpired
     case tokenUsed
-    /// Another node has the name, with another authority.
+    /// Another node with a different CA already has this name.
     case nameInUse
     case unknownNode
     case malformedKey
@@ -64,7 +64,7 @@ public enum Outcome: Hashable, Sendable {
     case nameOfControlNode
     case workerHoldsNoRole
 
-    /// In words for whoever asked.
+    /// A description for the user.
     public var words: String {
       switch self {
       case .duplicateKey: "the same thing is named twice"
@@ -96,7 +96,7 @@ public struct AppliedEntry: Hashable, Sendable {
   public let position: LogPosition
   /// Nil for entries that carry no command.
   public let outcome: Outcome?
-  /// What readers of the state may have to look at again.
+  /// The parts of the state that may have changed.
   public let touched: Touched
 
   public struct Touched: OptionSet, Hashable, Sendable {

@@ -9,8 +9,7 @@ public struct RecordKey: Hashable, Comparable, Sendable, CustomStringConvertible
   public let namespace: String
   public let name: String
 
-  /// Of all bytes, seeded anew by each process: two keys are compared by it first, and with it names that only Unicode holds equal are
-  /// two names.
+  /// A per-process seeded hash of the bytes. Keys compare by it first, so Unicode-equivalent names stay distinct.
   let digest: Int
 
   public init(group: String, kind: String, namespace: String, name: String) {
@@ -52,7 +51,7 @@ public struct RecordKey: Hashable, Comparable, Sendable, CustomStringConvertible
 
   private var fields: [String] { [group, kind, namespace, name] }
 
-  /// Appends words that are ordered as keys are. Each byte counts one more, which UTF-8 has room for, so that zero can end a field.
+  /// Appends integers that sort like the key. Each byte is incremented, which UTF-8 allows, so that zero can end a field.
   func appendSortKey(to words: inout [UInt64]) {
     for field in fields {
       var word = UInt64(0)
@@ -69,7 +68,7 @@ public struct RecordKey: Hashable, Comparable, Sendable, CustomStringConvertible
     }
   }
 
-  /// By bytes, as every node orders them.
+  /// Compares bytewise, so that all nodes agree on the order.
   private static func compare(_ a: String, _ b: String) -> Int {
     var own = a.utf8.makeIterator()
     var its = b.utf8.makeIterator()
@@ -82,11 +81,11 @@ public struct RecordKey: Hashable, Comparable, Sendable, CustomStringConvertible
     }
   }
 
-  func encode(to writer: inout ByteWriter) {
+  public func encode(to writer: inout ByteWriter) {
     for field in [group, kind, namespace, name] { writer.string(field) }
   }
 
-  init(from reader: inout ByteReader) throws(ByteError) {
+  public init(from reader: inout ByteReader) throws(ByteError) {
     let group = try reader.string(max: ControlLimits.keyFieldBytesMax)
     let kind = try reader.string(max: ControlLimits.keyFieldBytesMax)
     let namespace = try reader.string(max: ControlLimits.keyFieldBytesMax)

@@ -2,9 +2,9 @@ import Primitives
 
 /// One change of the configuration, with what it replaced, so that it can be undone.
 public struct ConfigurationRevision: Hashable, Sendable {
-  /// The entry that made it.
+  /// The index of the Raft entry that created this revision.
   public let number: LogIndex
-  /// The revision that it changed.
+  /// The number of the preceding revision.
   public let previous: LogIndex
   public let author: String
   /// In the order of keys.
@@ -12,11 +12,11 @@ public struct ConfigurationRevision: Hashable, Sendable {
 
   public struct Change: Hashable, Sendable {
     public let key: RecordKey
-    /// What stood there before; nil when nothing did.
+    /// The object before the change, or nil if it did not exist.
     public let before: ObjectRecord?
   }
 
-  /// Bytes it takes in the state, about.
+  /// The approximate size of this revision in the control state, in bytes.
   var cost: Int { changes.reduce(author.utf8.count) { $0 + 128 + ($1.before?.bytes.count ?? 0) } }
 }
 

@@ -9,8 +9,8 @@ public enum Role: UInt8, Sendable, Hashable, Comparable, CaseIterable, Codable, 
   /// Allocates service addresses, collects tombstones, watches the registry's health.
   case discovery = 3
 
-  /// Whether everything done under the role is an entry of the log, where the epoch refuses what a former holder decides: then two
-  /// nodes that both believe to hold it do no harm, and nobody has to wait for the end of a lease.
+  /// Whether all of the role's actions are log entries, fenced by epoch. Two nodes that both think they hold it are then
+  /// harmless, so reassignment need not wait for a lease to expire.
   public var isFencedByLog: Bool { self == .configuration }
 
   public static func < (a: Role, b: Role) -> Bool { a.rawValue < b.rawValue }
@@ -29,7 +29,7 @@ public enum Role: UInt8, Sendable, Hashable, Comparable, CaseIterable, Codable, 
   }
 }
 
-/// The number of an assignment of a role; only grows. Every act under a role carries it, and an older one is refused.
+/// A role's fencing token, which increases with each assignment. Actions that carry an older epoch are rejected.
 public struct RoleEpoch: Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
   public let number: UInt64
   public init(_ number: UInt64) { self.number = number }
@@ -49,7 +49,7 @@ public struct RoleState: Hashable, Sendable {
   public var assignedAt: UInt64
   /// Why it was assigned; for people only.
   public var reason: String
-  /// The node that an operator wants to hold it; nil once it does, or when nobody asked.
+  /// The node to which an operator asked to move the role. Nil if there is no request, or once it is fulfilled.
   public internal(set) var preferred: NodeName?
 
   public init(holder: NodeName? = nil, epoch: RoleEpoch = .zero, assignedAt: UInt64 = 0, reason: String = "") {

@@ -6,11 +6,11 @@ public struct RoleCandidate: Hashable, Sendable {
 
   public let name: NodeName
   public var liveness: Liveness
-  /// It can hold the certificate-authority role.
+  /// Whether the node can hold the certificate-authority role.
   public var canIssue: Bool
-  /// It drains or leaves: it keeps no role.
+  /// Whether the node is draining or leaving, and so must hold no role.
   public var isLeaving: Bool
-  /// Its wall clock is so far from the others' that they would refuse the certificates that it issues.
+  /// Whether the node's clock is so skewed that other nodes would reject the certificates it issues.
   public var hasWrongClock: Bool
   /// A worker node never holds a role.
   public var isWorker: Bool
@@ -59,7 +59,7 @@ public enum RoleAssignmentEffect: Sendable, Equatable {
 public struct RoleAssignment: Sendable, Equatable {
   public let local: NodeName
   public let settings: RoleSettings
-  /// Time that a live holder gets beyond its lease while processors are short: a role that moves makes work for all nodes.
+  /// Extra time beyond its lease for a live holder under CPU overload, because moving a role costs all nodes work.
   public var gracePeriod: Duration = .zero
   private var members: [RoleCandidate] = []
   private var roles = RoleTable()
@@ -70,25 +70,24 @@ public struct RoleAssignment: Sendable, Equatable {
     /// When roles or living members last changed.
     var changed: Instant
     var leases: [GrantedLease]
-    /// Nodes whose lease ran out, until when they are chosen last.
+    /// Nodes that let a lease expire, with the time until which they have the lowest priority.
     var penalties: [NodeName: Instant] = [:]
-    /// Roles that came to this leader since it leads, or that an operator moved: they stay where they are.
+    /// Roles exempt from rebalancing: those that this leader acquired during its term, and those that an operator moved.
     var settled: Set<Role> = []
   }
 
   /// What the leader knows of a role's present epoch.
   private struct GrantedLease: Sendable, Equatable {
     var epoch: RoleEpoch
-    /// The lease cannot be valid from here on unless it is renewed.
+    /// The time by which the lease has certainly expired, unless it is renewed.
     var endsAt: Instant
     /// True when the leader refuses renewals so that the role moves for balance.
     var isRetiring = false
-    /// Until when the effect of a decision is awaited. Once set, nothing is renewed in this epoch: a late proposal may
-    /// still commit.
+    /// How long to wait for a proposed assignment. Once set, this epoch is never renewed, as the proposal may commit late.
     var proposedUntil: Instant?
     /// No node could take the role when it was last decided: nothing was proposed.
     var lacksCandidate = false
-    /// For whom it was last proposed.
+    /// The node that the role was last proposed for.
     var proposedTo: NodeName?
   }
 
@@ -148,7 +147,7 @@ public struct RoleAssignment: Sendable, Equatable {
     for role in Role.allCases where table[role] != roles[role] {
       leadership?.changed = now
       if table[role].epoch != roles[role].epoch {
-        // The former leader may have assigned and renewed it, and this node only now applies the assignment.
+        // The former leader may have granted and renewed this lease before this node applied the assignment.
         let start = leadership?.since ?? now
         let slot = slot(role)
         if let target = leadership?.leases[slot].proposedTo, table[role].holder == target { leadership?.settled.insert(role) }
@@ -168,7 +167,7 @@ public struct RoleAssignment: Sendable, Equatable {
     guard state.holder == holder, state.epoch == renewal.epoch, lease.proposedUntil == nil, !lease.isRetiring,
       member(holder)?.isLeaving != true, !isAstray(holder, with: renewal.role)
     else { return }
-    // The holder counts from when it sent this, which was earlier.
+    // The holder counts its lease from when it sent the renewal, so its lease ends no later than this.
     lease.endsAt = max(lease.endsAt, now + settings.leaseDuration)
     leadership.leases[slot(renewal.role)] = lease
     self.leadership = leadership
@@ -186,7 +185,7 @@ public struct RoleAssignment: Sendable, Equatable {
 
   // MARK: Decisions
 
-  /// What has its place goes first, then the role with fewest possible holders.
+  /// The role tied to the leader is assigned first, then the role with the fewest eligible holders.
   private static let order: [Role] = [.configuration, .certificateAuthority, .discovery]
 
   private mutating func decide(at now: Instant, into effects: inout [RoleAssignmentEffect]) {
@@ -241,11 +240,11 @@ public struct RoleAssignment: Sendable, Equatable {
       }
     }
     if mutated(.assignEarly), member(holder)?.liveness != .alive { return "the holder seems dead" }
-    // That others take the holder for dead proves nothing: it may be cut off, and act until its lease ends.
+    // Being declared dead is not enough: the holder may only be partitioned, and act until its lease ends.
     return nil
   }
 
-  /// When a role is taken from a holder that has not renewed it.
+  /// Returns the time at which the role is revoked if its holder does not renew the lease.
   private func lapse(of role: Role, _ leadership: Leadership) -> Instant {
     let lease: GrantedLease = leadership.leases[slot(role)]
     guard gracePeriod > .zero, !lease.isRetiring, let holder = roles[role].holder.flatMap(member), !holder.isLeaving,
@@ -261,12 +260,12 @@ public struct RoleAssignment: Sendable, Equatable {
     return alive.isEmpty ? able.filter { $0.liveness == .suspect } : alive
   }
 
-  /// This leader, where the role is best held by who writes the log: a change then travels no further than it has to.
+  /// Returns this node if the role is best held by the Raft leader, which saves each change a network hop.
   private func ownClaim(to role: Role) -> NodeName? {
     role.isFencedByLog && member(local)?.isLeaving != true ? local : nil
   }
 
-  /// Whom an operator wants, if that node can take the role now.
+  /// The operator's preferred holder, if that node can take the role now.
   private func preferred(for role: Role) -> NodeName? {
     guard let wanted = roles[role].preferred else { return nil }
     return eligible(for: role).first { $0.name == wanted && $0.liveness == .alive }?.name
@@ -277,7 +276,7 @@ public struct RoleAssignment: Sendable, Equatable {
     return roles[role].holder != wanted
   }
 
-  /// The eligible node without a recent lapse that holds the fewest roles; the first by name among equals.
+  /// Picks the eligible node with the fewest roles, avoiding nodes that recently let a lease expire. Ties go by name.
   private func choice(for role: Role, _ leadership: Leadership, planned: [NodeName]) -> NodeName? {
     func burden(_ name: NodeName) -> Int {
       Role.allCases.count { $0 != role && roles[$0].holder == name } + planned.count { $0 == name }
@@ -294,7 +293,7 @@ public struct RoleAssignment: Sendable, Equatable {
 
   private func isUnbalanced(_ leadership: Leadership) -> Bool { roleToRetire(leadership) != nil }
 
-  /// A role whose holder has another one while some node that could take it has none.
+  /// A role to rebalance: its holder also has another role, while an eligible node has none.
   private func roleToRetire(_ leadership: Leadership) -> Role? {
     guard !leadership.leases.contains(where: { $0.isRetiring || $0.proposedUntil != nil }) else { return nil }
     return Self.order.reversed().first { role in

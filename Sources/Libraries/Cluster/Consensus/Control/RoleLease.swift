@@ -5,10 +5,10 @@ public struct RoleSettings: Sendable, Equatable {
   /// How long a holder may act after it sent a renewal that was acknowledged.
   public var leaseDuration: Duration = .milliseconds(1000)
   public var renewalInterval: Duration = .milliseconds(250)
-  /// Between two renewals until the first is acknowledged: a new leader needs a heartbeat before it may prolong anything.
+  /// The renewal interval until the first acknowledgement. A new leader needs a heartbeat before it can extend leases.
   public var acquisitionInterval: Duration = .milliseconds(50)
-  /// How long a new leader lets a holder it knows nothing of keep its role: a lease the former leader may have renewed
-  /// until its own lease ended (a lease and the shortest election timeout).
+  /// How long a new leader waits for a holder that has not contacted it: a role lease plus the shortest election timeout, since
+  /// the former leader may have renewed the lease until its own ended.
   public var grace: Duration = .milliseconds(1400)
   /// How long the very first assignment waits for three nodes to choose from.
   public var formation: Duration = .milliseconds(1000)
@@ -26,7 +26,7 @@ public struct RoleSettings: Sendable, Equatable {
 public struct RoleRenewal: Hashable, Sendable {
   public let role: Role
   public let epoch: RoleEpoch
-  /// The holder's monotonic clock when it asked; echoed.
+  /// The holder's monotonic time when it sent the renewal. The leader echoes it in the acknowledgement.
   public let sentAt: Instant
 
   public init(role: Role, epoch: RoleEpoch, sentAt: Instant) {
@@ -57,7 +57,7 @@ public enum RoleLeaseInput: Sendable, Equatable {
   case acknowledged(RoleRenewal)
   /// This node is about to leave or drains: it gives its roles back and takes none.
   case leaving
-  /// It takes roles again.
+  /// This node has stopped leaving or draining, and accepts roles again.
   case staying
 }
 
@@ -66,21 +66,20 @@ public enum RoleLeaseEffect: Sendable, Equatable {
   case renew(RoleRenewal)
   /// This node may act under the role from now on.
   case acquired(Role, RoleEpoch)
-  /// It may not any more; acts under way have to end.
+  /// This node no longer holds the role, and must stop any actions in flight.
   case lost(Role, RoleEpoch)
   /// Propose `ControlCommand.releaseRole`, through the leader.
   case release(Role, RoleEpoch)
 }
 
-/// The holder's side of role leases: a node acts under a role only while the time of its last acknowledged renewal, as it
-/// was *sent* by its own monotonic clock, is less than a lease ago. A process that was paused finds its lease over when
-/// it wakes, before anything else could tell it. Where the log fences the role it acts by the log's word; its renewals only tell the
-/// leader that it is there.
+/// The holder's side of role leases. A node acts only within one lease duration of *sending* its last acknowledged renewal, by
+/// its monotonic clock, so a paused process wakes to an expired lease. For a role fenced by the log, the log alone decides, and
+/// renewals only signal liveness.
 public struct RoleLease: Sendable, Equatable {
   public let local: NodeName
   public let settings: RoleSettings
   private var leases: [Lease?] = Role.allCases.map { _ in nil }
-  /// The epoch that was given back last: what says so may still be on its way, so it is never acted under again.
+  /// The last released epoch of each role. The release may still be in flight, so that epoch is never used again.
   private var givenBack: [RoleEpoch?] = Role.allCases.map { _ in nil }
   private var isLeaving = false
 
@@ -96,8 +95,8 @@ public struct RoleLease: Sendable, Equatable {
     self.settings = settings
   }
 
-  /// The epoch to act under, or nil: this node does not hold the role at this moment. Ask directly before every act,
-  /// with the clock just read.
+  /// Returns the role's fencing epoch, or nil if this node does not currently hold the role. Call it immediately before every
+  /// action, with a fresh clock reading.
   public func epoch(of role: Role, at now: Instant) -> RoleEpoch? {
     guard let lease = leases[slot(role)] else { return nil }
     if role.isFencedByLog { return lease.epoch }
@@ -156,7 +155,7 @@ public struct RoleLease: Sendable, Equatable {
     for role in Role.allCases { giveBack(role, into: &effects) }
   }
 
-  /// Stops acting first, then says so: the next holder cannot have begun.
+  /// Stops acting before proposing the release, so that the next holder cannot overlap with this one.
   private mutating func giveBack(_ role: Role, into effects: inout [RoleLeaseEffect]) {
     guard let lease = leases[slot(role)] else { return }
     givenBack[slot(role)] = lease.epoch
@@ -165,7 +164,7 @@ public struct RoleLease: Sendable, Equatable {
     effects.append(.release(role, lease.epoch))
   }
 
-  /// Ends what ran out and renews what is due.
+  /// Expires the role's lease or renews it, as due.
   private mutating func keep(_ role: Role, at now: Instant, into effects: inout [RoleLeaseEffect]) {
     guard var lease = leases[slot(role)] else { return }
     if let end = lease.validUntil, now >= end, !mutated(.actWithoutLease) {

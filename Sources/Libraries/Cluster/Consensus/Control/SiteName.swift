@@ -1,6 +1,6 @@
 import Primitives
 
-/// The name under which other sites know a cluster. It is the cluster's own, but for a restored one, which keeps that of its backup.
+/// The name by which other sites know a cluster: its own name or, for a restored cluster, the one from its backup.
 public enum SiteName {
   private static let kind: MeshRecords.Kind = .served("SiteName")
   fileprivate static let key: RecordKey = kind.key(name: "own")
@@ -11,7 +11,7 @@ public enum SiteName {
 }
 
 extension ControlState {
-  /// For the first state of a restored cluster.
+  /// Preserves the backed-up cluster's site name in the initial state of a restored cluster.
   public mutating func keepSiteName(of former: DNSLabel) {
     auxiliary.set(SiteName.key, to: Array(SiteName.of(former, in: self).string.utf8), at: applied.index)
   }

@@ -2,7 +2,7 @@ import Primitives
 
 /// Every CA certificate that peers accept.
 public struct TrustAnchors: Hashable, Sendable {
-  /// The entry that last changed it.
+  /// The index of the Raft entry that last changed the trust bundle.
   public internal(set) var version: LogIndex = .zero
   /// Sorted by node, then fingerprint.
   public private(set) var anchors: [TrustAnchor] = []
@@ -21,7 +21,7 @@ public struct TrustAnchors: Hashable, Sendable {
     anchors[anchors.partitionPoint { $0.node < node }...].prefix { $0.node == node }
   }
 
-  /// Nodes that had anchors in an earlier state, and have none of those now.
+  /// Returns the nodes whose CA certificates from `old` have all been removed or replaced.
   public func nodesReplaced(since old: TrustAnchors) -> [NodeName] {
     var replaced: [NodeName] = []
     var index: Int = 0
@@ -42,7 +42,7 @@ public struct TrustAnchors: Hashable, Sendable {
     version = anchor.added
   }
 
-  /// Whether there was one to remove.
+  /// Removes the matching CA certificates, and returns whether there were any.
   @discardableResult
   mutating func remove(at index: LogIndex, where isRemoved: (TrustAnchor) -> Bool) -> Bool {
     let owners: [NodeName] = anchors.filter(isRemoved).map(\.node)
@@ -61,7 +61,7 @@ public struct TrustAnchor: Hashable, Sendable {
   public let certificate: [UInt8]
   /// SHA-256 of the DER bytes.
   public let fingerprint: Digest
-  /// The entry that added it.
+  /// The index of the Raft entry that added this certificate.
   public let added: LogIndex
 
   static func precedes(_ a: TrustAnchor, _ b: TrustAnchor) -> Bool {

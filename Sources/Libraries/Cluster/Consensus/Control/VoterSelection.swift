@@ -1,12 +1,12 @@
 import Primitives
 
-/// A member as a candidate for a vote.
+/// A cluster member as a candidate for becoming a Raft voter.
 public struct VoterCandidate: Hashable, Sendable {
   public let name: NodeName
   public var isAlive: Bool
-  /// How long it has not answered the leader, if it takes part in the consensus.
+  /// How long the node has not responded to the leader, if it is a Raft member.
   public var absence: Duration
-  /// The node drains, leaves or was forgotten, so it keeps no vote.
+  /// Whether the node is draining, leaving or removed, and so must not remain a voter.
   public var isGoing: Bool
   /// The failure domain: voters are spread over as many as there are.
   public var zone: String
@@ -29,13 +29,15 @@ extension VoterCandidate {
   /// A node as the leader sees it.
   ///
   /// - Parameter runs: gossip knows where it is.
-  public init(_ name: NodeName, runs: Bool, zone: String, raft: RaftStatus, state: ControlState, roll: Roll, at now: Instant) {
+  public init(
+    _ name: NodeName, runs: Bool, zone: String, raft: RaftStatus, state: ControlState, roll: PollResult, at now: Instant
+  ) {
     // Another node's certificate authority has to be known before it may vote.
     let isFit = runs && state.trust.nodes.contains(name) && roll[name]?.isFit != false
     self.init(
       name: name, isAlive: name == raft.local || isFit,
       absence: now - (raft.followers.first { $0.name == name }?.heardAt ?? now),
-      isGoing: state.posture(of: name) != .active, zone: zone, isWorker: state.rights.isWorker(name))
+      isGoing: state.desiredState(of: name) != .active, zone: zone, isWorker: state.rights.isWorker(name))
   }
 }
 
@@ -47,7 +49,7 @@ extension VoterCandidate {
 public struct VoterSelection: Hashable, Sendable {
   /// Voters wanted: 1, 3, 5 or 7.
   public var target: Int
-  /// How long a voter may be dead before another node takes its vote.
+  /// How long a voter may be dead before another node is promoted to replace it.
   public var gracePeriod: Duration
 
   public init(target: Int, gracePeriod: Duration = .seconds(30)) {
@@ -77,12 +79,12 @@ public struct VoterSelection: Hashable, Sendable {
     let spare = replacements(configuration, candidates, beside: good)
     let ready = spare.first { caughtUp.contains($0) && configuration.learners.contains($0) }
     if good.count + lost.count > desired || (good.count >= desired && !(departing + lost).isEmpty) {
-      // Departing voters first, then dead ones, then the last by name; in each group the leader itself at the very end.
+      // Remove departing voters first, then dead ones, then the last by name. Within each group the leader goes last.
       let group = [departing, lost, good.reversed()].first { !$0.isEmpty } ?? []
       if let out = group.first(where: { $0 != local }) ?? group.first { return .remove(out) }
     }
     if good.count < desired, let ready {
-      // A vote that nobody uses goes before the next one comes, or a majority would need everybody.
+      // Remove a dead voter before adding its replacement, or a majority would need every live voter.
       if let dead = lost.first { return .remove(dead) }
       return .promote(ready)
     }
@@ -91,14 +93,14 @@ public struct VoterSelection: Hashable, Sendable {
     {
       return .addLearner(next)
     }
-    // Learners are voters in the making; the others follow by pulling.
+    // Only future voters should be learners. All other nodes follow the log as observers.
     let idle = configuration.learners.filter { learner in
       good.count >= desired || known[learner].map { !$0.isAlive || $0.isGoing } ?? true
     }
     return idle.first.map { .remove($0) }
   }
 
-  /// Live nodes without a vote, those in zones without a voter first, then by name; learners before others of their zone.
+  /// Returns live non-voters to promote: zones without a voter first, then by name. Within a zone, learners come first.
   private func replacements(
     _ configuration: ClusterConfiguration, _ candidates: [VoterCandidate], beside good: [NodeName]
   ) -> [NodeName] {

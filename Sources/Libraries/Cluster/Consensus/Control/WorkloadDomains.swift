@@ -1,16 +1,16 @@
 import Primitives
 
-/// The trust domains of a cluster's workloads. Nodes keep the domain of the cluster file for their own certificates, so that links,
-/// rows and join tokens do not depend on a renaming.
+/// The trust domains of the cluster's workloads. Node certificates keep the cluster file's domain, so renaming does not affect
+/// links, registry entries or join tokens.
 public struct WorkloadDomains: Sendable, Hashable {
   private static let kind: MeshRecords.Kind = .served("WorkloadDomains")
   public static let key: RecordKey = kind.key(name: "own")
-  /// Each name repeats every principal of every policy.
+  /// The most trust domain names. Every principal in every policy is repeated for each name.
   public static let namesMax: Int = 8
 
-  /// Certificates are issued under it.
+  /// The trust domain in which certificates are issued.
   public private(set) var current: String
-  /// Accepted as the cluster's own: the current name, former ones, and the next one while it is being announced.
+  /// All trust domains accepted as the cluster's own: the current one, former ones, and the next during a rename.
   public private(set) var all: Set<String>
 
   public init(in control: ControlState, nodeDomain: String) {
@@ -24,7 +24,7 @@ public struct WorkloadDomains: Sendable, Hashable {
 
   public mutating func accept(_ name: String) { all.insert(name) }
 
-  /// Only after every node accepts the name.
+  /// Switches issuance to this trust domain. Call it only after every node accepts the name.
   public mutating func issue(under name: String) {
     accept(name)
     current = name

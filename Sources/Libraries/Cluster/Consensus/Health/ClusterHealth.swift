@@ -1,6 +1,6 @@
 import Primitives
 
-/// What a node says about itself.
+/// A node's report of its own state in the health poll.
 public struct MemberReport: Hashable, Sendable {
   public var head: CatchUpMessage.Head
   public var revisionServed: UInt64
@@ -21,16 +21,16 @@ public struct MemberReport: Hashable, Sendable {
 /// A running member as the leader sees it.
 public struct MemberHealth: Hashable, Sendable {
   public enum Trouble: UInt8, Sendable {
-    /// It does not answer the leader.
+    /// The member does not respond to the leader.
     case cutOff = 1
-    /// It answers, and stays at an earlier revision.
+    /// The member responds, but is stuck at an earlier revision.
     case lagging = 2
-    /// It has another history, and has not taken the leader's.
+    /// The member's history has diverged, and it has not adopted the leader's.
     case diverged = 3
   }
 
   public let name: NodeName
-  /// Nil until it has answered this leader.
+  /// The member's latest report, or nil until it has responded to this leader.
   public let report: MemberReport?
   /// The time since its last answer.
   public let silence: Duration
@@ -38,15 +38,15 @@ public struct MemberHealth: Hashable, Sendable {
   /// How long the trouble has lasted.
   public let duration: Duration
 
-  /// Whether it can take a vote.
+  /// Whether the member is healthy enough to be a voter.
   public var isFit: Bool { trouble == nil && report?.fault?.stopsVoting != true }
 }
 
-/// The result of a roll call, which the leader gives to all members.
-public struct Roll: Hashable, Sendable {
-  /// The leader's.
+/// The result of a health poll, which the leader sends to all members.
+public struct PollResult: Hashable, Sendable {
+  /// The leader's revision.
   public var revision: UInt64 = 0
-  /// Those in trouble first, then the voters, and the others as far as there is room.
+  /// The members' health, up to a size limit: unhealthy members first, then voters, then the rest.
   public var members: [MemberHealth] = []
   public var refusals: [Refusal] = []
 
@@ -55,20 +55,20 @@ public struct Roll: Hashable, Sendable {
   public subscript(node: NodeName) -> MemberHealth? { members.first { $0.name == node } }
 }
 
-/// Whether the cluster can decide anything, and which members are in trouble.
+/// Whether the cluster has a quorum, and which members are unhealthy.
 public struct ClusterHealth: Hashable, Sendable {
-  /// This node has not heard for that long of a leader whom a majority answers.
+  /// A period in which this node has seen no leader that is backed by a majority.
   public struct Outage: Hashable, Sendable {
     public let duration: Duration
-    /// The leader that other voters hear.
+    /// The leader that other voters are in contact with, if any.
     public let leaderElsewhere: NodeName?
-    /// Of the voters that answer this node, itself included.
+    /// The reports of the voters that respond to this node, including its own.
     public let reports: [NodeName: MemberReport]
   }
 
   public var outage: Outage?
-  /// Without a leader it has only the refusals that this node has seen.
-  public var roll: Roll = .init()
+  /// The latest poll result. Without a leader, it holds only the refusals that this node has seen.
+  public var roll = PollResult()
 
   public init() {}
 }

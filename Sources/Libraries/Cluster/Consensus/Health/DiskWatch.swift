@@ -6,7 +6,7 @@ public struct DiskWatch: Sendable, Equatable {
   public private(set) var lastSync: Duration = .zero
   private var slowSyncs: Int = 0
   private var pending: Int = 0
-  /// When the write that the disk works on began, or else when the last one ended.
+  /// The start time of the write in progress or, if there is none, the end time of the last write.
   private var since: Instant = .zero
 
   public init() {}
@@ -33,7 +33,7 @@ public struct DiskWatch: Sendable, Equatable {
 
   public var isSuspect: Bool { lastSync >= HealthLimits.noticeableSync }
 
-  /// An idle cluster writes nothing, so it would notice neither the beginning of a fault nor its end.
+  /// Whether to probe the disk. An idle cluster writes nothing, so it would not notice a fault starting or ending.
   public func isProbeDue(isVoter: Bool, at now: Instant) -> Bool {
     pending == 0 && (isSuspect || isVoter && now - since >= HealthLimits.probeInterval)
   }

@@ -1,36 +1,36 @@
-/// Times and bounds of the roll call. The grace period of an overloaded node is added to each timeout.
+/// Timings and limits of the health poll. An overloaded node adds its grace period to each timeout.
 public enum HealthLimits {
-  /// Between two roll calls. A large cluster takes twice as long, since the leader reads an answer of every member.
+  /// The interval between health polls. Large clusters double it, since the leader reads a response from every member.
   public static let callInterval: Duration = .seconds(1)
   static let smallClusterMax: Int = 32
-  /// Between the looks of a leader that waits for its first majority: two heartbeats.
+  /// The polling interval while a leader waits for its first majority: two heartbeats.
   static let firstCallInterval: Duration = .milliseconds(150)
-  /// A roll or report that is older than this says nothing about the present.
+  /// A poll result or report older than this is stale.
   static let freshness: Duration = .seconds(4)
-  /// A silence or a lag becomes a problem after this.
+  /// How long a member may be unresponsive or lagging before that is reported as a problem.
   public static let memberTimeout: Duration = .seconds(8)
-  /// A time without a possible write does so after this: many failovers, and with the intervals of probes and calls less than 10 s.
+  /// How long commits may be impossible before an outage is reported. It spans many failovers, yet reports within 10 s.
   static let outageTimeout: Duration = .seconds(6)
   /// A leader hands over to a better connected voter at most this often, since that one may be cut off from another.
   static let handoverPause: Duration = .seconds(300)
-  /// Members, refusals or names in one message: more than people read, and about a kilobyte for each member of a large cluster.
+  /// The most members, refusals or names in one message. It keeps each member's message to about 1 kB in a large cluster.
   static let listMax: Int = 16
-  /// Bytes of a reason. Those of the links have at most as many.
+  /// The most bytes in a reason. The reasons for link refusals fit within this.
   static let textBytesMax: Int = 512
 
   /// A sync that takes this long lengthens Raft's timeouts: a vote needs four in a row within 400 ms.
   static let noticeableSync: Duration = .milliseconds(100)
   static let syncGraceMax: Duration = .seconds(10)
-  /// A disk is called slow after that many such syncs in a row. A single one is usual on a shared disk.
+  /// A disk is reported as slow after several consecutive fsyncs take this long. A single one is normal on a shared disk.
   static let slowSync: Duration = .milliseconds(200)
   static let slowSyncsMin: Int = 4
   static let stalledSync: Duration = .seconds(4)
-  /// An idle voter tries its disk at every second call, so that a fault is known before the next change needs the disk.
+  /// An idle voter probes its disk at every second poll, to detect a fault before the next change needs the disk.
   static let probeInterval: Duration = .milliseconds(1_500)
 
-  /// Nodes that start or join together refuse each other for a moment.
+  /// The delay before a refused connection is reported, since nodes that start or join together briefly refuse each other.
   static let refusalDelay: Duration = .seconds(5)
-  /// A refused node dials again within 10 s.
+  /// How long a refused connection is remembered unless it recurs. A refused node dials again within 10 s.
   static let refusalLife: Duration = .seconds(22)
   static let refusalsMax: Int = 256
 }

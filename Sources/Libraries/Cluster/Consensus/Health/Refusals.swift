@@ -1,22 +1,22 @@
 import Primitives
 
-/// A node that runs, and has no link because one side refuses the other.
+/// Records that a running node is disconnected because one side rejects the other's connection.
 public struct Refusal: Hashable, Sendable {
   public enum Kind: UInt8, Sendable {
-    /// It cannot prove who it is, as with a wrong clock or address.
+    /// The node cannot authenticate, for example because of a wrong clock or address.
     case unproved = 0
-    /// It is not the member of that name, so its gossip does not count either.
+    /// The peer is not the member whose name it claims, so its gossip is ignored too.
     case noMember = 1
-    /// Another host has its name.
+    /// The peer is a clone: another host already runs a node with its name.
     case copy = 2
-    /// It refuses the node that reports this.
+    /// The peer rejects connections from the reporting node.
     case refusing = 3
   }
 
   public let node: NodeName
   public let host: String
   public let kind: Kind
-  /// With the remedy.
+  /// The reason for the refusal, including the remedy.
   public let reason: String
 
   public init(of node: NodeName, at host: String, _ kind: Kind, reason: String) {
@@ -27,7 +27,7 @@ public struct Refusal: Hashable, Sendable {
   }
 }
 
-/// The latest refusal of each name at each host. It ends with a link, or when it is not repeated.
+/// The latest refused connection per node name and host. An entry is dropped once the node connects or stops retrying.
 public struct Refusals: Sendable, Equatable {
   private struct Entry: Sendable, Equatable {
     let refusal: Refusal
@@ -48,7 +48,7 @@ public struct Refusals: Sendable, Equatable {
     }
   }
 
-  /// The node has a link now. Only a copy at another host is still refused.
+  /// Clears a node's refusals once it has connected, except those of a clone on another host.
   public mutating func linked(_ node: NodeName, at hosts: [String]) {
     entries.removeAll { $0.refusal.node == node && ($0.refusal.kind != .copy || hosts.contains($0.refusal.host)) }
   }

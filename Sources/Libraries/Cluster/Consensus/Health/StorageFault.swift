@@ -2,7 +2,7 @@ import Primitives
 
 /// Why a node cannot keep the Raft log, or keeps it slowly. Each case has its own remedy.
 public enum StorageFault: Hashable, Sendable {
-  /// The system takes no more bytes. The node resumes by itself.
+  /// The disk is full. The node resumes automatically once there is space.
   case full(String)
   /// A write or sync has failed, so the state on the disk is unknown until the node restarts.
   case failed(String)

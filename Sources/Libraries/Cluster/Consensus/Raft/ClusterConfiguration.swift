@@ -15,7 +15,7 @@ public struct ClusterConfiguration: Hashable, Sendable, CustomStringConvertible 
 
   /// Voters and learners in name order.
   public var members: [NodeName] { (voters + learners).sorted() }
-  /// How many voters make a majority; one more than there are when there are none, so that nothing is ever decided.
+  /// The size of a majority. It is 1 when there are no voters, so that nothing can commit.
   public var quorum: Int { voters.count / 2 + 1 }
 
   public func isVoter(_ node: NodeName) -> Bool { voters.contains(node) }
@@ -47,7 +47,7 @@ public struct ClusterConfiguration: Hashable, Sendable, CustomStringConvertible 
     for _ in 0..<2 {
       let count = try reader.count(max: RaftLimits.membersMax)
       var group: [NodeName] = []
-      for _ in 0..<count { group.append(try reader.nodeName()) }
+      for _ in 0..<count { group.append(try reader.dnsLabel()) }
       groups.append(group)
     }
     self.init(voters: groups[0], learners: groups[1])
@@ -65,13 +65,7 @@ public enum ConfigurationChange: Hashable, Sendable {
 }
 
 extension ByteReader {
-  mutating func nodeName() throws(ByteError) -> NodeName {
-    let text = try string(max: NodeName.bytesMax)
-    guard let name = try? NodeName(text) else { throw .malformed }
-    return name
-  }
-
-  /// A term or index small enough to count on from.
+  /// Reads a term or index, rejecting values so large that incrementing could overflow.
   mutating func boundedNumber() throws(ByteError) -> UInt64 {
     let number = try varint()
     guard number <= RaftLimits.numberMax else { throw .malformed }

@@ -10,18 +10,18 @@ struct Progress: Sendable, Equatable {
   var state = State.probe(waiting: false)
   /// Heard from since the last check of the quorum.
   private(set) var isActive = true
-  /// When it last answered; until it does, when this server began to lead or took it in.
+  /// When the follower last responded. Initially, when this server became leader or added the follower.
   private(set) var heardAt: Instant
-  /// The latest heartbeat round it answered: a time of the leader's own clock at which it still followed.
+  /// The latest heartbeat round that the follower acknowledged, as a time on the leader's clock.
   var round: UInt64 = 0
 
   enum State: Sendable, Equatable {
-    /// Where the logs part is unknown: one append at a time.
+    /// The point where the logs diverge is unknown, so send one append at a time.
     case probe(waiting: Bool)
-    /// Appends follow each other; `inflight` are the last indexes of those unanswered, ascending.
+    /// Appends are pipelined. `inflight` holds the last index of each unacknowledged append, in ascending order.
     case replicate(inflight: [LogIndex])
-    /// What it lacks was compacted: a snapshot is on its way, answered up to `offset`. `quiet` counts heartbeats
-    /// answered since the last chunk was, to send that one again.
+    /// The follower needs compacted entries, so a snapshot is in flight, acknowledged up to `offset`. `quiet` counts heartbeat
+    /// replies since the last chunk reply, to trigger a resend.
     case snapshot(LogPosition, offset: Int, quiet: Int)
   }
 
@@ -35,10 +35,10 @@ struct Progress: Sendable, Equatable {
     heardAt = now
   }
 
-  /// Begins to watch anew whether it is heard.
+  /// Resets the activity flag for the next quorum check.
   mutating func forgetActivity() { isActive = false }
 
-  /// Takes the follower's word that it holds everything up to `index`; false when that is no news.
+  /// Records that the follower has all entries up to `index`. Returns false if that was already known.
   mutating func matched(_ index: LogIndex) -> Bool {
     let isNews = index > match
     if isNews { match = index }
@@ -60,12 +60,12 @@ struct Progress: Sendable, Equatable {
   mutating func conflicted(at index: LogIndex, hint: LogIndex) -> Bool {
     switch state {
     case .replicate:
-      // Where it has acknowledged already: an old answer, or its disk lost entries. A probe at that place tells which.
+      // A conflict at an acknowledged index means a stale reply or lost entries. Probing there shows which.
       next = index > match ? max(match.next, min(index, hint.next)) : match.next
     case .probe:
       guard index == next.previous else { return false }
-      // It lacks what it said it held: its disk lost it. What it still holds has to be found out anew. One that has something there only
-      // asks to be shown whether it is the same.
+      // If the follower lacks acknowledged entries, its disk lost them, so rediscover the match. If it has an entry there, that
+      // only needs checking.
       if index <= match && hint < index { match = .zero }
       next = max(match.next, min(index, hint.next))
     case .snapshot:

@@ -32,8 +32,8 @@ extension Raft {
     configuration.voters.count { campaign.votes[$0] != false } < votesNeeded
   }
 
-  /// The first leader of a cluster needs the votes of all first voters. Servers that lost their disks believe to be at the beginning,
-  /// too: a majority of such would begin a second history beside the one that the others hold.
+  /// The first leader needs the votes of all initial voters. Servers that lost their disks also think that the cluster is new,
+  /// and a majority of them could otherwise start a second history.
   private var votesNeeded: Int {
     log.last.index == .zero && !mutated(.beginAnew) ? configuration.voters.count : configuration.quorum
   }
@@ -62,17 +62,17 @@ extension Raft {
     }
   }
 
-  /// Says what the vote would be; changes nothing here, not even the election timer.
+  /// Responds to a pre-vote without changing any state, not even the election timer.
   mutating func receivePreVote(last: LogPosition, term asked: Term, from peer: NodeName, into effects: inout [RaftEffect]) {
     let granted = asked > term && isUpToDate(last) && isWhole
     // A refusal carries this server's own term, so that a candidate behind learns of it.
     send(.preVoteReply(granted: granted), to: peer, term: granted ? asked : term, into: &effects)
   }
 
-  /// Whether a candidate's log holds everything that this server may have promised to keep. One without a log may have lost its disk,
-  /// and its earlier promises with it: it votes for the first leader of a cluster, as long as it knows of no history. All first voters
-  /// have to, so one that did has shown that it began with the cluster, and votes by the usual rule from then on: else a first leader
-  /// that dies before its first entry has arrived anywhere would leave nobody that may be elected.
+  /// Whether a candidate's log has everything that this server may have acknowledged. A server without a log may have lost its
+  /// disk, so it votes only for a cluster's first leader, and only while it knows of no history. All initial voters must cast
+  /// that vote, which marks them as founders that use the normal rule afterwards. Otherwise no one could be elected if the first
+  /// leader died before replicating an entry.
   private func isUpToDate(_ last: LogPosition) -> Bool {
     if mutated(.voteForWhoLacksEntries) { return true }
     guard log.isNotAhead(of: last) else { return false }
@@ -96,7 +96,7 @@ extension Raft {
     send(.voteReply(granted: true), to: peer, into: &effects)
   }
 
-  /// A leader asks this server to stand at once; no pre-vote, since the leader itself makes room.
+  /// Starts an election at the leader's request. Pre-vote is skipped, since the leader is handing over.
   mutating func receiveTimeoutNow(from peer: NodeName, at now: Instant, into effects: inout [RaftEffect]) {
     guard case .follower(let follower) = state, follower.leader == peer else { return }
     startElection(forced: true, at: now, into: &effects)
@@ -128,7 +128,7 @@ extension Raft {
     if leader != nil { effects.append(.leaderChanged(leader, term)) }
   }
 
-  /// Notes that the leader spoke.
+  /// Records that a message arrived from the leader.
   mutating func heardLeader(at now: Instant) {
     guard case .follower(var follower) = state else { return }
     follower.stickyUntil = now + settings.electionTimeout.lowerBound
@@ -136,7 +136,7 @@ extension Raft {
     state = .follower(follower)
   }
 
-  /// Tells what ends with the present state: a known leader, or leadership and the requests that hang on it.
+  /// Emits the effects of leaving the current state: losing the known leader, or leadership and its pending requests.
   mutating func leaveState(into effects: inout [RaftEffect]) {
     switch state {
     case .leader(let leader):

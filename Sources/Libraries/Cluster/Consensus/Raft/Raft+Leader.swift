@@ -6,7 +6,7 @@ extension Raft {
     /// Every member of the configuration but this server.
     var progress: [NodeName: Progress]
     var heartbeatDeadline: Instant
-    /// When a majority has to have been heard since the last time.
+    /// When the next check-quorum is due.
     var quorumDeadline: Instant
     /// The entry that began this term; nothing is committed by counting before it is (Raft thesis §3.6.2).
     let firstIndex: LogIndex
@@ -25,7 +25,7 @@ extension Raft {
 
   struct PendingRead: Sendable, Equatable {
     let token: RequestToken
-    /// The round that confirms it, once this term has committed an entry.
+    /// The heartbeat round that confirms this read, once this term has committed an entry.
     var round: UInt64
     var index: LogIndex
   }
@@ -33,7 +33,7 @@ extension Raft {
   struct Transfer: Sendable, Equatable {
     let target: NodeName
     let deadline: Instant
-    /// The target may stand for election at any moment from here on.
+    /// Whether TimeoutNow was sent, after which the target may start an election at any moment.
     var isSent = false
   }
 
@@ -45,7 +45,7 @@ extension Raft {
     var leader = Leader(
       progress: progress, heartbeatDeadline: now + settings.heartbeatInterval,
       quorumDeadline: now + electionTimeout.lowerBound + gracePeriod, firstIndex: first, round: now.nanoseconds)
-    // A configuration agreed outside becomes part of the log with the first leader.
+    // The first leader writes the bootstrap configuration into the log.
     let payload: LogEntry.Payload = log.lacksConfiguration ? .configuration(configuration) : .noop
     flush(into: &effects)
     effects.append(.becameLeader(term))
@@ -59,7 +59,7 @@ extension Raft {
     var leader = leader
     if let transfer = leader.transfer, now >= transfer.deadline {
       leader.transfer = nil
-      // The target may still win with the message on its way: this leader could no longer vouch for its lease.
+      // Step down: the target may still win through the in-flight TimeoutNow, so this leader's lease is no longer safe.
       if transfer.isSent { return follow(nil, at: now, into: &effects) }
     }
     if now >= leader.quorumDeadline {
@@ -118,7 +118,7 @@ extension Raft {
     guard proposal.command.count <= RaftLimits.commandBytesMax else {
       return .tooLarge(bytes: proposal.command.count)
     }
-    // One proposal is always taken when nothing waits, whatever its size.
+    // With no uncommitted entries, always accept one proposal, whatever its size.
     let fits = waiting == 0 || waiting + proposal.command.count <= settings.uncommittedBytesMax
     return fits ? nil : .overloaded
   }
@@ -129,7 +129,7 @@ extension Raft {
     }
     guard leader.reads.count < RaftLimits.readsMax else { return effects.append(.rejected(token, .overloaded)) }
     sendHeartbeats(&leader, at: now, into: &effects)
-    // Before this term's first commit the leader may not know the latest decided entry: it is at most its own first.
+    // Until its first commit, a leader may not know the commit index, but its own first entry is an upper bound.
     leader.reads.append(PendingRead(token: token, round: leader.round, index: max(commitIndex, leader.firstIndex)))
     releaseReads(&leader, into: &effects)
     state = .leader(leader)
@@ -150,7 +150,7 @@ extension Raft {
     state = .leader(leader)
   }
 
-  /// Tells the target to stand as soon as its log is complete.
+  /// Sends TimeoutNow to the transfer target as soon as its log has caught up.
   mutating func continueTransfer(_ leader: inout Leader, into effects: inout [RaftEffect]) {
     guard let transfer = leader.transfer, !transfer.isSent,
       leader.progress[transfer.target]?.match == log.last.index
@@ -172,7 +172,7 @@ extension Raft {
     leader.uncommittedBytes += entries.reduce(0) { $0 + $1.cost }
   }
 
-  /// Commits what can be, then keeps the leader's state or leaves leadership; the last act of every leader's step.
+  /// Advances the commit index, then stores the leader state or steps down. Every leader step ends with this.
   mutating func finish(_ leader: Leader, at now: Instant, into effects: inout [RaftEffect]) {
     var leader = leader
     guard let decided = indexToCommit(leader) else {

@@ -34,7 +34,7 @@ extension Raft {
       let lag = log.last.index.distance(from: progress.match)
       guard progress.isActive, lag <= settings.promotionLag else { return .notCaughtUp }
     }
-    // A leader that is new takes everybody for active until it has heard otherwise: who acknowledged something is.
+    // A new leader assumes that all followers are active, so also require that they have acknowledged an entry.
     let live = next.voters.count { voter in
       voter == local || leader.progress[voter].map { $0.isActive && $0.match > .zero } == true
     }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Every message passes here first: cluster, term, then by kind.
+/// Dispatches received messages after checking their cluster tag and term.
 extension Raft {
   mutating func receive(_ message: RaftMessage, from peer: NodeName, at now: Instant, into effects: inout [RaftEffect]) {
     guard message.cluster == cluster, peer != local, message.term.number <= RaftLimits.numberMax else { return }
@@ -39,7 +39,7 @@ extension Raft {
     state = .follower(Follower(leader: nil, electionDeadline: electionDeadline(after: now)))
   }
 
-  /// A leader of the past is told the present term, so that it steps down; with pre-vote nobody else would tell it.
+  /// Replies to a stale leader with the current term so that it steps down. With pre-vote, nothing else would tell it.
   private mutating func answerOlderTerm(_ message: RaftMessage, from peer: NodeName, into effects: inout [RaftEffect]) {
     switch message.body {
     case .append, .heartbeat, .snapshotChunk:
@@ -69,7 +69,7 @@ extension Raft {
       guard hear(leader: peer, at: now, into: &effects) else { return }
       advanceCommit(to: min(commit, agreed), into: &effects)
       if commit > commitIndex {
-        // The leader has heard of this log in an earlier life of this server: its next append shows what is still so.
+        // The leader's knowledge of this log predates this server's restart. The next append shows how much still matches.
         let hint = log.lastPosition(atOrBefore: commit, termAtMost: term)
         send(.appendReply(.conflict(at: commit, hint: hint)), to: peer, into: &effects)
       }

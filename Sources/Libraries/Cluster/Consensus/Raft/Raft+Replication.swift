@@ -57,7 +57,7 @@ extension Raft {
       let isNews = progress.matched(index)
       leader.progress[peer] = progress
       if isNews && indexToCommit(leader) == nil {
-        // While one append was awaited the follower was not told what got decided meanwhile.
+        // While an append was outstanding, the follower received no commit index updates.
         sendAppends(to: peer, &leader, emptyAllowed: wasWaiting, into: &effects)
       }
     case .conflict(let index, let hint):
@@ -78,7 +78,7 @@ extension Raft {
     progress.round = max(progress.round, round)
     let resend = isChunkOverdue(&progress)
     if case .probe = progress.state { progress.state = .probe(waiting: false) }
-    // An answer with room for one more: what was lost in flight shows itself by the conflict it meets.
+    // Free one in-flight slot, so that the next append reveals any lost ones through a conflict.
     if case .replicate(var inflight) = progress.state, inflight.count >= settings.inflightMax {
       inflight.removeFirst()
       progress.state = .replicate(inflight: inflight)
@@ -126,12 +126,12 @@ extension Raft {
     if after != before { effects.append(.configurationChanged(after.configuration, at: after.index)) }
   }
 
-  /// The leader's log is here again, as complete as the one that was lost: the promise is kept once more.
+  /// Ends the repair once the log from the leader is at least as up to date as the one that was lost.
   mutating func heal() {
     if let target = healUntil, log.isNotBehind(target) { healUntil = nil }
   }
 
-  /// Up to where the log is known to be the present leader's.
+  /// The index up to which this log is known to match the current leader's.
   var agreed: LogIndex {
     if case .follower(let follower) = state { follower.agreed } else { .zero }
   }
@@ -142,7 +142,7 @@ extension Raft {
     state = .follower(follower)
   }
 
-  /// Contiguous after `previous`, terms that never fall and none above the present one.
+  /// Whether the entries follow `previous` without gaps, with non-decreasing terms no higher than the current one.
   private func isWellFormed(_ entries: [LogEntry], after previous: LogPosition) -> Bool {
     guard previous.index.number <= RaftLimits.numberMax else { return false }
     var last = previous

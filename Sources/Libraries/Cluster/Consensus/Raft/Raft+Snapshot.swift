@@ -65,7 +65,7 @@ extension Raft {
     leader.progress[peer] = progress
   }
 
-  /// Counts heartbeats answered while a chunk is not; the second one means that the chunk or its reply was lost.
+  /// Whether a snapshot chunk or its reply was lost, which is assumed after two heartbeat replies without a chunk reply.
   func isChunkOverdue(_ progress: inout Progress) -> Bool {
     guard case .snapshot(let position, let offset, let quiet) = progress.state else { return false }
     progress.state = .snapshot(position, offset: offset, quiet: quiet + 1)
@@ -116,7 +116,7 @@ extension Raft {
       return send(.snapshotReply(at: arrived.position, offset: 0), to: peer, into: &effects)
     }
     if log.holds(snapshot.position) {
-      // The log already agrees: what the snapshot says is decided (Raft thesis §5.1).
+      // The log already has the snapshot's last entry, so only advance the commit index (Raft thesis §5.1).
       advanceCommit(to: snapshot.position.index, into: &effects)
     } else {
       flush(into: &effects)

@@ -9,12 +9,12 @@ public struct Raft: Sendable, Equatable {
   public let local: NodeName
   public let cluster: ClusterTag
   public let settings: RaftSettings
-  /// Added to the waits for a leader and for a majority while processors are short or disks are slow. The lease does not grow with it.
+  /// Extra time for the election and check-quorum timeouts under CPU overload or slow disks. It does not extend the leader lease.
   public var gracePeriod: Duration = .zero
   public internal(set) var term: Term
   /// Whom this server voted for in `term`.
   public internal(set) var vote: NodeName?
-  /// Everything up to here is decided and was given to the state machine.
+  /// Entries up to this index are committed and have been passed to the state machine.
   public internal(set) var commitIndex: LogIndex
   var log: RaftLog
   var state: State
@@ -22,17 +22,17 @@ public struct Raft: Sendable, Equatable {
   /// See `HardState`.
   var isFounder: Bool
   var newcomerSince: Term?
-  /// The cluster has a history, of which this node knows from outside of the log: without a log it begins no other.
+  /// Whether this node learnt as an observer that the cluster has a history, so that it never bootstraps another.
   var knowsHistory = false
-  /// Until the log is as complete as one that ends here this server neither votes nor stands: its disk lost entries that it had
-  /// promised to keep, and a majority may have counted on them.
+  /// This server neither votes nor campaigns until its log is as up to date as this position. Its disk lost acknowledged entries
+  /// on which a majority may have relied.
   public internal(set) var healUntil: LogPosition?
   /// The terms that this server has entered since it last saw a leader commit an entry of its own.
   var termsWithoutCommit: Int = 0
   /// Changes since the last `persist` effect; empty between calls of `handle`.
   var pending = Persistence()
 
-  /// What this server is in its term; each case holds what only it needs.
+  /// This server's Raft role in the current term, with the state specific to that role.
   enum State: Sendable, Equatable {
     case follower(Follower)
     case preCandidate(Campaign)
@@ -43,11 +43,11 @@ public struct Raft: Sendable, Equatable {
 
   struct Follower: Sendable, Equatable {
     var leader: NodeName?
-    /// Until then no other candidate is listened to: a leader was heard lately, or may have been before a restart.
+    /// Candidates are ignored until this time, because a leader was heard recently, or may have been before a restart.
     var stickyUntil: Instant = .zero
     var electionDeadline: Instant
-    /// Up to here the log is this leader's, as its appends have shown. What a leader remembers of an earlier life of this server proves
-    /// nothing: the disk may have come back older.
+    /// The log matches this leader's up to here, as its appends showed. The leader's record from before this server's restart
+    /// proves nothing, as the disk may have been rolled back.
     var agreed = LogIndex.zero
     var arriving: ArrivingSnapshot?
   }
@@ -58,9 +58,9 @@ public struct Raft: Sendable, Equatable {
     var electionDeadline: Instant
   }
 
-  /// Starts as a follower. `configuration` holds only while neither log nor snapshot has one: it is the agreement made
-  /// outside (the same on all first voters, empty on a node that joins later). Gives `recovered.snapshot` to the state
-  /// machine is the caller's duty; entries after it come as `apply` once they are known to be committed.
+  /// Starts as a follower. `configuration` is the bootstrap membership, used until the log or a snapshot has one: identical on
+  /// all initial voters, and empty on later nodes. The caller must restore `recovered.snapshot` into the state machine. Later
+  /// entries arrive as `apply` once known to be committed.
   public init(
     local: NodeName, cluster: ClusterTag, recovered: RecoveredState, configuration: ClusterConfiguration,
     settings: RaftSettings = RaftSettings(), seed: UInt64, now: Instant
@@ -133,10 +133,10 @@ public struct Raft: Sendable, Equatable {
     guard configuration.isVoter(local), term.next != nil, isWhole else { return false }
     return log.last.index > .zero || !knowsHistory || mutated(.beginAnew)
   }
-  /// Whether the log holds everything that this server ever promised to keep.
+  /// Whether the log has every entry that this server ever acknowledged.
   var isWhole: Bool { (healUntil == nil && newcomerSince == nil) || mutated(.voteBeforeHealing) }
   var configuration: ClusterConfiguration { log.configuration.configuration }
-  /// The voters whose majority decides, but this server.
+  /// All voters except this server.
   var otherVoters: [NodeName] { configuration.voters.filter { $0 != local } }
   var peers: [NodeName] { configuration.members.filter { $0 != local } }
 
@@ -145,15 +145,15 @@ public struct Raft: Sendable, Equatable {
     return now + generator.duration(in: (timeout.lowerBound + gracePeriod / 2)...(timeout.upperBound + gracePeriod))
   }
 
-  /// It doubles with each failed election after the first, which may be a split vote. A vote that takes longer than the timeout would
-  /// otherwise never count.
+  /// The timeout doubles with each failed election after the first, which may be a split vote. Otherwise votes slower than the
+  /// timeout would never count.
   var electionTimeout: ClosedRange<Duration> {
     if mutated(.fixedElectionTimeout) { return settings.electionTimeout }
     let factor: Int = 1 << min(max(0, termsWithoutCommit - 2), RaftLimits.electionDoublingsMax)
     return (settings.electionTimeout.lowerBound * factor)...(settings.electionTimeout.upperBound * factor)
   }
 
-  /// A stopped server answers requests and ignores everything else.
+  /// Handles input on a stopped server, which rejects client requests and ignores everything else.
   private func refuse(_ input: RaftInput, into effects: inout [RaftEffect]) {
     switch input {
     case .propose(let proposals):
@@ -166,14 +166,14 @@ public struct Raft: Sendable, Equatable {
 
   // MARK: Effects
 
-  /// Writes what changed before anything that depends on it.
+  /// Emits pending state changes for persistence, ahead of any effect that depends on them.
   mutating func flush(into effects: inout [RaftEffect]) {
     guard !pending.isEmpty else { return }
     effects.append(.persist(pending))
     pending = Persistence()
   }
 
-  /// Sends after everything promised so far is durable.
+  /// Sends the message after all pending state has been persisted.
   mutating func send(_ body: RaftMessage.Body, to peer: NodeName, term: Term? = nil, into effects: inout [RaftEffect]) {
     if !mutated(.promiseBeforeWriting) { flush(into: &effects) }
     effects.append(.send(RaftMessage(cluster: cluster, term: term ?? self.term, body: body), to: peer))
@@ -196,29 +196,28 @@ public struct Raft: Sendable, Equatable {
     pending.hardState = HardState(term: term, vote: vote, isFounder: isFounder, newcomerSince: newcomerSince)
   }
 
-  /// Before the first entry: a server without a log that did not found the cluster may have lost a disk, and with it votes and
-  /// acknowledgements that others count on. A leader's first decided entry comes after all that was decided before it, so from
-  /// then on this server holds what it may have helped to decide, and votes like one that has never been away.
+  /// Called before the first entry. A non-founder without a log may have lost a disk with votes and acknowledgements, so it votes
+  /// normally only once it has the leader's first committed entry, and thus all earlier commits.
   mutating func noteArrival() {
     guard log.last.index == .zero, !isFounder, newcomerSince == nil else { return }
     newcomerSince = term
     keepHardState()
   }
 
-  /// An entry of this term was decided: a newcomer may vote if its time has come.
+  /// Lets a new server vote once an entry of term `newcomerSince` or later has been committed.
   mutating func admit(decided: Term?) {
     guard let since = newcomerSince, let decided, decided >= since else { return }
     newcomerSince = nil
     keepHardState()
   }
 
-  /// The leader's log contradicts what is committed here, so a disk has lost what it promised to keep.
+  /// Handles a leader whose log contradicts locally committed entries, which means that a disk has lost durable data.
   mutating func diverge(from leader: NodeName, into effects: inout [RaftEffect]) {
     leaveConsensus(into: &effects)
     effects.append(.diverged(from: leader))
   }
 
-  /// Nothing may be written any more, so nothing is promised.
+  /// Stops taking part in Raft, because a server that cannot persist must not vote or acknowledge.
   private mutating func leaveConsensus(into effects: inout [RaftEffect]) {
     pending = Persistence()
     leaveState(into: &effects)

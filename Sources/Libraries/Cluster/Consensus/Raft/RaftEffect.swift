@@ -26,7 +26,7 @@ public enum RaftEffect: Sendable, Equatable {
   case readReady(RequestToken, LogIndex)
   /// The configuration in effect, at the index of its entry.
   case configurationChanged(ClusterConfiguration, at: LogIndex)
-  /// That leader's log contradicts what is committed here. The server has stopped, and nothing more comes from it.
+  /// The named leader's log contradicts locally committed entries. This server has stopped and emits no more effects.
   case diverged(from: NodeName)
 }
 
@@ -63,7 +63,7 @@ public enum RejectionReason: Sendable, Hashable {
   case notLeader(hint: NodeName?)
   /// Leadership is being handed over; retry in a moment.
   case transferring
-  /// Too much waits for a majority; retry later.
+  /// Too many requests are waiting for a quorum. Retry later.
   case overloaded
   case tooLarge(bytes: Int)
   /// Another change is not committed yet, or this leader has committed nothing in its term yet; retry.
@@ -72,6 +72,6 @@ public enum RejectionReason: Sendable, Hashable {
   case notCaughtUp
   /// The change would leave fewer live voters than a majority.
   case wouldLoseQuorum
-  /// The change names a node that is already so, or too many nodes.
+  /// The node already has the requested membership, or the change would exceed the member limit.
   case invalidChange
 }

@@ -36,8 +36,8 @@ public enum RaftInput: Sendable, Equatable {
   case compact(through: LogIndex, state: [UInt8], digest: Digest? = nil)
   /// The link to a peer broke. A hint only: no safety depends on it.
   case peerUnreachable(NodeName)
-  /// This node has followed the cluster's decisions from outside of the log.
+  /// This node has followed the cluster's log as an observer.
   case historyKnown
-  /// A `persist` has failed, or the node is no longer a member. The server takes no part until a new one is made of what the disk holds.
+  /// Stops the server after a failed `persist` or removal from the cluster. To resume, create a new one from the disk state.
   case withdraw
 }

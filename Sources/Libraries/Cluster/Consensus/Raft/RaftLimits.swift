@@ -12,7 +12,7 @@ public enum RaftLimits {
   public static let snapshotBytesMax = 64 << 20
   /// Bytes of one snapshot chunk: a bulk frame that delays an urgent one by about a millisecond at 1 Gbit/s.
   public static let chunkBytesMax = 256 << 10
-  /// Without an answer for this long a member takes no part in consensus: many heartbeats, and less than a role's lease.
+  /// The silence after which a Raft member counts as absent: many heartbeats, but shorter than a role's lease.
   public static let memberSilence: Duration = .milliseconds(800)
   /// How often failed elections double their timeout: up to 13 s, which outlasts a vote on disks that take 3 s for a sync.
   static let electionDoublingsMax: Int = 4
@@ -20,8 +20,8 @@ public enum RaftLimits {
   public static let membersMax = 64
   /// Linearizable reads waiting on the leader; further ones are refused and may be retried.
   public static let readsMax = 4096
-  /// Applied entries kept in memory for nodes that follow; whoever is further behind takes the whole state.
+  /// The most applied entries kept in memory for observers. An observer that lags further fetches the full state.
   public static let recentEntriesMax = 2_048
-  /// Bytes of those entries.
+  /// The most bytes of applied entries kept in memory for observers.
   public static let recentBytesMax = 16 << 20
 }

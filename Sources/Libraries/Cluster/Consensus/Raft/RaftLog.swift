@@ -28,7 +28,7 @@ struct RaftLog: Sendable, Equatable {
   var configuration: ConfigurationRecord {
     configurations.last ?? ConfigurationRecord(index: .zero, configuration: ClusterConfiguration())
   }
-  /// True when no entry or snapshot holds a configuration: the one given at the start is only an agreement outside.
+  /// Whether no entry or snapshot has a configuration yet, so that only the bootstrap configuration applies.
   var lacksConfiguration: Bool { configuration.index == .zero }
 
   /// The term of the entry at `index`, or nil when it is not held.
@@ -45,7 +45,7 @@ struct RaftLog: Sendable, Equatable {
 
   func holds(_ position: LogPosition) -> Bool { term(at: position.index) == position.term }
 
-  /// Entries from `start` on, at least one if there is one, up to `bytesMax` in cost and the message's limit in count.
+  /// Returns entries from `start`, limited by `bytesMax` and the per-message count, but at least one if any exist.
   func entries(from start: LogIndex, bytesMax: Int) -> [LogEntry] {
     var batch: [LogEntry] = []
     var cost = 0

@@ -14,7 +14,7 @@ public struct ClusterTag: Hashable, Sendable {
 /// A message between two Raft servers.
 public struct RaftMessage: Hashable, Sendable {
   public let cluster: ClusterTag
-  /// The sender's term; in a pre-vote and its grant, the term that would begin.
+  /// The sender's term. In a pre-vote request or grant, it is the proposed next term.
   public let term: Term
   public let body: Body
 
@@ -45,7 +45,7 @@ public struct RaftMessage: Hashable, Sendable {
   }
 
   public enum AppendReply: Hashable, Sendable {
-    /// The follower's log is the leader's up to here.
+    /// The follower's log matches the leader's up to this index.
     case matched(LogIndex)
     /// The entry before was not there; `hint` is the last position that may be shared, to skip a whole term at a time.
     case conflict(at: LogIndex, hint: LogPosition)

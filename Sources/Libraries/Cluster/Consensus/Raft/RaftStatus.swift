@@ -29,13 +29,13 @@ public struct RaftStatus: Sendable, Equatable {
 }
 
 extension RaftStatus {
-  /// Members that have not answered this leader for so long that they take no part, although they may be alive: their disk may be
-  /// full. They are given no role, and are told like nodes outside of the consensus how far the log is. Sorted.
+  /// The members, sorted, that have not responded to this leader for too long, although they may be alive with a full disk. They
+  /// get no role, and receive log announcements like observers.
   public func absentMembers(at now: Instant, gracePeriod: Duration = .zero) -> [NodeName] {
     followers.filter { now - $0.heardAt > RaftLimits.memberSilence + gracePeriod }.map(\.name)
   }
 
-  /// What a node outside of the consensus knows: the members from the log it follows, the leader from whom it hears.
+  /// The status of an observer, with the members from the followed log and the leader from its announcements.
   public func following(leader: NodeName?, configuration: ClusterConfiguration) -> RaftStatus {
     RaftStatus(
       local: local, state: state, term: term, leader: leader, commitIndex: commitIndex, last: last,
@@ -49,7 +49,7 @@ extension Raft {
     if case .leader = state { true } else { false }
   }
 
-  /// Where the next entry comes to stand, on a leader.
+  /// On a leader, the index that the next entry will get.
   public var nextIndex: LogIndex { log.last.index.next }
 
   /// Whether the log has that entry, or a snapshot beyond it.

@@ -24,14 +24,14 @@ public struct Snapshot: Hashable, Sendable {
   public var isIntact: Bool { Digest(of: state) == digest }
 }
 
-/// What a server must never forget: its term and whom it voted for in it (Raft thesis §3.4), and what its disk can vouch for.
+/// A server's durable state: its term and vote (Raft thesis §3.4), plus markers that guard against a lost disk.
 public struct HardState: Hashable, Sendable {
   public var term: Term
   public var vote: NodeName?
-  /// Voted, without a log, for the first leader of its cluster: the disk is as old as the cluster, and lost nothing.
+  /// Whether this server voted for the cluster's first leader with an empty log, which proves that it has not lost its disk.
   public var isFounder: Bool
-  /// Set while a server that came without a log to a cluster that had one may not vote: until an entry of this term or a later
-  /// one is decided.
+  /// Set on a server that joined an existing cluster without a log. It may not vote until an entry of this or a later term
+  /// commits.
   public var newcomerSince: Term?
 
   public init(term: Term = .zero, vote: NodeName? = nil, isFounder: Bool = false, newcomerSince: Term? = nil) {
@@ -48,8 +48,8 @@ public struct RecoveredState: Hashable, Sendable {
   public var snapshot: Snapshot?
   /// Contiguous, starting at or before the index after the snapshot's.
   public var entries: [LogEntry]
-  /// The log went up to here, and what is missing was lost: it has to come from the others again before this server may vote. Nil
-  /// while the log is whole.
+  /// The position that the log had reached before entries were lost. They must be fetched again before this server may vote. Nil
+  /// if the log is intact.
   public var healUntil: LogPosition?
 
   public init(

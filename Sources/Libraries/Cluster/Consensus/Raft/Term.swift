@@ -39,7 +39,7 @@ public struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible 
   public var description: String { "\(number)" }
 }
 
-/// What names one entry for ever: two logs that hold the same position are the same up to it (Raft thesis §3.5).
+/// An entry's index and term. Two logs that contain the same position are identical up to it (Raft thesis §3.5).
 public struct LogPosition: Hashable, Sendable, CustomStringConvertible {
   public let index: LogIndex
   public let term: Term

@@ -1,13 +1,13 @@
 import Primitives
 
-/// How far a server's durable state went with its last write, kept apart from it.
+/// The high-water mark of a server's durable state after its last write, stored separately from that state.
 ///
 /// A store can come back older than it was: SQLite ends the recovery of its write-ahead log at the first frame whose checksum does not
 /// match, and drops the transactions behind it without a word. What is older than its watermark has lost votes and entries that
 /// others count on.
 public struct Watermark: Hashable, Sendable {
   public var hardState: HardState
-  /// The last entry of the log, or what the snapshot in its place covers.
+  /// The position of the last log entry, or of the snapshot if the log is empty.
   public var last: LogPosition
   /// Whether other voters hold the log, too.
   public var hasOthers: Bool
@@ -18,18 +18,18 @@ public struct Watermark: Hashable, Sendable {
     self.hasOthers = hasOthers
   }
 
-  /// The mark of a store that is whole.
+  /// Creates the watermark of an intact store.
   public init(_ state: RecoveredState) {
     self.init(hardState: state.hardState, last: state.last, hasOthers: state.voters.count > 1)
   }
 
-  /// Follows a write.
+  /// Updates the watermark after a write.
   public mutating func note(_ written: Persistence) {
     if let snapshot = written.snapshot, written.resetsLog || snapshot.position.isAhead(of: last) {
       last = snapshot.position
       hasOthers = snapshot.configuration.voters.count > 1
     }
-    // Of what stays only the place is known.
+    // After a truncation, only the index of the last remaining entry is known, not its term.
     if let from = written.truncateFrom { last = LogPosition(index: from.previous, term: .zero) }
     if let end = written.entries.last { last = end.position }
     for case .configuration(let configuration) in written.entries.map(\.payload) {
@@ -40,7 +40,7 @@ public struct Watermark: Hashable, Sendable {
 }
 
 extension RecoveredState {
-  /// The last entry, or what the snapshot in its place covers.
+  /// The position of the last log entry, or of the snapshot if the log is empty.
   public var last: LogPosition { entries.last?.position ?? snapshot?.position ?? .zero }
 
   /// The voters of the latest configuration that is held.
@@ -49,8 +49,8 @@ extension RecoveredState {
     return snapshot?.configuration.voters ?? []
   }
 
-  /// Holds the state to its watermark: term and vote are taken from there where they are newer, and entries that are missing have to
-  /// come from the others before this server votes. Returns false when nothing was lost.
+  /// Reconciles the state with its watermark: adopts a newer term and vote, and requires missing entries to be refetched before
+  /// this server votes. Returns false if nothing was lost.
   public mutating func hold(to mark: Watermark) -> Bool {
     if mutated(.believeOldLogs) { return false }
     var hasLost = false
@@ -67,7 +67,7 @@ extension RecoveredState {
 }
 
 extension HardState {
-  /// A server votes once in a term, so of two states the later one is known.
+  /// Whether this hard state is newer. States can be ordered because a server votes only once per term.
   func isLater(than other: HardState) -> Bool {
     term > other.term || (term == other.term && vote != nil && other.vote == nil)
   }

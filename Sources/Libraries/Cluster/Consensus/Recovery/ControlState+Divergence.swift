@@ -2,7 +2,7 @@ import Primitives
 
 /// Compares two states whose histories may have parted, as after a rolled-back disk or a recovery.
 extension ControlState {
-  /// Whether this state can have grown out of that one. Without the entries in between, the revisions have to tell.
+  /// Whether this state can descend from `earlier`. The entries in between are unavailable, so it compares revisions.
   public func continues(_ earlier: ControlState) -> Bool {
     guard applied.index > earlier.applied.index else { return head == earlier.head }
     guard revision >= earlier.revision, trust.version >= earlier.trust.version, auxiliary.revision >= earlier.auxiliary.revision
@@ -10,10 +10,11 @@ extension ControlState {
     return !remembers(earlier.revision) || objects(at: earlier.revision) == earlier.objects
   }
 
-  /// Whether a node gives up its own history for this one. A first node that was put back to the time when it was alone leads, too.
+  /// Whether this state should replace a node's own diverged state. Coming from a leader is not enough, because a node rolled
+  /// back to its initial single-node state is also a leader.
   public func outranks(_ own: ControlState) -> Bool {
     guard generation == own.generation else { return generation > own.generation }
-    // Two survivors have each run the recovery, and exactly one has to give way.
+    // Break the tie if two surviving nodes each ran quorum recovery, so that exactly one of them yields.
     if generation.number > 0, configuration.voters.count == 1, own.configuration.voters.count == 1,
       configuration.voters != own.configuration.voters
     {

@@ -1,7 +1,7 @@
-/// The number of recoveries in a history. It is the upper part of Raft's term, so every log and snapshot has it without a field of its
-/// own, and a recovered log is later than any that the former voters can write.
+/// The number of quorum recoveries so far. It is the high part of the Raft term, so logs and snapshots need no extra field, and a
+/// recovered log is newer than any that the former voters can write.
 public struct Generation: Hashable, Comparable, Sendable {
-  /// Thirty years of an election every second.
+  /// The Raft terms per generation, enough for one election per second for thirty years.
   private static let terms: UInt64 = 1_000_000_000
 
   public let number: UInt64

@@ -23,7 +23,7 @@ public struct QuorumRecovery: Sendable {
     term = Generation(of: max(log.hardState.term, newest.applied.term)).end
   }
 
-  /// The voters that the recovery shuts out. Those that have answered stay members, unless they could elect a leader of their old log.
+  /// Returns the voters to exclude. Voters that responded stay members, unless they could elect a leader from their old log.
   public func formerVoters(besides node: NodeName, answered: Set<NodeName>) -> [NodeName] {
     let others = newest.configuration.voters.filter { $0 != node && newest.trust.nodes.contains($0) }
     return others.count(where: answered.contains) < newest.configuration.quorum
@@ -46,7 +46,7 @@ public struct QuorumRecovery: Sendable {
       author: "recover-quorum",
       auxiliary: records)
     let commands: [ControlCommand] =
-      [.configuration(change), .setPosture(node, .active)] + former.map { .setPosture($0, .gone) }
+      [.configuration(change), .setDesiredState(node, .active)] + former.map { .setDesiredState($0, .gone) }
     let payloads: [LogEntry.Payload] =
       [.configuration(ClusterConfiguration(voters: [node]))] + commands.map { .command($0.encoded()) }
     for payload in payloads { _ = try state.apply(LogEntry(index: state.applied.index.next, term: term, payload: payload)) }
@@ -61,13 +61,13 @@ public struct QuorumRecovery: Sendable {
   /// Whether a former voter is a member again with the CA that it had.
   public static func isReadmitted(_ node: NodeName, in state: ControlState) -> Bool {
     let former = formerAuthorities(of: node, in: state)
-    return state.posture(of: node) != .gone && state.trust.anchors(of: node).contains { former.contains($0.certificate) }
+    return state.desiredState(of: node) != .gone && state.trust.anchors(of: node).contains { former.contains($0.certificate) }
   }
 
-  /// The former voters that the leader has yet to forget.
+  /// Returns the voters excluded by a quorum recovery that the leader has not yet removed from the cluster.
   public static func unforgotten(in state: ControlState) -> [NodeName] {
     let names: [NodeName] = state.auxiliary.mesh[formerVoter].compactMap { key, record in
-      guard let node = try? NodeName(key.namespace), state.posture(of: node) == .gone else { return nil }
+      guard let node = try? NodeName(key.namespace), state.desiredState(of: node) == .gone else { return nil }
       return state.trust.anchors(of: node).contains { $0.added < record.version } ? node : nil
     }
     return names.sorted()
@@ -75,7 +75,7 @@ public struct QuorumRecovery: Sendable {
 }
 
 extension Persistence {
-  /// Puts a state in the place of the whole log.
+  /// Creates a write that replaces the whole Raft log with a snapshot of `state`.
   public init(replacingLogBy state: ControlState, after before: HardState) {
     let snapshot = Snapshot(position: state.applied, configuration: state.configuration, state: state.snapshot())
     let term = max(before.term, state.applied.term)

@@ -1,18 +1,18 @@
 import Primitives
 
-/// The part of `Rights` that decides which class a newcomer gets, and under which name.
+/// The part of `Rights` that decides a joining node's class (control or worker) and which names it may use.
 public struct Admissions: Hashable, Sendable {
-  /// Names in each list. The oldest forgotten name becomes free for both classes, long after its last link and certificate have ended.
+  /// The most names per list. The oldest removed name then becomes reusable by any node, long after its certificates expired.
   public static let namesMax = 4_096
 
-  /// Of the tokens that are proved by signatures.
+  /// The keys and restrictions of each signed join token.
   public internal(set) var terms: [JoinTokenID: TokenTerms] = [:]
-  /// The public half of a key that is derived from the key of the Secrets: by it a worker node knows control nodes that joined while it
-  /// was away. Empty until the first worker token.
+  /// A public key derived from the Secrets' encryption key. Worker nodes use it to authenticate control nodes that joined while
+  /// they were offline. Empty until the first worker token.
   public internal(set) var controlKey: [UInt8] = []
-  /// Names that cluster files list. No worker node gets one.
+  /// The node names that are listed in cluster files. Worker nodes may not use them.
   public internal(set) var listed: [NodeName] = []
-  /// Oldest first. A name keeps its class: those of worker nodes stay in `Rights.workers`, with an empty grant.
+  /// Removed nodes, oldest first. Former workers stay in `Rights.workers`, so their names cannot become control nodes.
   public internal(set) var forgotten: [NodeName] = []
 
   func encode(to writer: inout ByteWriter) {
@@ -49,36 +49,36 @@ extension ByteWriter {
 
 extension ByteReader {
   mutating func names() throws(ByteError) -> [NodeName] {
-    try list(max: Admissions.namesMax) { r throws(ByteError) in try r.nodeName() }
+    try list(max: Admissions.namesMax) { r throws(ByteError) in try r.dnsLabel() }
   }
 }
 
 extension Rights {
-  /// Whether nodes and tokens are proved by signatures alone: the cluster is hardened, or worker nodes may read its log.
+  /// Whether nodes and tokens must authenticate by signature, because the cluster is hardened or workers can read its log.
   public var demandsSignatures: Bool { isHardened || !admissions.controlKey.isEmpty }
 }
 
 extension ControlState {
-  /// Tokens whose key stands in the log, so that whoever reads it can join.
+  /// Tokens whose shared key is stored in the Raft log, so that anyone who reads the log could join with them.
   public var unsignedTokens: [JoinToken] { tokens.filter { rights.admissions.terms[$0.id] == nil } }
 
-  /// Why that token does not give a new node that name; nil when it does.
+  /// Returns the reason why a node may not join under this name with this token, or nil if it may.
   public func refusal(of name: NodeName, joiningBy token: JoinTokenID) -> Outcome.Reason? {
     let terms = rights.admissions.terms[token]
     guard terms?.node ?? name == name else { return .tokenForAnotherName }
     return refusal(of: name, asWorker: terms?.grant != nil)
   }
 
-  /// Why a new node of that class cannot have that name; nil when it can.
+  /// Returns the reason why a new control or worker node may not use this name, or nil if it may.
   public func refusal(of name: NodeName, asWorker: Bool) -> Outcome.Reason? {
     if rights.isWorker(name) { return asWorker ? nil : .nameOfWorker }
     let isOfControlNode =
-      nodes[name] != nil || postures[name] != nil || configuration.contains(name) || !roles.roles(heldBy: name).isEmpty
+      nodes[name] != nil || desiredStates[name] != nil || configuration.contains(name) || !roles.roles(heldBy: name).isEmpty
       || rights.admissions.listed.contains(name) || rights.admissions.forgotten.contains(name)
     return asWorker && isOfControlNode ? .nameOfControlNode : nil
   }
 
-  /// Whether a node of that name was forgotten, and the join secret does not bring it back.
+  /// Whether this node was removed, and needs a join token rather than the join secret to rejoin.
   public func needsToken(_ name: NodeName) -> Bool {
     (rights.isHardened || rights.isWorker(name)) && rights.admissions.forgotten.contains(name)
   }
@@ -98,13 +98,13 @@ extension ControlState {
     rights.admissions.listed = rights.admissions.listed.suffix(Admissions.namesMax)
   }
 
-  /// Used tokens go, too: their keys still prove the nodes that they let in.
+  /// Also revokes used tokens, because their keys still authenticate the nodes that they admitted.
   mutating func revokeUnsignedTokens() {
     let terms = rights.admissions.terms
     if rights.demandsSignatures { tokens.removeAll { terms[$0.id] == nil } }
   }
 
-  /// A cluster that uses no rights remembers nothing, and so keeps the format of earlier versions.
+  /// Records a removed node's name, unless the cluster does not use `Rights` and so keeps the older snapshot format.
   mutating func rememberForgotten(_ name: NodeName) {
     guard rights.demandsSignatures else { return }
     if rights.isWorker(name) { rights.workers[name] = WorkerGrant([]) }

@@ -2,24 +2,24 @@ import Primitives
 
 /// A kubeconfig that the cluster accepts. Its certificates hold only the `id`, so the record alone says what they allow.
 public struct KubeconfigRecord: Hashable, Sendable {
-  /// One for each person and controller of a large site; together they take 1 MB of the state.
+  /// The most kubeconfigs: one for each person and controller of a large site, taking 1 MB of the state in total.
   public static let recordsMax = 4_096
   /// Namespaces of one kubeconfig.
   public static let namespacesMax = 64
-  /// Namespaces of all teams.
+  /// The most namespaces that can be delegated to teams, across the cluster.
   public static let teamsMax = 4_096
 
   public let id: String
   public let user: String
   public let role: String
   public let readsSecrets: Bool
-  /// Empty: the whole cluster.
+  /// The namespaces that the kubeconfig may access. Empty means the whole cluster.
   public let namespaces: [DNSLabel]
-  /// Its CA signs the certificates.
+  /// The node whose CA signs this kubeconfig's certificates.
   public let node: NodeName
   /// Wall-clock milliseconds since 1970.
   public let createdAt: UInt64
-  /// Nil for a file that gets its certificates from the node.
+  /// The expiry time, or nil for a kubeconfig that fetches its certificates from the node.
   public let expiresAt: UInt64?
   public internal(set) var isRevoked = false
 
@@ -52,7 +52,7 @@ public struct KubeconfigRecord: Hashable, Sendable {
     id = try reader.string(max: ControlLimits.noteBytesMax)
     user = try reader.string(max: ControlLimits.noteBytesMax)
     role = try reader.string(max: ControlLimits.noteBytesMax)
-    node = try reader.nodeName()
+    node = try reader.dnsLabel()
     readsSecrets = try reader.bool()
     namespaces = try reader.labels(max: Self.namespacesMax)
     createdAt = try reader.uint64()
@@ -63,12 +63,12 @@ public struct KubeconfigRecord: Hashable, Sendable {
 }
 
 extension Rights {
-  /// `teams`, as objects name their namespaces.
+  /// The namespaces in `teams`, as strings.
   public var teamNames: Set<String> { Set(teams.map(\.string)) }
 
   public func kubeconfig(_ id: String) -> KubeconfigRecord? { kubeconfigs.first { $0.id == id } }
 
-  /// Expired records go with each new one, and revoked ones when there is no room. False at a limit.
+  /// Adds a record, evicting expired ones, and revoked ones too if space is short. Returns false at a limit.
   mutating func add(_ record: KubeconfigRecord, confining: Bool) -> Bool {
     guard kubeconfig(record.id) == nil else { return true }
     var kept = kubeconfigs.filter { !$0.hasExpired(at: record.createdAt) }

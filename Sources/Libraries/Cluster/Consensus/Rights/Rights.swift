@@ -1,14 +1,14 @@
 import Primitives
 
-/// The part of the control state that says who may do less than administer the cluster.
+/// The part of the control state that defines restricted, non-administrator permissions.
 public struct Rights: Hashable, Sendable {
-  /// Set by `mesh-node harden`: nodes refuse what earlier releases allowed to every local user and object.
+  /// Set by `mesh-node harden`, which revokes the permissions that earlier releases gave every local user and object.
   public internal(set) var isHardened = false
-  /// All other members are control nodes. A forgotten worker node stays here with an empty grant.
+  /// The worker nodes and their allowed identities (none once removed). All other members are control nodes.
   public internal(set) var workers: [NodeName: WorkerGrant] = [:]
   /// Oldest first.
   public internal(set) var kubeconfigs: [KubeconfigRecord] = []
-  /// Namespaces that were given to teams. The mark outlasts their kubeconfigs, as their objects do.
+  /// Namespaces delegated to teams. They stay listed after the teams' kubeconfigs end, because their objects remain.
   public internal(set) var teams: Set<DNSLabel> = []
   public internal(set) var admissions = Admissions()
 
@@ -36,10 +36,10 @@ public struct Rights: Hashable, Sendable {
 
   init(from reader: inout ByteReader) throws(ByteError) {
     isHardened = try reader.bool()
-    kubeconfigs = try reader.list(max: KubeconfigRecord.recordsMax) { r throws(ByteError) in try KubeconfigRecord(from: &r) }
+    kubeconfigs = try reader.list(max: KubeconfigRecord.recordsMax, KubeconfigRecord.init(from:))
     teams = Set(try reader.labels(max: KubeconfigRecord.teamsMax))
     for _ in 0..<(try reader.count(max: ControlLimits.nodesMax + Admissions.namesMax)) {
-      let node = try reader.nodeName()
+      let node = try reader.dnsLabel()
       workers[node] = try WorkerGrant(from: &reader)
     }
     admissions = try Admissions(from: &reader)

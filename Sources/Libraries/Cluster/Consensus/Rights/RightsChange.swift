@@ -3,7 +3,7 @@ import Primitives
 /// One change of the cluster's `Rights`. Only control nodes propose them.
 public enum RightsChange: Hashable, Sendable {
   case harden(Bool)
-  /// Replaces the grant of a node that is a worker already.
+  /// Replaces the workload identities that an existing worker node may host.
   case grant(NodeName, WorkerGrant)
   /// - Parameter confining: its namespaces become those of a team.
   case recordKubeconfig(KubeconfigRecord, confining: Bool)
@@ -11,7 +11,7 @@ public enum RightsChange: Hashable, Sendable {
   /// Takes a namespace back from its team, and revokes the kubeconfigs that name it.
   case releaseNamespace(DNSLabel)
   case createToken(JoinToken, TokenTerms)
-  /// Before a worker token is made, and when the key of the Secrets has changed. Revokes all tokens whose key stands in the log.
+  /// Sets the control key, before a worker token is created or after a key rotation. Revokes all unsigned join tokens.
   case expectWorkers(controlKey: [UInt8], listed: [NodeName])
 
   func encode(to writer: inout ByteWriter) {
@@ -47,7 +47,7 @@ public enum RightsChange: Hashable, Sendable {
   init(from reader: inout ByteReader) throws(ByteError) {
     switch try reader.uint8() {
     case 1: self = .harden(try reader.bool())
-    case 2: self = .grant(try reader.nodeName(), try WorkerGrant(from: &reader))
+    case 2: self = .grant(try reader.dnsLabel(), try WorkerGrant(from: &reader))
     case 10: self = .recordKubeconfig(try KubeconfigRecord(from: &reader), confining: try reader.bool())
     case 11: self = .revokeKubeconfig(try reader.string(max: ControlLimits.noteBytesMax))
     case 12: self = .releaseNamespace(try reader.label())
@@ -80,11 +80,11 @@ extension ControlState {
       rights.revokeKubeconfigs { $0.namespaces.contains(namespace) }
     case .grant(let node, let grant):
       guard rights.isWorker(node), !needsToken(node) else { return .invalid(.unknownNode) }
-      // A grant decides which of the node's certificates are good, so it is a part of the trust bundle.
+      // Bump the trust bundle version, since a worker's allowed identities determine which of its certificates are valid.
       if rights.workers.updateValue(grant, forKey: node) != grant { trust.version = index }
     case .createToken(let token, let terms): return createToken(token, terms)
     case .expectWorkers(let controlKey, let listed):
-      // Rows have the version of the bundle, and so show which nodes are prepared.
+      // Bump the bundle version, which registry entries report, to show which nodes are ready for workers.
       if rights.admissions.controlKey.isEmpty, !controlKey.isEmpty { trust.version = index }
       expectWorkers(controlKey: controlKey, listed: listed)
     }

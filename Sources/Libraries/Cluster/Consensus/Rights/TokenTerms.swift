@@ -1,13 +1,13 @@
 import Primitives
 
-/// Makes a join token one that is proved by signatures, so that a reader of the log can neither join with it nor pose as the cluster.
+/// The keys and restrictions of a signed join token. Reading them lets nobody join or impersonate the cluster.
 public struct TokenTerms: Hashable, Sendable {
   /// Bytes of a public key or a sealed seed; those of P-256 have 91 and 61.
   public static let keyBytesMax = 128
 
-  /// Checks the newcomer's signature; DER.
+  /// The DER public key that verifies the joining node's signature.
   public let publicKey: [UInt8]
-  /// The seed of the key with which control nodes sign their answer, sealed with the key of the Secrets.
+  /// The seed of the key that signs the cluster's response to a join, encrypted with the Secrets' encryption key.
   public let sealedAnswerSeed: [UInt8]
   /// Nil for a control node's token.
   public let grant: WorkerGrant?
@@ -34,6 +34,6 @@ public struct TokenTerms: Hashable, Sendable {
     publicKey = Array(try reader.lengthPrefixed(max: Self.keyBytesMax))
     sealedAnswerSeed = Array(try reader.lengthPrefixed(max: Self.keyBytesMax))
     grant = try reader.bool() ? try WorkerGrant(from: &reader) : nil
-    node = try reader.bool() ? try reader.nodeName() : nil
+    node = try reader.bool() ? try reader.dnsLabel() : nil
   }
 }

@@ -2,7 +2,7 @@ import Primitives
 
 /// The identities under which a worker node may run workloads.
 public struct WorkerGrant: Hashable, Sendable, CustomStringConvertible {
-  /// Far above the applications of one host; 1,000 workers with as many take 13 MB of the state at most.
+  /// The most entries per worker node, far more than one host needs. 1,000 workers at this limit take at most 13 MB.
   public static let entriesMax = 100
 
   /// `NAMESPACE` or `NAMESPACE/ACCOUNT`.

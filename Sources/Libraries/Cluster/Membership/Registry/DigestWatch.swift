@@ -2,12 +2,12 @@ import Primitives
 
 /// Finds the nodes whose registry stays different from this one's, by the digests that their gossip carries.
 public struct DigestWatch: Hashable, Sendable {
-  /// A difference says nothing while rows are on their way.
+  /// Differences are ignored for this long, because registry updates may still be in flight.
   private static let settlingTime: Duration = .seconds(2)
 
   private var own: UInt64 = 0
   private var changedAt: Instant = .zero
-  /// From the first to the latest differing digest, with no equal one between them.
+  /// For each node, the period over which its digests have continuously differed from ours.
   private var differing: [NodeName: ClosedRange<Instant>] = [:]
 
   public init() {}

@@ -1,14 +1,14 @@
 import Primitives
 
-/// How far a node has come. Both numbers change on all nodes at once, so they are told to the voters: in a row, each node would verify
-/// and store those of every other.
+/// A node's served revision and trust bundle version. They change on all nodes at once, so they are sent to the voters: as
+/// registry entries, every node would verify and store those of every other.
 public struct NodeProgress: Hashable, Sendable {
   public var revisionServed: UInt64
   public var trustBundleVersion: UInt64
-  /// The version of the node's own row at that moment. A later row has later numbers, also after a restart.
-  public var row: RowVersion
+  /// The version of the node's registry entry at that time. A newer entry has newer progress, even after a restart.
+  public var row: EntryVersion
 
-  public init(revisionServed: UInt64, trustBundleVersion: UInt64, row: RowVersion) {
+  public init(revisionServed: UInt64, trustBundleVersion: UInt64, row: EntryVersion) {
     self.revisionServed = revisionServed
     self.trustBundleVersion = trustBundleVersion
     self.row = row
@@ -16,20 +16,20 @@ public struct NodeProgress: Hashable, Sendable {
 }
 
 extension Registry {
-  /// The later of what a node's row and its report say; nil for a node without a row here.
+  /// The newer of the progress in a node's registry entry and in its report. Nil if it has no entry here.
   public func progress(of node: NodeName, reported: NodeProgress?) -> NodeProgress? {
-    guard let stored = row(.node(node)), case .node(let row) = stored.content else { return nil }
+    guard let stored = self.entry(.node(node)), case .node(let entry) = stored.content else { return nil }
     if let reported, reported.row >= stored.version { return reported }
-    return NodeProgress(revisionServed: row.revisionServed, trustBundleVersion: row.trustBundleVersion, row: stored.version)
+    return NodeProgress(revisionServed: entry.revisionServed, trustBundleVersion: entry.trustBundleVersion, row: stored.version)
   }
 }
 
-/// The frames of kind *progress*.
+/// The messages that report and query `NodeProgress`.
 public enum ProgressMessage: Hashable, Sendable {
-  /// The sender's own, to a voter.
+  /// The sender's own progress, reported to a voter.
   case report(NodeProgress)
   case ask(number: UInt64)
-  /// The reports that a voter has, and its own.
+  /// All the progress reports that a voter has collected, including its own.
   case table([NodeName: NodeProgress], number: UInt64)
 
   private static let format: UInt8 = 1
@@ -56,7 +56,7 @@ public enum ProgressMessage: Hashable, Sendable {
     return writer.bytes
   }
 
-  /// What a newer version appends is ignored.
+  /// Decodes a message, ignoring trailing fields from newer versions.
   public init(decoding bytes: [UInt8]) throws(ByteError) {
     var reader = ByteReader(bytes)
     guard try reader.uint8() == Self.format else { throw .malformed }
@@ -67,7 +67,7 @@ public enum ProgressMessage: Hashable, Sendable {
       let number: UInt64 = try reader.varint()
       var table: [NodeName: NodeProgress] = [:]
       for _ in 0..<(try reader.count(max: MembershipLimits.membersMax + 1)) {
-        let node: NodeName = try reader.nodeName()
+        let node: NodeName = try reader.dnsLabel()
         table[node] = try NodeProgress(from: &reader)
       }
       self = .table(table, number: number)
@@ -86,6 +86,6 @@ extension NodeProgress {
   fileprivate init(from reader: inout ByteReader) throws(ByteError) {
     revisionServed = try reader.varint()
     trustBundleVersion = try reader.varint()
-    row = try RowVersion(from: &reader)
+    row = try EntryVersion(from: &reader)
   }
 }

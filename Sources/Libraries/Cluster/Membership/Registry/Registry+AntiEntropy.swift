@@ -1,7 +1,7 @@
 import Primitives
 
 extension Registry {
-  /// Live members besides this node, in any order, whenever they change.
+  /// Updates the list of live peers, which excludes this node and may be in any order.
   public mutating func peersChanged(_ live: [NodeName], at now: Instant) {
     let others = live.filter { $0 != owner }
     let isSorted = zip(others, others.dropFirst()).allSatisfy { $0 < $1 }
@@ -10,10 +10,10 @@ extension Registry {
     if !hadPeers, !peers.isEmpty, !hasSynchronised { nextCompareAt = now }
   }
 
-  /// A peer showed a digest, by gossip: compare soon if it differs.
+  /// Handles a registry digest gossiped by a peer, and schedules an anti-entropy sync if it differs from ours.
   public mutating func heard(digest: UInt64, from peer: NodeName, at now: Instant, into effects: inout [Effect]) {
     guard digest != digestHash, now >= compareAllowedAt, peers.contains(peer) else { return }
-    // If this node is the one that lacks a row, its neighbours have it; if not, the peer asks its own.
+    // Prefer syncing with a neighbour: they have any entry that this node lacks, and a lagging peer syncs with its own.
     let near: [NodeName] = neighbourhood?.neighbours ?? []
     let partner: NodeName = near.isEmpty || near.contains(peer) ? peer : near[generator.index(below: near.count)]
     guard pulls[partner] == nil else { return }
@@ -21,7 +21,7 @@ extension Registry {
     idleComparisons += 1
   }
 
-  /// Does what is due.
+  /// Runs any timed work that is due.
   public mutating func tick(at now: Instant, into effects: inout [Effect]) {
     forwardWhatIsDue(at: now, into: &effects)
     for peer in pulls.keys.sorted() {
@@ -30,7 +30,7 @@ extension Registry {
     if now >= nextCompareAt {
       let base = configuration.compareInterval * scale(above: 32)
       nextCompareAt = now + generator.duration(in: (base * 3 / 4)...(base * 5 / 4))
-      // With the voters, so that neighbours who withhold rows cannot keep them from this node.
+      // Include the voters, so that neighbours cannot withhold entries from this node.
       let partners: [NodeName] = neighbourhood?.linked.filter(peers.contains) ?? peers
       if !partners.isEmpty { compare(with: partners[generator.index(below: partners.count)], at: now, into: &effects) }
       announceCompaction(at: now, into: &effects)
@@ -47,8 +47,8 @@ extension Registry {
     effects.append(.compactionDue)
   }
 
-  /// Comparing costs in proportion to the owners: it is done as much more seldom, so that what it costs in a second does not grow
-  /// with the cluster. Differences show themselves by gossip meanwhile.
+  /// Scales the anti-entropy interval with the number of owners, so that its cost per second stays constant. Gossip still reveals
+  /// differences in between.
   private func scale(above owners: Int) -> Int { max(1, ownerNames.count / owners) }
 
   private mutating func compare(with peer: NodeName, at now: Instant, into effects: inout [Effect]) {
@@ -58,7 +58,7 @@ extension Registry {
     sendDigest(to: peer, wantsReply: true, into: &effects)
   }
 
-  /// The last part asks for the answer; the parts before it are compared as they come.
+  /// Sends the digest in parts, each compared on arrival. Only the last part requests a reply.
   private func sendDigest(to peer: NodeName, wantsReply: Bool, into effects: inout [Effect]) {
     let all = digest
     let size = RegistryLimits.digestOwnersMax
@@ -72,22 +72,22 @@ extension Registry {
     }
   }
 
-  /// All owners in short, sorted by name.
+  /// A summary of each owner's entries, sorted by name.
   public var digest: [RegistryMessage.OwnerDigest] {
     ownerNames.compactMap { name in
       owners[name].map { RegistryMessage.OwnerDigest(owner: name, version: $0.version, hash: $0.hash) }
     }
   }
 
-  /// What to ask a peer for that showed this digest.
+  /// Returns requests for the entries that a peer with this digest has and this node lacks.
   ///
   /// A higher version there is asked for from ours on. At an equal version with another hash something in between was missed, so all is
   /// asked for. What is higher here is the peer's to ask for.
   public func missing(comparedTo theirs: [RegistryMessage.OwnerDigest]) -> [RegistryMessage.OwnerRequest] {
     theirs.compactMap { their in
       guard their.owner != owner else {
-        // Rows of an earlier life that was ahead of this one: seeing them, this node goes on above them.
-        let ours = RowVersion(incarnation: incarnation, sequence: sequence)
+        // Fetch our own entries from an earlier process with a higher version, so that this node can continue above them.
+        let ours = EntryVersion(incarnation: incarnation, sequence: sequence)
         return their.version > ours ? .init(owner: owner, after: ours) : nil
       }
       guard let ours = owners[their.owner] else {
@@ -100,29 +100,29 @@ extension Registry {
     }
   }
 
-  /// One page of what was asked for: each owner's node row, then its rows in the order of their versions.
+  /// Returns one page of the requested entries: each owner's node entry, then its other entries in version order.
   public func difference(_ requests: [RegistryMessage.OwnerRequest]) -> RegistryMessage {
-    var page: [SignedRow] = []
+    var page: [SignedEntry] = []
     var bytes = 0
     var continuations: [RegistryMessage.OwnerRequest] = []
     for request in requests.prefix(RegistryLimits.requestOwnersMax) {
-      guard let rows = owners[request.owner] else { continue }
-      guard bytes < RegistryLimits.pageBytesMax, page.count + 1 < RegistryLimits.rowsPerMessageMax else {
+      guard let entries = owners[request.owner] else { continue }
+      guard bytes < RegistryLimits.pageBytesMax, page.count + 1 < RegistryLimits.entriesPerMessageMax else {
         continuations.append(request)
         continue
       }
-      var sent: [SignedRow] = rows.node.map { [$0.signed] } ?? []
+      var sent: [SignedEntry] = entries.node.map { [$0.signed] } ?? []
       var last = request.after
-      for stored in rows.inOrder where stored.row.version > request.after && stored.row.key.kind != .node {
+      for stored in entries.inOrder where stored.entry.version > request.after && stored.entry.key.kind != .node {
         let isFull =
           bytes + sent.reduce(0) { $0 + $1.bytes } + stored.signed.bytes > RegistryLimits.pageBytesMax
-          || page.count + sent.count >= RegistryLimits.rowsPerMessageMax
+          || page.count + sent.count >= RegistryLimits.entriesPerMessageMax
         if isFull, sent.count > 1 || !page.isEmpty {
           continuations.append(.init(owner: request.owner, after: last))
           break
         }
         sent.append(stored.signed)
-        last = stored.row.version
+        last = stored.entry.version
       }
       page += sent
       bytes += sent.reduce(0) { $0 + $1.bytes }
@@ -149,7 +149,7 @@ extension Registry {
     }
   }
 
-  /// Asks for what is missing, or takes note that nothing is.
+  /// Requests the missing entries from a peer, or records that the registries are in sync.
   private mutating func ask(
     _ peer: NodeName, for requests: [RegistryMessage.OwnerRequest], isAnswer: Bool, at now: Instant,
     into effects: inout [Effect]
@@ -172,9 +172,9 @@ extension Registry {
   }
 
   private mutating func take(
-    _ rows: [SignedRow], from peer: NodeName, verify: Verify, at now: Instant, into effects: inout [Effect]
+    _ entries: [SignedEntry], from peer: NodeName, verify: Verify, at now: Instant, into effects: inout [Effect]
   ) {
-    let result = merge(rows, verify: verify, at: now)
+    let result = merge(entries, verify: verify, at: now)
     for rejection in result.rejected { effects.append(.rejected(rejection, from: peer)) }
     guard !result.changed.isEmpty else { return }
     idleComparisons = 0

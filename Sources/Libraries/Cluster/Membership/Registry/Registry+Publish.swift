@@ -1,14 +1,15 @@
 import Primitives
 
 extension Registry {
-  /// Publishes this node's own row. New certificates make all other rows of this node signed anew.
+  /// Publishes this node's own entry. If its certificates have changed, all its other entries are signed again.
   public mutating func publish(
-    node: NodeRow, sign: Sign, at now: Instant, into effects: inout [Effect]
+    node: NodeRegistryEntry, sign: Sign, at now: Instant, into effects: inout [Effect]
   ) throws(PublishError) {
     let previous = owners[owner]
-    var row = node
-    row.floor = max(previous?.floor ?? .zero, keepsPreviousRows ? .zero : RowVersion(incarnation: incarnation, sequence: 1))
-    var written = [try write(.node(row), key: .node(owner), sign: sign, at: now)]
+    var entry = node
+    entry.floor = max(
+      previous?.floor ?? .zero, keepsPreviousEntries ? .zero : EntryVersion(incarnation: incarnation, sequence: 1))
+    var written = [try write(.node(entry), key: .node(owner), sign: sign, at: now)]
     if let previous, !previous.certificates.isEmpty, previous.certificates != node.certificates {
       written += try rewriteOthers(sign: sign, at: now)
     }
@@ -17,32 +18,32 @@ extension Registry {
 
   /// Publishes a workload of this node, or replaces what it published under the same name.
   public mutating func publish(
-    workload: WorkloadRow, sign: Sign, at now: Instant, into effects: inout [Effect]
+    workload: WorkloadRegistryEntry, sign: Sign, at now: Instant, into effects: inout [Effect]
   ) throws(PublishError) {
-    guard owners[owner]?.node != nil else { throw .nodeRowMissing }
-    let key = RowKey.workload(owner, namespace: workload.namespace, name: workload.name)
+    guard owners[owner]?.node != nil else { throw .nodeEntryMissing }
+    let key = RegistryKey.workload(owner, namespace: workload.namespace, name: workload.name)
     push([try write(.workload(workload), key: key, sign: sign, at: now)], into: &effects)
   }
 
-  /// Publishes this node's stances on all moving addresses.
+  /// Publishes this node's claims on all gateway VIPs.
   public mutating func publish(
-    addresses: [AddressStance], sign: Sign, at now: Instant, into effects: inout [Effect]
+    addresses: [VIPClaim], sign: Sign, at now: Instant, into effects: inout [Effect]
   ) throws(PublishError) {
-    guard owners[owner]?.node != nil else { throw .nodeRowMissing }
+    guard owners[owner]?.node != nil else { throw .nodeEntryMissing }
     push([try write(.addresses(addresses), key: .addresses(owner), sign: sign, at: now)], into: &effects)
   }
 
-  /// Publishes rows that the registry does not interpret, in one push; nil withdraws one. The rows before a refused one stay published.
+  /// Publishes opaque entries in one push, where nil withdraws an entry. If one is refused, the earlier ones stay published.
   public mutating func publish(
-    opaque rows: [(key: RowKey, body: [UInt8]?)], sign: Sign, at now: Instant, into effects: inout [Effect]
+    opaque entries: [(key: RegistryKey, body: [UInt8]?)], sign: Sign, at now: Instant, into effects: inout [Effect]
   ) throws(PublishError) {
-    guard owners[owner]?.node != nil else { throw .nodeRowMissing }
+    guard owners[owner]?.node != nil else { throw .nodeEntryMissing }
     var written: [Written] = []
     defer { push(written, into: &effects) }
-    for (key, body) in rows {
+    for (key, body) in entries {
       guard key.owner == owner, [.border, .floatingAddress, .maintenance].contains(key.kind) else { throw .invalid(key) }
-      let content: Row.Content = body.map(Row.Content.opaque) ?? .tombstone(deletedAtMilliseconds: 0)
-      if row(key)?.content != content { written.append(try write(content, key: key, sign: sign, at: now)) }
+      let content: RegistryEntry.Content = body.map(RegistryEntry.Content.opaque) ?? .tombstone(deletedAtMilliseconds: 0)
+      if entry(key)?.content != content { written.append(try write(content, key: key, sign: sign, at: now)) }
     }
   }
 
@@ -52,24 +53,24 @@ extension Registry {
     namespace: DNSLabel, name: DNSLabel, deletedAtMilliseconds: UInt64, sign: Sign, at now: Instant,
     into effects: inout [Effect]
   ) throws(PublishError) -> Bool {
-    let key = RowKey.workload(owner, namespace: namespace, name: name)
-    guard let stored = owners[owner]?.rows[key], !stored.row.isTombstone else { return false }
-    let tombstone = Row.Content.tombstone(deletedAtMilliseconds: deletedAtMilliseconds)
+    let key = RegistryKey.workload(owner, namespace: namespace, name: name)
+    guard let stored = owners[owner]?.rows[key], !stored.entry.isTombstone else { return false }
+    let tombstone = RegistryEntry.Content.tombstone(deletedAtMilliseconds: deletedAtMilliseconds)
     push([try write(tombstone, key: key, sign: sign, at: now)], into: &effects)
     return true
   }
 
-  /// Forgets this node's tombstones: its other rows are written anew, then the node row with a floor below them.
+  /// Drops this node's tombstones by republishing its live entries, then its node entry with a version floor below them.
   public mutating func compact(sign: Sign, at now: Instant, into effects: inout [Effect]) throws(PublishError) {
     compactionAnnounced = false
-    guard case .node(var node)? = owners[owner]?.node?.row.content else { throw .nodeRowMissing }
-    node.floor = RowVersion(incarnation: incarnation, sequence: sequence + 1)
+    guard case .node(var node)? = owners[owner]?.node?.entry.content else { throw .nodeEntryMissing }
+    node.floor = EntryVersion(incarnation: incarnation, sequence: sequence + 1)
     var written = try rewriteOthers(sign: sign, at: now)
     written.append(try write(.node(node), key: .node(owner), sign: sign, at: now))
     push(written, into: &effects)
   }
 
-  /// Continues under a higher incarnation, after `RowRejection.ownRowAhead` or when the membership raised it beyond.
+  /// Switches to a higher incarnation, after `EntryRejection.ownEntryAhead` or after SWIM has raised its own.
   public mutating func raiseIncarnation(
     to higher: UInt64, sign: Sign, at now: Instant, into effects: inout [Effect]
   ) throws(PublishError) {
@@ -79,56 +80,57 @@ extension Registry {
     if owners[owner]?.node != nil { try compact(sign: sign, at: now, into: &effects) }
   }
 
-  /// Writes all live rows but the node row again under fresh versions.
+  /// Republishes all live entries except the node entry with new versions.
   private mutating func rewriteOthers(sign: Sign, at now: Instant) throws(PublishError) -> [Written] {
     var written: [Written] = []
-    for stored in owners[owner]?.inOrder ?? [] where stored.row.key.kind != .node && !stored.row.isTombstone {
-      written.append(try write(stored.row.content, key: stored.row.key, sign: sign, at: now))
+    for stored in owners[owner]?.inOrder ?? [] where stored.entry.key.kind != .node && !stored.entry.isTombstone {
+      written.append(try write(stored.entry.content, key: stored.entry.key, sign: sign, at: now))
     }
     return written
   }
 
   struct Written {
-    let signed: SignedRow
-    let changes: [RowChange]
+    let signed: SignedEntry
+    let changes: [RegistryChange]
   }
 
   private mutating func write(
-    _ content: Row.Content, key: RowKey, sign: Sign, at now: Instant
+    _ content: RegistryEntry.Content, key: RegistryKey, sign: Sign, at now: Instant
   ) throws(PublishError) -> Written {
-    let row = Row(key: key, version: RowVersion(incarnation: incarnation, sequence: sequence + 1), content: content)
-    let payload = row.payload()
-    // What others would refuse or not understand is refused here, where somebody can mend it.
-    guard let read = try? Row(payload: payload), read == row else { throw .invalid(key) }
+    let entry = RegistryEntry(
+      key: key, version: EntryVersion(incarnation: incarnation, sequence: sequence + 1), content: content)
+    let payload = entry.payload()
+    // Reject an entry that peers would refuse or misread here at its source, where it can be fixed.
+    guard let read = try? RegistryEntry(payload: payload), read == entry else { throw .invalid(key) }
     guard let signature = sign(payload), signature.count <= RegistryLimits.signatureBytesMax else { throw .signing }
-    let signed = SignedRow(payload: payload, signature: signature)
+    let signed = SignedEntry(payload: payload, signature: signature)
     guard hasRoom(for: key, signed) else { throw .quota }
     sequence += 1
-    return Written(signed: signed, changes: store(row, signed, at: now))
+    return Written(signed: signed, changes: store(entry, signed, at: now))
   }
 
-  func hasRoom(for key: RowKey, _ signed: SignedRow) -> Bool {
+  func hasRoom(for key: RegistryKey, _ signed: SignedEntry) -> Bool {
     guard bytes + signed.bytes <= RegistryLimits.registryBytesMax else { return false }
-    guard let rows = owners[key.owner] else { return owners.count < RegistryLimits.ownersMax }
-    guard rows.bytes(afterStoring: signed, for: key) <= RegistryLimits.bytesPerOwnerMax else { return false }
-    return rows.rows[key] != nil || rows.rows.count < RegistryLimits.rowsPerOwnerMax
+    guard let entries = owners[key.owner] else { return owners.count < RegistryLimits.ownersMax }
+    guard entries.bytes(afterStoring: signed, for: key) <= RegistryLimits.bytesPerOwnerMax else { return false }
+    return entries.rows[key] != nil || entries.rows.count < RegistryLimits.entriesPerOwnerMax
   }
 
-  /// Tells peers at once; the rest hear of it from them.
+  /// Pushes the entries to peers at once, which forward them to the remaining nodes.
   private mutating func push(_ written: [Written], into effects: inout [Effect]) {
     send(written.map(\.signed), toAsManyAs: configuration.pushFanout, except: nil, into: &effects)
     let changes = written.flatMap(\.changes)
     if !changes.isEmpty { effects.append(.changed(changes)) }
   }
 
-  mutating func send(_ rows: [SignedRow], toAsManyAs count: Int, except: NodeName?, into effects: inout [Effect]) {
-    guard !rows.isEmpty else { return }
+  mutating func send(_ entries: [SignedEntry], toAsManyAs count: Int, except: NodeName?, into effects: inout [Effect]) {
+    guard !entries.isEmpty else { return }
     for peer in choosePeers(count, except: except) {
-      for page in Self.pages(of: rows) { effects.append(.send(.rows(page, continuations: []), to: peer)) }
+      for page in Self.pages(of: entries) { effects.append(.send(.rows(page, continuations: []), to: peer)) }
     }
   }
 
-  /// At random, in a time that does not grow with the cluster: each node does it for each row.
+  /// Picks random peers in time independent of the cluster's size, because every node does this for every entry.
   private mutating func choosePeers(_ count: Int, except: NodeName?) -> [NodeName] {
     let peers: [NodeName] = neighbourhood?.neighbours ?? peers
     guard peers.count > 2 * count + 1 else {
@@ -144,18 +146,18 @@ extension Registry {
     return chosen.map { peers[$0] }
   }
 
-  static func pages(of rows: [SignedRow]) -> [[SignedRow]] {
-    var pages: [[SignedRow]] = []
-    var page: [SignedRow] = []
+  static func pages(of entries: [SignedEntry]) -> [[SignedEntry]] {
+    var pages: [[SignedEntry]] = []
+    var page: [SignedEntry] = []
     var bytes = 0
-    for row in rows {
-      if !page.isEmpty, page.count == RegistryLimits.rowsPerMessageMax || bytes + row.bytes > RegistryLimits.pageBytesMax {
+    for entry in entries {
+      if !page.isEmpty, page.count == RegistryLimits.entriesPerMessageMax || bytes + entry.bytes > RegistryLimits.pageBytesMax {
         pages.append(page)
         page = []
         bytes = 0
       }
-      page.append(row)
-      bytes += row.bytes
+      page.append(entry)
+      bytes += entry.bytes
     }
     if !page.isEmpty { pages.append(page) }
     return pages

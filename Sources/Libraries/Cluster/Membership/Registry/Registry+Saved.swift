@@ -3,26 +3,26 @@ import Primitives
 extension Registry {
   private static let savedFormat: UInt8 = 1
 
-  /// The keys of the rows to keep on the disk. This node writes its own anew when it starts.
-  public var keysOfOthers: [RowKey] { owners.filter { $0.key != owner }.flatMap(\.value.rows.keys) }
+  /// The keys of the entries to persist. This node's own are excluded, since it republishes them at start.
+  public var keysOfOthers: [RegistryKey] { owners.filter { $0.key != owner }.flatMap(\.value.rows.keys) }
 
-  /// Reads the rows that versions up to 0.3.0 saved in one value. After an error `rows` has those before it.
-  public static func read(saved: [UInt8], into rows: inout [SignedRow]) throws(ByteError) {
+  /// Decodes the entries that versions up to 0.3.0 saved as one value. On an error, `rows` keeps those read so far.
+  public static func read(saved: [UInt8], into rows: inout [SignedEntry]) throws(ByteError) {
     var reader = ByteReader(saved)
     guard try reader.uint8() == savedFormat else { throw .malformed }
     for _ in 0..<(try reader.count(max: RegistryLimits.ownersMax)) {
-      for _ in 0..<(try reader.count(max: RegistryLimits.rowsPerOwnerMax)) { rows.append(try SignedRow(from: &reader)) }
+      for _ in 0..<(try reader.count(max: RegistryLimits.entriesPerOwnerMax)) { rows.append(try SignedEntry(from: &reader)) }
     }
     try reader.finish()
   }
 
-  /// Takes rows in any order, each verified as if it came from a peer.
-  public mutating func restore(_ rows: [SignedRow], verify: Verify, at now: Instant) {
-    var ordered: [SignedRow] = rows
-    // The node rows bring the certificates for the rest.
-    _ = ordered.partition { (try? Row(payload: $0.payload))?.key.kind != .node }
-    for start in stride(from: 0, to: ordered.count, by: RegistryLimits.rowsPerMessageMax) {
-      _ = merge(Array(ordered[start...].prefix(RegistryLimits.rowsPerMessageMax)), verify: verify, at: now)
+  /// Restores saved entries in any order, verifying each as if it came from a peer.
+  public mutating func restore(_ rows: [SignedEntry], verify: Verify, at now: Instant) {
+    var ordered: [SignedEntry] = rows
+    // Put node entries first, because they carry the certificates that verify the others.
+    _ = ordered.partition { (try? RegistryEntry(payload: $0.payload))?.key.kind != .node }
+    for start in stride(from: 0, to: ordered.count, by: RegistryLimits.entriesPerMessageMax) {
+      _ = merge(Array(ordered[start...].prefix(RegistryLimits.entriesPerMessageMax)), verify: verify, at: now)
     }
   }
 }

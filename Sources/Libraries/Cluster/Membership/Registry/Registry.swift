@@ -1,49 +1,49 @@
 import Primitives
 
-/// What became of one key: `old` is nil when it was unknown, `new` is nil when it was voided.
-public struct RowChange: Hashable, Sendable {
-  public let old: Row?
-  public let new: Row?
+/// A change to one registry entry. `old` is nil if the entry is new, and `new` is nil if it was invalidated.
+public struct RegistryChange: Hashable, Sendable {
+  public let old: RegistryEntry?
+  public let new: RegistryEntry?
 
-  public init(old: Row?, new: Row?) {
+  public init(old: RegistryEntry?, new: RegistryEntry?) {
     self.old = old
     self.new = new
   }
 }
 
-/// Why a row was not taken.
-public enum RowRejection: Hashable, Sendable {
+/// Why a registry entry was rejected.
+public enum EntryRejection: Hashable, Sendable {
   /// The payload's head could not be read.
   case malformed
-  /// No certificates of the owner are known yet; its node row comes with the next comparison.
-  case unknownOwner(RowKey)
+  /// The owner's certificates are not known yet. Its node entry will arrive with the next anti-entropy round.
+  case unknownOwner(RegistryKey)
   /// The signature is not the owner's.
-  case signature(RowKey)
-  /// The owner signed two different rows of one version.
-  case equivocation(RowKey, RowVersion)
-  /// The owner, or all together, have as many rows or bytes as they may.
-  case quota(RowKey)
-  /// Somebody holds a newer row of this node than this node wrote: its incarnation is behind.
-  case ownRowAhead(RowVersion)
+  case signature(RegistryKey)
+  /// The owner signed two different entries with the same version.
+  case equivocation(RegistryKey, EntryVersion)
+  /// The entry would exceed the count or size quota of its owner or of the whole registry.
+  case quota(RegistryKey)
+  /// A peer has a newer entry for this node than this process wrote, so the local incarnation is too low.
+  case ownEntryAhead(EntryVersion)
 }
 
-/// What a merge did. Rows already known or superseded are neither accepted nor rejected.
+/// The result of a merge. Entries that are already known or superseded count as neither accepted nor rejected.
 public struct MergeResult: Hashable, Sendable {
   public var accepted = 0
-  public var changed: [RowChange] = []
-  public var rejected: [RowRejection] = []
+  public var changed: [RegistryChange] = []
+  public var rejected: [EntryRejection] = []
 }
 
-/// Why a row of this node could not be published.
+/// The reason why one of this node's registry entries could not be published.
 public enum PublishError: Error, Hashable, Sendable, CustomStringConvertible {
-  case nodeRowMissing
-  case invalid(RowKey)
+  case nodeEntryMissing
+  case invalid(RegistryKey)
   case quota
   case signing
 
   public var description: String {
     switch self {
-    case .nodeRowMissing: "publish the node's registry entry first: others verify workloads with its certificates"
+    case .nodeEntryMissing: "publish the node's registry entry first: others verify workloads with its certificates"
     case .invalid(let key):
       "the registry entry '\(key.name)' is too large: shorten its labels, ports, locality or certificates"
     case .quota: "this node has as many registry entries as one node may: withdraw some"
@@ -52,7 +52,7 @@ public enum PublishError: Error, Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// All rows of all owners, as this node knows them.
+/// This node's replica of the registry entries of all owners.
 ///
 /// Each row has one writer, its owner, which versions and signs it; so there are no conflicts to resolve, and nobody can write
 /// for another. Owners push changes; digests are compared on a timer and whenever gossip shows a difference, and what is lacking is
@@ -61,69 +61,69 @@ public enum PublishError: Error, Hashable, Sendable, CustomStringConvertible {
 /// *Floor.* An owner's node row names a floor: its rows below are void. A restarted owner voids its earlier life, and an owner
 /// forgets tombstones by writing its rows anew above a new floor. No retention time decides whether a deleted row can rise again.
 public struct Registry: Hashable, Sendable {
-  /// Whether `signed` was signed with the key of the first certificate, and the chain proves that it is the owner's.
-  /// A node row is passed with the certificates it carries itself.
-  public typealias Verify = (_ signed: SignedRow, _ owner: NodeName, _ certificates: [[UInt8]]) -> Bool
+  /// Checks that `signed` was signed by the first certificate's key, and that the chain identifies the owner. A node entry is
+  /// verified with the certificates that it contains.
+  public typealias Verify = (_ signed: SignedEntry, _ owner: NodeName, _ certificates: [[UInt8]]) -> Bool
   /// The signature of this node's key over the payload, or nil when there is none.
   public typealias Sign = (_ payload: [UInt8]) -> [UInt8]?
 
   /// To be carried out in order. Sending may fail silently.
   public enum Effect: Hashable, Sendable {
     case send(RegistryMessage, to: NodeName)
-    /// Rows that changed; compile a new snapshot.
-    case changed([RowChange])
-    /// Count and log; a correct cluster causes only `unknownOwner`, and that briefly.
-    case rejected(RowRejection, from: NodeName)
+    /// Registry entries have changed, so a new snapshot must be compiled.
+    case changed([RegistryChange])
+    /// An entry was rejected, which the driver counts and logs. A healthy cluster sees only brief `unknownOwner` rejections.
+    case rejected(EntryRejection, from: NodeName)
     /// Call `compact(sign:at:into:)`.
     case compactionDue
   }
 
-  /// A pull under way: given up at `until` unless another page comes; `rest` is asked for after the current request.
+  /// An in-flight pull. It times out at `until` unless another page arrives, and `rest` is requested next.
   struct Pull: Hashable, Sendable {
     var until: Instant
     var rest: [RegistryMessage.OwnerRequest] = []
-    /// Of many owners, from a control node: no other peer is asked for as many meanwhile.
+    /// Whether this is a bulk pull of many owners from a control node. Only one such pull runs at a time.
     var isCatchingUp: Bool = false
   }
 
   public let owner: NodeName
   public let configuration: RegistryConfiguration
-  /// Incarnation of the next row of this node.
+  /// The incarnation with which this node versions its next entry.
   public internal(set) var incarnation: UInt64
-  /// Whether a peer had nothing more for us since the start or since `markStale`: only then publish and serve by it.
+  /// Whether a sync with a peer has completed since start or `markStale`. Only then may the registry be published and served.
   public internal(set) var hasSynchronised = false
-  /// Equal on nodes that hold equal rows.
+  /// A hash of the whole registry, equal on nodes that hold the same entries.
   public internal(set) var digestHash: UInt64 = 0
-  /// Grows with every change of rows.
+  /// A counter that increases whenever an entry changes.
   public internal(set) var changeCount: UInt64 = 0
-  /// Leaves the rows of this node's previous process in force until `compact`: its workloads still run, and register again.
-  public var keepsPreviousRows = false
-  /// Nil until the first worker token.
+  /// Keeps the previous process's entries valid until `compact`, since its workloads still run and will register again.
+  public var keepsPreviousEntries = false
+  /// Which nodes are control nodes and which are workers. Nil until the first worker join token is created.
   public private(set) var classes: NodeClasses?
-  /// Nil where this node keeps links to all peers. Otherwise rows and comparisons take the links that it keeps.
+  /// Nil if this node links to all peers. Otherwise pushes and anti-entropy use only these links.
   public var neighbourhood: Neighbourhood?
-  /// `SWIM.gracePeriod`: comparisons and pulls slow down with it.
+  /// Extra time under CPU overload (`SWIM.gracePeriod`), which slows down anti-entropy syncs and pulls.
   public var gracePeriod: Duration = .zero
   var recent = RecentChanges()
-  var unforwarded: Unforwarded = .init()
-  /// Until then no row waits because of `gracePeriod`.
+  var unforwarded = Unforwarded()
+  /// Until this time, `gracePeriod` does not delay the forwarding of entries.
   var hurriesUntil: Instant = .zero
 
   var sequence: UInt64 = 0
   var generator: SeededGenerator
   /// Sorted, so that no order depends on hashing.
   var ownerNames: [NodeName] = []
-  var owners: [NodeName: OwnerRows] = [:]
+  var owners: [NodeName: OwnerEntries] = [:]
   var bytes = 0
-  /// Rows of forgotten owners are not taken again up to these versions.
-  var forgotten: [NodeName: RowVersion] = [:]
+  /// Entries of removed owners are rejected up to these versions.
+  var forgotten: [NodeName: EntryVersion] = [:]
   /// Live members besides this node, sorted.
   var peers: [NodeName] = []
   /// Peers that were asked and have not finished answering.
   var pulls: [NodeName: Pull] = [:]
   var nextCompareAt: Instant
   var compareAllowedAt: Instant = .zero
-  /// Comparisons in a row that brought nothing: each doubles the gap, so that a difference nobody can settle stays cheap.
+  /// Consecutive fruitless anti-entropy rounds. Each doubles the interval, so an unresolvable difference stays cheap.
   var idleComparisons = 0
   var compactionAnnounced = false
 
@@ -140,36 +140,36 @@ public struct Registry: Hashable, Sendable {
 
   // MARK: Looking
 
-  /// A workload and where it stands.
+  /// A workload together with the node that hosts it.
   public struct PlacedWorkload: Hashable, Sendable {
     public let owner: NodeName
-    public let row: WorkloadRow
-    public let version: RowVersion
-    /// Port of mutual TLS of the owner.
+    public let entry: WorkloadRegistryEntry
+    public let version: EntryVersion
+    /// The mutual TLS port of the node that hosts the workload.
     public let meshPort: UInt16
     /// Whether the owner is a live member.
     public let isReachable: Bool
-    /// Of a worker node: the only address under which its workloads may be found.
+    /// For a worker node, its verified address, which is the only one that its workloads may use.
     public let provenHost: String?
   }
 
-  /// Nil for a row that is no workload, or that its owner may not have. Such a row is still stored and passed on, so that digests agree
-  /// and a new grant shows it.
-  func placed(_ stored: Row, meshPort: UInt16, live: Set<NodeName>) -> PlacedWorkload? {
-    guard case .workload(var row) = stored.content else { return nil }
+  /// Returns nil if the entry is not a workload, or its node may not host that identity. Such an entry is still stored and
+  /// forwarded, so that digests agree and it takes effect if permission is granted later.
+  func placed(_ stored: RegistryEntry, meshPort: UInt16, live: Set<NodeName>, crashed: Bool = false) -> PlacedWorkload? {
+    guard case .workload(var entry) = stored.content, entry.hasCrashed == crashed else { return nil }
     let name = stored.key.owner
     var provenHost: String?
     if let classes, name != owner, !classes.controlNodes.contains(name) {
-      guard let worker = classes.workerNodes[name], worker.mayHost(row) else { return nil }
-      row.address = worker.host
+      guard let worker = classes.workerNodes[name], worker.mayHost(entry) else { return nil }
+      entry.address = worker.host
       provenHost = worker.host
     }
     return PlacedWorkload(
-      owner: name, row: row, version: stored.version, meshPort: meshPort, isReachable: name == owner || live.contains(name),
+      owner: name, entry: entry, version: stored.version, meshPort: meshPort, isReachable: name == owner || live.contains(name),
       provenHost: provenHost)
   }
 
-  /// Whether workloads may have appeared or vanished by the new classes.
+  /// Sets which nodes are control or worker nodes, and returns whether the set of visible workloads may have changed.
   public mutating func classify(_ new: NodeClasses?) -> Bool {
     guard new != classes else { return false }
     let old = exchange(&classes, with: new)
@@ -183,53 +183,55 @@ public struct Registry: Hashable, Sendable {
   }
 
   /// All workloads in the order of their keys. Those of owners that are not live stay, marked unreachable.
-  public func workloads(live: Set<NodeName>) -> [PlacedWorkload] {
+  ///
+  /// - Parameter crashed: lists those that have crashed, which count as gone everywhere else.
+  public func workloads(live: Set<NodeName>, crashed: Bool = false) -> [PlacedWorkload] {
     ownerNames.flatMap { name -> [PlacedWorkload] in
-      guard let rows = owners[name] else { return [] }
-      let port = Self.nodeRow(of: rows)?.meshPort ?? 15008
-      return rows.rows.values.compactMap { placed($0.row, meshPort: port, live: live) }
-        .sorted { ($0.row.namespace, $0.row.name) < ($1.row.namespace, $1.row.name) }
+      guard let entries = owners[name] else { return [] }
+      let port = Self.nodeEntry(of: entries)?.meshPort ?? 15008
+      return entries.rows.values.compactMap { placed($0.entry, meshPort: port, live: live, crashed: crashed) }
+        .sorted { ($0.entry.namespace, $0.entry.name) < ($1.entry.namespace, $1.entry.name) }
     }
   }
 
-  /// The node rows of all owners that have one, sorted by owner.
-  public var nodes: [(owner: NodeName, row: NodeRow)] {
-    ownerNames.compactMap { name in owners[name].flatMap(Self.nodeRow).map { (name, $0) } }
+  /// The node entries of all owners that have one, sorted by owner.
+  public var nodes: [(owner: NodeName, entry: NodeRegistryEntry)] {
+    ownerNames.compactMap { name in owners[name].flatMap(Self.nodeEntry).map { (name, $0) } }
   }
 
-  /// Everybody who has rows, sorted.
-  public var ownersWithRows: [NodeName] { ownerNames }
-  public func row(_ key: RowKey) -> Row? { owners[key.owner]?.rows[key]?.row }
-  public func signedRow(_ key: RowKey) -> SignedRow? { owners[key.owner]?.rows[key]?.signed }
-  /// Rows of all owners, tombstones included.
-  package var rowCount: Int { ownerNames.reduce(0) { $0 + (owners[$1]?.rows.count ?? 0) } }
+  /// All nodes that have registry entries, sorted.
+  public var ownersWithEntries: [NodeName] { ownerNames }
+  public func entry(_ key: RegistryKey) -> RegistryEntry? { owners[key.owner]?.rows[key]?.entry }
+  public func signedEntry(_ key: RegistryKey) -> SignedEntry? { owners[key.owner]?.rows[key]?.signed }
+  /// The total number of entries, including tombstones.
+  package var entryCount: Int { ownerNames.reduce(0) { $0 + (owners[$1]?.rows.count ?? 0) } }
 
-  private static func nodeRow(of rows: OwnerRows) -> NodeRow? {
-    guard case .node(let row)? = rows.node?.row.content else { return nil }
-    return row
+  private static func nodeEntry(of entries: OwnerEntries) -> NodeRegistryEntry? {
+    guard case .node(let entry)? = entries.node?.entry.content else { return nil }
+    return entry
   }
 
   // MARK: Owners that are gone
 
-  /// Removes all rows of an owner that will not come back; it may return with newer ones, and with any after `readmit`.
+  /// Drops all entries of a removed node. Only newer versions are accepted from it afterwards, until `readmit`.
   public mutating func forget(_ name: NodeName, into effects: inout [Effect]) {
-    guard name != owner, let rows = owners.removeValue(forKey: name) else { return }
+    guard name != owner, let entries = owners.removeValue(forKey: name) else { return }
     ownerNames.removeAll { $0 == name }
-    digestHash = digestHash &- rows.digest(of: name)
-    bytes -= rows.bytes
-    if forgotten.count < RegistryLimits.ownersMax { forgotten[name] = rows.version }
+    digestHash = digestHash &- entries.digest(of: name)
+    bytes -= entries.bytes
+    if forgotten.count < RegistryLimits.ownersMax { forgotten[name] = entries.version }
     changeCount &+= 1
-    recent.note(rows.rows.keys.sorted())
-    effects.append(.changed(rows.inOrder.map { RowChange(old: $0.row, new: nil) }))
+    recent.note(entries.rows.keys.sorted())
+    effects.append(.changed(entries.inOrder.map { RegistryChange(old: $0.entry, new: nil) }))
   }
 
-  /// Takes rows of these owners again, whatever was forgotten of them: the cluster has let them in, perhaps anew.
+  /// Accepts entries from these previously removed owners again, because the cluster has admitted them.
   public mutating func readmit(_ names: Set<NodeName>) {
     guard !forgotten.isEmpty else { return }
     forgotten = forgotten.filter { !names.contains($0.key) }
   }
 
-  /// After a long stall or partition: nothing is served as fresh before a peer was compared with again.
+  /// Marks the registry as stale after a long stall or partition, until the next sync with a peer.
   public mutating func markStale(at now: Instant) {
     hasSynchronised = false
     nextCompareAt = now
@@ -237,20 +239,20 @@ public struct Registry: Hashable, Sendable {
 
   // MARK: Storing
 
-  /// Stores a row in its owner's table and keeps the sums.
-  mutating func store(_ row: Row, _ signed: SignedRow, at now: Instant) -> [RowChange] {
-    let name = row.key.owner
-    var rows = owners[name] ?? OwnerRows()
+  /// Stores an entry in its owner's table, and updates the checksums.
+  mutating func store(_ entry: RegistryEntry, _ signed: SignedEntry, at now: Instant) -> [RegistryChange] {
+    let name = entry.key.owner
+    var entries = owners[name] ?? OwnerEntries()
     if owners[name] == nil {
       ownerNames.insert(name, at: ownerNames.firstIndex { name < $0 } ?? ownerNames.endIndex)
     } else {
-      digestHash = digestHash &- rows.digest(of: name)
+      digestHash = digestHash &- entries.digest(of: name)
     }
-    bytes -= rows.bytes
-    let changes = rows.store(row, signed, at: now)
-    bytes += rows.bytes
-    digestHash = digestHash &+ rows.digest(of: name)
-    owners[name] = rows
+    bytes -= entries.bytes
+    let changes = entries.store(entry, signed, at: now)
+    bytes += entries.bytes
+    digestHash = digestHash &+ entries.digest(of: name)
+    owners[name] = entries
     changeCount &+= 1
     recent.note(changes.compactMap { ($0.new ?? $0.old)?.key })
     return changes

@@ -1,23 +1,23 @@
 /// Timing and fan-out of the registry.
 public struct RegistryConfiguration: Hashable, Sendable {
-  /// Time between two comparisons with a random peer when nothing seems to differ; jittered by a quarter.
+  /// The interval between routine anti-entropy syncs with a random peer, jittered by 25%.
   public var compareInterval: Duration = .seconds(10)
-  /// Shortest time between two comparisons caused by a differing digest: news in flight settle by themselves.
+  /// The minimum gap between syncs triggered by a digest mismatch, since in-flight updates resolve themselves.
   public var compareGap: Duration = .milliseconds(100)
   /// Time after which an unanswered request is given up and others may be asked.
   public var pullTimeout: Duration = .seconds(2)
-  /// Peers that get a local change at once, at most. A node with a `Neighbourhood` tells its neighbours.
+  /// The most peers to which a local change is pushed. A node with a `Neighbourhood` pushes to its neighbours.
   public var pushFanout = 32
   /// Peers to which a node passes news on in larger clusters.
   public var forwardFanout = 4
-  /// Time for which a node keeps a row that is about to be replaced from its peers: each version costs every node a verification.
+  /// How long a node holds back an entry that is about to be replaced, since every node must verify each version.
   public var provisionalDelay: Duration = .milliseconds(100)
-  /// The longest that an overloaded node collects arrivals before it passes them on; a row takes about five such steps.
+  /// The longest that an overloaded node batches arrivals before forwarding them. An entry takes about five hops.
   public var forwardDelayMax: Duration = .seconds(1)
-  /// Age of a tombstone of this node's own from which it is compacted away. Nothing can rise again at any age: the floor voids
-  /// what lies below it for ever, so this only bounds space.
+  /// The age at which this node compacts its own tombstones. It only bounds space: the version floor permanently prevents deleted
+  /// entries from reappearing.
   public var tombstoneLife: Duration = .seconds(3600)
-  /// Tombstones of this node's own that bring a compaction forward.
+  /// The number of this node's own tombstones that triggers an early compaction.
   public var tombstonesMax = 256
 
   public init() {}

@@ -1,13 +1,13 @@
 import Primitives
 
-/// Bounds of the registry: what a row may hold, how many there may be, and what one message carries.
+/// Limits on the size and number of registry entries, and on the messages that carry them.
 public enum RegistryLimits {
-  /// Bytes of one row's signed payload: a node row carries a certificate chain, a workload row its labels and ports.
+  /// The most bytes in an entry's signed payload, enough for a node's certificate chain or a workload's labels and ports.
   public static let payloadBytesMax = 16 * 1024
   /// Bytes of a signature: ECDSA P-256 needs 72, RSA 4096 needs 512.
   public static let signatureBytesMax = 512
-  /// Bytes of a namespace or row name: a DNS label.
-  public static let rowNameBytesMax = DNSLabel.bytesMax
+  /// The most bytes in an entry's namespace or name, each of which is a DNS label.
+  public static let entryNameBytesMax = DNSLabel.bytesMax
   /// Labels of a workload, as many as Kubernetes users attach at the most.
   public static let labelsMax = 64
   /// Bytes of a label key (Kubernetes: prefix 253, `/`, name 63).
@@ -20,33 +20,32 @@ public enum RegistryLimits {
   public static let protocolBytesMax = 32
   /// Highest load-balancing weight, as Envoy's endpoint weights are used by Istio.
   public static let weightMax: UInt32 = 1_000_000
-  /// Certificates in a node row: leaf, node CA, an operator's root chain.
+  /// The most certificates in a node's entry: the leaf, the node's CA and an operator's chain.
   public static let certificatesMax = 6
-  /// CAs that a node names as the issuers of its certificates: the role would have to move that often within one lifetime.
+  /// The most issuing CAs that a node reports. The CA role would have to move this often within one certificate lifetime.
   public static let issuersMax = 32
   static let programVersionBytesMax: Int = 32
   /// Bytes of one certificate in DER.
   public static let certificateBytesMax = 4096
-  /// Rows one owner may have, tombstones included: one host runs hundreds of workloads, not thousands.
-  public static let rowsPerOwnerMax = 2048
-  /// Bytes one owner's rows may take.
+  /// The most entries per node, including tombstones. A host runs hundreds of workloads, not thousands.
+  public static let entriesPerOwnerMax = 2048
+  /// The most bytes that one node's entries may take.
   public static let bytesPerOwnerMax = 2 * 1024 * 1024
-  /// Keys of changed rows that are remembered at least: a reader that lags by more compares everything.
+  /// The minimum number of changed keys that are remembered. A reader that lags further must compare all entries.
   public static let recentChangesMax = 2048
   /// Owners known to the registry: all members and the recently forgotten.
   public static let ownersMax = 4096
-  /// Bytes of all rows together: beyond it new rows are refused and said so.
+  /// The total size limit of the registry. Beyond it, new entries are rejected with an error.
   public static let registryBytesMax = 256 * 1024 * 1024
-  /// Rows in one message.
-  public static let rowsPerMessageMax = 256
-  /// Bytes of rows in one message: a page, so urgent frames pass between two.
+  public static let entriesPerMessageMax = 256
+  /// The most bytes of entries per message. Paging lets urgent frames be sent in between.
   public static let pageBytesMax = 64 * 1024
   /// Owners in one digest message; a larger registry is compared in several.
   public static let digestOwnersMax = 512
   /// Owners asked for in one request.
   public static let requestOwnersMax = 64
-  /// Owners whose rows count as news when they come or are missing at once; with more, the node is catching up.
+  /// Changes from up to this many owners at once count as fresh updates. With more, the node is catching up.
   static let newsOwnersMax: Int = 16
-  /// Owners that a node asks for at once: it answers no probe while it verifies their rows, a millisecond or two for each.
+  /// The most owners requested at once. Verifying takes 1–2 ms for each, during which the node responds to no probe.
   static let askedOwnersMax: Int = 24
 }

@@ -2,28 +2,28 @@ import Primitives
 
 /// One message between registries, on the bulk lane of a link.
 public enum RegistryMessage: Hashable, Sendable {
-  /// What the sender has; the receiver asks for what it lacks and answers with its own digest when `wantsReply`.
+  /// Summarises the sender's entries. The receiver requests what it lacks, and replies with its own digest if `wantsReply`.
   case digest([OwnerDigest], wantsReply: Bool)
-  /// Send me what you have of these owners.
+  /// Requests the receiver's entries for these owners.
   case request([OwnerRequest])
-  /// Rows, in an order in which they verify; `continuations` ask for more of owners whose rows did not fit.
-  case rows([SignedRow], continuations: [OwnerRequest])
+  /// Registry entries, ordered so that they can be verified. `continuations` are the requests for those that did not fit.
+  case rows([SignedEntry], continuations: [OwnerRequest])
 
-  /// One owner in short.
+  /// A summary of one owner's entries.
   public struct OwnerDigest: Hashable, Sendable {
     public let owner: NodeName
-    /// The highest version of the owner's rows.
-    public let version: RowVersion
-    /// Sum of the hashes of the owner's rows.
+    /// The highest version among the owner's entries.
+    public let version: EntryVersion
+    /// The sum of the hashes of the owner's entries.
     public let hash: UInt64
   }
 
-  /// The rows of an owner above a version.
+  /// A request for an owner's entries above a given version.
   public struct OwnerRequest: Hashable, Sendable {
     public let owner: NodeName
-    public let after: RowVersion
+    public let after: EntryVersion
 
-    public init(owner: NodeName, after: RowVersion) {
+    public init(owner: NodeName, after: EntryVersion) {
       self.owner = owner
       self.after = after
     }
@@ -33,7 +33,7 @@ public enum RegistryMessage: Hashable, Sendable {
 extension RegistryMessage {
   private static let format: UInt8 = 1
   private enum Tag: UInt8 { case digest = 1, request, rows }
-  /// Bytes of the largest message: a page of rows may exceed its budget by one row.
+  /// The size of the largest message. A page of entries may exceed its budget by one entry.
   public static let bytesMax = RegistryLimits.pageBytesMax + 2 * RegistryLimits.payloadBytesMax
 
   /// The bytes that `init(decoding:)` reads.
@@ -53,10 +53,10 @@ extension RegistryMessage {
     case .request(let requests):
       writer.uint8(Tag.request.rawValue)
       Self.encode(requests, into: &writer)
-    case .rows(let rows, let continuations):
+    case .rows(let entries, let continuations):
       writer.uint8(Tag.rows.rawValue)
-      writer.count(rows.count)
-      for row in rows { row.encode(into: &writer) }
+      writer.count(entries.count)
+      for entry in entries { entry.encode(into: &writer) }
       Self.encode(continuations, into: &writer)
     }
     return writer.bytes
@@ -70,7 +70,7 @@ extension RegistryMessage {
     }
   }
 
-  /// Reads a whole message from untrusted bytes; rows stay sealed in their signed payloads.
+  /// Decodes a message from untrusted bytes, leaving the entries' signed payloads undecoded.
   public init(decoding bytes: ArraySlice<UInt8>) throws(ByteError) {
     guard bytes.count <= Self.bytesMax else { throw .tooLong }
     var reader = ByteReader(bytes)
@@ -80,17 +80,16 @@ extension RegistryMessage {
       let wantsReply = try reader.bool()
       var owners: [OwnerDigest] = []
       for _ in 0..<(try reader.count(max: RegistryLimits.digestOwnersMax)) {
-        let owner = try reader.nodeName()
-        let version = try RowVersion(from: &reader)
+        let owner = try reader.dnsLabel()
+        let version = try EntryVersion(from: &reader)
         owners.append(OwnerDigest(owner: owner, version: version, hash: try reader.uint64()))
       }
       self = .digest(owners, wantsReply: wantsReply)
     case .request:
       self = .request(try Self.requests(from: &reader))
     case .rows:
-      var rows: [SignedRow] = []
-      for _ in 0..<(try reader.count(max: RegistryLimits.rowsPerMessageMax)) { rows.append(try SignedRow(from: &reader)) }
-      self = .rows(rows, continuations: try Self.requests(from: &reader))
+      let entries = try reader.list(max: RegistryLimits.entriesPerMessageMax, SignedEntry.init(from:))
+      self = .rows(entries, continuations: try Self.requests(from: &reader))
     }
     try reader.finish()
   }
@@ -98,11 +97,8 @@ extension RegistryMessage {
   public init(decoding bytes: [UInt8]) throws(ByteError) { try self.init(decoding: bytes[...]) }
 
   private static func requests(from reader: inout ByteReader) throws(ByteError) -> [OwnerRequest] {
-    var requests: [OwnerRequest] = []
-    for _ in 0..<(try reader.count(max: RegistryLimits.requestOwnersMax)) {
-      let owner = try reader.nodeName()
-      requests.append(OwnerRequest(owner: owner, after: try RowVersion(from: &reader)))
+    try reader.list(max: RegistryLimits.requestOwnersMax) { reader throws(ByteError) in
+      OwnerRequest(owner: try reader.dnsLabel(), after: try EntryVersion(from: &reader))
     }
-    return requests
   }
 }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Where a node has seen the other members, kept over restarts; and from that, whom it dials.
+/// The last known addresses of the other members, persisted across restarts and used to choose whom to dial.
 ///
 /// A cluster file written at a join names the members of that day, none of which may be left.
 public struct AddressBook: Hashable, Sendable {
@@ -9,17 +9,17 @@ public struct AddressBook: Hashable, Sendable {
     public var local: NodeName
     /// Nodes of a cluster file that all hosts share: dialled whether or not they are members.
     public var listed: [Seed] = []
-    /// Nodes that a join token names: dialled until the cluster is known to be without them.
+    /// The contact nodes from a join token, which are dialled until they are known not to be members.
     public var contacts: [Seed] = []
-    /// The addresses that the log has of its nodes, in any order.
+    /// The node addresses recorded in the Raft log, in any order.
     public var admitted: [Seed] = []
     /// The table of `SWIM`.
     public var members: [Member] = []
-    /// Nodes whose authority the log has.
+    /// The nodes whose CA is in the log.
     public var trusted: Set<NodeName> = []
     /// Nodes that have left for good or were shut out. They dial by themselves when they come back.
     public var departed: Set<NodeName> = []
-    /// Without a leader the log may be old, and its silence about a node says nothing.
+    /// Without a leader the log may be stale, so a node's absence from it proves nothing.
     public var hasLeader = false
 
     public init(local: NodeName) { self.local = local }
@@ -34,7 +34,7 @@ public struct AddressBook: Hashable, Sendable {
 
   /// Takes the addresses of the members, and drops the nodes that the cluster has forgotten.
   public mutating func update(_ known: Knowledge) {
-    // The address of a dead member may be hearsay, and older than the one that this node saw.
+    // A dead member's address may be second-hand, and older than the one that this node saw itself.
     for member in known.members where member.name != known.local && (member.state.isLive || remembered(member.name) == nil) {
       remember(Seed(name: member.name, address: member.address, secondHost: member.hosts.second))
     }
@@ -42,8 +42,8 @@ public struct AddressBook: Hashable, Sendable {
     seen.removeAll { known.isRemoved($0.name) && !live.contains($0.name) }
   }
 
-  /// The nodes to dial. One with several addresses stands there once for each, the likeliest first: a host may have moved since the
-  /// file was written, and an operator may have corrected the file since the host was seen.
+  /// Returns the nodes to dial, once per known address and with the most likely first. A host may have moved since the cluster
+  /// file was written, or the file may have been corrected since the host was last seen.
   public func seeds(_ known: Knowledge) -> [Seed] {
     let live = known.members.filter(\.state.isLive)
     let owners = Dictionary(live.map { ($0.address, $0.name) }) { first, _ in first }
@@ -91,7 +91,7 @@ extension AddressBook {
   public init(decoding bytes: [UInt8]) throws(ByteError) {
     var reader = ByteReader(bytes)
     for _ in 0..<(try reader.count(max: MembershipLimits.membersMax)) {
-      let name = try reader.nodeName()
+      let name = try reader.dnsLabel()
       let address = NodeAddress(host: try reader.string(max: MembershipLimits.addressBytesMax), port: try reader.uint16())
       let second = try reader.string(max: MembershipLimits.addressBytesMax)
       remember(Seed(name: name, address: address, secondHost: second.isEmpty ? nil : second))

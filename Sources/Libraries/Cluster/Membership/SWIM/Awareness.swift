@@ -5,7 +5,7 @@ public struct Awareness: Hashable, Sendable {
 
   init(scoreMax: Int) { self.scoreMax = max(0, scoreMax) }
 
-  /// Positive for what a slow node would see: unanswered probes, missing nacks, having to refute, late timers.
+  /// Adjusts the score. It rises on signs of local slowness: failed probes, missing nacks, refutations and late timers.
   mutating func add(_ delta: Int) { score = min(scoreMax, max(0, score + delta)) }
 
   func scaled(_ duration: Duration) -> Duration { duration * (score + 1) }

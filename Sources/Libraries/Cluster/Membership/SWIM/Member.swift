@@ -17,7 +17,7 @@ public struct NodeAddress: Hashable, Comparable, Sendable, CustomStringConvertib
   public var description: String { AddressForm.hostPort(host, port) }
 }
 
-/// What a node says of itself. Only the owner makes a new one, with a higher incarnation.
+/// A node's self-published SWIM record. Only that node may replace it, with a higher incarnation.
 ///
 /// All tables and rumors of a process that have one from the same message share it.
 public struct MemberRecord: Hashable, Sendable {
@@ -67,14 +67,14 @@ public struct MemberRecord: Hashable, Sendable {
   }
 }
 
-/// What the others hold of a node.
+/// A node's state as other members see it.
 public enum MemberState: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
   case alive = 0
   /// Did not answer; may refute.
   case suspect = 1
-  /// Convicted; kept as a tombstone and knocked at, so that a healed partition reunites.
+  /// Declared dead. The member is kept as a tombstone and still contacted, so that healed partitions merge.
   case dead = 2
-  /// Said goodbye itself.
+  /// The member announced its own departure.
   case left = 3
 
   public var description: String {
@@ -118,7 +118,7 @@ public struct MemberChange: Hashable, Sendable {
   public var name: NodeName? { (new ?? old)?.name }
 }
 
-/// An address at which a node is tried while it is no live member.
+/// An address at which to dial a node while it is not a live member.
 public struct Seed: Hashable, Sendable {
   public let name: NodeName
   public let address: NodeAddress

@@ -1,16 +1,16 @@
 import Primitives
 
-/// The other members by name, with what this node alone knows of each: sorted, and 64 bytes for each that is well.
+/// The other members with this node's local state about each, sorted by name. A healthy member takes 64 bytes.
 struct MemberTable: Hashable, Sendable {
   struct Entry: Hashable, Sendable {
     var member: Member
-    /// The highest incarnation heard from the owner itself over an authenticated link; nil while all is hearsay.
+    /// The highest incarnation received from the member itself over an authenticated link. Nil if known only through others.
     var ownIncarnation: UInt64?
-    /// The last word from the member itself, by whatever way.
+    /// When any message was last received directly from the member.
     var heardAt: Instant?
     private var special: Shared<Special>?
 
-    /// What only few members have at a time.
+    /// State that only a few members need at any time.
     private struct Special: Hashable, Sendable {
       var suspicion: Suspicion?
       var doubters: [NodeName] = []
@@ -33,23 +33,23 @@ struct MemberTable: Hashable, Sendable {
       get { special?.value.suspicion }
       set { change { $0.suspicion = newValue } }
     }
-    /// Who accused it while its own word was still fresh; they confirm a suspicion that this node comes to by itself.
+    /// Nodes that accused the member just after we heard from it. They count as confirmations if we later suspect it too.
     var doubters: [NodeName] {
       get { special?.value.doubters ?? [] }
       set { change { $0.doubters = newValue } }
     }
-    /// When the member was last asked to introduce itself because of an incredible claim.
+    /// When the member was last asked for its own record, to check an implausible claim about it.
     var introductionAskedAt: Instant? {
       get { special?.value.introductionAskedAt }
       set { change { $0.introductionAskedAt = newValue } }
     }
-    /// When the member was last told, because of gossip from it, that it is held for dead.
+    /// When the member was last told, in response to its gossip, that it is considered dead.
     var correctedAt: Instant? {
       get { special?.value.correctedAt }
       set { change { $0.correctedAt = newValue } }
     }
 
-    /// Its host has ended its link, and it was not heard since: it is gone rather than slow.
+    /// Whether the member's host reset the connection and has been silent since, which suggests a crash rather than slowness.
     var isLinkReset: Bool {
       get { special?.value.isLinkReset ?? false }
       set { change { $0.isLinkReset = newValue } }
@@ -73,7 +73,6 @@ struct MemberTable: Hashable, Sendable {
 
   subscript(name: NodeName) -> Entry? { place(of: name).map { entries[$0] } }
 
-  /// Makes room for so many at once.
   mutating func reserve(_ count: Int) { entries.reserveCapacity(count) }
 
   /// Adds or replaces an entry.
@@ -114,7 +113,7 @@ struct MemberTable: Hashable, Sendable {
     set(entry)
   }
 
-  /// Records word from a member without touching its state.
+  /// Records that a message arrived from a member, without changing its state.
   mutating func heard(_ name: NodeName, at instant: Instant) {
     guard let place = place(of: name) else { return }
     if let heardAt = entries[place].heardAt, heardAt >= instant { return }
@@ -128,16 +127,10 @@ struct MemberTable: Hashable, Sendable {
     return position < entries.count && entries[position].member.name == name ? position : nil
   }
 
-  /// Where the name stands or would have to. Newcomers of a sorted list come last.
+  /// The name's index or insertion point. Names added from a sorted list go at the end.
   private func position(of name: NodeName) -> Int {
     guard let last = entries.last, !(last.member.name < name) else { return entries.count }
-    var low = 0
-    var high = entries.count
-    while low < high {
-      let middle = (low + high) / 2
-      if entries[middle].member.name < name { low = middle + 1 } else { high = middle }
-    }
-    return low
+    return entries.partitionPoint { $0.member.name < name }
   }
 
   /// Up to `count` distinct members that satisfy the condition, at random.

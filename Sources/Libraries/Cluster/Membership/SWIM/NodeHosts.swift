@@ -22,7 +22,7 @@ public struct NodeHosts: Hashable, Sendable {
   }
 }
 
-/// The second address travels in a member's metadata, which earlier versions pass on unread: a tag, a length, the bytes.
+/// Encodes the second address as tag, length and value in a member's metadata, which older versions forward unchanged.
 extension NodeHosts {
   private static let secondAddressTag: UInt8 = 1
 

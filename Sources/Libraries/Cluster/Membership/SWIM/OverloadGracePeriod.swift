@@ -1,28 +1,28 @@
 import Primitives
 
-/// Time that a node adds to its waits for others while processors are short: its timers fire late, or members that it accused turn out to
-/// live. Each accusation, election and new link makes work for all nodes, so without it an overload feeds itself.
+/// Extra time added to timeouts under CPU overload, which shows as late timers or refuted suspicions. Each suspicion, election
+/// and new link costs all nodes work, so overload would otherwise feed itself.
 struct OverloadGracePeriod: Hashable, Sendable {
-  /// Lateness that a timer often has on an idle machine, and that it has there now and then.
+  /// The typical and the occasional lateness of a timer on an idle machine.
   private static let idleLateness: Duration = .milliseconds(4)
   private static let usualLateness: Duration = .milliseconds(15)
   private static let afterLateTimerMax: Duration = .milliseconds(500)
   private static let afterRefutedSuspicion: Duration = .milliseconds(300)
   private static let afterRefutedConviction: Duration = .seconds(1)
-  /// The most that late timers or refutations add up to, each by themselves: one slow host must not blind the cluster.
+  /// The cap from late timers alone or refutations alone, so that one slow host cannot disable failure detection.
   private static let sumMax: Duration = .seconds(6)
-  /// The most where both come together, or a timer was late by seconds. A fair scheduler runs an idle node on time and a busy one
-  /// seldom, so only the refutations show how slow the others are.
+  /// The cap when late timers and refutations coincide, or a timer is seconds late. A fair scheduler runs idle nodes on time and
+  /// busy ones rarely, so only refutations show how slow the others are.
   private static let severeMax: Duration = .seconds(30)
-  /// A refutation that follows a late timer within this time counts as together with it.
+  /// A refutation within this time after a late timer counts as coinciding with it (see `severeMax`).
   private static let together: Duration = .seconds(5)
 
-  private var sum: Level = .init(wear: 5)
-  private var severe: Level = .init(wear: 2)
+  private var sum = Level(wear: 5)
+  private var severe = Level(wear: 2)
   private var lateUntil: Instant = .zero
 
   private struct Level: Hashable, Sendable {
-    /// Seconds in which one second of it wears off.
+    /// The decay rate: the grace period shrinks by one second in this many seconds.
     let wear: UInt64
     var calmAt: Instant = .zero
 
@@ -33,10 +33,10 @@ struct OverloadGracePeriod: Hashable, Sendable {
     mutating func raise(to time: Duration, at now: Instant) { calmAt = max(calmAt, now + time * wear) }
   }
 
-  /// The work of an accusation grows with the cluster, and so does the bound. Up to five members `Awareness` is enough.
+  /// Caps the grace period by cluster size, as suspicions cost more in large ones. Up to five members, `Awareness` suffices.
   private static func bound(members: Int) -> Duration { min(severeMax, .milliseconds(150 * max(0, members - 5))) }
 
-  /// For a member that has just come, and verifies the rows and certificates of all others.
+  /// The grace period for a member that has just joined, and is verifying all others' entries and certificates.
   static func ofNewcomer(members: Int) -> Duration {
     min(sumMax, .milliseconds(100 * max(0, members - MembershipLimits.smallClusterMax)))
   }
@@ -50,7 +50,7 @@ struct OverloadGracePeriod: Hashable, Sendable {
     let isLarge: Bool = members > MembershipLimits.smallClusterMax
     guard late > (isLarge ? Self.idleLateness : Self.usualLateness) else { return }
     lateUntil = now + Self.together
-    // The leader and newcomers have work for each member, and wait so long for each piece of it.
+    // Scale the delay by cluster size: the leader and new nodes do work per member, and incur the delay each time.
     let ofBusyNodes: Duration = isLarge ? min((late - Self.idleLateness) * (members / 4), Self.afterLateTimerMax) : .zero
     add(max(late * 2, ofBusyNodes), members: members, at: now)
     severe.raise(to: min(late * 6, Self.bound(members: members)), at: now)
@@ -68,6 +68,6 @@ struct OverloadGracePeriod: Hashable, Sendable {
 }
 
 extension Duration {
-  /// Of a grace period, for each round of probing or gossip: a suspicion and its refutation take several.
+  /// The share of a grace period for one probe or gossip round. A suspicion and its refutation take several rounds.
   var perRound: Duration { self == .zero ? .zero : self / 8 }
 }

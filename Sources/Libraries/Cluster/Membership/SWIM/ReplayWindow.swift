@@ -1,9 +1,9 @@
 import Primitives
 
-/// Tells datagrams seen before from new ones. Each sender numbers its datagrams from its start on; a captured datagram that is
-/// sent again is neither new in its life nor of a newer life (RFC 4303 §3.4.3, with the life in front).
+/// Detects replayed datagrams with a sliding window (RFC 4303 §3.4.3). Each sender numbers its datagrams from process start, and
+/// prefixes the number with that start's incarnation.
 public struct ReplayWindow: Hashable, Sendable {
-  /// Where a datagram stands in its sender's life.
+  /// A datagram's sender incarnation and sequence number.
   public struct Mark: Hashable, Sendable {
     /// Start of the sender's process: the incarnation it started with.
     public let life: UInt64
@@ -29,7 +29,7 @@ public struct ReplayWindow: Hashable, Sendable {
   /// Whether the datagram is new; it is remembered.
   public mutating func accepts(_ mark: Mark, from sender: NodeName) -> Bool {
     guard var seen = senders[sender] else {
-      // As many as there can be members; beyond it nobody new is believed until somebody is forgotten.
+      // Track at most as many senders as members. Further senders are rejected until one is removed.
       guard senders.count < MembershipLimits.membersMax else { return false }
       senders[sender] = Seen(life: mark.life, highest: mark.number, bits: 1)
       return true

@@ -1,20 +1,20 @@
 import Primitives
 
-/// Rumors still to be told, least often told first, newest first among equals (SWIM §4.1).
+/// The queue of rumours to gossip. The least transmitted go first, and the newest among equals (SWIM §4.1).
 struct RumorQueue: Hashable, Sendable {
   private struct Item: Hashable, Sendable {
     let rumor: Rumor
     let bytes: Int
   }
 
-  /// `buckets[t]` holds what was told `t` times, oldest first.
+  /// `buckets[t]` holds the rumours that were transmitted `t` times, oldest first.
   private var buckets: [[Item]] = []
-  /// How many are queued about each member, so that news about a new one does not search for older.
+  /// The number of queued rumours per member, which avoids searching for superseded ones when there are none.
   private var subjects: [NodeName: Int] = [:]
 
   var isEmpty: Bool { subjects.isEmpty }
 
-  /// Queues a rumor in place of those it makes pointless: all about the same member, except other accusers' accusations.
+  /// Queues a rumour and drops those it supersedes: all about the same member, except accusations by other nodes.
   mutating func enqueue(_ rumor: Rumor) {
     remove(about: rumor.subject) { Self.supersedes(rumor, $0) }
     if buckets.isEmpty { buckets.append([]) }
@@ -41,8 +41,8 @@ struct RumorQueue: Hashable, Sendable {
     return true
   }
 
-  /// Takes rumors that fit `bytesMax` together; each is dropped once it was told `transmissionsMax` times. What is left of a bucket
-  /// once nothing more fits is not looked at.
+  /// Returns rumours that together fit in `bytesMax`, and drops each after `transmissionsMax` transmissions. It stops scanning a
+  /// bucket once nothing more can fit.
   mutating func take(bytesMax: Int, countMax: Int, transmissionsMax: Int) -> [Rumor] {
     var taken: [Rumor] = []
     var left = bytesMax
@@ -72,7 +72,7 @@ struct RumorQueue: Hashable, Sendable {
     return taken
   }
 
-  /// Bytes that no rumor is shorter than: a kind, a name of one letter, an incarnation.
+  /// The size of the smallest rumour: a kind, a one-letter name and an incarnation.
   private static let smallestBytes = 4
 
   /// Forgets what is queued about a member.

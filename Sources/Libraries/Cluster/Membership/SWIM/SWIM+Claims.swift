@@ -53,7 +53,7 @@ extension SWIM {
     table.set(updated)
     changeState(of: record.name, to: .alive, previous: entry.member, at: now, into: &effects)
     rumors.enqueue(.alive(record))
-    // All nodes hear of a return at once: not all of them dial the member.
+    // All nodes learn of a returning member at once, so only some of them dial it.
     if !entry.state.isLive, linked == nil || origin == .firstHand { synchronise(with: record, at: now, into: &effects) }
   }
 
@@ -62,14 +62,14 @@ extension SWIM {
   ) -> Bool {
     switch origin {
     case .firstHand:
-      // The owner's own word also lowers what was only rumored.
+      // A first-hand record overrides a rumoured one, even if its incarnation is lower.
       if entry.ownIncarnation == nil, entry.state == .alive || record.incarnation > entry.incarnation {
         return record != entry.member.record
       }
       return record.incarnation > entry.incarnation
     case .hearsay:
       guard record.incarnation > entry.incarnation else { return false }
-      // A restart is verified by the nodes that keep a link anyway. If all that ever had one dialled, it would drown in handshakes.
+      // Only nodes that stay connected to a restarted member verify it. If all former peers dialled, handshakes would flood it.
       if isFar(record.incarnation, for: entry), linked?.contains(record.name) != false {
         effects.append(.claimRejected(.farIncarnation(record.name, claimed: record.incarnation)))
       } else if record.address != entry.member.address || record.hosts != entry.member.hosts, entry.ownIncarnation != nil {
@@ -82,13 +82,13 @@ extension SWIM {
     }
   }
 
-  /// Whether a third party's claim is too far above what the owner said.
+  /// Whether an incarnation claimed by a third party is implausibly far above the one that the member itself reported.
   private func isFar(_ incarnation: UInt64, for entry: MemberTable.Entry) -> Bool {
     guard let own = entry.ownIncarnation else { return false }
     return incarnation > max(own, entry.incarnation) + MembershipLimits.hearsayIncarnationsAhead
   }
 
-  /// At most once a second for each member, so that a flood of claims is not a flood of links.
+  /// Asks a member for its own record, at most once a second, so that a flood of claims cannot flood it with connections.
   mutating func askForIntroduction(
     _ name: NodeName, at address: NodeAddress, now: Instant, into effects: inout [Effect]
   ) {
@@ -97,7 +97,7 @@ extension SWIM {
     effects.append(.sendStream(message(.introduction(local, wantsReply: true)), to: name, at: address))
   }
 
-  /// Somebody speaks of this node as it was before, or as it never was.
+  /// Refutes an outdated or false record about this node.
   private mutating func contradict(_ record: MemberRecord, at now: Instant, into effects: inout [Effect]) {
     guard record.incarnation > local.incarnation || (record.incarnation == local.incarnation && record != local) else { return }
     raiseIncarnation(above: record.incarnation, at: now, into: &effects)
@@ -105,7 +105,7 @@ extension SWIM {
 
   // MARK: Suspect and dead
 
-  /// An accusation: `suspect`, or `dead`, which is no more than another member's suspicion come to its end.
+  /// Applies a `suspect` or `dead` rumour. `dead` only means that another member's suspicion has timed out.
   mutating func applyAccusation(
     of name: NodeName, incarnation: UInt64, accuser: NodeName, toldBy teller: NodeName, at now: Instant,
     into effects: inout [Effect]
@@ -131,7 +131,7 @@ extension SWIM {
     if table[name]?.state == .suspect {
       confirm(name, incarnation: incarnation, accuser: accuser)
     } else if let heardAt = entry.heardAt, now < heardAt + configuration.evidenceWindow {
-      // We heard it just now. Let it know, so that it can refute.
+      // We just heard from the member, so only notify it of the accusation and let it refute.
       if entry.doubters.count < configuration.confirmations, !entry.doubters.contains(accuser) {
         table.update(name) { $0.doubters.append(accuser) }
       }
@@ -167,7 +167,7 @@ extension SWIM {
     if !firstHand, sender != name, entry.state == .alive, let heardAt = entry.heardAt,
       now < heardAt + configuration.evidenceWindow
     {
-      // A farewell told by a third party while the member still talks to us is worth a suspicion, not more.
+      // If a third party reports a leave while the member still talks to us, treat it only as a suspicion.
       entry.member.record.incarnation = incarnation
       table.set(entry)
       beginSuspicion(
@@ -184,7 +184,7 @@ extension SWIM {
 
   // MARK: This node
 
-  /// Lifeguard: having to refute is a sign that this node was slow. Who tells an accusation already refuted hears the answer too.
+  /// Refutes an accusation, a sign that this node was slow (Lifeguard). Senders of an already refuted one also get a reply.
   private mutating func refute(_ incarnation: UInt64, toldBy teller: NodeName, at now: Instant, into effects: inout [Effect]) {
     guard !isLeaving, !mutated(.neverRefute) else { return }
     if incarnation >= local.incarnation {
@@ -251,7 +251,7 @@ extension SWIM {
     effects.append(.memberChanged(MemberChange(old: member, new: nil)))
   }
 
-  /// Moves a member to a state and reports the step, if it is one.
+  /// Sets a member's state, and reports the change if there is one.
   mutating func changeState(
     of name: NodeName, to state: MemberState, suspicion: Suspicion? = nil, previous: Member? = nil, at now: Instant,
     into effects: inout [Effect]

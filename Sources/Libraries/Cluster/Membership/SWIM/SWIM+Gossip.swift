@@ -1,9 +1,9 @@
 import Primitives
 
 extension SWIM {
-  /// The way an answer takes.
+  /// The path on which a reply is sent.
   enum ReplyPath: Hashable, Sendable {
-    /// A source that is not a member's address: it gets no more than it sent.
+    /// A source that is not a member's address. To prevent amplification, the reply is no larger than the request.
     case unknown(NodeAddress)
     case datagram(Member)
     case stream(Member)
@@ -44,7 +44,7 @@ extension SWIM {
     }
     table.heard(peer, at: now)
     for rumor in message.rumors { apply(rumor, from: peer, at: now, into: &effects) }
-    // Where UDP is blocked, the refutation reaches the nodes without a link to this one only by the peer's gossip.
+    // If UDP is blocked, nodes not connected to this one can learn of its refutation only through this peer's gossip.
     if linked != nil, !isLeaving, let member = table[peer]?.member, message.rumors.contains(where: { $0.subject == local.name })
     {
       effects.append(.sendStream(self.message(.introduction(local, wantsReply: false)), to: peer, at: member.address))
@@ -64,7 +64,7 @@ extension SWIM {
     compareRegistry(with: message, into: &effects)
   }
 
-  /// Gossip from a member we hold for dead: tell it, so that it refutes. Not often: it may hold us for dead as well.
+  /// Tells a gossiping member that we consider it dead, so that it refutes. Rate-limited, as it may think the same of us.
   private mutating func correct(
     _ sender: NodeName, isAtItsAddress: Bool, at now: Instant, into effects: inout [Effect]
   ) {
@@ -85,7 +85,7 @@ extension SWIM {
     SWIMMessage(sender: local.name, registryDigest: registryDigest, body: body, rumors: rumors)
   }
 
-  /// What the receiver is accused of, told before anything else (Lifeguard §IV.C, buddy system).
+  /// Returns the rumour that accuses this member, which is sent to it before any other (Lifeguard §IV.C, buddy system).
   private func accusation(of member: Member) -> Rumor? {
     guard let entry = table[member.name] else { return nil }
     return switch entry.state {
@@ -96,7 +96,7 @@ extension SWIM {
     }
   }
 
-  /// Rumors for one message: what the receiver must know first, then the least told, within the datagram.
+  /// Selects the rumours that fit in one datagram: first those the receiver must know, then the least transmitted.
   private mutating func piggyback(for member: Member, body: SWIMMessage.Body, telling extra: Rumor?) -> [Rumor] {
     var first: [Rumor] = []
     if let extra { first.append(extra) }
@@ -136,7 +136,7 @@ extension SWIM {
     }
   }
 
-  /// Queues a rumor and tells it to as many members as `announceFanout` at once.
+  /// Queues a rumour and sends it immediately to up to `announceFanout` members.
   mutating func announce(_ rumor: Rumor, at now: Instant, into effects: inout [Effect]) {
     rumors.enqueue(rumor)
     for entry in table.pick(configuration.announceFanout, using: &generator, where: { $0.state.isLive }) {

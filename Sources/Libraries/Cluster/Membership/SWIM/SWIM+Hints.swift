@@ -1,11 +1,11 @@
 import Primitives
 
-/// A worker node's word on another member changes no state. It is a hint, which this node checks by a probe or a link of its own, so
-/// that news still spreads among many workers, and a lie ends at its first receiver.
+/// A worker node's claims about other members change no state. They are hints that this node verifies by its own probe or link,
+/// so updates still spread among workers, but false claims stop at the first receiver.
 extension SWIM {
   func isBelieved(_ node: NodeName) -> Bool { classes?.controlNodes.contains(node) ?? true }
 
-  /// Members that are alive, and whose word on others counts.
+  /// Picks live members whose claims about other members are trusted.
   mutating func pickWitnesses(_ count: Int, except: NodeName? = nil) -> [MemberTable.Entry] {
     let believed = classes?.controlNodes
     return table.pick(count, using: &generator) {
@@ -42,13 +42,13 @@ extension SWIM {
     return !isTaken
   }
 
-  /// The member is asked at the address that this node knows, never at the hint's.
+  /// Checks a worker's hint that a member is back, by contacting the address already known and never the one in the hint.
   private mutating func lookForReturn(of record: MemberRecord, at now: Instant, into effects: inout [Effect]) {
     if let entry = table[record.name] {
       guard entry.state != .alive, record.incarnation > entry.incarnation else { return }
       askForIntroduction(record.name, at: entry.member.address, now: now, into: &effects)
     } else if record.name != local.name, now >= strangerHintAllowedAt {
-      // A control node knows the newcomer, if there is one.
+      // If the hinted new node really exists, a control node will know it.
       strangerHintAllowedAt = now + MembershipLimits.hintGap
       synchroniseWithSomebody(at: now, into: &effects)
     }
@@ -63,13 +63,13 @@ extension SWIM {
       return
     }
     if let heardAt = entry.heardAt, now < heardAt + configuration.evidenceWindow { return }
-    // Hints leave room for this node's own probes.
+    // Probes triggered by workers' hints may use only half of the limit, leaving room for this node's own.
     guard probes.count < MembershipLimits.probesMax / 2, !probes.contains(where: { $0.target == name }) else { return }
     startProbe(of: name, kind: .verification, at: now, into: &effects)
   }
 
-  /// A worker that holds this node for dead needs a higher incarnation. It gets the next one, not one above its claim, and not often:
-  /// each is written to the disk and told to all.
+  /// Refutes a worker's claim that this node is dead. The incarnation rises by only one, and rarely, because each rise is
+  /// persisted and broadcast.
   private mutating func answerAccusation(
     by worker: NodeName, incarnation: UInt64, at now: Instant, into effects: inout [Effect]
   ) {

@@ -8,7 +8,7 @@ extension SWIM {
     nextKnockAt = now
   }
 
-  /// Sends all this node knows, in as many messages as it takes; the last one asks for an answer when wanted.
+  /// Sends the full member table, in several messages if necessary. Only the last one carries `wantsReply`.
   private func sendTable(to name: NodeName, at address: NodeAddress, wantsReply: Bool, into effects: inout [Effect]) {
     var claims = [SWIMMessage.Claim(record: local, state: localState)]
     claims += table.entries.map { SWIMMessage.Claim(record: $0.member.record, state: $0.state) }
@@ -25,7 +25,7 @@ extension SWIM {
     sendTable(to: record.name, at: record.address, wantsReply: true, into: &effects)
   }
 
-  /// Between two full exchanges: what they cost grows with the cluster.
+  /// The interval between full state syncs, whose cost grows with the cluster.
   var synchroniseInterval: Duration {
     var interval = configuration.synchroniseInterval
     var members = liveCount
@@ -74,7 +74,7 @@ extension SWIM {
     }
   }
 
-  /// A third party's view. A conviction counts as an accusation only; a stranger that is dead there is dead here.
+  /// Merges a peer's member table. `dead` counts only as an accusation, except for members that are unknown here.
   private mutating func merge(
     _ claim: SWIMMessage.Claim, from peer: NodeName, at now: Instant, into effects: inout [Effect]
   ) {
@@ -129,7 +129,7 @@ extension SWIM {
     }
   }
 
-  /// A lost link is no accusation, but a reason to look at once.
+  /// A lost link does not make the peer a suspect, but triggers an immediate probe.
   mutating func linkEnded(with peer: NodeName, _ reason: LinkDownReason, at now: Instant, into effects: inout [Effect]) {
     if reason == .reset { table.update(peer) { $0.isLinkReset = true } }
     guard table[peer]?.state == .alive, reason != .closed else { return }
@@ -143,7 +143,7 @@ extension SWIM {
     nextKnockAt = min(nextKnockAt, due + gracePeriod(at: now).perRound * 2)
   }
 
-  /// Tries one dead member and, while there is none alive or at every fourth knock, the absent seeds by link.
+  /// Tries to reach one dead member. Also dials the absent seeds on every fourth attempt, or while no member is alive.
   mutating func knock(at now: Instant, into effects: inout [Effect]) {
     nextKnockAt = .distantFuture
     guard !isLeaving else { return }
@@ -151,7 +151,7 @@ extension SWIM {
     let dead = table.pick(1, using: &generator) { $0.state == .dead }
     let absent = seeds.filter { table[$0.name].map { !$0.state.isLive } ?? true }
     if !dead.isEmpty || !absent.isEmpty { scheduleKnock(at: now) }
-    // As in Serf: the absent get as many knocks from a large cluster as from a small one.
+    // As in Serf, absent nodes get as many reconnection attempts from a large cluster as from a small one.
     let dials: Bool = knocks % 4 == 0 && (linked == nil || generator.index(below: liveCount) < TopologyLimits.keptLinksMax)
     if let member = dead.first?.member {
       sendDatagram(.gossip, to: member, into: &effects)
@@ -164,7 +164,7 @@ extension SWIM {
       if linked == nil || table.liveCount == 0 {
         sendTable(to: seed.name, at: seed.address, wantsReply: true, into: &effects)
       } else {
-        // Hardly any answers, and the table is long: it follows once the link is there.
+        // Few seeds respond and the member table is large, so send it only once the link is up.
         askForIntroduction(seed.name, at: seed.address, now: now, into: &effects)
       }
     }

@@ -1,11 +1,11 @@
 import Primitives
 
-/// A probe of one member: direct, then through others and the link, then given up.
+/// A probe of one member: first a direct ping, then indirect pings and a TCP fallback, until it times out.
 struct Probe: Hashable, Sendable {
   enum Kind: Hashable, Sendable {
-    /// The one of this probe interval.
+    /// The scheduled probe of this interval.
     case regular
-    /// Because of an accusation or a lost link.
+    /// An extra probe, triggered by an accusation or a lost connection.
     case verification
   }
 
@@ -13,13 +13,13 @@ struct Probe: Hashable, Sendable {
   let target: NodeName
   let kind: Kind
   let startedAt: Instant
-  /// When others are asked; nil once they were.
+  /// When to start indirect probes, or nil once they have been sent.
   var indirectAt: Instant?
   var endAt: Instant
   /// Members asked to probe for us, which answer with an acknowledgement or a nack.
   var askedMembers: [NodeName] = []
   var nackedMembers: [NodeName] = []
-  /// The ping went by UDP alone.
+  /// Whether the probe used only UDP and skipped the TCP fallback.
   var sparedLink: Bool = false
 
   var nextDeadline: Instant { indirectAt.map { min($0, endAt) } ?? endAt }
@@ -44,9 +44,9 @@ struct Relay: Hashable, Sendable {
 }
 
 extension SWIM {
-  /// Clusters of up to 32 nodes probe twice as often. In each interval a dead member is missed by all with probability 1/e, so the
-  /// time to its first failed probe has a long tail; ten small datagrams a second are a fair price for shortening it. Above 64 they probe
-  /// half as often: probes are a third of the CPU at rest, and the suspicion is most of the time to a verdict there.
+  /// The probe interval, halved up to 32 nodes: all nodes miss a dead member with probability 1/e per interval, so detection has
+  /// a long tail, and shortening it is worth ten small datagrams a second. It is doubled above 64 nodes, where probes take a
+  /// third of the idle CPU and the suspicion timeout dominates detection time.
   private var regularInterval: Duration {
     if liveCount <= MembershipLimits.smallClusterMax { return configuration.probeInterval / 2 }
     return liveCount <= 2 * MembershipLimits.smallClusterMax ? configuration.probeInterval : configuration.probeInterval * 2
@@ -83,7 +83,7 @@ extension SWIM {
   ) {
     guard let entry = table[name] else { return }
     guard probes.count < MembershipLimits.probesMax, !probes.contains(where: { $0.target == name }) else {
-      // Its answer is awaited already, but the accusation is news to it.
+      // A probe is already in flight, but the member does not know of the accusation yet.
       if kind == .verification { sendDatagram(.gossip, to: entry.member, telling: extra, into: &effects) }
       return
     }
@@ -116,7 +116,7 @@ extension SWIM {
     }
   }
 
-  /// SWIM §3.1 and memberlist's fallback: k others by datagram, and the member itself on its link.
+  /// Asks k members for indirect pings (SWIM §3.1), and optionally pings the target over TCP, as memberlist does.
   private mutating func askOthers(to probe: Probe, andByLink usesLink: Bool, into effects: inout [Effect]) -> [NodeName] {
     guard let target = table[probe.target]?.member else { return [] }
     let helpers = pickWitnesses(configuration.indirectProbes, except: probe.target)
@@ -129,7 +129,7 @@ extension SWIM {
     return helpers.map(\.member.name)
   }
 
-  /// All nodes verify a suspicion at once, so only those with a link use it. Without UDP there is no other way.
+  /// Whether to also probe over TCP. All nodes verify a suspicion at once, so only connected ones do, unless UDP is blocked.
   private mutating func mayUseLink(for probe: Probe, at now: Instant) -> Bool {
     guard let linked, !linked.contains(probe.target),
       now - lastDatagramAt < MembershipLimits.deafness + gracePeriod(at: now)
@@ -142,9 +142,9 @@ extension SWIM {
   private mutating func probeFailed(_ probe: Probe, at now: Instant, into effects: inout [Effect]) {
     guard let entry = table[probe.target], entry.state.isLive else { return }
     if let heardAt = entry.heardAt, heardAt > probe.startedAt { return }
-    // Not even a nack has come, so UDP may just have been blocked: a later probe takes the link.
+    // Not even a nack arrived, so UDP may have just been blocked. Leave the decision to a later probe over TCP.
     if probe.sparedLink, lastDatagramAt <= probe.startedAt { return }
-    // Healthy helpers nack: each one missing says that it is rather we who are not heard (Lifeguard §IV.A).
+    // Healthy helpers send a nack, so each missing one suggests that the fault is local (Lifeguard §IV.A).
     let missing = probe.askedMembers.count - probe.nackedMembers.count
     if probe.askedMembers.isEmpty { awareness.add(1) } else if missing > 0 { awareness.add(missing) }
     accuse(probe.target, at: now, into: &effects)
@@ -162,7 +162,7 @@ extension SWIM {
 
   // MARK: Messages
 
-  /// Answers a ping, on the way it came.
+  /// Acknowledges a ping on the path that it arrived by.
   mutating func answerPing(sequence: UInt32, target: NodeName, replyTo: ReplyPath, into effects: inout [Effect]) {
     guard target == local.name else { return }
     switch replyTo {

@@ -1,7 +1,7 @@
 import Primitives
 
 extension SWIM {
-  /// This node's own accusation, after a probe without answer.
+  /// Marks a member as suspect after this node's own probe has failed.
   mutating func accuse(_ name: NodeName, at now: Instant, into effects: inout [Effect]) {
     guard let entry = table[name] else { return }
     switch entry.state {
@@ -36,8 +36,8 @@ extension SWIM {
       ownProbeFailed: ownProbeFailed, at: now)
     suspicion.saidToHaveLeft = saidToHaveLeft
     if !ownProbeFailed {
-      // In a small cluster all look at once; in a large one the looks are spread, so that they do not flood the accused.
-      // Under overload most of them come after the refutation, and so are not needed.
+      // In a small cluster all nodes probe the suspect at once. A large one spreads the probes to avoid flooding it, and under
+      // overload most then fall after the refutation and are not needed.
       let spread =
         liveCount <= MembershipLimits.smallClusterMax
         ? Duration.zero : (configuration.suspicionMin + gracePeriod(with: entry, at: now)) / 2
@@ -64,13 +64,13 @@ extension SWIM {
   func gracePeriod(with entry: MemberTable.Entry, at now: Instant) -> Duration {
     guard !entry.isLinkReset else { return .zero }
     let isSettling: Bool = arrivals[entry.member.name].map { now - $0 < MembershipLimits.settlingTime } ?? false
-    // A node that has joined by token reads no datagram until it has the join secret, and has links to few.
+    // A node that joined by token cannot decrypt datagrams until it has the join secret, and is connected to few peers.
     let isDeaf: Bool = linked != nil && lastDatagramAt == .zero && now - localSince < MembershipLimits.settlingTime
     return gracePeriod(at: now) + (isSettling ? OverloadGracePeriod.ofNewcomer(members: expectedCount) : .zero)
       + (isSettling && isDeaf ? MembershipLimits.deafness * 2 : .zero)
   }
 
-  /// Puts a conviction off, once.
+  /// Extends the suspicion's timeout, at most once.
   private mutating func prolong(_ suspicion: Suspicion, of entry: MemberTable.Entry, at now: Instant) -> Bool {
     let time: Duration = gracePeriod(with: entry, at: now)
     guard time > .zero, !suspicion.isProlonged, entry.heardAt ?? .zero <= suspicion.startedAt else { return false }
@@ -81,13 +81,13 @@ extension SWIM {
     return true
   }
 
-  /// The time is over: convict, unless the member was heard or was never probed by this node.
+  /// On timeout, declares the member dead unless this node has heard from it or never probed it.
   private mutating func decide(
     _ suspicion: Suspicion, of entry: MemberTable.Entry, at now: Instant, into effects: inout [Effect]
   ) {
     let name = entry.member.name
     if let heardAt = entry.heardAt, heardAt > suspicion.startedAt {
-      // It lives but has not refuted, perhaps because it never heard: begin anew, and the next ping tells it.
+      // The member is alive but may never have seen the accusation. Start over, and the next ping will inform it.
       changeState(of: name, to: .alive, at: now, into: &effects)
       rumors.drop(about: name)
       return
@@ -105,8 +105,8 @@ extension SWIM {
         : .dead(name, incarnation: entry.incarnation, accuser: local.name))
   }
 
-  /// Another member's suspicion came to its end. Ours need not run on if all it still waits for is time: this node's own probe
-  /// failed, as many as it takes have confirmed, and the member was not heard. A node that is short of CPU waits its own time.
+  /// Another member declared the suspect dead. Follow it early if our own probe failed, there are enough confirmations and the
+  /// suspect was silent. A node that is short of CPU waits out its own timeout.
   mutating func followConviction(of name: NodeName, incarnation: UInt64, at now: Instant, into effects: inout [Effect]) {
     guard let entry = table[name], let suspicion = entry.suspicion, entry.incarnation == incarnation,
       suspicion.ownProbeFailed, suspicion.isConfirmed, gracePeriod(with: entry, at: now) == .zero

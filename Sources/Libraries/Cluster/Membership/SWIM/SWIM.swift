@@ -14,7 +14,7 @@ public struct SWIM: Hashable, Sendable {
   public enum Input: Hashable, Sendable {
     /// The armed timer fired. Other inputs also do what is due.
     case tick
-    /// An opened datagram and where it came from.
+    /// A decrypted datagram and its source address.
     case datagram(SWIMMessage, from: NodeAddress)
     /// A message on an authenticated link with its peer.
     case stream(SWIMMessage, from: NodeName)
@@ -22,13 +22,13 @@ public struct SWIM: Hashable, Sendable {
     case linkUp(NodeName, incarnation: UInt64)
     /// A link ended or could not be opened.
     case linkDown(NodeName, LinkDownReason)
-    /// Bytes arrived from the member at that time, on whatever connection proves it lives.
+    /// Data arrived from the member on some connection at this time, which shows that it was alive.
     case evidenceOfLife(NodeName, at: Instant)
-    /// Nodes to reach, now and whenever they are not members, in place of those given before. A node may have several addresses.
+    /// Replaces the seeds, which are dialled now and whenever they are not members. A node may have several addresses.
     case join([Seed])
-    /// This node is going.
+    /// This node is leaving the cluster.
     case leave
-    /// The member said on its link that it is going.
+    /// The member announced over its connection that it is leaving.
     case peerLeaving(NodeName, incarnation: UInt64)
     /// The cluster has removed a member that is dead or left: nothing is kept of it.
     case forget(NodeName)
@@ -37,7 +37,7 @@ public struct SWIM: Hashable, Sendable {
   }
 
   public enum LinkDownReason: UInt8, Hashable, Sendable {
-    /// Closed in order.
+    /// The connection was closed gracefully.
     case closed
     /// Reset by the peer or its host: the process is likely gone.
     case reset
@@ -52,22 +52,22 @@ public struct SWIM: Hashable, Sendable {
     /// Send on the urgent lane of the link with the node, opening one to the address when there is none.
     case sendStream(SWIMMessage, to: NodeName, at: NodeAddress)
     case memberChanged(MemberChange)
-    /// Persist before the next start; the local record carries it from now on.
+    /// The local incarnation was raised. The driver must persist it before the next start.
     case incarnationRaised(UInt64)
     /// A member's registry differs from ours: pull from it.
     case registryDiffers(NodeName, digest: UInt64)
-    /// Something a correct member does not say; count it.
+    /// A claim that no correct member would make. The driver should count it.
     case claimRejected(ClaimRejection)
-    /// The farewell was told often enough, or `leaveTimeout` passed: the process may stop.
+    /// The leave was gossiped often enough, or `leaveTimeout` passed, so the process may stop.
     case leaveCompleted
   }
 
   public enum ClaimRejection: Hashable, Sendable {
     /// The message's sender is not the link's peer, or is this node.
     case senderMismatch(claimed: NodeName, peer: NodeName?)
-    /// Too far above what the owner said; the owner was asked.
+    /// The claimed incarnation is too far above the member's own last report. The member was asked directly.
     case farIncarnation(NodeName, claimed: UInt64)
-    /// A third party moved a member to another address; the owner was asked.
+    /// A third party claimed a new address for the member. The member was asked directly.
     case addressMoved(NodeName, to: NodeAddress)
     /// The accuser is unknown, not alive, or the accused itself.
     case accuser(NodeName, of: NodeName)
@@ -80,9 +80,9 @@ public struct SWIM: Hashable, Sendable {
   public internal(set) var isLeaving = false
   public internal(set) var awareness: Awareness
 
-  /// Nil until the first worker token. With classes, the driver has to prove the sender of every datagram.
+  /// The control and worker nodes, or nil before the first worker token. If set, datagram senders must be authenticated.
   public var classes: NodeClasses?
-  /// The members that this node keeps links to; nil where that is all.
+  /// The members that this node stays connected to, or nil if it connects to all.
   public var linked: [NodeName]?
 
   var generator: SeededGenerator
@@ -107,15 +107,15 @@ public struct SWIM: Hashable, Sendable {
   var leaveDeadline: Instant?
   var strangerHintAllowedAt: Instant = .zero
   var refutationAllowedAt: Instant = .zero
-  var gracePeriod: OverloadGracePeriod = .init()
-  /// Of the members that may still be catching up.
+  var gracePeriod = OverloadGracePeriod()
+  /// The arrival times of members that may still be catching up.
   var arrivals: [NodeName: Instant] = [:]
   var lastDatagramAt: Instant = .zero
   var dialAllowedAt: Instant = .zero
-  /// Knocks so far: every fourth also tries the link, for networks that drop UDP.
+  /// The number of reconnection attempts. Every fourth also tries the link, for networks that drop UDP.
   var knocks: UInt64 = 0
 
-  /// A member of itself only, until it is told of seeds. `seed` decides every random choice.
+  /// Starts as a single-member cluster until seeds are given. `seed` determines every random choice.
   public init(local: MemberRecord, configuration: SWIMConfiguration = SWIMConfiguration(), seed: UInt64, at now: Instant) {
     var record = local
     record.metadata = Array(record.metadata.prefix(MembershipLimits.metadataBytesMax))
@@ -130,7 +130,7 @@ public struct SWIM: Hashable, Sendable {
     nextPurgeAt = now + configuration.tombstoneLife
   }
 
-  /// As `init`, with others already known by hearsay to be alive; what is known of them is not told on. For large simulated clusters.
+  /// Starts with other members already known to be alive, without gossiping them. For simulating large clusters.
   package init(
     local: MemberRecord, knowing others: [MemberRecord], configuration: SWIMConfiguration, seed: UInt64, at now: Instant
   ) {
@@ -158,16 +158,16 @@ public struct SWIM: Hashable, Sendable {
   /// Members alive or suspect, this node included.
   public var liveCount: Int { table.liveCount + 1 }
 
-  /// With the dead and this node.
+  /// The number of known members, including dead ones and this node.
   public var memberCount: Int { table.count + 1 }
 
   /// How slow this node seems to itself: 0 healthy, up to `SWIMConfiguration.awarenessMax`.
   public var localHealthScore: Int { awareness.score }
 
-  /// Time that this node adds to its suspicions because processors are short.
+  /// Returns the extra time that this node adds to suspicion timeouts under CPU overload.
   public func gracePeriod(at now: Instant) -> Duration { gracePeriod.time(members: expectedCount, at: now) }
 
-  /// A node that starts in a large cluster has its addresses, and has met nobody yet.
+  /// The expected cluster size. A node starting in a large cluster knows its seeds before it has met any member.
   var expectedCount: Int { linked == nil ? liveCount : max(liveCount, seeds.count) }
 
   /// Takes one input, does everything that is due, and appends what the driver has to do. `now` never goes backwards.
@@ -218,8 +218,8 @@ public struct SWIM: Hashable, Sendable {
     finishLeaving(at: now, into: &effects)
   }
 
-  /// Lifeguard §IV.A by other means: a timer that fires late shows that this node did not run, so the answers it misses may be
-  /// waiting in its own socket. What it missed is given back to everyone it was watching.
+  /// A variant of Lifeguard §IV.A: a late timer shows that this node was stalled, so missing replies may be queued in its own
+  /// socket. The stall time is added to the deadlines of all watched members.
   private mutating func noticeStall(at now: Instant, into effects: inout [Effect]) {
     guard let due = nextDeadline, now > due else { return }
     let late = now - due
@@ -230,9 +230,9 @@ public struct SWIM: Hashable, Sendable {
     let allowance = late + configuration.probeTimeout
     for name in table.suspects { table.update(name) { $0.suspicion?.allow(allowance) } }
     for index in probes.indices { probes[index].postpone(by: allowance) }
-    // Where all are slow, each such word would be more work for all.
+    // Do not announce a usual delay: when all nodes are slow, each announcement would add to their load.
     guard late >= configuration.suspicionMin + usual, !isLeaving else { return }
-    // Long enough to have been suspected: say so before anybody asks, and learn what happened meanwhile.
+    // The stall was long enough to cause suspicion, so refute pre-emptively and catch up on missed changes.
     raiseIncarnation(above: local.incarnation, at: now, into: &effects)
     nextSynchroniseAt = now
     nextKnockAt = min(nextKnockAt, now)

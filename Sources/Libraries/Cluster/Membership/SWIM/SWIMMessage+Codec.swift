@@ -23,11 +23,10 @@ extension SWIMMessage {
     guard bytes.count <= MembershipLimits.streamBytesMax else { throw .tooLong }
     var reader = ByteReader(bytes)
     guard try reader.uint8() == Self.format else { throw .malformed }
-    sender = try reader.nodeName()
+    sender = try reader.dnsLabel()
     registryDigest = try reader.uint64()
     body = try Body(from: &reader)
-    rumors = []
-    for _ in 0..<(try reader.count(max: MembershipLimits.rumorsPerMessageMax)) { rumors.append(try Rumor(from: &reader)) }
+    rumors = try reader.list(max: MembershipLimits.rumorsPerMessageMax, Rumor.init(from:))
     try reader.finish()
   }
 
@@ -75,8 +74,8 @@ extension SWIMMessage.Body {
   fileprivate init(from reader: inout ByteReader) throws(ByteError) {
     guard let tag = Tag(rawValue: try reader.uint8()) else { throw .malformed }
     switch tag {
-    case .ping: self = .ping(sequence: try reader.uint32(), target: try reader.nodeName())
-    case .pingRequest: self = .pingRequest(sequence: try reader.uint32(), target: try reader.nodeName())
+    case .ping: self = .ping(sequence: try reader.uint32(), target: try reader.dnsLabel())
+    case .pingRequest: self = .pingRequest(sequence: try reader.uint32(), target: try reader.dnsLabel())
     case .acknowledgement: self = .acknowledgement(sequence: try reader.uint32())
     case .negativeAcknowledgement: self = .negativeAcknowledgement(sequence: try reader.uint32())
     case .gossip: self = .gossip
@@ -122,9 +121,9 @@ extension Rumor {
     switch tag {
     case .alive: self = .alive(try MemberRecord(from: &reader))
     case .suspect:
-      self = .suspect(try reader.nodeName(), incarnation: try reader.incarnation(), accuser: try reader.nodeName())
-    case .dead: self = .dead(try reader.nodeName(), incarnation: try reader.incarnation(), accuser: try reader.nodeName())
-    case .left: self = .left(try reader.nodeName(), incarnation: try reader.incarnation())
+      self = .suspect(try reader.dnsLabel(), incarnation: try reader.incarnation(), accuser: try reader.dnsLabel())
+    case .dead: self = .dead(try reader.dnsLabel(), incarnation: try reader.incarnation(), accuser: try reader.dnsLabel())
+    case .left: self = .left(try reader.dnsLabel(), incarnation: try reader.incarnation())
     }
   }
 
@@ -149,7 +148,7 @@ extension MemberRecord {
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
-    let name = try reader.nodeName()
+    let name = try reader.dnsLabel()
     let host = try reader.string(max: MembershipLimits.addressBytesMax)
     let address = NodeAddress(host: host, port: try reader.uint16())
     let incarnation = try reader.incarnation()
@@ -162,11 +161,6 @@ extension MemberRecord {
 }
 
 extension ByteReader {
-  mutating func nodeName() throws(ByteError) -> NodeName {
-    let text = try string(max: NodeName.bytesMax)
-    do throws(NameError) { return try NodeName(text) } catch { throw .malformed }
-  }
-
   mutating func incarnation() throws(ByteError) -> UInt64 {
     let value = try varint()
     guard value <= MembershipLimits.incarnationMax else { throw .malformed }

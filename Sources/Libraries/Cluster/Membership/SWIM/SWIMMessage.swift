@@ -18,22 +18,22 @@ public struct SWIMMessage: Hashable, Sendable {
   }
 
   public enum Body: Hashable, Sendable {
-    /// Answer me, if you are `target`: another node may have taken the address.
+    /// A ping that only `target` may acknowledge, because another node may have taken over the address.
     case ping(sequence: UInt32, target: NodeName)
     /// Ping `target` for me.
     case pingRequest(sequence: UInt32, target: NodeName)
     case acknowledgement(sequence: UInt32)
-    /// I am well, but `pingRequest`'s target did not answer me (Lifeguard's nack).
+    /// The sender is healthy, but the target of a `pingRequest` did not respond to it (Lifeguard's nack).
     case negativeAcknowledgement(sequence: UInt32)
     /// Rumors only.
     case gossip
-    /// What I am, first hand; answered in kind when `wantsReply`.
+    /// The sender's own record. The receiver replies with its own if `wantsReply` is set.
     case introduction(MemberRecord, wantsReply: Bool)
-    /// All I know, or a part of it; answered with all the receiver knows when `wantsReply`.
+    /// All or part of the sender's member table. The receiver replies with its own if `wantsReply` is set.
     case synchronisation([Claim], wantsReply: Bool)
   }
 
-  /// A member with the state the sender holds it in.
+  /// A member and its state, as the sender sees it.
   public struct Claim: Hashable, Sendable {
     public var record: MemberRecord
     public var state: MemberState

@@ -9,11 +9,11 @@ struct Suspicion: Hashable, Sendable {
   private let longest: Duration
   /// K: confirmations that bring the suspicion to its shortest.
   private let expected: Int
-  /// Who accused, the first included; sorted, bounded.
+  /// The nodes that suspect the member, including the first. The list is sorted and bounded.
   private(set) var accusers: [NodeName]
-  /// Time this node was stalled since, which does not count against the accused.
+  /// The time that this node was stalled during the suspicion, which is added to the deadline.
   private var allowance: Duration = .zero
-  /// Whether this node's own probe since the start stayed without answer: nobody is convicted on hearsay.
+  /// Whether this node's own probe failed during the suspicion. No member is declared dead on others' reports alone.
   var ownProbeFailed: Bool
   /// When this node's own probe is due, unless it failed already.
   var verifyAt: Instant?

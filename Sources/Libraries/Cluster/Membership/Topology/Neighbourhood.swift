@@ -6,12 +6,12 @@ import Primitives
 /// behind it. Nodes that know the same members choose each other, the rings together are an expander (Suresh et al. 2018, Rapid), and a
 /// node that comes or goes changes the neighbours of eight others.
 public struct Neighbourhood: Hashable, Sendable {
-  /// Live members that rows are passed on to, sorted.
+  /// The live members that registry entries are forwarded to, sorted.
   public let neighbours: [NodeName]
-  /// Those, the voters, and while few members are live the nodes to look for them at; sorted.
+  /// The nodes to link to, sorted: the neighbours, the voters, and discovery contacts while few members are live.
   public let linked: [NodeName]
 
-  /// Rows get around by these, even if better ones have come since.
+  /// Whether these neighbours suffice to spread registry entries, even if better ones have joined since.
   public var isSufficient: Bool { neighbours.count >= TopologyLimits.rings }
 
   /// Nil for a cluster so small that a node keeps links to all.
@@ -36,20 +36,12 @@ public struct Neighbourhood: Hashable, Sendable {
     let hashed: [(name: NodeName, hash: UInt64)] = others.filter { $0 != local }.map { ($0, FNV1a.hash($0.string.utf8)) }
     var found: Set<NodeName> = []
     for ring in 0..<UInt64(TopologyLimits.rings) {
-      let start: UInt64 = place(of: own, on: ring)
-      let distances: [UInt64] = hashed.map { place(of: $0.hash, on: ring) &- start }
+      let start: UInt64 = splitMix64(own, step: ring)
+      let distances: [UInt64] = hashed.map { splitMix64($0.hash, step: ring) &- start }
       for distance in [distances.min(), distances.max()] {
         if let index = distance.flatMap(distances.firstIndex) { found.insert(hashed[index].name) }
       }
     }
     return found
-  }
-
-  /// The finaliser of SplitMix64: names that differ in a digit land far apart.
-  private static func place(of hash: UInt64, on ring: UInt64) -> UInt64 {
-    var mixed: UInt64 = hash &+ (ring &+ 1) &* 0x9E37_79B9_7F4A_7C15
-    mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-    mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-    return mixed ^ (mixed >> 31)
   }
 }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Divides the nodes that a question goes to among relays, each of which asks its group and answers for it.
+/// Splits the targets of a query among relays, each of which queries its group and responds for it.
 ///
 /// Groups depend on the names alone, so that whoever asks uses the links that the relays have to their groups.
 public struct RelayTree: Hashable, Sendable {
@@ -10,7 +10,7 @@ public struct RelayTree: Hashable, Sendable {
   }
 
   public private(set) var groups: [Group] = []
-  /// Nodes that the asker asks itself.
+  /// The nodes that the caller queries directly.
   public private(set) var direct: [NodeName] = []
 
   /// - Parameter relays: the other nodes that may relay, sorted. A group without one of its own borrows one.
@@ -21,7 +21,7 @@ public struct RelayTree: Hashable, Sendable {
     }
     let sorted: [NodeName] = nodes.sorted()
     let able: Set<NodeName> = Set(relays)
-    // Below a thousand nodes, smaller groups keep the relays' part as small as the asker's.
+    // Below a thousand nodes, use smaller groups, so that each relay queries about as many nodes as the caller does.
     let size: Int = [8, 16].first { $0 * $0 >= sorted.count } ?? TopologyLimits.relayedMax
     direct = sorted.filter { $0 == local }
     for start in stride(from: 0, to: sorted.count, by: size) {

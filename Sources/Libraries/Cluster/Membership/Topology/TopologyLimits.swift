@@ -1,10 +1,10 @@
-/// Bounds of whom a node keeps links to, and of the tree by which it asks all others.
+/// Limits on a node's persistent connections, and on the relay tree through which it queries all other nodes.
 public enum TopologyLimits {
-  /// Links that a node keeps to other members, unless it votes. Up to this many other nodes it keeps one to each.
+  /// The most persistent connections of a non-voter. With up to this many other nodes, it connects to all of them.
   public static let keptLinksMax: Int = 16
-  /// Each ring gives two neighbours. With the seven voters that a cluster may have they stay within `keptLinksMax`, and the loss of a
-  /// third of the nodes takes all eight from one node in 6,500, until it has chosen others.
+  /// Each ring gives two neighbours, which with up to seven voters stays within `keptLinksMax`. If a third of the nodes fail, one
+  /// node in 6,500 loses all eight neighbours until it chooses new ones.
   static let rings: Int = 4
-  /// Nodes that one relay asks: a thousand nodes are two steps away.
+  /// The most nodes that one relay queries, which reaches a thousand nodes in two hops.
   public static let relayedMax: Int = 32
 }

@@ -2,24 +2,24 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Who may call the workloads of this node, pass its gateways and leave the mesh from here, by the security objects of the mesh.
+/// Compiles the mesh's security policies into access rules for this node's workloads, gateways and egress traffic.
 ///
 /// What the objects say of a place is kept until one changes that concerns it: a change of the registry costs nothing here, and a policy
 /// that changes costs its own compilation, and joining it to the others of the same places.
 struct AccessCompiler: Sendable {
-  /// Somewhere a call passes.
+  /// An enforcement point that a call passes: a workload, a gateway or the mesh's egress.
   fileprivate struct Place: Equatable {
     struct Workload: Equatable {
       var namespace: String
       var labels: [String: String]
-      /// Policies of all namespaces can select it.
+      /// Whether policies from any namespace can select this enforcement point.
       var isShared: Bool
     }
-    /// nil: the call leaves the mesh.
+    /// The workload that enforces the policies, or nil for egress traffic.
     var workload: Workload?
-    /// Of the workload, where it is one.
+    /// The Gateway that the call passes, if the workload is a gateway.
     var gateway: PolicySelection.PassedGateway?
-    /// The service that is called, by the names that policies have for it; several where the call does not say for which it is.
+    /// The destination services, each as the keys by which policies can target it. There are several if the call is ambiguous.
     var services: [[ObjectKey]] = []
   }
 
@@ -29,18 +29,18 @@ struct AccessCompiler: Sendable {
     let versions: Versions
   }
 
-  /// Of the AuthorizationPolicies that apply: to the workload, and to each service.
+  /// The versions of the AuthorizationPolicies that apply to the workload and to each service.
   private typealias Versions = [[UInt64]]
 
   private let selection: PolicySelection
   private let compiler: AuthorizationCompiler
   private var policies = SecurityPolicies()
   private var targeted = TargetedServices()
-  /// In the order in which they were asked for last.
+  /// Cached results, in the order of the previous compilation's lookups.
   private var known: [Known] = []
-  /// Of places with the same AuthorizationPolicies.
+  /// Compiled policies, shared by enforcement points with the same AuthorizationPolicies.
   private var shared: [Versions: AccessPolicies] = [:]
-  /// On requests to anybody in the mesh.
+  /// The JWT rules for all workloads in the mesh.
   private(set) var tokenRules: [TokenRule] = []
 
   init(settings: MeshSettings) {
@@ -52,7 +52,7 @@ struct AccessCompiler: Sendable {
 
   // MARK: Changes
 
-  /// Takes changed objects.
+  /// Updates the compiler for changed configuration objects.
   mutating func update(_ changed: Set<ObjectKey>, _ objects: ConfigStore) {
     if changed.isEmpty { return }
     var concerned: [SecurityPolicy] = []
@@ -73,19 +73,19 @@ struct AccessCompiler: Sendable {
     }
   }
 
-  /// Takes the services as they are now.
+  /// Updates the compiler with the current service catalogue.
   mutating func use(_ catalog: ServiceCatalog, _ objects: ConfigStore) {
     targeted = TargetedServices(policies.all, catalog, objects)
   }
 
-  /// The same where only services have changed.
+  /// Updates the compiler incrementally when only the services at the given indices have changed.
   mutating func use(_ catalog: ServiceCatalog, _ objects: ConfigStore, changedAt indices: Set<Int>) {
     targeted.update(indices, catalog, objects)
   }
 
   // MARK: Snapshots
 
-  /// Tells workloads and gateways of their policies. Returns those for calls that leave the mesh, by service.
+  /// Assigns policies to workloads and gateways, and returns the egress policies by service.
   mutating func apply(
     to workloads: inout [LocalWorkload], _ gateways: inout [GatewayListener], _ store: WorkloadStore, _ catalog: ServiceCatalog
   ) -> [Int: AccessPolicies] {
@@ -133,12 +133,12 @@ struct AccessCompiler: Sendable {
       isAlike ? own.first ?? access(at: selection.place(record), &asked) : access(at: selection.place(record), &asked)
     listener.accessByGateway = isAlike ? [] : Array(own.prefix(listener.classes.count))
     if !isAlike { Self.markSharedHosts(of: &listener) }
-    // Clients outside the mesh have no certificate of it.
-    listener.access.mutualTLS = MutualTLSDemand()
-    for index in listener.accessByGateway.indices { listener.accessByGateway[index].mutualTLS = MutualTLSDemand() }
+    // Clients outside the mesh have no mesh certificate, so do not require mutual TLS.
+    listener.access.mutualTLS = MutualTLSRequirement()
+    for index in listener.accessByGateway.indices { listener.accessByGateway[index].mutualTLS = MutualTLSRequirement() }
   }
 
-  /// Where Gateways with different policies have routes of one host, another spelling of a path must not lead past them.
+  /// Marks hosts routed by Gateways with different policies, so that a path variant cannot bypass a policy.
   private static func markSharedHosts(of listener: inout GatewayListener) {
     for (index, owners) in listener.owners.enumerated() where Set(owners).count > 1 {
       var host = listener.table.ports[0].virtualHosts[index]
@@ -162,7 +162,7 @@ struct AccessCompiler: Sendable {
     if names.isEmpty { return [:] }
     var result = [AccessPolicies.otherServices: access(at: selection.place(record, names), &asked)]
     for service in services { result[service] = access(at: selection.place(record, [targeted.names[service] ?? []]), &asked) }
-    // A written endpoint is no way round the policies of the services that select the workload, or of the one that it names.
+    // An endpoint declared in configuration must not bypass the policies of the services that its workload belongs to.
     for front in written where result[front.service] == nil {
       let passed = [front.service] + written.filter { $0.service == front.service }.compactMap(\.through)
       result[front.service] = access(at: selection.place(record, targets(with: passed)), &asked)
@@ -170,7 +170,7 @@ struct AccessCompiler: Sendable {
     return result
   }
 
-  /// Who may call a workload, whichever node it is on.
+  /// Returns the access policies for calls to a workload, on whichever node it runs.
   ///
   /// - Parameter service: that is called, an index into the catalog's entries.
   func policies(of record: WorkloadRecord, as service: Int?) -> AccessPolicies {
@@ -179,12 +179,12 @@ struct AccessCompiler: Sendable {
     return copy.access(at: selection.place(record, [service.flatMap { targeted.names[$0] } ?? []]), &asked)
   }
 
-  /// Who may pass a listener of a gateway.
+  /// Returns the access policies for calls through a gateway's listener.
   func policies(of record: WorkloadRecord, passing gateway: PolicySelection.PassedGateway?) -> AccessPolicies {
     var copy = self
     var asked: [Known] = []
     var access = copy.access(at: selection.place(record, passing: gateway), &asked)
-    access.mutualTLS = MutualTLSDemand()
+    access.mutualTLS = MutualTLSRequirement()
     return access
   }
 
@@ -192,7 +192,7 @@ struct AccessCompiler: Sendable {
 
   /// - Parameter asked: all that this snapshot has asked for so far.
   private mutating func access(at place: Place, _ asked: inout [Known]) -> AccessPolicies {
-    // Nearly always everybody asks in the same order again.
+    // Fast path: lookups nearly always come in the same order as last time.
     let isNext = asked.count < known.count && known[asked.count].place == place
     let earlier = isNext ? known[asked.count] : known.first { $0.place == place } ?? asked.first { $0.place == place }
     let found = if let earlier { earlier } else { make(place) }
@@ -206,7 +206,7 @@ struct AccessCompiler: Sendable {
     var ofServices = place.services.map { names in all.filter { concerns($0, names) } }.filter { !$0.isEmpty }
     let guests = place.workload?.isShared == true ? policies.all.filter { isGuest($0, at: place) } : []
     if !guests.isEmpty {
-      // Another namespace must not widen what was allowed for this very gateway: then both have to allow a call.
+      // Another namespace must not widen this gateway's own ALLOW policies, so a call must pass both sets.
       if own.contains(where: \.allowsAtChosenPlaces) {
         ofServices.append(guests.sorted(by: SecurityPolicy.isOlder))
       } else {
@@ -216,7 +216,7 @@ struct AccessCompiler: Sendable {
     let versions = ([own] + ofServices).map { $0.filter { $0.authorization != nil }.map(\.source.version) }
     var access = shared[versions] ?? compile(own, ofServices)
     shared[versions] = access
-    // All that apply are in force together.
+    // The workload's policies and those of its services are enforced together.
     let applying = own + ofServices.joined().filter { policy in !own.contains { $0 === policy } }
     access.tokens = applying.flatMap(\.tokens)
     if let workload = place.workload {
@@ -235,7 +235,7 @@ struct AccessCompiler: Sendable {
     return access
   }
 
-  /// Where policies can stand that apply there.
+  /// The namespaces whose policies can apply at this enforcement point.
   private func namespaces(of place: Place) -> Set<String> {
     let named = [place.workload?.namespace, place.gateway?.key.namespace].compactMap { $0 }
     return Set(named + place.services.joined().map(\.namespace) + [selection.rootNamespace])

@@ -2,14 +2,14 @@ import MeshObjects
 import SnapshotModel
 import Telemetry
 
-/// Who may call whom by a configuration that is not in force.
+/// Evaluates which calls a proposed configuration would authorize, without applying it.
 public struct AccessPreview: Sendable {
   private let access: AccessCompiler
-  /// By namespace and name; workloads of one name are alike on all nodes.
+  /// The workloads by namespace and name. Workloads with the same name are treated as identical on all nodes.
   private let records: [String: WorkloadRecord]
   /// By host, as indices into the catalog.
   private let services: [String: Int]
-  /// Of the Gateway API, by namespace and name.
+  /// The Gateway API Gateways, by namespace and name.
   private let gateways: [String: PolicySelection.PassedGateway]
 
   fileprivate init(_ access: AccessCompiler, _ objects: inout ConfigStore, _ pool: ClusterPool) {
@@ -27,7 +27,7 @@ public struct AccessPreview: Sendable {
     gateways = Dictionary(passed.map { ("\($0.key.namespace)/\($0.key.name)", $0) }) { first, _ in first }
   }
 
-  /// Those that a call meets. Several where it does not say by which Gateway of a port it came, none where the workload has left.
+  /// The policies that apply to a call: several sets if its Gateway is ambiguous, and none if the workload is gone.
   public func policies(for call: RecordedCall) -> [AccessPolicies] {
     guard let record = records["\(call.namespace)/\(call.workload)"] else { return [] }
     guard let names = call.gateways else { return [access.policies(of: record, as: services[call.service])] }
@@ -38,10 +38,10 @@ public struct AccessPreview: Sendable {
 }
 
 extension SnapshotCompiler {
-  /// Who may call whom once these objects are there as well. Policies that are only to be tried count as if they were in force.
+  /// Previews access with these objects added, treating dry-run policies as enforced.
   public func accessPreview(with new: [StoredObject]) -> AccessPreview { accessPreview(with: new.map(\.enforced), without: []) }
 
-  /// Who may call whom after a change, in which dry-run policies decide nothing.
+  /// Previews access after adding and removing these objects. Dry-run policies are not enforced.
   public func accessPreview(with new: [StoredObject], without gone: [ObjectKey]) -> AccessPreview {
     var objects = objects
     var access = access

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Turns the AuthorizationPolicies that apply to a workload into the rules that its proxy asks (Istio, AuthorizationPolicy).
+/// Compiles the AuthorizationPolicies that apply to a workload into the rules that its proxy evaluates.
 struct AuthorizationCompiler {
   struct Policy: Sendable {
     var key: ObjectKey
@@ -33,7 +33,7 @@ struct AuthorizationCompiler {
 
   enum Traffic { case requests, connections }
 
-  /// The same policy, whose rules are compiled once.
+  /// Returns a copy of the policy whose rules are compiled on first use and then cached.
   func prepared(_ policy: Policy) -> Policy {
     var result = policy
     result.rules = Lazy { [self] in
@@ -89,8 +89,8 @@ struct AuthorizationCompiler {
     let names = policies.map { $0.spec.provider ?? "" }.removingRepeats()
     return names.compactMap { name in
       let own = policies.filter { ($0.spec.provider ?? "") == name }
-      // It cannot be asked about a connection. Istio lets them all pass, and meshes rely on that for their TCP ports, so only a rule
-      // that lists a port closes it. `GuardCoverage` names the others.
+      // An HTTP authorizer cannot check TCP connections. Istio allows them all, and meshes rely on that, so only a rule that
+      // lists a port blocks it. `GuardCoverage` reports the others.
       if traffic == .connections, isAskedByHTTP(name) {
         return connectionRules(of: own) { $0.isForWholePorts }.map {
           ExternalAuthorization(provider: name, authorizer: nil, rules: $0)
@@ -119,7 +119,7 @@ struct AuthorizationCompiler {
       let sources = rule.from.map { tests.tests($0) }
       let operations = rule.to.map { tests.tests($0) }
       let conditions = rule.when.map { tests.test($0) }
-      // A test that cannot be evaluated here must admit nobody: such a rule never allows, and without that test it denies more.
+      // Fail closed on a condition that cannot be evaluated: an ALLOW rule never matches, and a DENY rule drops the condition.
       let isAskable: (RuleTests.Test) -> Bool = { test in
         guard case .test(let test) = test else { return false }
         return traffic == .requests || !test.attribute.isOfRequests
@@ -136,14 +136,14 @@ struct AuthorizationCompiler {
   }
 }
 
-/// The mesh's own trust domain and the others that stand for it.
+/// The mesh's trust domain and its aliases.
 struct TrustDomainNames: Hashable {
-  /// The own one first.
+  /// The mesh's own trust domain comes first.
   let names: [String]
 
   init(own: String, aliases: [String]) { names = [own] + aliases.filter { $0 != own } }
 
-  /// Values that a principal may have where a policy names `principal`.
+  /// Expands a policy's principal to its equivalents under the trust domain's aliases.
   func principals(_ principal: String) -> [String] {
     guard let slash = principal.utf8.firstIndex(of: ASCII.slash) else { return [principal] }
     let domain = String(principal[..<slash])

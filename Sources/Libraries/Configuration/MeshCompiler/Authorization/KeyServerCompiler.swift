@@ -6,7 +6,7 @@ import SnapshotModel
 struct KeyServerCompiler: Sendable {
   /// The `jwks_uri` of issuers whose OpenID configuration names another server.
   var locations: [TokenRule.KeySource: HTTPURL] = [:]
-  /// The server of a source's own URL, then that of its location.
+  /// For each key source, the server of its own URL, then the server of its discovered `jwks_uri`.
   private(set) var servers: [TokenRule.KeySource: [KeyServer]] = [:]
   private var rules: [TokenRule] = []
   private var urls: [TokenRule.KeySource: HTTPURL] = [:]
@@ -23,14 +23,14 @@ struct KeyServerCompiler: Sendable {
     let named = urls.filter { Self.host(of: $0.value, in: $0.key.namespace, settings, pool.catalog) != nil }
     if named.isEmpty { return }
     let all = callers()
-    // In a fixed order, as new clusters are numbered by it.
+    // Sort for determinism, because new clusters are numbered in this order.
     for (source, url) in named.sorted(by: { ($0.value, $0.key.namespace ?? "") < ($1.value, $1.key.namespace ?? "") }) {
       var identities: Set<SPIFFEID> = []
       let users = all.filter { $0.rules.contains { $0.keys == source } && identities.insert($0.identity).inserted }
       // A team's DestinationRules must not decide how the keys of a mesh-wide policy are fetched for others.
       let trusted = users.filter { !settings.teams.contains($0.client.scope.namespace) }
       let own = (trusted.isEmpty || source.namespace != nil ? users : trusted).prefix(CompilerLimits.keyCallersMax)
-      // An issuer outside the mesh cannot send a fetch into it.
+      // Skip external issuers, so that their discovery documents cannot direct a JWKS fetch into the mesh.
       guard let first = Self.server(at: url, in: source.namespace, for: own, settings, &pool) else { continue }
       servers[source] = [first]
       if let location = locations[source],
@@ -59,7 +59,7 @@ struct KeyServerCompiler: Sendable {
     }
   }
 
-  /// Short names are completed as istiod's resolver completes them, and else with the namespace of their policy.
+  /// Qualifies a short host name as istiod's resolver would, falling back to the policy's namespace.
   private static func host(of url: HTTPURL, in namespace: String?, _ settings: MeshSettings, _ catalog: ServiceCatalog)
     -> String?
   {
@@ -70,7 +70,7 @@ struct KeyServerCompiler: Sendable {
     return endings.lazy.map { url.host + $0 }.first { !catalog.services(named: $0).isEmpty }
   }
 
-  /// Nil where the node asks the host directly, like any outside the mesh.
+  /// Returns nil if the node fetches from the host directly, as it does for hosts outside the mesh.
   private static func server(
     at url: HTTPURL, in namespace: String?, for callers: ArraySlice<Verifier>, _ settings: MeshSettings,
     _ pool: inout ClusterPool
@@ -80,7 +80,7 @@ struct KeyServerCompiler: Sendable {
       let port = pool.catalog.entries[service].service.port(url.port)
     else { return nil }
     let entry = pool.catalog.entries[service]
-    // Only listed addresses can be judged before a call.
+    // Require static or DNS resolution, because only listed addresses can be checked before a call.
     if case .entry(let written) = entry.source, written.resolution != .dns, written.resolution != .fixed { return nil }
     let isOnlyItsName = entry.resolvedNames == [host]
     var found: [KeyServer.Requester] = []
@@ -101,8 +101,8 @@ struct KeyServerCompiler: Sendable {
     return isOnlyItsName && found.isEmpty ? nil : KeyServer(url: url, callers: found)
   }
 
-  /// All workloads of a node share a key set, so it does not matter who sees the service. Among isolated tenants, a ServiceEntry
-  /// must not redirect the issuer of another tenant.
+  /// Finds a JWKS host's service regardless of `exportTo`, since all workloads of a node share the key set. With tenant
+  /// isolation, a ServiceEntry must not redirect another tenant's issuer.
   private static func service(of host: String, _ settings: MeshSettings, _ catalog: ServiceCatalog) -> Int? {
     let candidates = catalog.services(named: host).filter { index in
       let service = catalog.entries[index].service
@@ -115,7 +115,7 @@ struct KeyServerCompiler: Sendable {
 }
 
 extension ClusterPool.DesiredCluster {
-  /// The same with TLS to the application, which has to prove the name with a certificate of the system's CAs.
+  /// Returns a copy that uses TLS to the application, verifying the name against the system's CAs.
   fileprivate func verifying(_ name: String) -> Self {
     let tls = UpstreamTLS.simple(serverName: name, subjectAltNames: [], caCertificates: nil, insecureSkipVerify: false)
     let secure = ClusterPool.Key(

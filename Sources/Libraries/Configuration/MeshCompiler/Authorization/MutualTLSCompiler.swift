@@ -7,7 +7,7 @@ struct MutualTLSCompiler {
   let policies: [(namespace: String, spec: PeerAuthentication)]
   let rootNamespace: String
 
-  func demand(namespace: String, labels: [String: String]) -> MutualTLSDemand {
+  func demand(namespace: String, labels: [String: String]) -> MutualTLSRequirement {
     func first(in namespace: String, _ isMeant: (PolicyTarget) -> Bool) -> PeerAuthentication? {
       policies.first { $0.namespace == namespace && isMeant($0.spec.target) }?.spec
     }
@@ -19,6 +19,6 @@ struct MutualTLSCompiler {
     let mode = [workload, ofNamespace, ofMesh].lazy.compactMap { $0?.mode }.first { $0 != .unset }
     let isStrict = mode == .strict
     let others = (workload?.ports ?? [:]).filter { $0.value != .unset && ($0.value == .strict) != isStrict }
-    return MutualTLSDemand(isStrict: isStrict, exceptions: Set(others.keys))
+    return MutualTLSRequirement(isStrict: isStrict, exceptions: Set(others.keys))
   }
 }

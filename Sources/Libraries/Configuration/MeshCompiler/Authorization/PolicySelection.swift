@@ -1,27 +1,27 @@
 import MeshObjects
 import SnapshotModel
 
-/// For whom a security object is (Istio, general rules).
+/// Decides which workloads a security policy applies to (Istio, general rules).
 ///
 /// References to Services, ServiceEntries and the class of waypoints are for calls to services. Istio has such calls pass a waypoint, which
 /// asks these policies; here the workloads behind the service ask them, or the caller's node where the call leaves the mesh.
 struct PolicySelection {
-  /// Policies of this namespace are for workloads of all.
+  /// The root namespace, whose policies apply to workloads in all namespaces.
   let rootNamespace: String
   var isolatesTenants = false
   var teams: Set<String> = []
 
-  /// Whether the objects of a namespace stay away from shared gateways and from the filters of the root namespace.
+  /// Whether a namespace's objects are barred from affecting shared gateways and the root namespace's filters.
   func isolates(_ namespace: String) -> Bool { isolatesTenants || teams.contains(namespace) }
 
-  /// A Gateway of the Gateway API; references mean no other kind.
+  /// A Gateway API Gateway that a request passes through. Policies cannot target Istio Gateways by reference.
   struct PassedGateway: Equatable {
     var key: ObjectKey
     var className: String
     var podLabels: [String: String] = [:]
   }
 
-  /// Whether a policy of `namespace` applies to a workload, or to what passes a Gateway there.
+  /// Whether a policy in `namespace` applies to a workload, or to the traffic through a Gateway that it serves.
   func applies(
     _ target: PolicyTarget, of namespace: String, to labels: [String: String], in workloadNamespace: String,
     passing gateway: PassedGateway? = nil
@@ -32,7 +32,7 @@ struct PolicySelection {
         reference.key(in: namespace) == gateway.key || names(reference, of: namespace, class: gateway.className)
       }
     }
-    // A guest of the default gateway stays one when a Gateway repeats that gateway's labels: it must not widen the gateway's ALLOW.
+    // Another namespace's policy must not widen the default gateway's ALLOW, even if a Gateway repeats that gateway's labels.
     var isGuest: Bool { !isolates(namespace) && GatewayLabels.isDefault(labels) && target.selects(labels) }
     if let gateway, namespace == gateway.key.namespace || namespace == rootNamespace,
       target.selectedGateway == gateway.key.name || target.singlesOut(gateway.podLabels) && !isGuest
@@ -42,8 +42,8 @@ struct PolicySelection {
     return (namespace == workloadNamespace || namespace == rootNamespace) && target.selects(labels)
   }
 
-  /// Whether policies of all namespaces can select a workload. A node's default gateway serves the Gateways of all namespaces that select
-  /// it, in the place of the gateways that Istio would have there, so the policies beside those Gateways have to hold, too.
+  /// Whether policies from any namespace can select the workload. A node's default gateway replaces the per-namespace gateways of
+  /// Istio, so the policies in its Gateways' namespaces must apply to it too.
   func isShared(_ record: WorkloadRecord) -> Bool {
     record.isGateway && !isolatesTenants && GatewayLabels.isDefault(record.labels)
   }
@@ -78,7 +78,7 @@ extension PolicySelection {
 }
 
 extension GatewayListener {
-  /// Those of the Gateway API, in the order of `gateways`.
+  /// The Gateway API Gateways among `gateways`, in the same order.
   var passedGateways: [PolicySelection.PassedGateway] {
     zip(gateways, zip(classes, podLabels)).compactMap { name, facts in
       let parts = name.split(separator: "/").map(String.init)
@@ -90,7 +90,7 @@ extension GatewayListener {
 }
 
 extension PolicyTarget.Reference {
-  /// The object that a policy of `namespace` means; nil of a GatewayClass, which is in none.
+  /// The key of the object referenced from `namespace`. Nil for a GatewayClass, which has no namespace.
   func key(in namespace: String) -> ObjectKey? {
     switch kind {
     case "Service": ObjectKey(kind: .service, namespace: namespace, name: name)

@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// Keeps calls of the mesh from the ports that `adopt` has found closed, until an ALLOW policy says who may call.
+/// Denies mesh traffic to ports that the `adopt` command found unreachable from other hosts, unless a policy allows it.
 ///
 /// A caller without an identity has passed the firewall. The host's own programs and the containers of a shared network reached the
 /// ports before, and a gateway calls only what an operator has routed.
@@ -39,7 +39,7 @@ struct PrivatePorts {
 }
 
 extension WorkloadRecord {
-  /// The host has an address in all networks of its containers.
+  /// Whether the two workloads share a container network. A workload on the host itself is in all of them.
   fileprivate func sharesNetwork(with other: WorkloadRecord) -> Bool {
     containerNetworks?.contains { own in other.containerNetworks?.contains { $0.contains(own.address) } == true } ?? true
   }

@@ -2,15 +2,15 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// What the fields of a rule ask of a call.
+/// Compiles the fields of an authorization rule into conditions on a call.
 struct RuleTests {
-  /// The policy's own.
+  /// The policy's namespace.
   let namespace: String
   let trustDomains: TrustDomainNames
 
   enum Test {
     case test(AttributeTest)
-    /// Nothing here knows the attribute.
+    /// This proxy does not support the attribute.
     case unknown
   }
 
@@ -69,7 +69,7 @@ struct RuleTests {
     }
   }
 
-  /// `[a][b]` after `prefix`.
+  /// Parses the bracketed names that follow `prefix` in a condition key, as in `prefix[a][b]`.
   private func names(in key: String, after prefix: String) -> [String]? {
     guard key.hasPrefix(prefix), key.hasSuffix("]") else { return nil }
     let inner = key.dropFirst(prefix.count)
@@ -103,7 +103,7 @@ struct RuleTests {
     return matches
   }
 
-  /// One `*` may stand at the start or the end.
+  /// Compiles a string match that may have one `*` wildcard, at the start or the end.
   static func text(_ value: String) -> ValueMatch {
     let bytes = Array(value.utf8)
     if bytes == [ASCII.asterisk] { return .present }
@@ -112,7 +112,7 @@ struct RuleTests {
     return .exact(bytes)
   }
 
-  /// A `*` may stand anywhere.
+  /// Compiles a string match that may have a `*` wildcard at any position.
   private static func parts(_ value: String) -> ValueMatch {
     let parts = value.utf8.split(separator: ASCII.asterisk, omittingEmptySubsequences: false).map(Array.init)
     return parts.count == 1 ? .exact(parts[0]) : parts.allSatisfy(\.isEmpty) ? .present : .parts(parts)
@@ -120,7 +120,7 @@ struct RuleTests {
 }
 
 extension PathTemplate {
-  /// nil when `text` has no operators.
+  /// Returns nil if `text` contains no path template operators.
   init?(_ text: String) {
     guard text.contains("{*}") || text.contains("{**}") else { return nil }
     let halves = text.split(separator: "{**}", maxSplits: 1, omittingEmptySubsequences: false)

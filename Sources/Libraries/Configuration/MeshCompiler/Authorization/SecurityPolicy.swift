@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// A security object, read once for all the snapshots that it is part of.
+/// A security policy object, decoded once and shared by all snapshots that contain it.
 final class SecurityPolicy: Sendable {
   let source: VersionedObject
   let target: PolicyTarget
@@ -21,13 +21,13 @@ final class SecurityPolicy: Sendable {
     if case .peers(let spec) = content { (namespace, spec) } else { nil }
   }
 
-  /// Whether it is an ALLOW policy in force that has a selector or references.
+  /// Whether this is an enforced ALLOW policy with a workload selector or target references.
   var allowsAtChosenPlaces: Bool {
     guard let authorization, authorization.spec.action == .allow, !authorization.isDryRun else { return false }
     return target.isChosen
   }
 
-  /// nil of an object of another kind.
+  /// Returns nil if the object is not a security policy.
   init?(_ source: VersionedObject, _ compiler: AuthorizationCompiler, isOfTeam: Bool) {
     self.source = source
     let object = source.stored
@@ -62,7 +62,7 @@ struct SecurityPolicies: Sendable {
   var isEmpty: Bool { byKey.isEmpty }
   var all: some Collection<SecurityPolicy> { byKey.values }
 
-  /// Takes a changed object; returns the earlier one.
+  /// Stores a policy, or removes it if nil, and returns the previous one.
   mutating func put(_ new: SecurityPolicy?, at key: ObjectKey) -> SecurityPolicy? {
     let old = byKey.removeValue(forKey: key)
     if let old { byNamespace[key.namespace]?.removeAll { $0 === old } }

@@ -1,11 +1,11 @@
 import MeshObjects
 import SnapshotModel
 
-/// The services that policies refer to, each with the names by which they do.
+/// The services that policies target by reference, each with the object keys under which it is targeted.
 struct TargetedServices: Sendable {
   /// By index into the catalog's entries.
   private(set) var names: [Int: [ObjectKey]] = [:]
-  /// The objects that references name.
+  /// The keys of all objects that policies target by reference.
   private var wanted: Set<ObjectKey> = []
 
   init() {}
@@ -25,7 +25,7 @@ struct TargetedServices: Sendable {
     }
   }
 
-  /// Of the objects that define a service; one that registrations imply is taken for a Service.
+  /// The keys of the objects that define a service. One implied by registered workloads counts as a Service.
   static func names(of entry: ServiceCatalog.Entry) -> [ObjectKey] {
     (entry.parts.isEmpty ? [entry] : entry.parts).map { part in
       part.definition ?? ObjectKey(kind: .service, namespace: part.service.namespace, name: part.service.name)

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Gives listeners what holds for the hosts of `expose`. It goes by the objects' label, so hosts of earlier versions get it too.
+/// Applies listener settings for hosts created by the `expose` command. It finds them by label, to include older ones.
 struct ExposedListeners {
   let objects: ConfigStore
   let topology: GatewayAPI.Topology?
@@ -24,7 +24,7 @@ struct ExposedListeners {
 
   // MARK: Missing Gateways
 
-  /// The routes of hosts whose Gateway was deleted by hand.
+  /// The routes created by `expose` whose Gateway was later deleted manually.
   private var orphans: [GatewayAPI.Topology.Route] {
     (topology?.routes ?? []).filter { route in
       let gateway = ObjectKey(kind: .kubernetesGateway, namespace: route.key.namespace, name: route.key.name)
@@ -33,7 +33,7 @@ struct ExposedListeners {
     }
   }
 
-  /// Keeps the host from a wildcard's listener, unless its own namespace has given it a route there.
+  /// Stops a wildcard listener from serving the host, unless the host's own namespace has a route for it there.
   private func close(_ route: GatewayAPI.Topology.Route, at listener: inout GatewayListener) {
     for host in route.common.hostnames {
       let names = listener.hostNames.filter { HostName.covers($0, host) }
@@ -50,8 +50,8 @@ struct ExposedListeners {
 
   // MARK: Lists of users and addresses
 
-  /// The lists hold for every name of their Gateway, and that of users belongs to its login. It is stored as a DENY policy all the
-  /// same, because nodes of earlier versions enforce that.
+  /// The allowlists apply to every host name of their Gateway, and the user list is tied to its login. That list is still stored
+  /// as a DENY policy, because older nodes enforce it in that form.
   private func bindLists(of gateway: ObjectKey, in policies: inout AuthorizationPolicies) {
     guard let rules = policies.deny?.rules else { return }
     let users = HostPolicy.users.key(at: gateway)
@@ -70,7 +70,7 @@ struct ExposedListeners {
 }
 
 extension AttributeTest {
-  /// An open route yields no principal, and that of a password or an API key begins with the name of its policy.
+  /// Matches only identity provider users. Open routes have no principal, and password or API key ones have a policy prefix.
   fileprivate static func isUserOfProvider(in namespace: String) -> AttributeTest {
     AttributeTest(.requestPrincipal, any: [.present], none: [.prefix(Array("\(namespace)/".utf8))])
   }

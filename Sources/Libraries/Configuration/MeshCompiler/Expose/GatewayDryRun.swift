@@ -23,7 +23,7 @@ public struct GatewayDryRun: Sendable {
     self.applications = applications
   }
 
-  /// One entry for all nodes that have the same gateways.
+  /// Compiles the gateways before and after the change, once for each group of nodes with identical gateways.
   public func versions(of objects: [StoredObject], writing written: [MeshObject], deleting deleted: [ObjectKey])
     -> [GatewayVersions]
   {
@@ -48,7 +48,7 @@ public struct GatewayDryRun: Sendable {
     }
   }
 
-  /// A gateway of each node that differs from the others in its gateways, or in an address that a Gateway asks for.
+  /// Returns one gateway per distinct node set-up. Nodes differ by their gateways, or by an address that a Gateway requests.
   private func differentNodes(asked: Set<String>) -> [WorkloadRecord] {
     var seen: Set<Set<GatewaySite>> = []
     return Dictionary(grouping: gateways, by: \.node).sorted { $0.key < $1.key }.compactMap { _, records in

@@ -5,7 +5,7 @@ import SnapshotModel
 struct AnnotatedListeners {
   let placements: [ObjectKey: GatewayAPI.Placement]
 
-  /// A setting holds only where all Gateways that it would act on have it. Returns the findings about the others.
+  /// Applies a setting only if all Gateways that it affects have it, and returns findings for the other settings.
   ///
   /// The settings go before those of EnvoyFilters, which so have the last word, as in Istio.
   func apply(to listeners: inout [GatewayListener]) -> [Finding] {
@@ -18,7 +18,7 @@ struct AnnotatedListeners {
       var agreed: [ListenerSetting] = []
       for gateway in own {
         for setting in settings(of: gateway) where !agreed.contains(setting) {
-          // TLS servers have a connection manager each, and one socket together.
+          // Each TLS server has its own connection manager, but all share one socket.
           let sharing = setting == .proxyProtocol(isOptional: false) ? atPort : own
           guard let other = sharing.first(where: { !settings(of: $0).contains(setting) }) else {
             agreed.append(setting)

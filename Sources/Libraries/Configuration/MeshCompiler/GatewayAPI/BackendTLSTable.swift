@@ -6,7 +6,7 @@ extension GatewayAPI {
   /// TLS towards Services and ServiceEntries by their BackendTLSPolicies.
   struct BackendTLSTable {
     private var byPort: [String: UpstreamTLS] = [:]
-    /// What Gateways show.
+    /// The client certificates that Gateways present to backends.
     private let certificates: [ObjectKey: BackendCertificate]
 
     init(_ policies: [BackendPolicy], _ certificates: [ObjectKey: BackendCertificate] = [:], domain: String) {
@@ -23,7 +23,7 @@ extension GatewayAPI {
       }
     }
 
-    /// The policy of the port by its name, else that of the whole Service.
+    /// Returns the TLS settings from the BackendTLSPolicy for the named port, or else from that for the whole Service.
     ///
     /// - Parameter gateway: whose certificate is shown, where it has one.
     func tls(of service: Service, portName: String, by gateway: ObjectKey?) -> UpstreamTLS? {
@@ -35,7 +35,7 @@ extension GatewayAPI {
       return tls.map(certificate.shown)
     }
 
-    /// Gateways that have the ports of a host called with their own certificates.
+    /// The Gateways that present their own client certificate when calling this host.
     func gateways(calling host: String) -> [ObjectKey] {
       if certificates.isEmpty || !byPort.keys.contains(where: { $0.hasPrefix("\(host)/") }) { return [] }
       return certificates.keys.sorted()

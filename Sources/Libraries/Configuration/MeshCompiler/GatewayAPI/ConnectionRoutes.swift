@@ -2,15 +2,7 @@ import MeshObjects
 import SnapshotModel
 
 extension GatewayAPI.Topology {
-  /// A gateway workload as the client that stands for one of its Gateways.
-  func scope(of client: ClientScope, at gateway: ObjectKey?) -> ClientScope {
-    guard let gateway, backendCertificates[gateway] != nil else { return client }
-    var own = client
-    own.gateway = gateway
-    return own
-  }
-
-  /// The rules of a TCPRoute or TLSRoute, one for each that has a backend with a weight.
+  /// Compiles a TCPRoute or TLSRoute, with one route for each rule that has a backend of non-zero weight.
   func connectionRoutes(
     _ route: Route, at parent: GatewayAPI.ReferenceTable.Parent, _ destination: GatewayAPI.HTTPRouteCompiler.Destination
   ) -> [TCPRoute] {
@@ -43,7 +35,7 @@ extension GatewayAPI.Topology {
 }
 
 extension GatewayAPI {
-  /// What TCPRoutes and TLSRoutes of the mesh make of a service for one client.
+  /// Compiles a service's mesh TCPRoutes and TLSRoutes for one client.
   struct MeshConnectionCompiler {
     let topology: Topology
     let clientNamespace: String
@@ -59,7 +51,7 @@ extension GatewayAPI {
       var routes: [TCPRoute] = []
       if let first = found.first(where: { $0.key.kind == .tcpRoute }) {
         routes = topology.connectionRoutes(first, at: .mesh, destination)
-        // Without a backend that may be used its connections are refused.
+        // If the route has no usable backend, refuse its connections.
         if routes.isEmpty { routes = [Self.nowhere(first)] }
       }
       var serverNames: [ServerNameRoute] = []

@@ -2,7 +2,7 @@ import MeshObjects
 import SnapshotModel
 
 extension GatewayAPI.ExternalAuth {
-  /// The same as for a policy with the action CUSTOM.
+  /// Builds the same kind of authorizer as for an AuthorizationPolicy with the action CUSTOM.
   func authorizer(_ service: CalledService) -> ExternalAuthorizer {
     var authorizer: ExternalAuthorizer
     switch form {
@@ -11,7 +11,7 @@ extension GatewayAPI.ExternalAuth {
       authorizer.told = Self.names(allowedHeaders)
     case .http(let path, let allowedHeaders, let allowedResponseHeaders):
       var form = ExternalAuthorizer.HTTPForm()
-      // The request's own path begins with a slash.
+      // Drop the prefix's trailing slash, because the request path that is appended begins with one.
       let prefix = path.split(separator: "/").joined(separator: "/")
       form.pathPrefix = prefix.isEmpty ? [] : Array("/\(prefix)".utf8)
       form.told = Self.names(allowedHeaders)

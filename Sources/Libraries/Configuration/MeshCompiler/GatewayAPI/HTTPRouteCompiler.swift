@@ -4,69 +4,75 @@ import SnapshotModel
 
 extension GatewayAPI {
   /// Turns rules of HTTPRoutes and GRPCRoutes into routes, in the order in which they precede each other.
-  struct HTTPRouteCompiler {
-    let topology: Topology
-    let settings: MeshSettings
+  final class HTTPRouteCompiler {
+    private let references: ReferenceTable
+    private let defaultRetry: RetryPolicy
+    private let earlier: Cache
+    /// The route objects that this compiler was asked for. They stay valid while no destination changes.
+    private(set) var cache: Cache = [:]
 
-    /// A route with what of the host name it matches; the more specific comes first.
+    typealias Cache = [Place: (written: [HTTPRule], matches: [Match])]
+    /// A route with the host name that it matches. More specific host names come first.
     typealias Candidate = (route: Topology.Route, hostname: String, gateway: ObjectKey?)
-    /// Where a host and port lead for the client at hand.
+    /// Resolves a backend's host and port to a cluster for the current client.
     typealias Destination = (_ target: ReferenceTable.Target) -> DestinationAnswer
-    /// The same, by way of one of the Gateways that the client stands for; nil: none.
+    /// Like `Destination`, but for traffic through a given Gateway. The Gateway is nil for other traffic.
     typealias GatewayDestination =
       (_ target: ReferenceTable.Target, _ gateway: ObjectKey?) -> DestinationAnswer
 
     /// Where a route is attached, which decides what it may refer to.
-    private struct Place {
+    struct Place: Hashable {
       let route: ObjectKey
-      let parent: ReferenceTable.Parent
+      let gateway: ObjectKey?
+      let port: UInt16
+      var parent: ReferenceTable.Parent { gateway == nil ? .mesh : .gateway }
     }
 
-    /// One alternative of one rule.
-    private struct Entry {
-      let hostname: String
-      let route: Topology.Route
-      let gateway: ObjectKey?
-      let ruleIndex: Int
-      let match: HTTPMatch
+    /// One entry of a rule's `matches`. All entries of a route object share `routes`, which has one route for each rule.
+    typealias Match = (rank: [Int], condition: Shared<RouteMatch>, rule: Int, routes: [SnapshotModel.Route])
+
+    init(_ topology: Topology, _ settings: MeshSettings, reusing earlier: Cache = [:]) {
+      references = topology.references
+      defaultRetry = settings.snapshot.defaultRetry
+      self.earlier = earlier
     }
 
     /// The routes of one host, ordered by specificity.
     ///
     /// - Parameter port: redirects that name neither port nor scheme go there.
     func routes(_ candidates: [Candidate], port: UInt16, _ destination: GatewayDestination) -> [SnapshotModel.Route] {
-      var entries: [Entry] = []
-      for item in candidates {
-        for (index, rule) in item.route.rules.enumerated() {
-          entries += rule.matches.map {
-            Entry(hostname: item.hostname, route: item.route, gateway: item.gateway, ruleIndex: index, match: $0)
-          }
-        }
+      let entries = candidates.flatMap { item in
+        let place = Place(route: item.route.key, gateway: item.gateway, port: port)
+        return matches(of: item.route.rules, at: place, destination).map { (host: item.hostname, match: $0) }
       }
-      // Stable: what is equal stays in the order of routes (oldest first, then by name) and rules.
-      let ordered = entries.sorted(by: Self.precedes)
+      // The sort is stable, so ties keep the order of routes (oldest first, then by name) and of their rules.
+      let ordered = entries.sorted { a, b in
+        a.host == b.host ? a.match.rank.lexicographicallyPrecedes(b.match.rank) : HostName.isMoreSpecific(a.host, b.host)
+      }
       var result: [SnapshotModel.Route] = []
-      for entry in ordered {
-        guard let match = Self.compile(entry.match) else { continue }
-        // Alternatives of one rule that follow each other are one route.
-        let origin = RouteOrigin(entry.route.key, rule: entry.ruleIndex)
-        if let last = result.last, last.origin == origin {
-          result[result.count - 1].matches.append(match)
-          continue
-        }
-        let rule = entry.route.rules[entry.ruleIndex]
-        let place = Place(route: entry.route.key, parent: entry.gateway == nil ? .mesh : .gateway)
-        result.append(route(rule, at: place, origin, match, port: port) { destination($0, entry.gateway) })
+      for (_, match) in ordered {
+        // Merge consecutive matches of the same rule into one route.
+        let route = match.routes[match.rule]
+        if result.isEmpty || result[result.count - 1].origin != route.origin { result.append(route) }
+        result[result.count - 1].matches.append(match.condition.value)
       }
       return result
     }
 
-    private static func precedes(_ a: Entry, _ b: Entry) -> Bool {
-      if a.hostname != b.hostname { return HostName.isMoreSpecific(a.hostname, b.hostname) }
-      return rank(a.match).lexicographicallyPrecedes(rank(b.match))
+    private func matches(of rules: [HTTPRule], at place: Place, _ destination: GatewayDestination) -> [Match] {
+      if cache[place] == nil { cache[place] = earlier[place] }
+      if let known = cache[place], known.written == rules { return known.matches }
+      let routes = rules.enumerated().map { index, rule in
+        route(rule, at: place, RouteOrigin(place.route, rule: index)) { destination($0, place.gateway) }
+      }
+      let matches = rules.enumerated().flatMap { index, rule -> [Match] in
+        rule.matches.compactMap { match in (try? Self.compile(match)).map { (Self.rank(match), Shared($0), index, routes) } }
+      }
+      cache[place] = (rules, matches)
+      return matches
     }
 
-    /// Exact paths, longer prefixes, patterns; then a method, more headers, more query parameters. Smaller comes first.
+    /// The precedence key, lowest first: exact path, longer prefix, regex, then method, more headers, more query parameters.
     private static func rank(_ match: HTTPMatch) -> [Int] {
       let path: [Int]
       if let grpc = match.grpc {
@@ -82,49 +88,36 @@ extension GatewayAPI {
       return path + [match.method == nil ? 1 : 0, -match.headers.count, -match.query.count]
     }
 
-    /// nil when a pattern no longer compiles: it then matches nothing.
-    private static func compile(_ match: HTTPMatch) -> RouteMatch? {
+    /// Throws when a pattern no longer compiles: it then matches nothing.
+    private static func compile(_ match: HTTPMatch) throws -> RouteMatch {
       var result = RouteMatch()
       switch match.path {
       case .exact(let text): result.path = .exact(Array(text.utf8))
-      case .prefix(let text): result.path = text.isEmpty ? nil : .segmentPrefix(Array(text.utf8))
-      case .regex(let text):
-        guard let pattern = try? Pattern(text) else { return nil }
-        result.path = .regex(pattern)
+      // Keep a match-all prefix, because a prefix rewrite needs to know what to replace.
+      case .prefix(let text): result.path = text.isEmpty && match.grpc != nil ? nil : .segmentPrefix(Array(text.utf8))
+      case .regex(let text): result.path = .regex(try Pattern(text))
       }
-      // A prefix that takes everything still says what a rewrite replaces.
-      if case .prefix("") = match.path, match.grpc == nil { result.path = .segmentPrefix([]) }
       result.method = match.method.map { .exact(Array($0.utf8)) }
-      guard let headers = fields(match.headers), let query = fields(match.query) else { return nil }
-      result.headers = headers
-      result.queryParameters = query
+      result.headers = try match.headers.map(field)
+      result.queryParameters = try match.query.map(field)
       return result
     }
 
-    private static func fields(_ written: [Field]) -> [FieldMatch]? {
-      var result: [FieldMatch] = []
-      for field in written {
-        guard field.isRegex else {
-          result.append(FieldMatch(name: Array(field.name.utf8), match: .exact(Array(field.value.utf8))))
-          continue
-        }
-        guard let pattern = try? Pattern(field.value) else { return nil }
-        result.append(FieldMatch(name: Array(field.name.utf8), match: .regex(pattern)))
-      }
-      return result
+    private static func field(_ written: Field) throws -> FieldMatch {
+      let match: StringMatch = written.isRegex ? .regex(try Pattern(written.value)) : .exact(Array(written.value.utf8))
+      return FieldMatch(name: Array(written.name.utf8), match: match)
     }
 
     // MARK: Actions
 
     private func route(
-      _ rule: HTTPRule, at place: Place, _ origin: RouteOrigin, _ match: RouteMatch, port: UInt16,
-      _ destination: Destination
+      _ rule: HTTPRule, at place: Place, _ origin: RouteOrigin, _ destination: Destination
     ) -> SnapshotModel.Route {
       let name = rule.name.isEmpty ? "\(place.route.namespace).\(place.route.name).\(origin.rule)" : rule.name
-      // What stands at the only backend is as good as at the rule.
+      // Treat the filters of a sole backend as filters of the rule.
       let only = rule.backends.count == 1 ? rule.backends[0].filters : []
       let filters = rule.filters + only
-      var route = SnapshotModel.Route(name: name, origin: origin, matches: [match], action: Self.serverError)
+      var route = SnapshotModel.Route(name: name, origin: origin, matches: [], action: Self.serverError)
       route.retry = retry(rule)
       route.session = rule.session?.persistence(of: origin.description, rule.matches)
       route.timeout = [rule.requestTimeout, rule.retry == nil ? rule.backendTimeout : nil]
@@ -132,7 +125,7 @@ extension GatewayAPI {
       for filter in filters { apply(filter, to: &route, place, destination) }
       let isUnsupported = filters.contains { if case .unsupported = $0 { true } else { false } }
       if isUnsupported { return route }
-      if let redirect = filters.lazy.compactMap({ Self.redirect($0, port: port) }).first {
+      if let redirect = filters.lazy.compactMap({ Self.redirect($0, port: place.port) }).first {
         route.action = .redirect(redirect)
         return route
       }
@@ -144,7 +137,7 @@ extension GatewayAPI {
       return route
     }
 
-    /// A rule that leads nowhere, or to nobody.
+    /// The response for a rule that has no usable backend.
     private static let serverError = RouteAction.directResponse(status: 500, body: [])
 
     private func destination(
@@ -154,7 +147,7 @@ extension GatewayAPI {
       var result = WeightedDestination(
         cluster: nil, clusterName: "\(reference.kind) \(reference.namespace ?? place.route.namespace)/\(reference.name)",
         weight: UInt32(clamping: backend.weight))
-      let target = try? topology.references.backend(reference, of: place.route, at: place.parent)
+      let target = try? references.backend(reference, of: place.route, at: place.parent)
       if let target {
         let found = destination(target)
         result.cluster = found.cluster
@@ -166,7 +159,7 @@ extension GatewayAPI {
         case .requestHeaders(let change): result.requestHeaders = Self.operations(change)
         case .responseHeaders(let change): result.responseHeaders = Self.operations(change)
         case .externalAuth(let written): result.authorizers.append(authorizer(written, place, destination))
-        // What cannot be done for one of several backends fails its share, as an unknown filter does.
+        // These filters cannot apply to one of several backends, so that backend's share fails, as with an unknown filter.
         case .redirect, .rewrite, .mirror, .cors, .unsupported: result.cluster = nil
         }
       }
@@ -182,7 +175,7 @@ extension GatewayAPI {
       case .rewrite(let rewrite): route.rewrite = Self.rewrite(rewrite)
       case .cors(let cors): route.cors = Self.cors(cors)
       case .mirror(let mirror):
-        let target = try? topology.references.backend(mirror.backend, of: place.route, at: place.parent)
+        let target = try? references.backend(mirror.backend, of: place.route, at: place.parent)
         let found = target.map(destination)
         route.mirrors.append(
           MirrorPolicy(
@@ -193,7 +186,7 @@ extension GatewayAPI {
     }
 
     private func authorizer(_ written: ExternalAuth, _ place: Place, _ destination: Destination) -> RouteAuthorizer {
-      let target = try? topology.references.backend(written.backend, of: place.route, at: place.parent)
+      let target = try? references.backend(written.backend, of: place.route, at: place.parent)
       let service = CalledService(host: target?.host ?? written.backend.name, port: target?.port ?? written.backend.port ?? 0)
       return RouteAuthorizer(cluster: target.flatMap { destination($0).cluster }, authorizer: written.authorizer(service))
     }
@@ -203,9 +196,7 @@ extension GatewayAPI {
     }
 
     private static func operations(_ change: HeaderChange) -> HeaderOperations {
-      func field(_ field: Field) -> HeaderOperations.Field {
-        HeaderCompiler.field((field.name.lowercased(), field.value))
-      }
+      func field(_ field: Field) -> HeaderOperations.Field { HeaderCompiler.field((field.name.lowercased(), field.value)) }
       return HeaderOperations(
         remove: change.remove.map { Array($0.lowercased().utf8) }, set: change.set.map(field), add: change.add.map(field))
     }
@@ -219,7 +210,7 @@ extension GatewayAPI {
       }
     }
 
-    /// The whole path, whatever part of it matched.
+    /// A rewrite that replaces the whole path, whichever part matched.
     private static func whole(_ path: String) -> RewritePolicy.URI? {
       guard let everything = try? Pattern("^.*$") else { return nil }
       let substitution = path.utf8.flatMap { $0 == ASCII.backslash ? [ASCII.backslash, ASCII.backslash] : [$0] }
@@ -261,12 +252,10 @@ extension GatewayAPI {
 
     /// With a `retry` block every failure of the connection is tried again (Gateway API, HTTPRouteRetry).
     private func retry(_ rule: HTTPRule) -> RetryPolicy? {
-      guard let written = rule.retry else {
-        return settings.snapshot.defaultRetry.attempts > 0 ? settings.snapshot.defaultRetry : nil
-      }
+      guard let written = rule.retry else { return defaultRetry.attempts > 0 ? defaultRetry : nil }
       let attempts = written.attempts ?? 2
       guard attempts > 0 else { return nil }
-      var policy = settings.snapshot.defaultRetry
+      var policy = defaultRetry
       policy.attempts = attempts
       policy.perTryTimeout = rule.backendTimeout.flatMap { $0 > .zero ? $0 : nil }
       policy.conditions.formUnion([.connectFailure, .reset, .retriableStatusCodes])

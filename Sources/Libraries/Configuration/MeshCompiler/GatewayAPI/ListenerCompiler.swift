@@ -13,6 +13,7 @@ extension GatewayAPI {
     /// Gateways that have gateway workloads of their own.
     let owning: Set<ObjectKey>
     let servers: IstioServers
+    let compiler: HTTPRouteCompiler
 
     private func serves(_ gateway: ObjectKey) -> Bool {
       topology.placements[gateway]?.isServed(by: site, hasOwnGateways: owning.contains(gateway)) ?? false
@@ -28,8 +29,8 @@ extension GatewayAPI {
       topology.placements[topology.listeners[index].gateway]?.moving ?? []
     }
 
-    /// The listeners of a port by the address that is opened for them; nil: all of the gateway's. Where it has several, a Gateway
-    /// that asks for one is not reachable at the others.
+    /// Groups a port's listeners by bind address, where nil means all of the gateway's addresses. A Gateway that requests one
+    /// address is not reachable at the others.
     private func byAddress(_ indices: [Int]) -> [(bind: String?, indices: [Int])] {
       guard XDSRole(labels: site.labels) == nil else { return [(nil, indices)] }
       let places = site.addresses.map { address -> (bind: String?, indices: [Int]) in
@@ -44,7 +45,7 @@ extension GatewayAPI {
         + moving.map { address in (address, indices.filter { movingAddresses($0).contains(address) }) }
     }
 
-    /// A listener that cannot be served keeps its name from the wildcards of its port, which may be another's.
+    /// An invalid listener still reserves its host name, so that a wildcard listener of another owner cannot serve it.
     private func closedListeners(among indices: [Int], beside served: [Int], port: UInt16) -> [Int] {
       indices.filter { index in
         let listener = topology.listeners[index]
@@ -58,7 +59,7 @@ extension GatewayAPI {
       }
     }
 
-    /// Those that neither the node nor a server of Istio keeps from their port.
+    /// Returns the listeners whose port is not blocked by the node or by an Istio Gateway server.
     private func admitted(_ indices: [Int], to port: UInt16, _ findings: inout [Finding]) -> [Int] {
       indices.filter { index in
         let holder = servers.holder(of: port, against: topology.listeners[index])
@@ -70,10 +71,12 @@ extension GatewayAPI {
 
     func compile(findings: inout [Finding], _ destination: HTTPRouteCompiler.GatewayDestination) -> [GatewayListener] {
       let placed = topology.listeners.indices.filter { serves(topology.listeners[$0].gateway) }
-      findings += topology.listeners.filter { serves($0.gateway) }.compactMap(\.missingCertificate)
+      findings += placed.compactMap { topology.listeners[$0].missingCertificate }
       var result: [GatewayListener] = []
-      let ports = Dictionary(grouping: placed) { GatewayPlace(port: openedPort($0), isUDP: topology.listeners[$0].spec.isUDP) }
-        .sorted { ($0.key.port, $0.key.name) < ($1.key.port, $1.key.name) }
+      let ports = Dictionary(grouping: placed) {
+        GatewayBinding(port: openedPort($0), isUDP: topology.listeners[$0].spec.isUDP)
+      }
+      .sorted { ($0.key.port, $0.key.name) < ($1.key.port, $1.key.name) }
       for (place, all) in ports {
         let port = place.port
         let here = admitted(all.filter { topology.listeners[$0].isServed }, to: port, &findings)
@@ -88,9 +91,10 @@ extension GatewayAPI {
         }
         let served = here.filter { !excess.contains($0) }
         for (bind, indices) in byAddress(served + closedListeners(among: all, beside: served, port: port)) {
+          let isMoving = indices.contains { movingAddresses($0).contains(bind ?? "") }
           for var listener in listeners(indices, port: port, &findings, destination) {
             listener.bind = bind
-            listener.isAtMovingAddress = indices.contains { movingAddresses($0).contains(bind ?? "") }
+            listener.isAtVIP = isMoving
             result.append(listener)
           }
         }
@@ -102,7 +106,7 @@ extension GatewayAPI {
       topology.listeners[index].unserved(reason, hosts: hosts)
     }
 
-    /// Gateways that share a workload share its ports: the oldest one's kind of listener has a port.
+    /// Gateways on one workload share its ports. The oldest Gateway's listener determines each port's protocol.
     private func listeners(
       _ indices: [Int], port: UInt16, _ findings: inout [Finding], _ destination: HTTPRouteCompiler.GatewayDestination
     ) -> [GatewayListener] {
@@ -110,14 +114,11 @@ extension GatewayAPI {
       let isTLS: (Int) -> Bool = { ["HTTPS", "TLS"].contains(topology.listeners[$0].spec.protocol) }
       let kind = topology.listeners[first].spec.protocol
       let same = indices.filter { isTLS(first) ? isTLS($0) : topology.listeners[$0].spec.protocol == kind }
-      for index in indices where !same.contains(index) {
+      for index in Set(indices).subtracting(same).sorted() {
         findings.append(conflict(index, "port \(port) speaks \(kind) for \(topology.listeners[first].gateway)"))
       }
       if kind == "HTTP" { return [httpListener(same, port: port, destination)] }
-      if kind == "TCP" {
-        let routes = connectionRoutes(of: [first], destination)
-        return [listener(first, role: .tcp(routes))]
-      }
+      if kind == "TCP" { return [listener(first, role: .tcp(connectionRoutes(of: [first], destination)))] }
       if kind == "UDP" {
         for index in same.dropFirst() {
           findings.append(conflict(index, "UDP port \(port) is one of \(topology.listeners[first].gateway)"))
@@ -149,17 +150,16 @@ extension GatewayAPI {
     private func table(
       _ indices: [Int], of gateways: [ObjectKey] = [], port: UInt16, _ destination: HTTPRouteCompiler.GatewayDestination
     ) -> (RouteTable, owners: [[Int]]) {
-      let compiler = HTTPRouteCompiler(topology: topology, settings: settings)
-      var hosts: Set<String> = []
-      for index in indices { hosts.insert(topology.listeners[index].spec.hostname ?? "*") }
-      for item in topology.attachments where indices.contains(item.listener) { hosts.formUnion(item.hostnames) }
+      let byName = Dictionary(grouping: indices) { topology.listeners[$0].spec.hostname ?? "*" }
+      let wildcards = byName.keys.filter { $0.hasPrefix("*") }.sorted(by: HostName.isMoreSpecific)
+      var hosts = Set(byName.keys)
+      for item in attachments(of: indices) { hosts.formUnion(item.hostnames) }
       var virtualHosts = VirtualHostTable()
       var ownersByHost: [[Int]] = []
       for host in hosts.sorted(by: HostName.isMoreSpecific) {
-        let owners = indices.filter { HostName.covers(topology.listeners[$0].spec.hostname ?? "*", host) }
-        let names = owners.map { topology.listeners[$0].spec.hostname ?? "*" }
-        guard let best = names.min(by: HostName.isMoreSpecific) else { continue }
-        let own = owners.filter { (topology.listeners[$0].spec.hostname ?? "*") == best }
+        guard let own = byName[host] ?? wildcards.first(where: { HostName.covers($0, host) }).flatMap({ byName[$0] }) else {
+          continue
+        }
         let candidates = candidates(own.filter { topology.listeners[$0].isServed }, host)
         let routes = compiler.routes(candidates, port: own.first.map { topology.listeners[$0].spec.port } ?? port, destination)
         virtualHosts.add(name: "\(host):\(port)", domains: [host], content: Lazy(HostRoutes(routes)))
@@ -171,25 +171,22 @@ extension GatewayAPI {
     private func owner(
       of route: SnapshotModel.Route, among candidates: [HTTPRouteCompiler.Candidate], _ gateways: [ObjectKey]
     ) -> Int {
-      let written = candidates.first { candidate in
-        let key = candidate.route.key
-        return key.name == route.origin?.name && key.namespace == route.origin?.namespace
-          && key.kind.rawValue == route.origin?.kind
-      }
+      let written = candidates.first { RouteOrigin($0.route.key, rule: route.origin?.rule ?? 0) == route.origin }
       return written?.gateway.flatMap { gateways.firstIndex(of: $0) } ?? 0
+    }
+
+    private func attachments(of listeners: [Int]) -> [Topology.Attachment] {
+      listeners.flatMap { topology.listeners[$0].attachments }.sorted().map { topology.attachments[$0] }
     }
 
     /// Routes attached to the listeners that take the host, in the order of age.
     private func candidates(_ listeners: [Int], _ host: String) -> [HTTPRouteCompiler.Candidate] {
-      var found: [(route: Int, hostname: String, listener: Int)] = []
-      for item in topology.attachments where listeners.contains(item.listener) {
+      var seen: Set<Int> = []
+      return attachments(of: listeners).compactMap { item in
         let names = item.hostnames.filter { HostName.covers($0, host) }
-        guard let best = names.min(by: HostName.isMoreSpecific) else { continue }
-        if !found.contains(where: { $0.route == item.route }) { found.append((item.route, best, item.listener)) }
+        guard let best = names.min(by: HostName.isMoreSpecific), seen.insert(item.route).inserted else { return nil }
+        return (topology.routes[item.route], best, topology.listeners[item.listener].gateway)
       }
-      return found.sorted { $0.route < $1.route }
-        .map { (topology.routes[$0.route], $0.hostname, topology.listeners[$0.listener].gateway) }
-        .filter { !$0.0.rules.isEmpty }
     }
 
     // MARK: TLS and TCP
@@ -252,7 +249,7 @@ extension GatewayAPI {
       result.role = role
       result.classes = [className(of: listener.gateway)]
       result.podLabels = [podLabels(of: listener.gateway)]
-      // A ListenerSet may have the name of a Gateway.
+      // Include the kind, because a ListenerSet may have the same name as a Gateway.
       let kind = listener.owner == listener.gateway ? "" : "\(listener.owner.kind.rawValue) "
       result.server = "\(kind)\(listener.owner.namespace)/\(listener.owner.name)/\(listener.spec.name)"
       return result
@@ -260,13 +257,11 @@ extension GatewayAPI {
 
     private func name(of gateway: ObjectKey) -> String { "\(gateway.namespace)/\(gateway.name)" }
     private func podLabels(of gateway: ObjectKey) -> [String: String] { topology.placements[gateway]?.podLabels ?? [:] }
-    private func className(of gateway: ObjectKey) -> String {
-      topology.gateways.first { $0.key == gateway }?.gateway.className ?? ""
-    }
+    private func className(of gateway: ObjectKey) -> String { topology.placements[gateway]?.className ?? "" }
 
-    /// The oldest route has the connections of a listener.
+    /// The oldest route receives all of a listener's connections.
     private func connectionRoutes(of listeners: [Int], _ destination: HTTPRouteCompiler.GatewayDestination) -> [TCPRoute] {
-      for item in topology.attachments.sorted(by: { $0.route < $1.route }) where listeners.contains(item.listener) {
+      for item in attachments(of: listeners) {
         let gateway = topology.listeners[item.listener].gateway
         let routes = topology.connectionRoutes(topology.routes[item.route], at: .gateway) { destination($0, gateway) }
         if !routes.isEmpty { return routes }
@@ -276,7 +271,7 @@ extension GatewayAPI {
 
     private func serverNames(_ index: Int, _ destination: HTTPRouteCompiler.GatewayDestination) -> [ServerNameRoute] {
       var result: [ServerNameRoute] = []
-      for item in topology.attachments where item.listener == index {
+      for item in attachments(of: [index]) {
         let gateway = topology.listeners[index].gateway
         let rules = topology.connectionRoutes(topology.routes[item.route], at: .gateway) { destination($0, gateway) }
         guard let route = rules.first else { continue }
@@ -301,7 +296,7 @@ extension GatewayAPI {
         !$0.rules.isEmpty
       }
       if chosen.isEmpty { return nil }
-      let compiler = HTTPRouteCompiler(topology: topology, settings: settings)
+      let compiler = HTTPRouteCompiler(topology, settings)
       return compiler.routes(chosen.map { ($0, "*", nil) }, port: port) { target, _ in destination(target) }
     }
   }

@@ -2,7 +2,7 @@ import MeshObjects
 import SnapshotModel
 
 extension GatewayAPI.Session {
-  /// What the proxy does for a rule.
+  /// The proxy's session persistence settings for a rule.
   ///
   /// - Parameter rule: names it in the mesh, for sessions that have no name.
   func persistence(of rule: String, _ matches: [GatewayAPI.HTTPMatch]) -> SessionPersistence {

@@ -1,15 +1,15 @@
 import MeshObjects
 
 extension GatewayAPI {
-  /// Gateways that one workload serves share their HTTP ports, so the wildcard routes of each stand behind the hosts of all. Workloads
-  /// decide which Gateways these are, which is why validation cannot count it.
+  /// Gateways on one workload share HTTP ports, so each one's wildcard routes are copied to the hosts of all. Validation cannot
+  /// budget for this, because it depends on the running workloads.
   enum SharedPortBudget {
     private struct Share {
       var hosts = 0
       var wildcardBytes = 0
     }
 
-    /// The listeners of one port that do not fit `room` beside the older ones.
+    /// Returns the listeners on one port whose routes exceed the `room` budget. Older listeners take priority.
     static func excess(among listeners: [Int], _ topology: Topology, room: Int) -> Set<Int> {
       guard Set(listeners.map { topology.listeners[$0].owner }).count > 1 else { return [] }
       var own = Dictionary(listeners.map { ($0, Share()) }) { first, _ in first }

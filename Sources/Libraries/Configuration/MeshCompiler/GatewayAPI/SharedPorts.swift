@@ -1,8 +1,8 @@
 import Primitives
 import SnapshotModel
 
-/// Joins the listeners that both APIs have on one port of a gateway. With TLS, the server name chooses among them. Without it they
-/// become one listener, in which a host belongs to the API that names it more precisely.
+/// Merges the Istio and Gateway API listeners that share a gateway port. With TLS, SNI selects among them. Without TLS they
+/// become one listener, and each host goes to the API that matches it more specifically.
 struct SharedPorts {
   /// Where the gateway listens.
   let addresses: [String]
@@ -10,7 +10,7 @@ struct SharedPorts {
 
   func join(_ ofIstio: [GatewayListener], _ ofGatewayAPI: [GatewayListener]) -> [GatewayListener] {
     let shared = Set(ofIstio.map(\.port)).intersection(ofGatewayAPI.filter { !$0.role.isUDP }.map(\.port))
-    // One socket cannot have all addresses while another has one of them.
+    // A wildcard socket cannot share a port with a socket that is bound to a specific address.
     let divided = shared.intersection((ofIstio + ofGatewayAPI).filter { addresses.contains($0.bind ?? "") }.map(\.port))
     var joined = byAddress(ofIstio, at: divided)
     for added in byAddress(ofGatewayAPI, at: divided) {
@@ -47,20 +47,20 @@ struct SharedPorts {
     for host in theirs where !ofGatewayAPI.covers(host.domains[0]) {
       table.add(name: host.name, domains: host.domains, content: host.content)
     }
-    // A server without routes keeps its name from the other API's wildcard.
+    // A server without routes still reserves its host name, so that the other API's wildcard does not serve it.
     for name in named { table.add(name: "\(name):\(istio.port)", domains: [name], content: Lazy(HostRoutes([]))) }
     merged.table.ports = [table.portTable(istio.port)]
     merged.gateways = added.gateways + istio.gateways
     merged.plainHosts += added.plainHosts
     merged.classes = added.classes
     merged.podLabels = added.podLabels
-    merged.isAtMovingAddress = added.isAtMovingAddress
+    merged.isAtVIP = added.isAtVIP
     merged.redirectHosts = HostSet(
       istio.httpsRedirectHosts + named.filter(istio.redirectHosts.covers), except: added.plainHosts)
     return merged
   }
 
-  /// The names within the listeners' wildcards that Istio's servers have, or its routes unless they are a team's.
+  /// Returns the hosts under these listeners' wildcards that Istio servers, or Istio routes not owned by a team, claim.
   private func namesOfIstio(within listeners: [String], servers: [String], _ virtualHosts: [VirtualHost]) -> [String] {
     let wildcards = HostSet(listeners.filter { $0.hasPrefix("*") })
     let routed = virtualHosts.filter { host in

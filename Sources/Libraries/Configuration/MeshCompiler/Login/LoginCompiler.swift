@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Gives the listeners of this node's gateways their logins.
+/// Attaches login policies (Envoy Gateway's SecurityPolicy) to the listeners of this node's gateways.
 struct LoginCompiler: Sendable {
   /// An object of `LoginAttachments.kinds`, or a RequestAuthentication, has changed.
   var isStale: Bool = true
@@ -10,10 +10,12 @@ struct LoginCompiler: Sendable {
   private(set) var attachments: LoginAttachments?
   private(set) var findings: [Finding] = []
   private(set) var secretParameters: [SecretParameter] = []
-  /// The whole stored configuration, while a safe start keeps a part of it from the compiler.
+  /// All stored objects, set while crash recovery (a safe start) withholds some of them from the compiler.
   var stored: [StoredObject] = [] { didSet { isStale = true } }
-  /// Of the served objects, and of the stored ones: an application trusts a header also while its login is left out.
+  /// The identity headers of all login policies, including excluded ones, since applications still trust those headers.
   private var headers: [LoginHeaders] = []
+  /// The settings common to all listeners. Unchanged values keep their storage, so snapshot comparison skips them.
+  private var common = GatewayLogins()
 
   mutating func update(_ objects: inout ConfigStore, _ settings: MeshSettings) {
     guard isStale else { return }
@@ -27,8 +29,10 @@ struct LoginCompiler: Sendable {
       objects.oldestFirst(LoginAttachments.kinds) + [objects[MeshConfiguration.key]].compactMap(\.self)
     let attachments = LoginAttachments(all.map(\.stored), teams: settings.teams)
     self.attachments = attachments
+    if common.all != attachments.logins { common.all = attachments.logins }
+    if common.targets != attachments.targets { common.targets = attachments.targets }
     findings = attachments.findings
-    // Without the Secrets, which name no header and may be what the node has died of.
+    // Skip the Secrets: they name no headers, and one of them may have crashed the node.
     let whole = LoginAttachments(stored.filter { $0.key.kind != .secret }, teams: settings.teams)
     secretParameters = (attachments.logins + whole.logins).flatMap { login in
       (login.apiKeys?.places ?? []).compactMap { place -> SecretParameter? in
@@ -42,7 +46,7 @@ struct LoginCompiler: Sendable {
     ].filter { !$0.isEmpty }
   }
 
-  /// After everything else that changes routes or access.
+  /// Call this after everything else that changes routes or access.
   ///
   /// - Parameter record: of a listener's gateway workload.
   func apply(
@@ -50,30 +54,29 @@ struct LoginCompiler: Sendable {
     record: (GatewayListener) -> WorkloadRecord
   ) -> [Finding] {
     guard let attachments else { return [] }
-    // The stand-in of a safe start has a problem, and the login that it stands for may have given out cookies.
+    // Include the placeholder for a login excluded after a crash (it has a `problem`), as the real one may have set cookies.
     let hasFields: Bool = !headers.isEmpty || attachments.logins.contains { $0.oidc != nil || $0.problem != nil }
     var conflicts: [Finding] = []
-    // Each server of an Istio Gateway may be a listener, and has the sites of all servers.
+    // Cache by Gateway: each server of an Istio Gateway may become a listener, and all of them share the same hosts.
     var ofIstio: [[ObjectKey]: [GatewayLogins.Site]] = [:]
+    let byGateway = attachments.loginsByGateway
+    let served = Dictionary(grouping: topology?.listeners.filter(\.isServed) ?? [], by: \.gateway)
     for index in listeners.indices where !listeners[index].table.ports.isEmpty {
       let listener: GatewayListener = listeners[index]
       let gateways = listener.keys
-      var logins = GatewayLogins()
+      var logins = common
       let workload: WorkloadRecord = record(listener)
       let place = LoginListener(gateways: gateways, namespace: workload.namespace, settings: settings)
-      logins.used = place.logins(of: attachments)
+      logins.used = place.logins(in: byGateway)
       if logins.used.isEmpty, !hasFields { continue }
-      logins.all = attachments.logins
-      logins.targets = attachments.targets
       logins.teams = settings.teams
       logins.guests = Set(logins.used.filter { place.isGuest(attachments.logins[$0]) })
       var reserved: [String: GatewayLogins.ReservedHeader] = [:]
       for source in headers { source.reserve(in: &reserved, at: place) }
       logins.reservedHeaders = reserved.sorted { $0.key < $1.key }.map(\.value)
       if let topology, !listener.classes.isEmpty, !logins.used.isEmpty {
-        let site = GatewaySite(
-          workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
-        logins.sites = attachments.sites(of: gateways, at: listener, of: site, topology)
+        let site = GatewaySite(workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
+        logins.sites = attachments.sites(of: gateways.flatMap { served[$0] ?? [] }, at: listener, of: site, topology)
       }
       if listener.hasIstioGateways, !logins.used.isEmpty {
         let sites = ofIstio[gateways] ?? gateways.flatMap { attachments.sites(ofIstio: $0, objects) }
@@ -94,7 +97,16 @@ struct LoginCompiler: Sendable {
 }
 
 extension LoginAttachments {
-  /// Gateways that serve the same routes for the same host and port, and admit different users.
+  /// The indices of the active logins, keyed by the Gateways that they protect.
+  var loginsByGateway: [ObjectKey: [Int]] {
+    var found: [ObjectKey: [Int]] = [:]
+    for index in policies.indices where !logins[index].isOpen {
+      for gateway in policies[index].gateways { found[gateway, default: []].append(index) }
+    }
+    return found
+  }
+
+  /// Reports Gateways that serve the same routes on the same host and port, but admit different users.
   fileprivate func conflicts(among sites: [GatewayLogins.Site], at port: UInt16) -> [Finding] {
     var first: [String: GatewayLogins.Site] = [:]
     var found: [Finding] = []
@@ -123,14 +135,13 @@ extension LoginAttachments {
   }
 
   fileprivate func sites(
-    of gateways: [ObjectKey], at opened: GatewayListener, of site: GatewaySite, _ topology: GatewayAPI.Topology
+    of served: [GatewayAPI.ServedListener], at opened: GatewayListener, of site: GatewaySite, _ topology: GatewayAPI.Topology
   ) -> [GatewayLogins.Site] {
-    topology.listeners.filter { listener in
-      guard listener.isServed, gateways.contains(listener.gateway),
-        listener.spec.protocol == (opened.role.isHTTPS ? "HTTPS" : "HTTP")
+    served.filter { listener in
+      guard listener.spec.protocol == (opened.role.isHTTPS ? "HTTPS" : "HTTP")
       else { return false }
       let port: UInt16 = topology.placements[listener.gateway]?.port(listener.spec.port, at: site) ?? listener.spec.port
-      // Each listener of HTTPS is opened by itself.
+      // Each HTTPS listener is compiled separately, so it must also match by server name.
       return port == opened.port
         && (!opened.role.isHTTPS || opened.serverNames == [ServerNamePattern(listener.spec.hostname ?? "*")])
     }.map { listener in
@@ -142,9 +153,9 @@ extension LoginAttachments {
 }
 
 extension SnapshotCompiler {
-  /// Those of all gateways of the mesh, as compiled last.
+  /// The logins of all gateways in the mesh, from the last compilation.
   public var allLogins: [Login] { logins.attachments?.logins ?? [] }
 
-  /// Takes all stored objects while a safe start gives the compiler only some, and none afterwards.
+  /// Sets all stored objects while crash recovery (a safe start) withholds some from the compiler. Pass none afterwards.
   public mutating func use(stored objects: [StoredObject]) { logins.stored = objects }
 }

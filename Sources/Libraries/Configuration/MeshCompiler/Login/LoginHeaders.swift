@@ -1,9 +1,11 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
-/// The headers that the logins of one configuration set, and where no client may send them.
+/// The identity headers that login policies set, and the listeners on which clients must not supply them.
 struct LoginHeaders: Sendable {
   private let attachments: LoginAttachments
+  private let byGateway: [ObjectKey: [Int]]
   /// By the name of a header, the hosts of the services behind the logins that set it.
   private var services: [String: Set<String>] = [:]
 
@@ -12,6 +14,7 @@ struct LoginHeaders: Sendable {
   /// - Parameter tokens: the RequestAuthentications, oldest first.
   init(_ attachments: LoginAttachments, tokens: [StoredObject], _ settings: MeshSettings) {
     self.attachments = attachments
+    byGateway = attachments.loginsByGateway
     let behind = attachments.services(domain: settings.domain)
     for (index, login) in attachments.logins.enumerated() {
       let own = settings.confines(login) ? ".\(login.namespace).svc.\(settings.domain)" : ""
@@ -22,12 +25,12 @@ struct LoginHeaders: Sendable {
     }
   }
 
-  /// Adds what holds at one listener to `headers`, which is keyed by name.
+  /// Adds the headers that are reserved at one listener to `headers`, which is keyed by name.
   func reserve(in headers: inout [String: GatewayLogins.ReservedHeader], at listener: LoginListener) {
     for (name, hosts) in services {
       headers[name, default: GatewayLogins.ReservedHeader(name: Array(name.utf8))].services.formUnion(hosts)
     }
-    for login in listener.logins(of: attachments).map({ attachments.logins[$0] }) {
+    for login in listener.logins(in: byGateway).map({ attachments.logins[$0] }) {
       for name in login.identityHeaders {
         headers[name]?.namespaces.insert(login.namespace)
         if !listener.isGuest(login) { headers[name]?.isEverywhere = true }
@@ -35,7 +38,7 @@ struct LoginHeaders: Sendable {
     }
   }
 
-  /// Those into which RequestAuthentications copy the claims of the login's provider. A team's or tenant's count only for its own logins.
+  /// Returns the claim headers from RequestAuthentications. Those of a team or tenant apply only to its own logins.
   private static func claimHeaders(of login: Login, among policies: [StoredObject], _ settings: MeshSettings) -> [String] {
     guard let issuer = login.oidc?.issuer else { return [] }
     return policies.flatMap { policy -> [String] in
@@ -49,28 +52,24 @@ struct LoginHeaders: Sendable {
   }
 }
 
-/// A listener of a gateway, as far as it decides which logins a request can meet there.
+/// The properties of a gateway listener that determine which login policies can apply to its requests.
 struct LoginListener {
   let gateways: [ObjectKey]
-  /// Of the gateway's workload.
+  /// The namespace of the gateway workload.
   let namespace: String
   let settings: MeshSettings
 
-  /// In ascending order.
-  func logins(of attachments: LoginAttachments) -> [Int] {
-    attachments.policies.indices.filter {
-      !attachments.logins[$0].isOpen && !attachments.policies[$0].gateways.isDisjoint(with: gateways)
-    }
-  }
+  /// Returns the indices of the logins on this listener's Gateways, in ascending order.
+  func logins(in byGateway: [ObjectKey: [Int]]) -> [Int] { Set(gateways.flatMap { byGateway[$0] ?? [] }).sorted() }
 
-  /// Whether it is a team's or tenant's at the gateway of another namespace.
+  /// Whether the login belongs to a team or tenant, and the gateway is in another namespace.
   func isGuest(_ login: Login) -> Bool {
     settings.confines(login) && login.namespace != namespace && !gateways.contains { $0.namespace == login.namespace }
   }
 }
 
 extension MeshSettings {
-  /// Whether it is a team's or tenant's, and has no say beyond its namespace.
+  /// Whether the login belongs to a team or tenant, and so is confined to its namespace.
   func confines(_ login: Login) -> Bool { confines(namespace: login.namespace) }
 
   fileprivate func confines(namespace: String) -> Bool {

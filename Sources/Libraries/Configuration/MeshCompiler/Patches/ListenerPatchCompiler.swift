@@ -5,7 +5,7 @@ import SnapshotModel
 struct ListenerPatchCompiler {
   let index: PatchIndex
 
-  /// Of all patches of the mesh, since a request may have come in on any node.
+  /// The node-to-node settings from all patches in the mesh, since a request may have entered at any node.
   var meshHop: MeshHopSettings {
     var hop = MeshHopSettings()
     let entries = index.entries.filter { !index.selection.teams.contains($0.namespace) }
@@ -16,7 +16,7 @@ struct ListenerPatchCompiler {
     return hop
   }
 
-  /// Returns the patches that a shared port keeps from their effect.
+  /// Applies the patches, and reports those that have no effect because their port is shared.
   func apply(to workloads: inout [LocalWorkload], _ gateways: inout [GatewayListener], _ store: WorkloadStore) -> [Finding] {
     if index.entries.isEmpty { return [] }
     for local in workloads.indices where !workloads[local].isGateway {
@@ -25,12 +25,19 @@ struct ListenerPatchCompiler {
         .filter { $0.match.holds(in: .inbound) || $0.match.holds(in: .outbound) }
     }
     var findings: [Finding] = []
+    let matched = index.entries.compactMap { entry in Self.matched(entry).map { (entry: entry, settings: $0) } }
+    let builtins = workloads.map { $0.isGateway ? Self.builtinFilters(of: $0) : [] }
+    var ports: [Int: [GatewayBinding: Port]] = [:]
     for (position, listener) in gateways.enumerated() {
-      let workload = workloads[listener.localWorkload]
-      let atPort = gateways.filter { $0.localWorkload == listener.localWorkload && $0.place == listener.place }
+      let local = listener.localWorkload
+      let port =
+        ports[local]?[listener.place]
+        ?? self.port(
+          gateways.filter { $0.localWorkload == local && $0.place == listener.place }, matched,
+          store.entries[workloads[local].workload].record)
+      ports[local, default: [:]][listener.place] = port
       gateways[position].settings =
-        settings(of: listener, among: atPort, of: store.entries[workload.workload].record, &findings)
-        + Self.builtinFilters(of: workload).settings(at: PatchSite(listener))
+        settings(of: listener, at: port, &findings) + builtins[local].settings(at: PatchSite(listener))
       for case .tls(let parameters) in gateways[position].settings {
         gateways[position].role = parameters.applied(to: gateways[position].role)
       }
@@ -38,26 +45,41 @@ struct ListenerPatchCompiler {
     return findings
   }
 
-  /// A setting acts before a request has a route, and so on all Gateways of the listener. It holds only where all have asked for it.
-  ///
-  /// - Parameter atPort: TLS servers have a connection manager each, and one socket together.
-  private func settings(
-    of listener: GatewayListener, among atPort: [GatewayListener], of record: WorkloadRecord, _ findings: inout [Finding]
-  ) -> [ListenerSetting] {
+  /// A port whose TLS servers each have their own connection manager, but share one socket.
+  private struct Port {
+    let gateways: [String]
+    /// The listener patches, each with the Gateways that it targets.
+    let patches: [(entry: PatchIndex.Entry, settings: MatchedSettings, named: Set<String>)]
+  }
+
+  private func port(
+    _ listeners: [GatewayListener], _ matched: [(entry: PatchIndex.Entry, settings: MatchedSettings)], _ record: WorkloadRecord
+  ) -> Port {
+    let gateways = listeners.flatMap(\.gateways)
+    let passed = PassedGateways(at: matched.isEmpty ? [] : listeners)
+    return Port(
+      gateways: gateways,
+      patches: matched.filter { $0.entry.patch.proxy?.holds(for: record) != false }.map { entry, settings in
+        let isForAll = index.selection.selects(entry.target, of: entry.namespace, record)
+        return (
+          entry, settings,
+          isForAll ? Set(gateways) : passed.named(by: entry.target, of: entry.namespace, record, index.selection)
+        )
+      })
+  }
+
+  /// Settings act before routing, so they affect all of a listener's Gateways, and apply only if all of those request them.
+  private func settings(of listener: GatewayListener, at port: Port, _ findings: inout [Finding]) -> [ListenerSetting] {
     let site = PatchSite(listener)
     var written: [(entry: PatchIndex.Entry, settings: [ListenerSetting])] = []
     var askers: [ListenerSetting: Set<String>] = [:]
-    for entry in index.entries where entry.patch.proxy?.holds(for: record) != false {
-      guard let settings = Self.matched(entry).map({ [$0].settings(at: site) }), !settings.isEmpty else { continue }
-      let named =
-        index.selection.selects(entry.target, of: entry.namespace, record)
-        ? Set(atPort.flatMap(\.gateways))
-        : index.selection.gateways(of: entry.target, of: entry.namespace, at: atPort, of: record)
+    for (entry, matched, named) in port.patches {
+      let settings = [matched].settings(at: site)
       for setting in settings { askers[setting, default: []].formUnion(named) }
       if !named.isDisjoint(with: listener.gateways) { written.append((entry, settings)) }
     }
     let agreed = written.flatMap { entry, settings in
-      let sharing = [.listener, .listenerFilter].contains(entry.patch.applyTo) ? atPort.flatMap(\.gateways) : listener.gateways
+      let sharing = [.listener, .listenerFilter].contains(entry.patch.applyTo) ? port.gateways : listener.gateways
       return settings.filter { setting in
         guard let other = sharing.first(where: { askers[setting]?.contains($0) != true }) else { return true }
         findings.append(
@@ -67,7 +89,7 @@ struct ListenerPatchCompiler {
         return false
       }
     }
-    // A log that two Gateways ask for is written once. The last of equal settings decides, but the first mapper that matches.
+    // Deduplicate settings, such as a log that two Gateways request. Keep reply mappers, since the first match wins there.
     var seen: Set<ListenerSetting> = []
     return agreed.reversed().filter { if case .replyMapper = $0 { true } else { seen.insert($0).inserted } }.reversed()
   }
@@ -77,7 +99,7 @@ struct ListenerPatchCompiler {
   }
 
   private static func matched(_ entry: PatchIndex.Entry) -> MatchedSettings? {
-    // Each setting belongs to one kind of network filter, so the condition on that says nothing more.
+    // Each setting applies to one kind of network filter anyway, so drop that match condition.
     var match = entry.patch.match
     match.listener.isHTTP = nil
     let settings = Self.settings(of: entry.patch)
@@ -86,11 +108,11 @@ struct ListenerPatchCompiler {
 
   private static func builtinFilters(of workload: LocalWorkload) -> [MatchedSettings] {
     let filters = workload.patches?.filters.filter { $0.effects[BuiltinFilterPatch.self] != nil } ?? []
-    return filters.map { MatchedSettings([.runsBuiltinFilters], where: $0.scope.match) }
+    return filters.map(\.scope.match).removingRepeats().map { MatchedSettings([.runsBuiltinFilters], where: $0) }
   }
 }
 
-/// A patch of clusters, as part of the scope of the clients that it is for.
+/// An EnvoyFilter cluster patch, stored in the `ClientScope` of the clients that it selects.
 struct MatchedClusterPatch: Hashable {
   let match: PatchMatch
   let settings: [ClusterSetting]

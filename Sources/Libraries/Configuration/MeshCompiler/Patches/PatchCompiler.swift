@@ -5,9 +5,9 @@ import SnapshotModel
 /// Gives each workload the patches of its HTTP filters and routes, with the names in them resolved.
 struct PatchCompiler {
   let index: PatchIndex
-  /// The limits that ConfigMaps have, by the name of the domain.
+  /// The global rate limit configurations from ConfigMaps, by rate limit domain.
   private var domains: [String: RateLimitDomain] = [:]
-  /// The same for each team's namespace and the root namespace.
+  /// The rate limit domains of each team's namespace and of the root namespace, keyed by namespace.
   private var ownDomains: [String: [String: RateLimitDomain]] = [:]
   private(set) var findings: [Finding] = []
 
@@ -33,12 +33,12 @@ struct PatchCompiler {
   private func limits(of name: String, for namespace: String) -> RateLimitDomain? {
     guard index.selection.teams.contains(namespace) else { return domains[name] }
     var found = ownDomains[namespace]?[name] ?? ownDomains[index.selection.rootNamespace]?[name]
-    // Budgets are kept by the domain's name, and a team must not use up those of others.
+    // Rate limit budgets are keyed by domain name, so prefix it to stop a team from using up others' budgets.
     found?.name = "\(namespace)/\(name)"
     return found
   }
 
-  /// `PatchedRoute` leaves these changes out.
+  /// Reports patches that try to change filters inserted by the root namespace. `PatchedRoute` ignores those changes.
   private func changesOfRootFilters() -> [Finding] {
     let root = index.selection.rootNamespace
     let inserting = index.entries.filter { $0.namespace == root && $0.patch.placement != nil }.map(\.patch)
@@ -135,10 +135,10 @@ struct PatchCompiler {
   }
 }
 
-/// The traffic of one workload that objects can select.
+/// Determines which part of a workload's traffic a policy's selector or target references cover.
 struct WorkloadReach {
   private let record: WorkloadRecord
-  private let listeners: [GatewayListener]
+  private let passed: PassedGateways
   private let services: [(index: Int, names: [ObjectKey])]
   private let selection: PolicySelection
 
@@ -147,18 +147,18 @@ struct WorkloadReach {
     _ selection: PolicySelection
   ) {
     self.record = record
-    self.listeners = listeners
+    passed = PassedGateways(at: listeners)
     self.selection = selection
     services = catalog.services(of: record).map {
       ($0, TargetedServices.names(of: catalog.entries[$0], withWaypointIn: objects))
     }
   }
 
-  /// The values of `FilterBinding` for an object's target; nil where it selects nothing of the workload.
+  /// Returns the Gateways that a target covers and the services that it exempts, or nil if it misses the workload entirely.
   func traffic(of target: PolicyTarget, of namespace: String) -> (gateways: Set<String>?, exemptServices: Set<Int>?)? {
     if selection.selects(target, of: namespace, record) { return (nil, []) }
-    if target.references.isEmpty, listeners.isEmpty { return nil }
-    let gateways = selection.gateways(of: target, of: namespace, at: listeners, of: record)
+    if target.references.isEmpty, !record.isGateway { return nil }
+    let gateways = passed.named(by: target, of: namespace, record, selection)
     let exempt = services.filter { !selection.concerns(target, of: namespace, callsTo: $0.names) }
     let exemptServices = exempt.count == services.count ? nil : Set(exempt.map(\.index))
     return gateways.isEmpty && exemptServices == nil ? nil : (gateways, exemptServices)

@@ -55,15 +55,3 @@ struct PatchIndex: Sendable {
     entries.filter { $0.patch.proxy?.holds(for: record) != false && selection.selects($0.target, of: $0.namespace, record) }
   }
 }
-
-extension PolicySelection {
-  /// The Gateways (`namespace/name`) of these listeners that an object names.
-  func gateways(
-    of target: PolicyTarget, of namespace: String, at listeners: [GatewayListener], of record: WorkloadRecord
-  ) -> Set<String> {
-    let named = listeners.flatMap(\.passedGateways).filter {
-      applies(target, of: namespace, to: record.labels, in: record.namespace, passing: $0)
-    }
-    return Set(named.map { "\($0.key.namespace)/\($0.key.name)" })
-  }
-}

@@ -10,7 +10,7 @@ struct RouteInserter {
     let scope: PatchScope
   }
 
-  /// Envoy's default, which Istio switches off only in its own routes.
+  /// Envoy's default route timeout. Istio disables it only in the routes that it generates.
   private static let timeout = Duration.seconds(15)
 
   private var insertions: [Insertion] = []

@@ -1,14 +1,14 @@
 import MeshObjects
 import SnapshotModel
 
-/// The workloads behind a Service that has a Canary. It takes the place of the Service's selector.
+/// Selects the primary and canary workloads of a Service that has a Flagger Canary, replacing the Service's selector.
 public struct ServiceRelease: Sendable {
   public let primary: [String: String]
-  /// Empty where there is none. After a failed release it keeps its workloads out of a wider primary.
+  /// The canary's selector, or empty without one. After a failed release it keeps those workloads out of a broader primary.
   public let candidate: [String: String]
-  /// nil while the candidate gets no requests.
+  /// The traffic split, or nil while the canary receives no requests.
   public let split: ReleaseSplit?
-  /// After a promotion, the version before it. Otherwise empty.
+  /// The previous primary's selector after a promotion, and otherwise empty.
   public let former: [String: String]
 
   public init(
@@ -30,7 +30,7 @@ public struct ServiceRelease: Sendable {
     return isPrimary && primary.count >= candidate.count ? .primary : .canary
   }
 
-  /// The endpoints of a cluster, with their sides where it is split.
+  /// A cluster's endpoints, marked as primary or canary if traffic is split.
   ///
   /// A subset is never split. It has the candidate's endpoints only where it names no others, as a route for testers does.
   func endpoints(among all: [EndpointCompiler.Labelled], isSubset: Bool) -> [EndpointCompiler.Labelled] {
@@ -55,7 +55,7 @@ extension EndpointCompiler.Labelled {
 }
 
 extension SnapshotCompiler {
-  /// Takes the releases of all Services that have one, by the Service's key.
+  /// Sets the canary releases of all Services that have one, keyed by Service.
   public mutating func use(releases: [ObjectKey: ServiceRelease]) {
     let old = definitions.releases
     definitions.releases = releases

@@ -20,7 +20,7 @@ struct ResponsePolicyCompiler {
       isStale = false
     }
     if attachments.isEmpty { return }
-    // Each server of an Istio Gateway may be a listener, and its table has the hosts of all servers.
+    // Cache by Gateway: each server of an Istio Gateway may become a listener, and all of them share one table.
     var ofIstio: [[ObjectKey]: ResponsePolicyTable?] = [:]
     for (index, listener) in listeners.enumerated() where PatchSite(listener).isHTTP {
       let keys = listener.keys

@@ -7,23 +7,23 @@ struct SharedServices {
   typealias Name = WorkloadStore.ServiceName
   typealias Entry = ServiceCatalog.Entry
 
-  /// How an entry that spans sites differs from the service of this site that it is made of.
+  /// Describes how a cross-site service differs from the local service that it is derived from.
   struct Span: Hashable {
-    /// The ports after so many are those that only other sites have.
+    /// The number of local ports. Ports after these exist only at other sites.
     let localPorts: Int
-    /// No site but guests has the service, so calls to them are no failover.
+    /// Whether only guest sites have the service, so that calling them does not count as failover.
     let isOfGuests: Bool
-    /// Set for the part of one site, which has a host of its own.
+    /// Set if this entry is a per-site host name, which reaches only that site's endpoints.
     var onlySite: DNSLabel?
     var ownSite: DNSLabel?
   }
 
   var ownSite: DNSLabel?
-  /// The hosts of the sites' parts that the catalog has.
+  /// The per-site hosts that the catalogue holds for each cross-site service.
   private var parts: [Name: [ServiceID]] = [:]
 
   private(set) var exported: Set<Name> = []
-  /// In the order of the sites' names.
+  /// The imports of each service, sorted by site name.
   private(set) var imported: [Name: [ImportedService]] = [:]
   private var stale: Set<Name> = []
 
@@ -45,7 +45,7 @@ struct SharedServices {
 
   mutating func invalidateAll() { stale = exported.union(imported.keys) }
 
-  /// Takes note of a host of this site that has changed.
+  /// Marks a local host as changed.
   mutating func invalidate(host: String, domain: String) {
     if isEmpty { return }
     let labels: [Substring] = host.split(separator: ".", maxSplits: 2)
@@ -66,9 +66,9 @@ struct SharedServices {
       let own = name.id(in: settings.domain)
       let shared = name.id(in: ExportedService.domain)
       let found: Entry? = all[own] ?? catalog.index(of: own).map { catalog.entries[$0] }
-      let local: Entry? = found?.isExportable == true ? found : nil
+      let local: Entry? = [found, definitions.absent(own)].lazy.compactMap(\.self).first(where: \.isExportable)
       let sites: [ImportedService] = imported[name] ?? []
-      // A service whose workloads have all stopped is gone from the catalog, and keeps its address.
+      // A local service whose workloads have all stopped may be known only by its allocated virtual IP.
       let isOwn: Bool = local != nil || exported.contains(name) || definitions.allocated[own.host] != nil
       let isOfGuests: Bool = !isOwn && sites.allSatisfy { $0.site.relation == .guest }
       let isShared: Bool = !sites.isEmpty || local != nil && exported.contains(name)
@@ -97,7 +97,7 @@ struct SharedServices {
       }
   }
 
-  /// Of a port that several sites have, this site or else the first says what it speaks.
+  /// If several sites have a port, this site determines its protocol, or else the first site does.
   ///
   /// - Parameter visible: says who sees it, where `local` does not.
   private func entry(
@@ -133,10 +133,10 @@ extension WorkloadStore.ServiceName {
 }
 
 extension ServiceCatalog.Entry {
-  var isExportable: Bool { selectsWorkloads && span == nil }
+  var isExportable: Bool { selectsWorkloads && span == nil && !service.isBareName }
 }
 
 extension Service {
-  /// Its ports as another service has to declare them to mean the same.
+  /// The service's ports with their protocols as declared, so that a copy of the service behaves the same.
   package var declaredPorts: [Port] { ports.map { Port(number: $0.number, name: $0.name, protocol: declaration(of: $0)) } }
 }

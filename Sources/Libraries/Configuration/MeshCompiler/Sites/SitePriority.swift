@@ -7,7 +7,7 @@ struct SitePriority {
   let locality: LocalityPriority
 
   private struct Rank: Hashable, Comparable {
-    /// Apart from the healthy ones, which would otherwise give a part of their load to the next site.
+    /// Unhealthy endpoints get their own priority, or part of the healthy ones' load would spill over to the next site.
     let isDown: Bool
     let distance: Int
     let withinSite: Int

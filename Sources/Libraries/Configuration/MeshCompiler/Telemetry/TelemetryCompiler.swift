@@ -1,7 +1,7 @@
 import MeshObjects
 import SnapshotModel
 
-/// What is measured, logged and traced of the workloads of this node, by the Telemetry objects of the mesh.
+/// Compiles Telemetry objects into the metrics, logging and tracing settings of this node's workloads.
 ///
 /// Workloads to which the same objects apply share what was compiled of them, until one of those objects changes.
 struct TelemetryCompiler: Sendable {
@@ -20,10 +20,10 @@ struct TelemetryCompiler: Sendable {
   private let rootNamespace: String
   private let selection: PolicySelection
   private let defaults: TelemetryDefaults
-  private let hasLogFile: Bool
-  /// The oldest for each namespace as a whole.
+  private let fileLog: RequestLog?
+  /// The oldest namespace-wide Telemetry in each namespace.
   private var ofNamespace: [String: Item] = [:]
-  /// For some workloads or gateways of a namespace, oldest first.
+  /// The Telemetry objects that select particular workloads or gateways, by namespace and oldest first.
   private var selecting: [String: [Item]] = [:]
   private var known: [Scope: WorkloadTelemetry] = [:]
 
@@ -31,10 +31,10 @@ struct TelemetryCompiler: Sendable {
     rootNamespace = settings.rootNamespace
     selection = PolicySelection(rootNamespace: settings.rootNamespace)
     defaults = settings.telemetry
-    hasLogFile = settings.hasAccessLogFile
+    fileLog = settings.fileLog
   }
 
-  /// Takes the objects as they are now, oldest first.
+  /// Replaces the Telemetry objects, which must be ordered oldest first.
   mutating func use(_ objects: [VersionedObject]) {
     ofNamespace = [:]
     selecting = [:]
@@ -49,7 +49,7 @@ struct TelemetryCompiler: Sendable {
     }
   }
 
-  /// The services that are sent the metrics of nodes.
+  /// The collectors to which nodes export their metrics.
   var metricReceivers: [TelemetryReceiver] {
     let written = ofNamespace[rootNamespace]?.policy.metrics.last { !$0.providers.isEmpty }?.providers
     return (written ?? defaults.metrics).compactMap { name in
@@ -62,9 +62,11 @@ struct TelemetryCompiler: Sendable {
 
   // MARK: Snapshots
 
-  private var isEmpty: Bool { ofNamespace.isEmpty && selecting.isEmpty && !defaults.saysSomething }
+  private var isEmpty: Bool {
+    ofNamespace.isEmpty && selecting.isEmpty && !defaults.saysSomething && (fileLog == nil || defaults.accessLogging.isEmpty)
+  }
 
-  /// Tells workloads of this node what is observed of their calls.
+  /// Assigns telemetry settings to this node's workloads.
   mutating func apply(
     to workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ store: WorkloadStore, _ catalog: ServiceCatalog
   ) {
@@ -83,7 +85,7 @@ struct TelemetryCompiler: Sendable {
     known = used
   }
 
-  /// The oldest object that selects the workload, or refers to a gateway that it is, or to a service that it stands behind.
+  /// Returns the oldest Telemetry that selects the workload, or targets a Gateway that it serves or one of its services.
   private func ownItem(
     of record: WorkloadRecord, _ passed: [PolicySelection.PassedGateway], _ catalog: ServiceCatalog
   ) -> Item? {
@@ -94,7 +96,7 @@ struct TelemetryCompiler: Sendable {
     return namespaces.flatMap { selecting[$0] ?? [] }.filter { item in
       let target = item.policy.target
       if target.references.isEmpty {
-        // Telemetry is set for a whole workload, so the labels of one Gateway do not decide for a gateway of another namespace.
+        // Telemetry applies to a whole workload, so selecting one Gateway must not configure a gateway in another namespace.
         return item.namespace == record.namespace
           && (target.selects(record.labels)
             || passed.contains { $0.key.namespace == item.namespace && target.singlesOut($0.podLabels) })
@@ -105,7 +107,7 @@ struct TelemetryCompiler: Sendable {
   }
 
   private func compile(_ policies: [TelemetryPolicy], isGateway: Bool) -> WorkloadTelemetry {
-    let merging = TelemetryMerging(policies: policies, defaults: defaults, hasLogFile: hasLogFile)
+    let merging = TelemetryMerging(policies: policies, defaults: defaults, fileLog: fileLog)
     var telemetry = WorkloadTelemetry()
     telemetry.client = merging.settings(of: .client)
     if !isGateway { telemetry.server = merging.settings(of: .server) }
@@ -114,7 +116,7 @@ struct TelemetryCompiler: Sendable {
 }
 
 extension TelemetryReceiver {
-  /// Whether it speaks OpenTelemetry's protocol, in which metrics are sent, too.
+  /// Whether the provider uses OTLP, and so can receive metrics too.
   var takesMetrics: Bool {
     switch form {
     case .otlpGRPC, .otlpHTTP: true

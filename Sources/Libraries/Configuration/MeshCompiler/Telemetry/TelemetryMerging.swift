@@ -2,14 +2,14 @@ import MeshObjects
 import SnapshotModel
 import Telemetry
 
-/// What several Telemetry objects say together of one workload: each has the word where it says something, and the later ones, which are
-/// for fewer workloads, before the earlier ones (Istio, Telemetry API).
+/// Merges the Telemetry objects for one workload. A later, more specific object overrides the fields that it sets (Istio,
+/// Telemetry API).
 struct TelemetryMerging {
-  /// Of the root namespace, of the workload's own, and of the workload.
+  /// The Telemetry objects of the root namespace, the workload's namespace and the workload, in that order.
   let policies: [TelemetryPolicy]
   let defaults: TelemetryDefaults
-  /// The mesh has a log of its own, which is in force where no Telemetry says anything of logs.
-  let hasLogFile: Bool
+  /// The log from MeshConfig's `accessLogFile`, which applies if no Telemetry configures access logging.
+  let fileLog: RequestLog?
 
   func settings(of side: TelemetryPolicy.Mode) -> TelemetrySettings {
     var settings = TelemetrySettings()
@@ -20,8 +20,8 @@ struct TelemetryMerging {
     return settings
   }
 
-  /// Entries with the names of their providers, in lower case: an entry without any is for those that were named before it at its level,
-  /// or else at the level before. Who is named at the last level that names anybody takes the place of all others.
+  /// Pairs entries with their lower-case provider names. An entry without providers inherits those named earlier at its level, or
+  /// else at the previous level. The last level that names providers replaces all others.
   private static func withProviders<Entry>(
     _ levels: [[Entry]], _ providers: (Entry) -> [String], byDefault: [String]
   ) -> (entries: [(entry: Entry, names: [String])], inForce: Set<String>) {
@@ -46,7 +46,7 @@ struct TelemetryMerging {
     let mesh = defaults.tracer
     guard !entries.isEmpty || !defaults.tracing.isEmpty else { return mesh.byDefault.map { completed($0, nil, nil, nil) } }
     let own = entries.filter { $0.mode.covers(side) }
-    // A value counts where it was written last.
+    // Returns the value from the last entry that sets it.
     func last<Value>(_ value: (TelemetryPolicy.Tracing) -> Value?) -> Value? { own.reversed().lazy.compactMap(value).first }
     guard let name = last(\.providers.first) ?? defaults.tracing.first, case .tracer(let tracer)? = defaults.provider(name)
     else {
@@ -74,7 +74,7 @@ struct TelemetryMerging {
 
   // MARK: Logs
 
-  /// nil: as the mesh logs.
+  /// Returns nil if the mesh's default logging applies.
   private func logs(_ side: TelemetryPolicy.Mode) -> [RequestLog]? {
     let levels = policies.map(\.accessLogging).filter { !$0.isEmpty }
     if levels.isEmpty { return logsByDefault }
@@ -85,7 +85,7 @@ struct TelemetryMerging {
         let place = chosen.firstIndex { $0.name == name }
         let earlier = place.map { chosen.remove(at: $0).filter } ?? nil
         if entry.disabled == true { continue }
-        // An entry that names its providers begins anew.
+        // An entry that names its providers does not inherit the earlier filter.
         let filter = entry.filter ?? (entry.providers.isEmpty ? earlier : nil)
         chosen.insert((name, filter), at: place ?? chosen.endIndex)
       }
@@ -99,10 +99,15 @@ struct TelemetryMerging {
     }
   }
 
-  /// Files that are used by default are the mesh's own log; services are told apart from it.
+  /// The logs of the default providers. Nil if they are only files, which the mesh's default logging already covers.
   private var logsByDefault: [RequestLog]? {
-    let logs = defaults.accessLogging.compactMap(log)
-    return !hasLogFile && logs.contains { $0.service != nil } ? logs : nil
+    guard let fileLog else {
+      let logs = defaults.accessLogging.compactMap(log)
+      return logs.contains { $0.service != nil } ? logs : nil
+    }
+    // `accessLogFile` replaces only the built-in `envoy` provider.
+    let others = defaults.accessLogging.filter { $0 != "envoy" }.compactMap(log).filter { $0.output != fileLog.output }
+    return others.isEmpty ? nil : [fileLog] + others
   }
 
   private func log(_ name: String) -> RequestLog? {
@@ -111,7 +116,7 @@ struct TelemetryMerging {
 
   // MARK: Metrics
 
-  /// nil: Istio's standard metrics as they are.
+  /// Returns the metric overrides for one side, or nil if Istio's standard metrics are unchanged.
   private func metrics(_ side: TelemetryPolicy.Mode) -> MetricOverrides? {
     let byDefault = defaults.metrics.isEmpty ? ["prometheus"] : defaults.metrics
     let (entries, named) = Self.withProviders(policies.map(\.metrics), \.providers, byDefault: byDefault)
@@ -167,7 +172,7 @@ extension TracingPolicy.Tag.Source {
 }
 
 extension TelemetryDefaults {
-  /// Whether it asks for anything where there is no Telemetry.
+  /// Whether this configures anything in the absence of Telemetry objects.
   var saysSomething: Bool {
     let logsElsewhere = accessLogging.contains { name in
       if case .log(let log)? = provider(name) { log.service != nil } else { false }
@@ -178,7 +183,7 @@ extension TelemetryDefaults {
 }
 
 extension RequestLog {
-  /// nil: it is a file.
+  /// The receiving service, or nil for a file.
   var service: CalledService? {
     if case .service(let receiver) = output { receiver.service } else { nil }
   }

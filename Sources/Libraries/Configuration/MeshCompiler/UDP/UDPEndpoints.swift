@@ -2,10 +2,10 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-// The UDP ports of a service are compiled by the rules of its other ports, from an entry that has them first.
+// UDP ports reuse the code for TCP ports, through a copy of the service's entry that lists the UDP ports first.
 
 extension ServiceCatalog.Entry {
-  /// A Service keeps its other ports behind those of UDP, so that a workload's only port is not taken for the only UDP port.
+  /// The entry with its UDP ports first. The others stay, so that a workload's only port is not mistaken for the only UDP port.
   var overUDP: ServiceCatalog.Entry {
     var own = service
     own.ports = service.udpPorts.map { Service.Port(number: $0.number, name: $0.name, protocol: .tcp) }
@@ -32,7 +32,7 @@ extension Service.UDPPort {
 }
 
 extension Cluster {
-  /// Leaves out what only connections have: TLS, PROXY headers and their limits, and the endpoints that no datagram can reach.
+  /// Removes what does not apply to UDP: TLS, PROXY headers, connection limits and endpoints that cannot receive datagrams.
   mutating func keepToUDP(pool: ConnectionPoolPolicy) {
     isUDP = true
     tls = .automatic
@@ -44,7 +44,7 @@ extension Cluster {
 }
 
 extension Endpoint {
-  /// Nil for a gateway, for a workload behind its own Envoy or gRPC, and for a Unix socket.
+  /// This endpoint for UDP traffic. Nil for gateways, Unix sockets and workloads with their own Envoy or proxyless gRPC.
   fileprivate var overUDP: Endpoint? {
     guard place.gateway == nil, mesh?.isOfNode != false, !address.hasPrefix("unix://") else { return nil }
     var route = mesh
@@ -59,7 +59,7 @@ extension Endpoint {
 }
 
 extension ServiceCatalog {
-  /// The services whose UDP ports lead to each port of a workload. Other nodes can send datagrams to no other.
+  /// Maps each workload port to the UDP services that target it. Other nodes can send datagrams only to these ports.
   func udpServices(of record: WorkloadRecord, among candidates: [Int]) -> [UInt16: [Int]] {
     var found: [UInt16: [Int]] = [:]
     for index in candidates where !entries[index].service.udpPorts.isEmpty {

@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// All that one analysis looks at.
+/// The objects and settings that one analysis run examines.
 public struct AnalysisInput {
   /// Why a certificate in PEM cannot be used by a server now; nil when it can.
   public typealias CertificateCheck = ([UInt8]) -> String?
@@ -9,30 +9,37 @@ public struct AnalysisInput {
   private var byKind: [AnalyzedKind: [AnalyzedResource]] = [:]
   private var places: [String: Int] = [:]
   private var givenMeshConfig = DocumentTree(nil)
-  /// In the mesh's own ConfigMap.
+  /// The MeshConfig stored in the mesh's own ConfigMap.
   private var keptMeshConfig = DocumentTree(nil)
   var meshConfig: DocumentTree { givenMeshConfig.node == nil ? keptMeshConfig : givenMeshConfig }
-  /// Where given.
+  /// The MeshNetworks configuration, if given.
   var meshNetworks = DocumentTree(nil)
-  /// Nodes open the ports of gateways themselves, so that no Service has to.
+  /// Whether nodes open gateway ports directly, so that a Gateway's port needs no matching Service.
   public var nodesOpenPorts = false
   /// Policies of other namespaces do not select the gateways of nodes.
   public var isolatesTenants = false
-  /// Nil for files alone, and from nodes that do not tell them.
+  /// Nil when only files are analysed, or if the node does not report these facts.
   public var guardFacts: LiveGuardFacts?
-  /// The services of the whole configuration at `apply`, which analyzes only a few objects and checks their routes itself.
+  /// All services in the stored configuration. Set by `apply`, which analyses only a few objects and checks routes itself.
   var storedDirectory: ServiceDirectory?
   var directory: ServiceDirectory { storedDirectory ?? ServiceDirectory(self) }
-  /// Gateway workloads, where no Pods stand for them.
+  /// An index of the objects that decode. Resources without a source file represent registered workloads and are skipped.
+  var index: ConfigurationIndex {
+    builtIndex ?? ConfigurationIndex(reading: configuration.filter { !$0.source.isEmpty }.compactMap(stored), domain: domain)
+  }
+  private var builtIndex: ConfigurationIndex?
+  /// Whether to include findings that apply only to Istio's own proxies.
+  public var isForIstio: Bool = true
+  /// The gateway workloads, for when the input has no Pods that represent them.
   var gateways: [ReferenceRules.Settings.Workload] = []
-  /// Codes, or `*`, that an object asks not to be told of, by its label (Istio, `galley.istio.io/analyze-suppress`).
+  /// The finding codes, or `*`, that each object suppresses with Istio's `galley.istio.io/analyze-suppress` annotation.
   private var suppressed: [String: Set<String>] = [:]
-  /// Where the control plane is, and by default the gateways.
+  /// The namespace of the control plane and, by default, of the gateways.
   let controlNamespace: String
-  /// Whose policies are for all namespaces.
+  /// The namespace whose policies apply to the whole mesh.
   var rootNamespace: String { meshConfig["rootNamespace"].text ?? controlNamespace }
   let domain: String
-  /// What is wrong with the certificates of Secrets whose values are left out, by `namespace/name`.
+  /// The certificate problems of redacted Secrets, keyed by `namespace/name`.
   private(set) var credentialProblems: [String: String] = [:]
   let certificateProblem: CertificateCheck
 
@@ -63,10 +70,8 @@ public struct AnalysisInput {
 
   /// Adds an object that was read already.
   mutating func add(_ document: YAMLNode, source: String, namespace: String) {
-    if let resource = AnalyzedResource(document, source: source, namespace: namespace) { add(resource) }
-  }
-
-  private mutating func add(_ resource: AnalyzedResource) {
+    guard let resource = AnalyzedResource(document, source: source, namespace: namespace) else { return }
+    builtIndex = nil
     guard !Self.ignoredNamespaces.contains(resource.namespace) else { return }
     if let codes = Self.suppressedCodes(resource.annotations) { suppressed[resource.label] = codes }
     if resource.label == MeshConfiguration.key.description {
@@ -83,15 +88,18 @@ public struct AnalysisInput {
     byKind[kind, default: []].append(resource)
   }
 
+  /// Builds the index once for all analyzers.
+  public mutating func buildIndex() { builtIndex = index }
+
   static func suppressedCodes(_ annotations: [String: String]) -> Set<String>? {
     annotations["galley.istio.io/analyze-suppress"].map {
       Set($0.split(separator: ",").map { String($0.filter { $0 != " " }) })
     }
   }
 
-  /// Whether the object that a finding is about asks not to be told.
+  /// Whether the finding's object suppresses it by annotation.
   public func suppresses(_ finding: Finding) -> Bool {
-    guard let codes = suppressed[finding.object] else { return false }
+    guard let codes = suppressed[finding.label] else { return false }
     return codes.contains(finding.code) || codes.contains("*")
   }
 
@@ -104,7 +112,7 @@ public struct AnalysisInput {
     meshNetworks = DocumentTree(YAMLParser.parse(source.bytes).documents.first)
   }
 
-  /// Says what is wrong with certificates of Secrets whose values are left out (`namespace/name`); of those not named, nothing is.
+  /// Sets the certificate problems of redacted Secrets, keyed by namespace and name. Unlisted Secrets count as valid.
   public mutating func use(credentialProblems problems: [String: String]) { credentialProblems = problems }
 
   /// Adds the ingress gateway that every mesh has by default: a workload, and its Service.
@@ -121,51 +129,59 @@ public struct AnalysisInput {
     add(ConfigSource(name: "", bytes: Array(text.utf8)))
   }
 
-  /// Takes the templates of Deployments for the workloads they stand for.
+  /// Adds a workload for each Deployment's pod template.
   public mutating func addWorkloadsOfDeployments() {
     for deployment in all("Deployment") {
-      guard case .mapping(let template)? = deployment.spec["template"].node?.value,
-        let position = deployment.root.node?.position
-      else { continue }
-      func text(_ text: String) -> YAMLNode { YAMLNode(.string(text), at: position) }
-      func entry(_ key: String, _ value: YAMLNode) -> YAMLEntry { YAMLEntry(key: key, position: position, value: value) }
-      var metadata = [entry("name", text(deployment.name)), entry("namespace", text(deployment.namespace))]
-      for (key, value) in deployment.spec["template"]["metadata"].entries where key == "labels" || key == "annotations" {
-        if let node = value.node { metadata.append(entry(key, node)) }
-      }
-      let spec = template.filter { $0.key == "spec" }
-      let pod =
-        [
-          entry("apiVersion", text("v1")), entry("kind", text("Pod")),
-          entry("metadata", YAMLNode(.mapping(metadata), at: position)),
-        ] + spec
-      if let resource = AnalyzedResource(YAMLNode(.mapping(pod), at: position), source: deployment.source) { add(resource) }
+      guard let template = deployment.spec["template"].node, case .mapping = template.value else { continue }
+      addPod(deployment.name, in: deployment.namespace, template, source: deployment.source)
     }
+  }
+
+  mutating func addPod(_ name: String, in namespace: String, _ template: YAMLNode, source: String) {
+    let labels = DocumentTree(template)["metadata"]["labels"].textMap
+    let canonical = CanonicalLabels(of: name, labels)
+    let texts: [(ArraySlice<String>, String)] = [
+      (["apiVersion"], "v1"), (["kind"], "Pod"), (["metadata", "name"], name), (["metadata", "namespace"], namespace),
+      (["metadata", "labels", CanonicalLabels.nameKey], canonical.name),
+      (["metadata", "labels", CanonicalLabels.revisionKey], canonical.revision),
+    ]
+    add(texts.reduce(template) { $0.putting(.text($1.1), at: $1.0) }, source: source, namespace: namespace)
   }
 
   // MARK: Looking
 
   func all(_ kind: String) -> [AnalyzedResource] { byKind[.named(kind)] ?? [] }
   func all(_ kind: AnalyzedKind) -> [AnalyzedResource] { byKind[kind] ?? [] }
-  /// All that configures the mesh, by kind.
+  /// All resources that configure the mesh, ordered by kind.
   var configuration: [AnalyzedResource] {
     let kinds = Set(ObjectKind.allCases.filter { $0 != .canary }.map(\.documentKind))
     return byKind.sorted { "\($0.key)" < "\($1.key)" }.flatMap(\.value).filter { kinds.contains($0.kind) }
   }
-  public var hasImports: Bool { !all("ServiceImport").isEmpty }
   var pods: [AnalyzedResource] { all("Pod") }
-  /// Namespaces that have an object of their own, or anything in them.
+  /// The namespaces that have a Namespace object or contain any resource.
   var namespaces: Set<String> {
     Set(byKind.values.joined().map(\.namespace) + all("Namespace").map(\.name)).subtracting([""])
   }
-  /// Whether any workload is known besides the ingress gateway that is assumed.
+  /// Whether the input has any workload other than the implicit default ingress gateway.
   public var hasWorkloads: Bool { pods.contains { !$0.source.isEmpty || $0.name != Self.assumedGateway } }
   private static let assumedGateway = "istio-ingressgateway-dummypod"
+
+  func services(selecting labels: [String: String], in namespace: String) -> [AnalyzedResource] {
+    all("Service").filter { service in
+      let selector = service.spec["selector"].textMap
+      return service.namespace == namespace && !selector.isEmpty && Labels.match(selector, labels)
+    }
+  }
 
   /// The object that `name`, or `namespace/name`, means from within a namespace.
   func find(_ kind: AnalyzedKind, _ name: String, from namespace: String) -> AnalyzedResource? {
     let full = name.utf8.contains(ASCII.slash) || namespace.isEmpty ? name : "\(namespace)/\(name)"
     return places["\(kind) \(full)"].flatMap { byKind[kind]?[$0] }
+  }
+
+  func find(_ key: ObjectKey) -> AnalyzedResource? {
+    let gateways: [ObjectKind: AnalyzedKind] = [.gateway: .istioGateway, .kubernetesGateway: .kubernetesGateway]
+    return find(gateways[key.kind] ?? .named(key.kind.documentKind), key.name, from: key.namespace)
   }
 
   /// - Parameter name: as `GatewayName.resolve` gives it.

@@ -4,7 +4,7 @@ import Primitives
 final class AnalyzedResource {
   let kind: String
   let group: String
-  /// As written; empty for kinds without one and where nothing is written.
+  /// The namespace from the document. Empty for cluster-scoped kinds, or if none is given.
   let namespace: String
   let name: String
   let source: String
@@ -20,12 +20,14 @@ final class AnalyzedResource {
   var status: DocumentTree { root["status"] }
   var labels: [String: String] { root["metadata"]["labels"].textMap }
   var annotations: [String: String] { root["metadata"]["annotations"].textMap }
+  /// The `targetRef` and `targetRefs` of a policy.
+  var targets: [DocumentTree] { [spec["targetRef"]].filter(\.exists) + spec["targetRefs"].items }
   /// `namespace/name`, or `name` without a namespace.
   var fullName: String { namespace.isEmpty ? name : "\(namespace)/\(name)" }
   /// `Kind namespace/name`
   var label: String { "\(kind) \(fullName)" }
 
-  /// nil for what is no object.
+  /// Returns nil if the document is not a Kubernetes object.
   init?(_ document: YAMLNode, source: String, namespace: String = "") {
     let root = DocumentTree(document)
     guard let kind = root["kind"].text, let version = root["apiVersion"].text, let name = root["metadata"]["name"].text
@@ -41,16 +43,8 @@ final class AnalyzedResource {
 
   /// MeshNetworks have no metadata of their own.
   convenience init?(meshNetworks node: YAMLNode, namespace: String) {
-    func text(_ text: String) -> YAMLNode { YAMLNode(.string(text), at: node.position) }
-    func entry(_ key: String, _ value: YAMLNode) -> YAMLEntry { YAMLEntry(key: key, position: node.position, value: value) }
-    guard case .mapping(let entries) = node.value else { return nil }
-    let metadata = YAMLNode(
-      .mapping([entry("name", text("meshnetworks")), entry("namespace", text(namespace))]), at: node.position)
-    let document =
-      entries + [
-        entry("apiVersion", text("v1")), entry("kind", text("MeshNetworks")), entry("metadata", metadata),
-      ]
-    self.init(YAMLNode(.mapping(document), at: node.position), source: "")
+    let named = node.putting(.text("meshnetworks"), at: ["metadata", "name"]).setting("kind", to: .text("MeshNetworks"))
+    self.init(named.setting("apiVersion", to: .text("v1")), source: "", namespace: namespace)
   }
 
   var envoyFilter: EnvoyFilter? {
@@ -74,7 +68,7 @@ final class AnalyzedResource {
   var isControlPlane: Bool { labels["istio"] != nil || labels["release"] == "istio" }
 }
 
-/// Which type an analyzer asks for. Two groups have a `Gateway`.
+/// The resource types that analyzers look up. The kind alone is ambiguous, as two API groups define `Gateway`.
 enum AnalyzedKind: Hashable {
   case named(String)
   case istioGateway

@@ -1,19 +1,21 @@
 import Primitives
 
-/// One rule over a whole configuration. Named as in Istio, so that people find it there.
+/// One check over the whole configuration. It has the same name as the corresponding Istio analyzer.
 public struct Analyzer: Sendable {
   public let name: String
-  /// What it looks for.
+  /// A short description of what the analyzer checks.
   public let summary: String
-  /// What it needs to say anything sensible.
+  /// The input that the analyzer needs for meaningful results.
   public let scope: Scope
   let run: @Sendable (AnalysisInput, inout AnalysisReport) -> Void
 
   public enum Scope: Sendable {
     case configuration
-    /// All objects: beside only those that a change has to do with, it would miss the others.
+    /// Needs all objects. Given only those related to a change, it would report the others as missing.
     case everything
-    /// The workloads too: without any it would report all that selects some.
+    /// Like `everything`, but reports only what no other analyzer has reported.
+    case rest
+    /// Also needs the workloads. Without any, it would report every object that selects workloads.
     case workloads
     /// Kubernetes' own machinery: injection, webhooks, Deployments.
     case kubernetes
@@ -34,19 +36,35 @@ public struct Analyzer: Sendable {
   public static let all: [Analyzer] = {
     let groups: [[Analyzer]] = [
       GatewayAnalysis.analyzers, VirtualServiceAnalysis.analyzers, DestinationAnalysis.analyzers, ServiceAnalysis.analyzers,
-      PolicyAnalysis.analyzers, AuthorizationAnalysis.analyzers, CertificateAnalysis.analyzers, AnnotationAnalysis.analyzers,
+      PolicyAnalysis.analyzers, AuthorizationAnalysis.analyzers, [CertificateAnalysis.analyzer], AnnotationAnalysis.analyzers,
       DiscoveryAnalysis.analyzers, InjectionAnalysis.analyzers,
       WebhookAnalysis.analyzers, RateLimitAnalysis.analyzers, PatchAnalysis.analyzers, ExposureAnalysis.analyzers,
-      GuardAnalysis.analyzers, [AuthorizerCycles.analyzer],
+      GuardAnalysis.analyzers, ReferenceAnalysis.analyzers, [AuthorizerCycles.analyzer],
     ]
     return groups.flatMap { $0 }.sorted { $0.name < $1.name }
   }()
 
-  /// Findings in the order of sources and objects, each once.
+  /// Runs the analysis, and returns deduplicated findings in source and object order.
   public func findings(in input: AnalysisInput) -> [Finding] {
     var report = AnalysisReport()
     run(input, &report)
     return report.findings
+  }
+}
+
+extension [Finding] {
+  /// Returns the findings that do not duplicate a known one. An unknown host gets no further findings.
+  public func beyond(_ known: [Finding]) -> [Finding] {
+    // Treat these pairs of codes as duplicates, because one mistake can be reported under either.
+    let alike = [Code.noVerificationAtPort: Code.noVerificationAtDestination, Code.negativeCondition: Code.referenceNotFound]
+    func code(_ finding: Finding) -> String { alike[finding.code] ?? finding.code }
+    let said = Dictionary(grouping: known, by: \.label)
+    return filter { new in
+      !(said[new.label] ?? []).contains { old in
+        code(old) == code(new) && old.path.description.hasPrefix(new.path.description)
+          || old.path.name == "host" && old.path.enclosing == new.path.enclosing
+      }
+    }
   }
 }
 
@@ -56,7 +74,7 @@ struct AnalysisReport {
   private var seen: Set<Finding> = []
 
   mutating func add(
-    _ message: FindingCode, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: @autoclosure () -> String,
+    _ message: String, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: @autoclosure () -> String,
     hint: String? = nil, severity: Finding.Severity? = nil
   ) {
     guard findings.count < ConfigLimits.analysisFindingsMax else { return }
@@ -66,7 +84,7 @@ struct AnalysisReport {
     }
     let position = resource.root.node?.position(of: path)
     let finding = Finding(
-      severity: severity ?? message.severity, code: message.rawValue, source: resource.source, position: position,
+      severity: severity ?? Code.severity(of: message), code: message, source: resource.source, position: position,
       object: resource.label,
       path: path, reason: reason, hint: hint)
     add(finding)
@@ -82,7 +100,10 @@ struct AnalysisReport {
 }
 
 extension Finding {
-  /// What admission says, at the level that `analyze` gives it (Istio, `messages.yaml`).
+  /// The object as analyzers name it, without the group of its kind.
+  public var label: String { String(object.prefix { $0 != " " && $0 != "." } + object.drop { $0 != " " }) }
+
+  /// This admission finding with the severity that `analyze` gives it (Istio, `messages.yaml`).
   public var asAnalyzed: Finding {
     var finding = self
     if code == Code.ineffectiveMatch { finding.severity = .info }

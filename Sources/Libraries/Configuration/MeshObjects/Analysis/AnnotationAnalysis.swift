@@ -7,10 +7,10 @@ enum AnnotationAnalysis {
   ]
 
   private struct Definition {
-    /// Kinds it may stand on; empty: any.
+    /// The kinds that the annotation is valid on. Empty means any.
     var kinds: Set<String> = []
     var isDeprecated = false
-    /// What is wrong with a value; nil when nothing is.
+    /// Validates the annotation's value, and returns the problem or nil.
     var problem: @Sendable (String) -> String? = { _ in nil }
   }
 
@@ -25,27 +25,27 @@ enum AnnotationAnalysis {
       let path = FieldPath.root.field("metadata") / "annotations" / name
       guard let definition = definitions[name] else {
         let near = Spelling.nearest(to: name, among: definitions.keys.sorted()).map { ": did you mean \($0)?" } ?? ""
-        report.add(.unknownAnnotation, resource, at: path, "the annotation \(name) means nothing\(near)")
+        report.add(Code.unknownAnnotation, resource, at: path, "the annotation \(name) means nothing\(near)")
         continue
       }
       if definition.isDeprecated && !(name == inject && resource.labels[inject] != nil) {
         let instead = name == inject ? ": use the label of that name" : ""
-        report.add(.deprecatedAnnotation, resource, at: path, "the annotation \(name) is deprecated\(instead)")
+        report.add(Code.deprecatedAnnotation, resource, at: path, "the annotation \(name) is deprecated\(instead)")
       }
       if definition.kinds.isEmpty { continue }
       guard definition.kinds.contains(resource.kind) else {
         report.add(
-          .misplacedAnnotation, resource, at: path,
+          Code.misplacedAnnotation, resource, at: path,
           "the annotation \(name) belongs on \(definition.kinds.sorted().joined(separator: ", "))")
         continue
       }
       if let problem = definition.problem(value) {
-        report.add(.invalidAnnotation, resource, at: path, "the annotation \(name) has '\(value.prefix(60))', \(problem)")
+        report.add(Code.invalidAnnotation, resource, at: path, "the annotation \(name) has '\(value.prefix(60))', \(problem)")
       }
     }
   }
 
-  /// Names of families that grow with every version are not judged.
+  /// Skips annotation families that gain new names with every Istio version.
   private static func isIstios(_ name: String) -> Bool {
     if name == ingressClass { return true }
     let domain = name.prefix { $0 != "/" }

@@ -1,6 +1,6 @@
 import SnapshotModel
 
-/// Authorization policies: the workloads and namespaces that they are about, and whom they have asked.
+/// Checks the workloads, namespaces and external authorizers that authorization policies refer to.
 enum AuthorizationAnalysis {
   static let analyzers = [
     Analyzer(
@@ -17,7 +17,7 @@ enum AuthorizationAnalysis {
     for policy in input.all("AuthorizationPolicy") where policy.spec["action"].text == "CUSTOM" {
       guard let name = policy.spec["provider"]["name"].text, !known.contains(name) else { continue }
       report.add(
-        .referenceNotFound, policy, at: .spec / "provider" / "name",
+        Code.referenceNotFound, policy, at: .spec / "provider" / "name",
         "extensionProviders of the mesh's configuration has no authorizer '\(name)': what the policy matches is denied")
     }
     guard let mesh = input.all("ConfigMap").first(where: { $0.label == MeshConfiguration.key.description }) else { return }
@@ -34,7 +34,7 @@ enum AuthorizationAnalysis {
         if host != nil, ports.isEmpty || port.map(ports.contains) ?? true { continue }
         let missing = host == nil ? "no service '\(service)'" : "no port \(port ?? 0) of the service '\(service)'"
         report.add(
-          .referenceNotFound, mesh,
+          Code.referenceNotFound, mesh,
           at: (.root / "data" / MeshConfiguration.dataKey / "extensionProviders")[index] / kind
             / (host == nil ? "service" : "port"),
           kinds.contains(kind)
@@ -55,7 +55,7 @@ enum AuthorizationAnalysis {
           for field in ["namespaces", "notNamespaces"] {
             for (place, name) in item["source"][field].texts.enumerated()
             where !namespaces.contains(where: { matches($0, name) }) {
-              report.add(.referenceNotFound, policy, at: (path / field)[place], "no namespace is called '\(name)'")
+              report.add(Code.referenceNotFound, policy, at: (path / field)[place], "no namespace is called '\(name)'")
             }
           }
         }
@@ -63,19 +63,19 @@ enum AuthorizationAnalysis {
     }
   }
 
-  /// Their labels.
+  /// Returns the `AnalyzedResource.label` of each policy that selects no workload.
   static func policiesWithoutWorkload(_ input: AnalysisInput) -> Set<String> {
     var report = AnalysisReport()
     policies(input, &report)
-    return Set(report.findings.filter { $0.code == FindingCode.noMatchingWorkloads.rawValue }.map(\.object))
+    return Set(report.findings.filter { $0.code == Code.noMatchingWorkloads }.map(\.object))
   }
 
   private static func selection(
     of policy: AnalyzedResource, _ workloads: [String: [AnalyzedResource]], _ input: AnalysisInput,
     _ report: inout AnalysisReport
   ) {
-    // It says itself what it is for.
-    if policy.spec["targetRef"].exists || !policy.spec["targetRefs"].items.isEmpty { return }
+    // A policy with target references names its targets explicitly.
+    if !policy.targets.isEmpty { return }
     let selector = policy.spec["selector"]["matchLabels"].textMap
     let isForAll = policy.namespace == input.rootNamespace
     if isForAll && selector.isEmpty { return }
@@ -85,10 +85,10 @@ enum AuthorizationAnalysis {
     let reason =
       selector.isEmpty
       ? "the namespace \(policy.namespace) has no workload" : "no workload has the labels \(GatewayAnalysis.text(selector))"
-    report.add(.noMatchingWorkloads, policy, at: selector.isEmpty ? .spec : .spec / "selector", reason)
+    report.add(Code.noMatchingWorkloads, policy, at: selector.isEmpty ? .spec : .spec / "selector", reason)
   }
 
-  /// The gateway of a node, from whatever namespace; or a Gateway by the labels of its Pods.
+  /// Whether the target selects a node's gateway, from any namespace, or a Gateway by its Pod labels.
   private static func selectsGateway(_ target: PolicyTarget, of namespace: String, _ input: AnalysisInput) -> Bool {
     if let name = target.selectedGateway, input.find(.kubernetesGateway, name, from: namespace) != nil { return true }
     for gateway in input.all(.kubernetesGateway) where gateway.namespace == namespace || namespace == input.rootNamespace {
@@ -101,7 +101,7 @@ enum AuthorizationAnalysis {
       }
   }
 
-  /// With `*` at the beginning or end of the pattern, or alone.
+  /// Whether the namespace matches the pattern, which may be `*` or begin or end with `*`.
   private static func matches(_ namespace: String, _ pattern: String) -> Bool {
     let name = namespace.lowercased()
     let pattern = pattern.lowercased()
@@ -114,8 +114,6 @@ extension GatewayAPI.Placement {
   /// nil for a Gateway that cannot be decoded, and so is served nowhere.
   fileprivate init?(_ resource: AnalyzedResource, in input: AnalysisInput) {
     guard let object = resource.object, case .kubernetesGateway(let gateway) = object.spec else { return nil }
-    self.init(gateway, object.key, of: object) { key in
-      input.find(.named(key.kind.documentKind), key.name, from: key.namespace)?.object
-    }
+    self.init(gateway, object.key, of: object) { input.find($0)?.object }
   }
 }

@@ -6,7 +6,7 @@ struct AuthorizerCycles {
     for policy in cycles.policies {
       guard let cycle = cycles.cycle(through: policy) else { continue }
       report.add(
-        .authorizerCycle, policy, at: .spec / "provider" / "name",
+        Code.authorizerCycle, policy, at: .spec / "provider" / "name",
         "authorizers ask each other in a circle (\(cycle.joined(separator: " → "))): calls that go round it are denied; "
           + "leave the authorizers' own paths out of one of the policies")
     }
@@ -25,23 +25,22 @@ struct AuthorizerCycles {
       let host = (service.split(separator: "/").last ?? "").split(separator: ".").map(String.init)
       guard let short = host.first else { continue }
       let namespace = host.count > 1 ? host[1] : input.rootNamespace
-      // Without a Service object the name is that of `run --service`, which is the label `app`.
+      // Without a Service object, the name comes from `mesh-node run --service`, which sets the `app` label.
       let labels = input.find("Service", short, from: namespace)?.spec["selector"].textMap ?? ["app": short]
       // An authorizer is never asked about calls to itself.
       guards[name] = policies.filter { policy in
         guard Self.provider(of: policy) != name, [namespace, input.rootNamespace].contains(policy.namespace) else {
           return false
         }
-        let targets = [policy.spec["targetRef"]].filter(\.exists) + policy.spec["targetRefs"].items
-        if targets.isEmpty { return Labels.match(policy.spec["selector"]["matchLabels"].textMap, labels) }
-        return targets.contains { $0["kind"].text == "Service" && $0["name"].text == short }
+        if policy.targets.isEmpty { return Labels.match(policy.spec["selector"]["matchLabels"].textMap, labels) }
+        return policy.targets.contains { $0["kind"].text == "Service" && $0["name"].text == short }
       }
     }
   }
 
   private static func provider(of policy: AnalyzedResource) -> String { policy.spec["provider"]["name"].text ?? "" }
 
-  /// The providers that are asked, from the policy's own until the policy applies again.
+  /// Returns the chain of authorizers that leads from this policy back to itself, if there is one.
   private func cycle(through policy: AnalyzedResource) -> [String]? {
     let first = Self.provider(of: policy)
     var ways = [[first]]

@@ -2,11 +2,9 @@ import Primitives
 
 /// Certificates that gateways show to their clients.
 public enum CertificateAnalysis {
-  static let analyzers = [
-    Analyzer("mesh.GatewayCertificates", "certificates of gateways that clients will refuse", certificates)
-  ]
+  static let analyzer = Analyzer("mesh.GatewayCertificates", "certificates of gateways that clients will refuse", certificates)
 
-  /// What clients of these objects' gateways will refuse, as warnings. Secrets that are not open are not judged.
+  /// Warns about gateway certificates that clients will reject. Secrets that are still encrypted are not checked.
   ///
   /// - Parameter problem: what is wrong with a chain in PEM; nil when nothing is.
   public static func findings(in objects: [MeshObject], problem: @escaping AnalysisInput.CertificateCheck) -> [Finding] {
@@ -18,10 +16,8 @@ public enum CertificateAnalysis {
       problems["\(object.key.namespace)/\(object.key.name)"] = problem(chain)
     }
     input.use(credentialProblems: problems)
-    var report = AnalysisReport()
-    certificates(input, &report)
-    // Places in the stored bytes are nobody's.
-    return report.findings.map { finding in
+    // Drop the source positions, since offsets in the stored bytes mean nothing to users.
+    return analyzer.findings(in: input).map { finding in
       Finding(severity: .warning, code: finding.code, object: finding.object, path: finding.path, reason: finding.reason)
     }
   }
@@ -33,7 +29,7 @@ public enum CertificateAnalysis {
         let names = [(path / "credentialName", server["tls"]["credentialName"].text)]
         let more = server["tls"]["credentialNames"].texts.enumerated().map { ((path / "credentialNames")[$0], Optional($1)) }
         for (place, name) in names + more {
-          // The Secret is one of the namespace where the gateway runs, which its configuration does not say.
+          // The Secret must be in the gateway workload's namespace, which the Gateway object does not specify.
           guard let name,
             let secret = input.find("Secret", name, from: gateway.namespace)
               ?? input.find("Secret", name, from: input.controlNamespace)
@@ -58,32 +54,27 @@ public enum CertificateAnalysis {
     _ secret: AnalyzedResource, of gateway: AnalyzedResource, at path: FieldPath, _ input: AnalysisInput,
     _ report: inout AnalysisReport
   ) {
-    guard let chain = Credential(of: secret)?.chain, let problem = input.problem(of: secret, chain: chain) else { return }
+    guard let chain = secret.certificateChain, let problem = input.problem(of: secret, chain: chain) else { return }
     report.unusable(secret, problem, of: gateway, at: path)
   }
 }
 
-/// The server's certificate in a Secret: `tls.crt` with `tls.key`, or `cert` with `key`.
-struct Credential {
-  let chain: [UInt8]
-
-  /// nil where one of the two is missing.
-  init?(of secret: AnalyzedResource) {
+extension AnalyzedResource {
+  /// The server's certificate in a Secret: `tls.crt` with `tls.key`, or `cert` with `key`; nil where one of the two is missing.
+  var certificateChain: [UInt8]? {
     func value(_ key: String) -> [UInt8]? {
-      if let text = secret.root["stringData"][key].text { return Array(text.utf8) }
-      return secret.root["data"][key].text.flatMap { $0 == SealedSecret.redaction ? Array($0.utf8) : Base64.decode($0) }
+      if let text = root["stringData"][key].text { return Array(text.utf8) }
+      return root["data"][key].text.flatMap { $0 == SealedSecret.redaction ? Array($0.utf8) : Base64.decode($0) }
     }
     for (certificate, key) in [("tls.crt", "tls.key"), ("cert", "key")] {
-      guard let chain = value(certificate), let key = value(key), !chain.isEmpty, !key.isEmpty else { continue }
-      self.chain = chain
-      return
+      if let chain = value(certificate), let key = value(key), !chain.isEmpty, !key.isEmpty { return chain }
     }
     return nil
   }
 }
 
 extension AnalysisInput {
-  /// What is wrong with the certificate of a Secret. Where its values are left out, those who have them say so.
+  /// The problem with a Secret's certificate. For a redacted Secret, it comes from `credentialProblems`.
   func problem(of secret: AnalyzedResource, chain: [UInt8]) -> String? {
     chain == Array(SealedSecret.redaction.utf8) ? credentialProblems[secret.fullName] : certificateProblem(chain)
   }
@@ -91,6 +82,6 @@ extension AnalysisInput {
 
 extension AnalysisReport {
   mutating func unusable(_ secret: AnalyzedResource, _ problem: String, of gateway: AnalyzedResource, at path: FieldPath) {
-    add(.invalidGatewayCredential, gateway, at: path, "the Secret \(secret.fullName) cannot be used: \(problem)")
+    add(Code.invalidGatewayCredential, gateway, at: path, "the Secret \(secret.fullName) cannot be used: \(problem)")
   }
 }

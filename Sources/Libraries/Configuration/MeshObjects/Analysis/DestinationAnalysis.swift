@@ -14,24 +14,25 @@ enum DestinationAnalysis {
   @Sendable private static func authorities(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     for rule in input.all("DestinationRule") {
       let policy = rule.spec["trafficPolicy"]
-      let hasSelector = rule.spec["workloadSelector"].exists
+      // Gateways honour `credentialName` even without a workload selector, which Istio's analyzer does not consider.
+      let hasSelector = rule.spec["workloadSelector"].exists || !input.isForIstio
       let host = rule.spec["host"].text ?? ""
       if let mode = unverified(policy["tls"], hasSelector) {
         report.add(
-          .noVerificationAtDestination, rule, at: .spec / "trafficPolicy" / "tls",
+          Code.noVerificationAtDestination, rule, at: .spec / "trafficPolicy" / "tls",
           "TLS mode \(mode) to \(host) has no caCertificates to verify the server with")
       }
       for (index, port) in policy["portLevelSettings"].items.enumerated() {
         guard let mode = unverified(port["tls"], hasSelector) else { continue }
         report.add(
-          .noVerificationAtPort, rule, at: (.spec / "trafficPolicy" / "portLevelSettings")[index] / "tls",
+          Code.noVerificationAtPort, rule, at: (.spec / "trafficPolicy" / "portLevelSettings")[index] / "tls",
           "TLS mode \(mode) to \(host) port \(port["port"]["number"].text ?? "") has no caCertificates to verify the server with"
         )
       }
     }
   }
 
-  /// The mode of TLS that originates here and names no authorities. A credential counts only for selected workloads.
+  /// Returns the TLS mode if it has no CA to verify the server. `credentialName` counts only with a workload selector.
   private static func unverified(_ tls: DocumentTree, _ hasSelector: Bool) -> String? {
     guard let mode = tls["mode"].text, mode == "SIMPLE" || mode == "MUTUAL" else { return nil }
     if !(tls["caCertificates"].text ?? "").isEmpty { return nil }
@@ -40,7 +41,8 @@ enum DestinationAnalysis {
 
   @Sendable private static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let directory = input.directory
-    let workloads = input.pods.map { labels(of: $0, input) }
+    let written = input.all("ServiceEntry").flatMap { $0.spec["endpoints"].items } + input.all("WorkloadEntry").map(\.spec)
+    let workloads = input.pods.map { labels(of: $0, input) } + written.map { $0["labels"].textMap }
     for rule in input.all("DestinationRule") {
       let name = rule.spec["host"].text ?? ""
       let full: String = HostName.resolve(name, namespace: rule.namespace, domain: input.domain)
@@ -55,20 +57,20 @@ enum DestinationAnalysis {
         let selector = (host.workloadSelector ?? [:]).merging(subset["labels"].textMap) { $1 }
         if candidates.contains(where: { Labels.match(selector, $0) }) { continue }
         report.add(
-          .subsetSelectsNothing, rule, at: (.spec / "subsets")[index],
+          Code.subsetSelectsNothing, rule, at: (.spec / "subsets")[index],
           "no workload has the labels of the subset '\(subset["name"].text ?? "")': \(GatewayAnalysis.text(selector))")
       }
     }
   }
 
-  /// The labels of the workloads that may stand behind a host; nil for a shared service of which only files tell.
+  /// The labels of the workloads that may back a host. Nil for a cross-site service that is known only from files.
   ///
   /// A running node lists the workloads of other sites in the status of its ServiceImports.
   private static func workloads(behind host: String, own: [[String: String]], _ input: AnalysisInput) -> [[String: String]]? {
     let ownHost: String = ExportedService.ownHost(of: ExportedService.wholeHost(of: host) ?? host, domain: input.domain) ?? host
     guard let (name, namespace) = MeshNames.service(ofHost: ownHost, domain: input.domain),
       let shared = input.find("ServiceImport", name, from: namespace) ?? input.find("ServiceExport", name, from: namespace)
-    else { return own }
+    else { return ownHost == host ? own : nil }
     guard let site = shared.status["site"].text else { return nil }
     return own.map { $0.merging([RemoteSite.label: site]) { written, _ in written } }
       + shared.status["workloads"].items.map(\.textMap)
@@ -89,14 +91,14 @@ enum DestinationAnalysis {
     let allocates =
       metadata["ISTIO_META_DNS_CAPTURE"].isTrue
       && (metadata["ISTIO_META_DNS_AUTO_ALLOCATE"].isTrue || metadata["PILOT_ENABLE_IP_AUTOALLOCATE"].isTrue)
-    if allocates { return }
+    if allocates || !input.isForIstio { return }
     for entry in input.all("ServiceEntry") {
       guard !entry.spec["addresses"].exists, entry.status["addresses"].items.isEmpty else { continue }
       for (index, port) in entry.spec["ports"].items.enumerated() {
         let spoken = (port["protocol"].text ?? "").uppercased()
         guard spoken.isEmpty || spoken == "TCP" else { continue }
         report.add(
-          .addressesRequired, entry, at: (.spec / "ports")[index],
+          Code.addressesRequired, entry, at: (.spec / "ports")[index],
           "without addresses, connections to TCP port \(port["number"].text ?? "") cannot be told from others")
       }
     }
@@ -134,7 +136,7 @@ enum DestinationAnalysis {
       let names = Set(all.map(\.resource.fullName)).sorted().joined(separator: ", ")
       for (resource, _) in all where reported.insert(resource.fullName).inserted {
         report.add(
-          .conflictingEntryProtocol, resource, at: .spec / "ports",
+          Code.conflictingEntryProtocol, resource, at: .spec / "ports",
           "\(names) give \(place.host):\(place.port) the protocols \(spoken.sorted().joined(separator: ", "))")
       }
     }

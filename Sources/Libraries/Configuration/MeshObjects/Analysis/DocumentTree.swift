@@ -1,5 +1,5 @@
-/// A YAML value read leniently: what is not there, or is of another kind, is empty. For analysis, which has to say something
-/// about documents that would be refused.
+/// A lenient view of a YAML value, in which missing or mistyped fields read as empty. It lets analyzers inspect documents that
+/// validation would reject.
 struct DocumentTree {
   let node: YAMLNode?
 

@@ -1,12 +1,14 @@
-/// Exports of nothing, routes that callers of other sites pass by, and ALLOW rules that an export widens: a namespace or account without a trust domain is that of any site.
+/// Finds exports without a service, routes that other sites' callers bypass, and ALLOW rules that an export widens, since a
+/// namespace or account without a trust domain matches every site.
 enum ExportAnalysis {
   @Sendable static func run(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let exports: [AnalyzedResource] = input.all("ServiceExport")
     if exports.isEmpty { return }
     let services: [String: [AnalyzedResource]] = Dictionary(grouping: input.all("Service"), by: \.fullName)
-    for export in exports where services[export.fullName] == nil {
+    let directory = input.directory
+    for export in exports where !directory.has(called: "\(export.name).\(export.namespace)") {
       report.add(
-        .exportWithoutService, export, at: .root / "metadata" / "name", "there is no service \(export.fullName) to export")
+        Code.exportWithoutService, export, at: .root / "metadata" / "name", "there is no service \(export.fullName) to export")
     }
     subsetRoutes(to: exports, input, &report)
     let byNamespace: [String: [AnalyzedResource]] = Dictionary(grouping: exports, by: \.namespace)
@@ -16,7 +18,7 @@ enum ExportAnalysis {
       guard let export = candidates.first(where: { mayApply(policy, to: $0, services[$0.fullName]?.first) }) else { continue }
       for (index, rule) in policy.spec["rules"].items.enumerated() where ignoresDomain(rule) {
         report.add(
-          .openToOtherSites, policy, at: (.spec / "rules")[index],
+          Code.openToOtherSites, policy, at: (.spec / "rules")[index],
           "\(export.fullName) is exported, and this rule names namespaces or accounts without a trust domain, so it admits those of "
             + "every other site, too; add trustDomains, or write principals")
       }
@@ -34,15 +36,15 @@ enum ExportAnalysis {
         let reason: String =
           "\(export.fullName) is exported, and the routes of \(rule.label) do not hold for callers of other sites, who reach all its workloads"
         let hint: String = "narrow the Service's selector, or route in each calling site"
-        report.add(.routeOfExport, rule, at: (.spec / "hosts")[index], reason, hint: hint)
-        report.add(.routeOfExport, export, at: .root / "metadata" / "name", reason, hint: hint)
+        report.add(Code.routeOfExport, rule, at: (.spec / "hosts")[index], reason, hint: hint)
+        report.add(Code.routeOfExport, export, at: .root / "metadata" / "name", reason, hint: hint)
       }
     }
   }
 
   /// True unless the policy's targets or labels rule the service out.
   private static func mayApply(_ policy: AnalyzedResource, to export: AnalyzedResource, _ service: AnalyzedResource?) -> Bool {
-    let targets: [DocumentTree] = policy.spec["targetRefs"].items + [policy.spec["targetRef"]].filter(\.exists)
+    let targets: [DocumentTree] = policy.targets
     guard targets.isEmpty else { return targets.contains { $0["kind"].text == "Service" && $0["name"].text == export.name } }
     let written: [String: String] = service?.spec["selector"].textMap ?? [:]
     let labels: [String: String] = written.isEmpty ? ["app": export.name] : written

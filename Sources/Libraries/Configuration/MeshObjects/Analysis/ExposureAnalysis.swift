@@ -18,15 +18,15 @@ enum ExposureAnalysis {
     let position: Int
     let gateway: AnalyzedResource
     let addresses: Set<String>
-    /// The host that `expose` has opened it for.
+    /// The host name, if the `expose` command created this listener.
     let exposedHost: String?
 
-    /// A Gateway that asks for no address has those of all nodes.
+    /// Whether two listeners share an address. A Gateway that requests no address listens on those of all nodes.
     func sharesAddress(with other: Listener) -> Bool {
       addresses.isEmpty || other.addresses.isEmpty || !addresses.isDisjoint(with: other.addresses)
     }
 
-    /// Exposed hosts are all public, and meant to share the gateways' address.
+    /// Whether sharing an address is intended, as it is between hosts created by `expose`, which are all public.
     func isMeantToShare(with other: Listener) -> Bool {
       guard let own = exposedHost, let others = other.exposedHost else { return false }
       return own != others
@@ -42,7 +42,7 @@ enum ExposureAnalysis {
         }
         guard let other else { continue }
         report.add(
-          .sharedGatewayPort, own.owner, at: (.spec / "listeners")[own.position] / "port",
+          Code.sharedGatewayPort, own.owner, at: (.spec / "listeners")[own.position] / "port",
           "port \(port) has the same address as that of the Gateway \(other.gateway.fullName), so whoever reaches one reaches "
             + "the routes of both; of two TLS listeners for one host only the older is served. Give each its own port, an "
             + "AuthorizationPolicy with targetRefs, or its own address: \(command(for: own.gateway)) --address ADDRESS")
@@ -87,11 +87,7 @@ enum ExposureAnalysis {
   }
 
   private static func isServed(_ gateway: AnalyzedResource, _ input: AnalysisInput) -> Bool {
-    let name = gateway.spec["gatewayClassName"].text ?? ""
-    let adopted = input.find("ConfigMap", AdoptedClasses.key.name, from: AdoptedClasses.key.namespace)
-    if AdoptedClasses.names(in: adopted?.root["data"][AdoptedClasses.dataKey].text ?? "").contains(name) { return true }
-    guard let written = input.find("GatewayClass", name, from: "") else { return name == GatewayAPI.className }
-    return written.spec["controllerName"].text == GatewayAPI.controllerName
+    gateway.object?.foreignClass { input.find($0)?.object } == nil
   }
 
   // MARK: Trust domains
@@ -103,7 +99,7 @@ enum ExposureAnalysis {
     for (index, alias) in input.meshConfig["trustDomainAliases"].texts.enumerated()
     where authorities.contains(where: { $0["trustDomains"].texts.isEmpty || $0["trustDomains"].texts.contains(alias) }) {
       report.add(
-        .foreignAlias, mesh, at: path[index],
+        Code.foreignAlias, mesh, at: path[index],
         "\(alias.prefix(80)) is an alias with an authority of its own, so a rule for an account or namespace of this mesh also "
           + "admits the one of that name in \(alias.prefix(80)), and no rule tells them apart; for a partner, remove the alias, "
           + "name its domain in caCertificates[].trustDomains and write a ServiceExport for each service that it may call")

@@ -1,31 +1,13 @@
 import Primitives
 
-/// Gateways: their workloads, ports, certificates, and each other.
+/// Checks Gateways for their workloads, ports and certificates, and for conflicts with each other.
 enum GatewayAnalysis {
   static let analyzers = [
     Analyzer("gateway.IngressGatewayPortAnalyzer", "ports that no Service of the gateway's workloads has", .workloads, ports),
     Analyzer("gateway.SecretAnalyzer", "credentials that are missing or cannot be used", .workloads, secrets),
     Analyzer("gateway.ConflictingGatewayAnalyzer", "servers of the same port, host and workloads", conflicts),
     Analyzer("gateway.CertificateAnalyzer", "one certificate in several gateways", certificates),
-    Analyzer("gateway.Parameters", "Gateways and classes whose ConfigMap of parameters is missing", parameters),
   ]
-
-  @Sendable private static func parameters(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    func check(_ owner: AnalyzedResource, _ reference: DocumentTree, at path: FieldPath, _ outcome: String) {
-      let namespace = reference["namespace"].text ?? owner.namespace
-      guard reference["kind"].text == "ConfigMap", let name = reference["name"].text,
-        input.find("ConfigMap", name, from: namespace) == nil
-      else { return }
-      report.add(
-        .referenceNotFound, owner, at: path / "parametersRef", "there is no ConfigMap \(namespace)/\(name): \(outcome)")
-    }
-    let own = input.all("GatewayClass").filter { $0.spec["controllerName"].text == GatewayAPI.controllerName }
-    for item in own { check(item, item.spec["parametersRef"], at: .spec, "no Gateway of this class is served") }
-    let classes = Set(own.map(\.name) + [GatewayAPI.className])
-    for gateway in input.all(.kubernetesGateway) where classes.contains(gateway.spec["gatewayClassName"].text ?? "") {
-      check(gateway, gateway.spec["infrastructure"]["parametersRef"], at: .spec / "infrastructure", "the Gateway is not served")
-    }
-  }
 
   private static func selector(_ gateway: AnalyzedResource) -> [String: String] { gateway.spec["selector"].textMap }
 
@@ -54,7 +36,7 @@ enum GatewayAnalysis {
       let selector = selector(gateway)
       let pods = pods(of: gateway, input)
       guard !pods.isEmpty else {
-        report.add(.referenceNotFound, gateway, at: .spec / "selector", "no workload has the labels \(text(selector))")
+        report.add(Code.referenceNotFound, gateway, at: .spec / "selector", "no workload has the labels \(text(selector))")
         continue
       }
       if input.nodesOpenPorts { continue }
@@ -62,7 +44,7 @@ enum GatewayAnalysis {
       for (index, server) in gateway.spec["servers"].items.enumerated() {
         guard let number = server["port"]["number"].number, !open.contains(number) else { continue }
         report.add(
-          .portNotOnService, gateway, at: (.spec / "servers")[index] / "port",
+          Code.portNotOnService, gateway, at: (.spec / "servers")[index] / "port",
           "no Service of the workloads \(text(selector)) has port \(number)")
       }
     }
@@ -70,11 +52,7 @@ enum GatewayAnalysis {
 
   /// Ports and target ports of the Services in front of a workload.
   private static func openPorts(of pod: AnalyzedResource, _ input: AnalysisInput) -> [Int] {
-    let services = input.all("Service").filter { service in
-      let selector = service.spec["selector"].textMap
-      return service.namespace == pod.namespace && !selector.isEmpty && Labels.match(selector, pod.labels)
-    }
-    return services.flatMap { $0.spec["ports"].items }.flatMap { port -> [Int] in
+    input.services(selecting: pod.labels, in: pod.namespace).flatMap { $0.spec["ports"].items }.flatMap { port -> [Int] in
       guard (port["protocol"].text ?? "TCP") == "TCP" else { return [] }
       return [port["port"].number, port["targetPort"].number].compactMap { $0 }
     }
@@ -84,21 +62,21 @@ enum GatewayAnalysis {
     for gateway in input.all(.istioGateway) {
       let selector = selector(gateway)
       guard let pod = pods(of: gateway, input).first else {
-        report.add(.referenceNotFound, gateway, at: .spec / "selector", "no workload has the labels \(text(selector))")
+        report.add(Code.referenceNotFound, gateway, at: .spec / "selector", "no workload has the labels \(text(selector))")
         continue
       }
       for (index, server) in gateway.spec["servers"].items.enumerated() {
         guard let name = server["tls"]["credentialName"].text, !name.isEmpty else { continue }
         let path = (FieldPath.spec / "servers")[index] / "tls" / "credentialName"
         guard let secret = input.find("Secret", name, from: pod.namespace) else {
-          report.add(.referenceNotFound, gateway, at: path, "there is no Secret \(pod.namespace)/\(name)")
+          report.add(Code.referenceNotFound, gateway, at: path, "there is no Secret \(pod.namespace)/\(name)")
           continue
         }
-        guard let credential = Credential(of: secret) else {
+        guard let chain = secret.certificateChain else {
           report.unusable(secret, "it has neither tls.crt and tls.key nor cert and key", of: gateway, at: path)
           continue
         }
-        if let problem = input.problem(of: secret, chain: credential.chain) {
+        if let problem = input.problem(of: secret, chain: chain) {
           report.unusable(secret, problem, of: gateway, at: path)
         }
       }
@@ -121,14 +99,14 @@ enum GatewayAnalysis {
         }.map(\.fullName).sorted()
         guard !names.isEmpty else { continue }
         report.add(
-          .conflictingGateways, gateway, at: (.spec / "servers")[index],
+          Code.conflictingGateways, gateway, at: (.spec / "servers")[index],
           "port \(port) for \(server["hosts"].texts.joined(separator: ", ")) is also opened by \(names.joined(separator: ", "))"
         )
       }
     }
   }
 
-  /// Equal selectors, or one within the other with a workload that has the labels of both.
+  /// Whether two selectors overlap: they are equal, or one is a subset of the other and some workload matches both.
   private static func sharesWorkloads(_ a: [String: String], _ b: [String: String], _ input: AnalysisInput) -> Bool {
     if a == b { return true }
     guard Labels.match(a, b) || Labels.match(b, a) else { return false }
@@ -141,12 +119,12 @@ enum GatewayAnalysis {
     for gateway in gateways {
       let own = selector(gateway)
       for other in neighbours(of: gateway, among: gateways, scope) {
-        // Those whose workloads are among this one's.
+        // Consider only Gateways that select a subset of this one's workloads.
         guard own.isEmpty || Labels.match(own, selector(other)) else { continue }
         for (index, server) in gateway.spec["servers"].items.enumerated() {
           guard other.spec["servers"].items.contains(where: { isSame($0["tls"], server["tls"]) }) else { continue }
           report.add(
-            .duplicateCertificate, gateway, at: (.spec / "servers")[index] / "tls",
+            Code.duplicateCertificate, gateway, at: (.spec / "servers")[index] / "tls",
             "\(other.fullName) shows the same certificate: clients that keep HTTP/2 connections may get 404")
         }
       }

@@ -1,11 +1,14 @@
 import SnapshotModel
 
-/// What a running mesh knows besides the objects.
+/// Runtime information from a live mesh that the analysis of access controls needs in addition to the objects.
 public struct LiveGuardFacts: Codable, Sendable {
   fileprivate let workloads: [ReferenceRules.Settings.Workload]
   fileprivate let gateways: [ReferenceRules.Settings.Workload]
   fileprivate let hosts: Set<String>
   fileprivate let teams: Set<String>
+  /// Older versions do not report these two fields.
+  fileprivate let sites: [GatewaySite]?
+  fileprivate let trustDomain: String?
   /// The ages of the stored objects, by `Kind namespace/name`. Where objects compete, the oldest wins.
   let created: [String: UInt64]
 
@@ -14,11 +17,13 @@ public struct LiveGuardFacts: Codable, Sendable {
     gateways = settings.gateways
     hosts = settings.registeredHosts
     teams = settings.teams
+    sites = settings.gatewaySites
+    trustDomain = settings.trustDomain
     self.created = Dictionary(created.map { ($0.description, $1) }, uniquingKeysWith: min)
   }
 }
 
-/// Guards that protect less than they seem to.
+/// Reports access controls that protect less traffic than they appear to.
 enum GuardAnalysis {
   static let analyzers: [Analyzer] = [
     Analyzer("guards.Coverage", "guards that are attached to nothing, or cannot judge what they select", .everything, coverage),
@@ -27,19 +32,10 @@ enum GuardAnalysis {
 
   @Sendable private static func coverage(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     guard GuardCoverage.guardKinds.contains(where: { !input.all($0.documentKind).isEmpty }) else { return }
-    let kinds: Set<String> = Set(GuardCoverage.kinds.map(\.documentKind))
-    var objects: [ObjectKey: StoredObject] = [:]
-    var resources: [ObjectKey: AnalyzedResource] = [:]
-    // Those without a source stand for registrations.
-    for resource in input.configuration where kinds.contains(resource.kind) && !resource.source.isEmpty {
-      guard let object = input.stored(resource) else { continue }
-      objects[object.key] = object
-      resources[object.key] = resource
-    }
-    // Istio's analyzer has its say about the selectors of AuthorizationPolicies.
+    // Istio's analyzer already reports AuthorizationPolicies whose selector matches nothing.
     let told: Set<String> = input.hasWorkloads ? AuthorizationAnalysis.policiesWithoutWorkload(input) : []
-    for gap in GuardCoverage(GuardScene(objects, settings(of: input), isWhole: true)).all {
-      guard let resource = resources[gap.key], gap.effect != .unattached || !told.contains(resource.label) else { continue }
+    for gap in GuardCoverage(PolicyTargets(input.index.objects, settings(of: input), isWhole: true)).all {
+      guard let resource = input.find(gap.key), gap.effect != .unattached || !told.contains(resource.label) else { continue }
       report.add(gap.finding(in: resource.source, resource.root.node))
     }
   }
@@ -47,19 +43,22 @@ enum GuardAnalysis {
   static func settings(of input: AnalysisInput) -> ReferenceRules.Settings {
     var settings = ReferenceRules.Settings(domain: input.domain, rootNamespace: input.rootNamespace)
     settings.isolatesTenants = input.isolatesTenants
+    settings.hasImports = !input.all("ServiceImport").isEmpty
     var workloads: Set<ReferenceRules.Settings.Workload> = Set(input.guardFacts?.workloads ?? [])
     if let facts = input.guardFacts {
       settings.gateways = facts.gateways
       settings.registeredHosts = facts.hosts
       settings.teams = facts.teams
+      settings.gatewaySites = facts.sites ?? []
+      settings.trustDomain = facts.trustDomain
     }
     for pod in input.pods where input.guardFacts == nil || !pod.source.isEmpty {
-      var workload: ReferenceRules.Settings.Workload = .init(namespace: pod.namespace, labels: pod.labels)
+      var workload = ReferenceRules.Settings.Workload(namespace: pod.namespace, labels: pod.labels)
       guard pod.labels["istio"] != nil else {
         workloads.insert(workload)
         continue
       }
-      // The gateway that is assumed has only the label that Gateways select.
+      // The implicit default gateway has only the label that Gateways select, so add its other default labels.
       if pod.source.isEmpty { workload.labels.merge(GatewayDefinition.nodeDefault.labels) { own, _ in own } }
       settings.gateways.append(workload)
     }
@@ -72,7 +71,7 @@ enum GuardAnalysis {
     let mode = PathNormalizationMode(rawValue: written) ?? .byDefault
     for resource in input.all("AuthorizationPolicy") {
       guard let evasion = resource.object.flatMap({ PathEvasion($0, under: mode) }) else { continue }
-      report.add(.evadablePath, resource, at: evasion.path, "\(evasion.reason); \(evasion.remedy)")
+      report.add(Code.evadablePath, resource, at: evasion.path, "\(evasion.reason); \(evasion.remedy)")
     }
   }
 }

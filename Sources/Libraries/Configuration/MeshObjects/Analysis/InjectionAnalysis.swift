@@ -23,8 +23,8 @@ enum InjectionAnalysis {
     spec["containers"].items + spec["initContainers"].items
   }
 
-  /// Whether a workload belongs to the mesh: it has a proxy, or its labels or its namespace ask for one. What the mesh itself
-  /// has registered does, and so do workloads of a namespace of which nothing is known.
+  /// Whether a workload is in the mesh: it has a proxy, or its labels or namespace request one. Registered workloads, and those
+  /// in unknown namespaces, also count.
   static func isInMesh(_ pod: AnalyzedResource, _ input: AnalysisInput) -> Bool {
     if pod.source.isEmpty || proxyImage(in: containers(pod.spec)) != nil { return true }
     if pod.annotations["ambient.istio.io/redirection"] == "enabled" { return true }
@@ -62,13 +62,13 @@ enum InjectionAnalysis {
       }
       if marks.count > 1 {
         report.add(
-          .severalInjectionLabels, namespace, at: .root / "metadata",
+          Code.severalInjectionLabels, namespace, at: .root / "metadata",
           "it has several labels for injection: \(marks.joined(separator: ", "))")
       }
       if labels[modeLabel] == "ambient" { continue }
       if (written ?? "").isEmpty && labels[revisionLabel] == nil {
         let byDefault = values[configMapName(nil)]?["sidecarInjectorWebhook"]["enableNamespacesByDefault"].isTrue ?? false
-        let message: FindingCode = byDefault ? .injectionByDefault : .namespaceNotInjected
+        let message: String = byDefault ? Code.injectionByDefault : Code.namespaceNotInjected
         let reason =
           byDefault ? "proxies are injected by default" : "no proxies are injected: label it \(injectionLabel)=enabled"
         report.add(message, namespace, at: .root / "metadata", reason)
@@ -80,7 +80,7 @@ enum InjectionAnalysis {
       let wish = pod.labels["sidecar.istio.io/inject"] ?? pod.annotations["sidecar.istio.io/inject"] ?? ""
       if wish.lowercased() == "false" || pod.spec["hostNetwork"].isTrue { continue }
       if proxyImage(in: containers(pod.spec)) == nil {
-        report.add(.podMissingProxy, pod, "it has no proxy although its namespace has injection: start it again")
+        report.add(Code.podMissingProxy, pod, "it has no proxy although its namespace has injection: start it again")
       }
     }
   }
@@ -112,12 +112,12 @@ enum InjectionAnalysis {
     for namespace in input.all("Namespace") {
       guard let pods = mismatched[namespace.name] else { continue }
       report.add(
-        .imageMismatch, namespace,
+        Code.imageMismatch, namespace,
         "the proxies of \(pods.sorted().joined(separator: ", ")) are not those that would be injected: start them again")
     }
   }
 
-  /// By annotation, then by the ProxyConfig of the workload, its namespace, the mesh, then MeshConfig.
+  /// Returns the proxy image type from the annotation, else the workload, namespace or mesh ProxyConfig, else MeshConfig.
   private static func imageType(of pod: AnalyzedResource, _ input: AnalysisInput) -> String {
     if let text = pod.annotations["proxy.istio.io/config"] {
       let written = DocumentTree(YAMLParser.parse(Array(text.utf8)).documents.first)
@@ -144,7 +144,7 @@ enum InjectionAnalysis {
       $0["name"].text?.hasSuffix("istio.io") == true
     }
     for pod in input.pods where isAutomatic(pod.spec) {
-      report.add(.imageAutoError, pod, "its proxy has 'image: auto', which only injection replaces: it cannot start")
+      report.add(Code.imageAutoError, pod, "its proxy has 'image: auto', which only injection replaces: it cannot start")
     }
     for deployment in input.all("Deployment") where isAutomatic(deployment.spec["template"]["spec"]) {
       let name = deployment.namespace.isEmpty ? "default" : deployment.namespace
@@ -155,7 +155,7 @@ enum InjectionAnalysis {
           && WebhookAnalysis.matches(hook["objectSelector"], labels)
       }
       if !isInjected {
-        report.add(.imageAutoWarning, deployment, "its proxy has 'image: auto', but no webhook injects into its workloads")
+        report.add(Code.imageAutoWarning, deployment, "its proxy has 'image: auto', but no webhook injects into its workloads")
       }
     }
   }

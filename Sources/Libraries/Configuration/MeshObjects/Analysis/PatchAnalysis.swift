@@ -1,6 +1,6 @@
 import SnapshotModel
 
-/// Patches of EnvoyFilters that depend on something which no object has.
+/// Reports EnvoyFilter patches that refer to something which no object defines.
 enum PatchAnalysis {
   static let analyzers = [
     Analyzer("envoyfilter.References", "patches that name a filter, a script or an authorizer that nobody has", references),
@@ -30,11 +30,11 @@ enum PatchAnalysis {
     let directory = input.directory
     for written in all {
       for problem in known.problems(of: written) {
-        report.add(.referenceNotFound, written.resource, at: written.path, problem)
+        report.add(Code.referenceNotFound, written.resource, at: written.path, problem)
       }
       if let problem = missingCluster(of: written.patch, directory) {
         let path = written.path / "patch" / "value" / "route" / "cluster"
-        report.add(.referenceNotFound, written.resource, at: path, "\(problem.reason): the route's requests get 503")
+        report.add(Code.referenceNotFound, written.resource, at: path, "\(problem.reason): the route's requests get 503")
       }
     }
   }
@@ -49,7 +49,7 @@ enum PatchAnalysis {
     return .unknown(subset: subset, of: host, among: [], at: .root)
   }
 
-  /// Only for gateways, whose ports and hosts are all written in objects.
+  /// Checks patches' match conditions. It covers only gateways, whose ports and hosts are all declared in objects.
   @Sendable private static func matches(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let servers = input.all(.istioGateway).flatMap { $0.spec["servers"].items }
     let listeners = (input.all(.kubernetesGateway) + input.all("ListenerSet")).flatMap { $0.spec["listeners"].items }
@@ -63,11 +63,11 @@ enum PatchAnalysis {
         let name = rule["name"].text ?? "default"
         return [name] + rule["match"].items.compactMap { $0["name"].text }.map { "\(name).\($0)" }
       })
-    // The names of other kinds' routes are not worked out here.
+    // Route names generated from these kinds are not computed here, so names can be checked only if there are none.
     let knowsRoutes = ["HTTPRoute", "GRPCRoute", "Ingress"].allSatisfy { input.all($0).isEmpty }
     for item in patches(in: input) where item.patch.match.context == .gateway && !item.patch.effects.isEmpty && !ports.isEmpty {
       let match = item.patch.match
-      func add(_ reason: String) { report.add(.referenceNotFound, item.resource, at: item.path / "match", reason) }
+      func add(_ reason: String) { report.add(Code.referenceNotFound, item.resource, at: item.path / "match", reason) }
       let hostParts = match.routes.virtualHost?.split(separator: ":") ?? []
       let wanted = match.listener.ports + [match.routes.port, hostParts.last.flatMap { Int($0) }].compactMap(\.self)
       if let port = wanted.first(where: { !ports.contains($0) }) {
@@ -87,13 +87,12 @@ enum PatchAnalysis {
 
 /// The filters, clusters and services of a configuration, whatever workloads they are for.
 private struct KnownParts {
-  /// By their names.
+  /// The patches that insert filters, keyed by filter name.
   private let inserted: [String: [PatchAnalysis.Written]]
   private let extensions: [String: [PatchAnalysis.Written]]
   private let definitions: PatchDefinitions
   private let countsRequests: Bool
-  private let services: Set<String>
-  private let hosts: Set<String>
+  private let directory: ServiceDirectory
 
   init(_ all: [PatchAnalysis.Written], _ input: AnalysisInput) {
     func byName(_ isWanted: (EnvoyFilter.Patch) -> Bool) -> [String: [PatchAnalysis.Written]] {
@@ -103,8 +102,7 @@ private struct KnownParts {
     extensions = byName { $0.addsFilter && $0.applyTo == .extensionConfig }
     definitions = PatchDefinitions(all.map(\.placed), rootNamespace: input.rootNamespace)
     countsRequests = all.contains { $0.patch.addsFilter && $0.patch.countsRequests }
-    services = Set(input.all("Service").map { "\($0.name).\($0.namespace)." })
-    hosts = Set(input.all("ServiceEntry").flatMap { $0.spec["hosts"].texts })
+    directory = input.directory
   }
 
   func problems(of written: PatchAnalysis.Written) -> [String] {
@@ -128,10 +126,8 @@ private struct KnownParts {
     if patch.effects[RouteDescriptors.self] != nil, !countsRequests {
       found.append("no EnvoyFilter inserts the filter ratelimit or local_ratelimit: requests are not counted")
     }
-    if patch.effects[InsertedAuthorizer.self] != nil, let host = resolved.askedService?.host {
-      if !hosts.contains(host), !services.contains(where: "\(host).".hasPrefix) {
-        found.append("no Service or ServiceEntry has the authorizer's host '\(host.prefix(120))': requests are refused")
-      }
+    if patch.effects[InsertedAuthorizer.self] != nil, let host = resolved.askedService?.host, !directory.has(called: host) {
+      found.append("no Service or ServiceEntry has the authorizer's host '\(host.prefix(120))': requests are refused")
     }
     return found
   }
@@ -152,7 +148,7 @@ private struct KnownParts {
 extension EnvoyFilter.Patch {
   fileprivate var countsRequests: Bool { words.first?.hasSuffix("ratelimit") == true }
 
-  /// Where the route that it inserts leads.
+  /// The destination of the route that this patch inserts, if any.
   var routedCluster: (host: String, port: Int, subset: String)? {
     guard case .forward(let cluster, _, _)? = effects[InsertedRoute.self]?.action else { return nil }
     return ClusterName(cluster).map { ($0.host.lowercased(), Int($0.port) ?? 0, $0.subset) }

@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// Sidecars, Telemetries, security policies, EnvoyFilters, and what conditions say of objects.
+/// Checks Sidecars, Telemetry objects, security policies, EnvoyFilters and objects' status conditions.
 enum PolicyAnalysis {
   static let analyzers = [
     Analyzer("sidecar.SelectorAnalyzer", "Sidecars that contradict each other or select nothing", .workloads, sidecars),
@@ -26,10 +26,10 @@ enum PolicyAnalysis {
       let isAmbient = pod.annotations["ambient.istio.io/redirection"] == "enabled"
       for sidecar in sidecars {
         if isAmbient {
-          report.add(.ineffectivePolicy, sidecar, "the workloads it selects are in ambient mode, where it does nothing")
+          report.add(Code.ineffectivePolicy, sidecar, "the workloads it selects are in ambient mode, where it does nothing")
         } else if sidecars.count > 1 {
           let names = sidecars.map(\.name).sorted().joined(separator: ", ")
-          report.add(.conflictingSidecarSelectors, sidecar, "\(names) all select \(pod.fullName)")
+          report.add(Code.conflictingSidecarSelectors, sidecar, "\(names) all select \(pod.fullName)")
         }
       }
     }
@@ -37,29 +37,30 @@ enum PolicyAnalysis {
       let isAmbient = input.find("Namespace", namespace, from: "").map(isAmbient) ?? false
       for sidecar in sidecars {
         if isAmbient {
-          report.add(.ineffectivePolicy, sidecar, "the namespace is in ambient mode, where it does nothing")
+          report.add(Code.ineffectivePolicy, sidecar, "the namespace is in ambient mode, where it does nothing")
         } else if sidecars.count > 1 {
           let names = sidecars.map(\.name).sorted().joined(separator: ", ")
-          report.add(.severalSidecarsWithoutSelector, sidecar, "\(names) are all for the whole namespace \(namespace)")
+          report.add(Code.severalSidecarsWithoutSelector, sidecar, "\(names) are all for the whole namespace \(namespace)")
         }
       }
     }
   }
 
-  /// For each pod the policies whose selectors choose it; one that chooses none is reported.
+  /// Maps each pod to the policies that select it, and reports policies that select no pod.
   private static func byPod(
     _ policies: [(policy: AnalyzedResource, selector: [String: String])], at path: FieldPath, _ input: AnalysisInput,
     _ report: inout AnalysisReport
   ) -> [(pod: AnalyzedResource, policies: [AnalyzedResource])] {
     var byPod: [(pod: AnalyzedResource, policies: [AnalyzedResource])] = input.pods.map { ($0, []) }
     for (policy, selector) in policies where !selector.isEmpty {
-      var isUsed = false
-      for index in byPod.indices where byPod[index].pod.namespace == policy.namespace {
-        guard Labels.match(selector, byPod[index].pod.labels) else { continue }
-        byPod[index].policies.append(policy)
-        isUsed = true
+      let chosen = byPod.indices.filter {
+        byPod[$0].pod.namespace == policy.namespace && Labels.match(selector, byPod[$0].pod.labels)
       }
-      if !isUsed { report.noWorkload(policy, selector, at: path) }
+      for index in chosen { byPod[index].policies.append(policy) }
+      guard chosen.isEmpty else { continue }
+      report.add(
+        Code.referenceNotFound, policy, at: path,
+        "no workload of its namespace has the labels \(GatewayAnalysis.text(selector))")
     }
     return byPod
   }
@@ -75,7 +76,7 @@ enum PolicyAnalysis {
     for (pod, telemetries) in byPod(selectors, at: .spec / "selector", input, &report) where telemetries.count > 1 {
       let names = telemetries.map(\.name).sorted().joined(separator: ", ")
       for telemetry in telemetries {
-        report.add(.conflictingTelemetrySelectors, telemetry, at: .spec / "selector", "\(names) all select \(pod.fullName)")
+        report.add(Code.conflictingTelemetrySelectors, telemetry, at: .spec / "selector", "\(names) all select \(pod.fullName)")
       }
     }
   }
@@ -89,7 +90,7 @@ enum PolicyAnalysis {
       guard same.count > 1 else { continue }
       let names = same.map(\.name).sorted().joined(separator: ", ")
       report.add(
-        .severalTelemetriesWithoutSelector, telemetry, "\(names) are all for the whole namespace \(telemetry.namespace)")
+        Code.severalTelemetriesWithoutSelector, telemetry, "\(names) are all for the whole namespace \(telemetry.namespace)")
     }
   }
 
@@ -100,13 +101,13 @@ enum PolicyAnalysis {
       for (index, item) in telemetry.spec["accessLogging"].items.enumerated() {
         if item["disabled"].isTrue || !item["providers"].items.isEmpty { continue }
         report.add(
-          .invalidTelemetryProvider, telemetry, at: (.spec / "accessLogging")[index],
+          Code.invalidTelemetryProvider, telemetry, at: (.spec / "accessLogging")[index],
           "it names no provider and the mesh has none by default: it is only for those that other entries name")
       }
     }
   }
 
-  /// Where the mesh's settings are not known, neither are its providers.
+  /// Providers can be checked only if the mesh's settings are known.
   private static func unknownProviders(of telemetry: AnalyzedResource, _ input: AnalysisInput, _ report: inout AnalysisReport) {
     guard input.meshConfig.node != nil || input.nodesOpenPorts else { return }
     let written = input.meshConfig["extensionProviders"].items.compactMap { $0["name"].text }
@@ -119,7 +120,7 @@ enum PolicyAnalysis {
           }
           let advice = Spelling.nearest(to: name, among: known).map { "; did you mean \($0)?" } ?? ""
           report.add(
-            .invalidTelemetryProvider, telemetry, at: (((.spec / field)[index] / "providers")[position]) / "name",
+            Code.invalidTelemetryProvider, telemetry, at: (((.spec / field)[index] / "providers")[position]) / "name",
             "there is no provider '\(name.prefix(80))' in the mesh's extensionProviders\(advice)")
         }
       }
@@ -136,7 +137,7 @@ enum PolicyAnalysis {
         for (position, provider) in item["providers"].items.enumerated() {
           guard let name = provider["name"].text, providers.contains(name) else { continue }
           report.add(
-            .deprecated, telemetry, at: ((.spec / "tracing")[index] / "providers")[position] / "name",
+            Code.deprecated, telemetry, at: ((.spec / "tracing")[index] / "providers")[position] / "name",
             "the provider '\(name)' is of the deprecated kind lightstep: use opentelemetry")
         }
       }
@@ -145,15 +146,12 @@ enum PolicyAnalysis {
 
   @Sendable private static func selectors(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     for kind in ["AuthorizationPolicy", "RequestAuthentication", "Telemetry", "WasmPlugin"] {
-      for policy in input.all(kind) {
-        guard !policy.spec["targetRef"].exists, policy.spec["targetRefs"].items.isEmpty, policy.spec["selector"].exists else {
-          continue
-        }
+      for policy in input.all(kind) where policy.targets.isEmpty && policy.spec["selector"].exists {
         let selector = policy.spec["selector"]["matchLabels"].textMap
         for pod in input.pods where pod.namespace == policy.namespace && Labels.match(selector, pod.labels) {
           guard let gateway = pod.labels[GatewayLabels.gatewayName], !GatewayLabels.isNamed(pod.labels) else { continue }
           report.add(
-            .ineffectiveSelector, policy, at: .spec / "selector",
+            Code.ineffectiveSelector, policy, at: .spec / "selector",
             "selectors do nothing at the Gateway API gateway \(gateway): use targetRefs")
         }
       }
@@ -170,7 +168,7 @@ enum PolicyAnalysis {
       }
       if isRestricted { continue }
       report.add(
-        .unrestrictedKeyFetch, deployment,
+        Code.unrestrictedKeyFetch, deployment,
         "key sets of \(rules) RequestAuthentication objects may be fetched from any address: set BLOCKED_CIDRS_IN_JWKS_URIS")
     }
   }
@@ -195,7 +193,7 @@ enum PolicyAnalysis {
             kind == .named("AuthorizationPolicy") && type == "WaypointAccepted" && reason == "PartiallyInvalid"
           guard types.contains(type) && condition["status"].text?.lowercased() == "false" || isPartial else { continue }
           report.add(
-            .negativeCondition, resource, at: .root / "status",
+            Code.negativeCondition, resource, at: .root / "status",
             "the condition \(type) says \(reason): \(condition["message"].text ?? "")")
         }
       }
@@ -207,13 +205,13 @@ enum PolicyAnalysis {
       for (index, rule) in service.spec["http"].items.enumerated() {
         guard (rule["fault"]["delay"]["percent"].number ?? 0) > 0 else { continue }
         report.add(
-          .deprecated, service, at: (.spec / "http")[index] / "fault" / "delay" / "percent",
+          Code.deprecated, service, at: (.spec / "http")[index] / "fault" / "delay" / "percent",
           "fault.delay.percent is deprecated: use percentage")
       }
     }
     for sidecar in input.all("Sidecar") where sidecar.spec["outboundTrafficPolicy"]["egressProxy"].exists {
       report.add(
-        .deprecated, sidecar, at: .spec / "outboundTrafficPolicy" / "egressProxy",
+        Code.deprecated, sidecar, at: .spec / "outboundTrafficPolicy" / "egressProxy",
         "outboundTrafficPolicy.egressProxy is ignored")
     }
   }
@@ -221,7 +219,7 @@ enum PolicyAnalysis {
   // MARK: EnvoyFilter and networks
 
   @Sendable private static func patches(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    /// Names that patches for certain proxy versions give, over all objects.
+    /// The names defined by version-specific patches, across all objects.
     var versioned: Set<String> = []
     for filter in input.all("EnvoyFilter") {
       let hasPriority = (filter.spec["priority"].number ?? 0) != 0
@@ -232,7 +230,7 @@ enum PolicyAnalysis {
         let name = patchedName(item)
         func relative() {
           if hasPriority { return }
-          let message: FindingCode = versioned.contains(name) ? .relativeOperationWithVersion : .relativeOperation
+          let message: String = versioned.contains(name) ? Code.relativeOperationWithVersion : Code.relativeOperation
           report.add(
             message, filter, at: path,
             "where the patch goes depends on other filters: set a priority, or use INSERT_FIRST or ADD")
@@ -241,14 +239,14 @@ enum PolicyAnalysis {
         switch item["patch"]["operation"].text {
         case "ADD" where place == "HTTP_ROUTE":
           report.add(
-            .addUsedWrongly, filter, at: path,
+            Code.addUsedWrongly, filter, at: path,
             "ADD puts a route last, where it gets only requests that no other route matches: use INSERT_FIRST or INSERT_BEFORE")
         case "ADD" where isRoute:
-          report.add(.addUsedWrongly, filter, at: path, "ADD does nothing on \(place)")
+          report.add(Code.addUsedWrongly, filter, at: path, "ADD does nothing on \(place)")
         case "REMOVE" where isRoute:
-          report.add(.removeUsedWrongly, filter, at: path, "REMOVE does nothing on \(place)")
+          report.add(Code.removeUsedWrongly, filter, at: path, "REMOVE does nothing on \(place)")
         case "REPLACE" where !["NETWORK_FILTER", "HTTP_FILTER", "VIRTUAL_HOST"].contains(place):
-          report.add(.replaceUsedWrongly, filter, at: path, "REPLACE does nothing on \(place)")
+          report.add(Code.replaceUsedWrongly, filter, at: path, "REPLACE does nothing on \(place)")
         case "REMOVE", "REPLACE", "INSERT_BEFORE", "INSERT_AFTER": relative()
         default: break
         }
@@ -267,24 +265,16 @@ enum PolicyAnalysis {
     for secret in input.all("Secret") where secret.labels["istio/multiCluster"] == "true" {
       known.formUnion(secret.root["data"].entries.map(\.key))
     }
-    guard
-      let resource = input.meshNetworks.node.flatMap({ node in
-        AnalyzedResource(meshNetworks: node, namespace: input.rootNamespace)
-      })
+    guard let node = input.meshNetworks.node,
+      let resource = AnalyzedResource(meshNetworks: node, namespace: input.rootNamespace)
     else { return }
     for (network, value) in input.meshNetworks["networks"].entries {
       for (index, endpoint) in value["endpoints"].items.enumerated() {
         guard let registry = endpoint["fromRegistry"].text, !known.contains(registry) else { continue }
         report.add(
-          .unknownNetworkRegistry, resource, at: (.root / "networks" / network / "endpoints")[index],
+          Code.unknownNetworkRegistry, resource, at: (.root / "networks" / network / "endpoints")[index],
           "the network \(network) names the registry '\(registry)', which nobody knows")
       }
     }
-  }
-}
-
-extension AnalysisReport {
-  fileprivate mutating func noWorkload(_ resource: AnalyzedResource, _ selector: [String: String], at path: FieldPath) {
-    add(.referenceNotFound, resource, at: path, "no workload of its namespace has the labels \(GatewayAnalysis.text(selector))")
   }
 }

@@ -1,28 +1,27 @@
 import SnapshotModel
 
-/// Rate limits for the whole mesh, which stand in several objects.
+/// Checks global rate limits, whose configuration is spread over several objects.
 enum RateLimitAnalysis {
   static let analyzers = [
     Analyzer("ratelimit.Domain", "rate limits whose numbers nobody has", domains),
     Analyzer("ratelimit.Path", "rate limits that count each query by itself", paths),
   ]
 
-  /// A filter's domain is in a ConfigMap, or the service that it names is one of the mesh.
+  /// Checks that each rate limit filter has its domain in a ConfigMap, or names a rate limit service in the mesh.
   @Sendable private static func domains(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     var known: Set<String> = []
     for map in input.all("ConfigMap") {
       known.formUnion(RateLimitConfiguration.domains(in: ConfigMap(data: map.root["data"].textMap)).map(\.name))
     }
-    let services = Set(input.all("Service").map { "\($0.name).\($0.namespace)." })
-    let hosts = Set(input.all("ServiceEntry").flatMap { $0.spec["hosts"].texts })
+    let directory = input.directory
     let all = PatchAnalysis.patches(in: input)
     let definitions = PatchDefinitions(all.map(\.placed), rootNamespace: input.rootNamespace)
     for written in all {
       guard let limit = written.patch.effects[RateLimitPolicy.self], !known.contains(limit.filter.domain) else { continue }
       let host = definitions.effects(of: written.placed).askedService?.host ?? ""
-      if hosts.contains(host) || services.contains(where: "\(host).".hasPrefix) { continue }
+      if directory.has(called: host) { continue }
       report.add(
-        .referenceNotFound, written.resource, at: written.path / "patch",
+        Code.referenceNotFound, written.resource, at: written.path / "patch",
         "no ConfigMap has limits for the domain '\(limit.filter.domain.prefix(80))', and the mesh has no rate-limit service")
     }
   }
@@ -36,7 +35,7 @@ enum RateLimitAnalysis {
         }
         guard countsTargets else { continue }
         report.add(
-          .countedWithQuery, resource, at: (.spec / "configPatches")[index] / "patch",
+          Code.countedWithQuery, resource, at: (.spec / "configPatches")[index] / "patch",
           "':path' has the query: /productpage and /productpage?u=normal are counted apart")
       }
     }

@@ -1,55 +1,73 @@
-/// What routes name in vain. Istio's analyzers report what is evident at Istio's levels; one of the mesh's own warns of the rest.
+/// Finds dangling references in routes. Istio's analyzers report the obvious ones at Istio's severities, and one of our own warns
+/// about the rest.
 enum ReferenceAnalysis {
-  private static let routeKinds: [ObjectKind] = [.httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute, .ingress]
+  private static let routeKinds: Set<ObjectKind> = [.httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute, .ingress]
+
+  static let analyzers: [Analyzer] = [
+    Analyzer("gateway.Parameters", "Gateways and classes whose ConfigMap of parameters is missing", .everything) {
+      input, report in
+      rules(for: [.kubernetesGateway, .gatewayClass], input, &report) {
+        $0.path.name == "parametersRef" && $0.isEvident ? .error : nil
+      }
+    },
+    Analyzer("routes.Destinations", "destinations that the clients of a route do not see", .everything) { input, report in
+      for (service, problem) in problems(ofVirtualServicesIn: input) where !problem.isEvident {
+        report.add(problem, of: service, as: .warning)
+      }
+      rules(for: routeKinds, input, &report) { $0.isOfDestination ? .warning : nil }
+    },
+    Analyzer("mesh.References", "all else that apply warns of between objects", .rest) { input, report in
+      rules(for: Set(ObjectKind.allCases), input, &report) { problem in
+        if problem.code == Finding.Code.foreignHost { return .error }
+        guard input.guardFacts == nil else { return min(problem.severity, .warning) }
+        // An object that is missing from the files may still exist in the cluster.
+        if problem.isOfDestination || problem.path.name == "selector" { return nil }
+        return min(
+          problem.severity,
+          problem.code == Finding.Code.referenceNotFound && problem.path.name != "sectionName" ? .info : .warning)
+      }
+    },
+  ]
+
+  /// Runs the reference checks that `apply` uses, and reports each problem at the severity that `level` returns.
+  private static func rules(
+    for kinds: Set<ObjectKind>, _ input: AnalysisInput, _ report: inout AnalysisReport,
+    level: (References.Problem) -> Finding.Severity?
+  ) {
+    let index = input.index
+    var rules = References(GuardAnalysis.settings(of: input), index, directory: input.directory)
+    for resource in input.configuration where !resource.source.isEmpty {
+      guard let object = resource.object, kinds.contains(object.key.kind), index.discovered.contains(object.key) else {
+        continue
+      }
+      for problem in rules.problems(of: object) {
+        guard let severity = level(problem) else { continue }
+        report.add(problem.code, resource, at: problem.path, problem.reason, hint: problem.hint, severity: severity)
+      }
+    }
+  }
 
   @Sendable static func hosts(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    guard input.storedDirectory == nil else { return }
-    for (service, problem) in problems(ofVirtualServicesIn: input, resolver(of: input))
+    for (service, problem) in problems(ofVirtualServicesIn: input)
     where problem.isEvident && problem.subject != .subset && problem.subject != .gateway {
       report.add(problem, of: service)
     }
   }
 
   @Sendable static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    guard input.storedDirectory == nil else { return }
-    for (service, problem) in problems(ofVirtualServicesIn: input, resolver(of: input))
+    for (service, problem) in problems(ofVirtualServicesIn: input)
     where problem.isEvident && problem.subject == .subset {
       report.add(problem, of: service)
     }
   }
 
-  @Sendable static func clients(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    guard input.storedDirectory == nil else { return }
-    let resolver = resolver(of: input)
-    for (service, problem) in problems(ofVirtualServicesIn: input, resolver) where !problem.isEvident {
-      report.add(problem, of: service, as: .warning)
-    }
-    let classes = (input.all("IngressClass") + input.all("ConfigMap")).compactMap(\.object)
-    for route in routeKinds.flatMap({ input.all($0.documentKind) }) {
-      guard let object = route.object, object.foreignClass(among: { key in classes.first { $0.key == key } }) == nil else {
-        continue
-      }
-      for problem in resolver.problems(of: object) { report.add(problem, of: route, as: .warning) }
-    }
-  }
-
-  private static func problems(
-    ofVirtualServicesIn input: AnalysisInput, _ resolver: ReferenceResolver
-  ) -> [(AnalyzedResource, UnresolvedReference)] {
-    input.all("VirtualService").flatMap { service in
+  /// VirtualServices are read as raw documents, since Istio's analyzers also check invalid ones.
+  private static func problems(ofVirtualServicesIn input: AnalysisInput) -> [(AnalyzedResource, UnresolvedReference)] {
+    guard input.storedDirectory == nil else { return [] }
+    let resolver = ReferenceResolver(input.index, GuardAnalysis.settings(of: input), directory: input.directory)
+    return input.all("VirtualService").flatMap { service in
       let key = ObjectKey(kind: .virtualService, namespace: service.namespace, name: service.name)
       return resolver.problems(ofVirtualService: key, service.spec).map { (service, $0) }
     }
-  }
-
-  /// Only the objects that decide who follows a route are decoded. One that is invalid would be refused, so it decides nothing.
-  private static func resolver(of input: AnalysisInput) -> ReferenceResolver {
-    let delegation = input.all("VirtualService").filter { service in
-      service.spec["hosts"].items.isEmpty || service.spec["http"].items.contains { $0["delegate"].exists }
-    }
-    let kinds = ["GatewayClass", "ListenerSet", "XListenerSet", "ReferenceGrant", "Sidecar", "ConfigMap"]
-    let resources = delegation + input.all(.istioGateway) + input.all(.kubernetesGateway) + kinds.flatMap { input.all($0) }
-    let index = ConfigurationIndex(resources.compactMap(input.stored), domain: input.domain)
-    return ReferenceResolver(index, GuardAnalysis.settings(of: input), directory: input.directory)
   }
 }

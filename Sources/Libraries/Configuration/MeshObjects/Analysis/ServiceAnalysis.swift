@@ -19,13 +19,13 @@ enum ServiceAnalysis {
           || ProtocolSelection.isDeclared(
             appProtocol: port["appProtocol"].text, name: name, number: port["port"].number ?? 0)
         let path = (FieldPath.spec / "ports")[index] / "name"
-        if isExternal, !isKnown || name == "tcp" {
+        if isExternal, input.isForIstio, !isKnown || name == "tcp" {
           report.add(
-            .externalNamePort, service, at: path,
+            Code.externalNamePort, service, at: path,
             "the port '\(name)' of an ExternalName Service is taken for TCP and would capture other connections to its number")
         } else if !isKnown {
           report.add(
-            .portNameConvention, service, at: path,
+            Code.portNameConvention, service, at: path,
             "the port '\(name)' does not begin with a protocol (http, grpc, tcp, …): what it speaks has to be guessed")
         }
       }
@@ -39,13 +39,9 @@ enum ServiceAnalysis {
       if deployment.labels["gateway.istio.io/managed"] == "istio.io-mesh-controller" { continue }
       guard isInMesh(deployment, input) else { continue }
       let labels = deployment.spec["template"]["metadata"]["labels"].textMap
-      let services = input.all("Service").filter { service in
-        let selector = service.spec["selector"].textMap
-        return service.namespace == deployment.namespace && !selector.isEmpty && Labels.match(selector, labels)
-      }
       var protocols: [Int: [String: [String]]] = [:]
       var targets: [String: [Int: String]] = [:]
-      for service in services {
+      for service in input.services(selecting: labels, in: deployment.namespace) {
         for port in service.spec["ports"].items {
           let number = port["port"].number ?? 0
           protocols[number, default: [:]][port["protocol"].text ?? "TCP", default: []].append(service.fullName)
@@ -54,12 +50,13 @@ enum ServiceAnalysis {
       }
       for (number, spoken) in protocols.sorted(by: { $0.key < $1.key }) where spoken.count > 1 {
         let names = spoken.values.flatMap { $0 }.sorted().joined(separator: ", ")
-        report.add(.deploymentOfSeveralServices, deployment, "\(names) give its port \(number) different protocols")
+        report.add(Code.deploymentOfSeveralServices, deployment, "\(names) give its port \(number) different protocols")
       }
       for (target, ports) in targets.sorted(by: { $0.key < $1.key }) where ports.count > 1 {
         let names = ports.values.sorted().joined(separator: ", ")
         let numbers = ports.keys.sorted().map(String.init).joined(separator: ", ")
-        report.add(.deploymentConflictingPorts, deployment, "\(names) lead to its port \(target) under the ports \(numbers)")
+        report.add(
+          Code.deploymentConflictingPorts, deployment, "\(names) lead to its port \(target) under the ports \(numbers)")
       }
     }
   }
@@ -83,14 +80,14 @@ enum ServiceAnalysis {
     for (resource, spec) in workloads where !resource.isControlPlane {
       let applications = spec["containers"].items.filter { $0["name"].text != InjectionAnalysis.proxyContainer }
       for holder in [spec] + applications where holder["securityContext"]["runAsUser"].number == proxyUser {
-        report.add(.invalidApplicationUser, resource, "it runs as user \(proxyUser), whose connections are not captured")
+        report.add(Code.invalidApplicationUser, resource, "it runs as user \(proxyUser), whose connections are not captured")
       }
     }
   }
 }
 
 extension ProtocolSelection {
-  /// Whether a port's declaration says what it speaks, so that nothing is guessed.
+  /// Whether a port declares its protocol, so that no protocol detection is needed.
   static func isDeclared(appProtocol: String?, name: String, number: Int) -> Bool {
     let words = ["http", "http2", "grpc", "grpc-web", "https", "tls", "tcp", "udp", "mongo", "redis", "mysql", "http_proxy"]
     if let appProtocol {

@@ -1,26 +1,21 @@
 import Primitives
 
-/// Kubernetes' webhooks of a control plane.
+/// Checks the Kubernetes admission webhooks of an Istio control plane.
 enum WebhookAnalysis {
   static let analyzers = [
     Analyzer("webhook.Analyzer", "injectors that overlap or lead nowhere", .kubernetes, webhooks),
     Analyzer(
       "externalcontrolplane.ExternalControlPlaneAnalyzer", "webhooks that are called by address", .kubernetes, addresses),
   ]
+  private static let revisionLabel = "istio.io/rev"
 
-  /// Whether labels meet a Kubernetes label selector; nothing written meets all.
+  /// Whether the labels match a Kubernetes label selector. An empty selector matches everything.
   static func matches(_ selector: DocumentTree, _ labels: [String: String]) -> Bool {
     guard Labels.match(selector["matchLabels"].textMap, labels) else { return false }
     return selector["matchExpressions"].items.allSatisfy { expression in
       let value = expression["key"].text.flatMap { labels[$0] }
-      let values = expression["values"].texts
-      return switch expression["operator"].text {
-      case "In": value.map(values.contains) ?? false
-      case "NotIn": value.map { !values.contains($0) } ?? true
-      case "Exists": value != nil
-      case "DoesNotExist": value == nil
-      default: false
-      }
+      let operation = expression["operator"].text.flatMap(LabelRequirement.Operation.init)
+      return operation?.holds(for: value, among: expression["values"].texts) == true
     }
   }
 
@@ -31,18 +26,17 @@ enum WebhookAnalysis {
   }
 
   @Sendable private static func webhooks(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    let revisionLabel = "istio.io/rev"
     var revisions: Set<String> = []
     var hooks: [Hook] = []
     for configuration in input.all("MutatingWebhookConfiguration") {
       let trees = configuration.root["webhooks"].items
-      let own = Self.revisions(of: configuration, revisionLabel)
+      let own = Self.revisions(of: configuration)
       guard !own.isEmpty || trees.contains(where: { $0["name"].text?.hasSuffix("istio.io") == true }) else { continue }
       revisions.formUnion(own)
       hooks += trees.map { Hook(configuration: configuration, tree: $0) }
     }
-    for namespaceLabels in labelSets(InjectionAnalysis.injectionLabel, ["enabled", "disabled"], revisions, revisionLabel) {
-      for labels in labelSets("sidecar.istio.io/inject", ["true", "false"], revisions, revisionLabel) {
+    for namespaceLabels in labelSets(InjectionAnalysis.injectionLabel, ["enabled", "disabled"], revisions) {
+      for labels in labelSets("sidecar.istio.io/inject", ["true", "false"], revisions) {
         let matching = hooks.filter {
           matches($0.tree["namespaceSelector"], namespaceLabels) && matches($0.tree["objectSelector"], labels)
         }
@@ -50,7 +44,7 @@ enum WebhookAnalysis {
           let others = Set(matching.map(\.name)).subtracting([hook.name]).sorted()
           guard !others.isEmpty else { continue }
           report.add(
-            .invalidWebhook, hook.configuration,
+            Code.invalidWebhook, hook.configuration,
             "\(hook.name) overlaps with \(others.joined(separator: ", ")): proxies may be injected twice")
         }
       }
@@ -60,17 +54,17 @@ enum WebhookAnalysis {
       let name = service["name"].text ?? ""
       let namespace = service["namespace"].text ?? ""
       if input.find("Service", name, from: namespace) == nil {
-        report.add(.invalidWebhook, hook.configuration, "there is no Service \(namespace)/\(name) behind \(hook.name)")
+        report.add(Code.invalidWebhook, hook.configuration, "there is no Service \(namespace)/\(name) behind \(hook.name)")
       }
     }
   }
 
-  private static func revisions(of configuration: AnalyzedResource, _ label: String) -> Set<String> {
-    var found = Set([configuration.labels[label]].compactMap { $0 })
+  private static func revisions(of configuration: AnalyzedResource) -> Set<String> {
+    var found = Set([configuration.labels[revisionLabel]].compactMap { $0 })
     for hook in configuration.root["webhooks"].items {
       for selector in [hook["namespaceSelector"], hook["objectSelector"]] {
-        if let value = selector["matchLabels"].textMap[label] { found.insert(value) }
-        for expression in selector["matchExpressions"].items where expression["key"].text == label {
+        if let value = selector["matchLabels"].textMap[revisionLabel] { found.insert(value) }
+        for expression in selector["matchExpressions"].items where expression["key"].text == revisionLabel {
           found.formUnion(expression["values"].texts)
         }
       }
@@ -78,10 +72,8 @@ enum WebhookAnalysis {
     return found
   }
 
-  /// No label, each value of the label, and all of these with each revision.
-  private static func labelSets(
-    _ label: String, _ values: [String], _ revisions: Set<String>, _ revisionLabel: String
-  ) -> [[String: String]] {
+  /// Returns the label sets to test: without the label and with each of its values, combined with each revision.
+  private static func labelSets(_ label: String, _ values: [String], _ revisions: Set<String>) -> [[String: String]] {
     let plain = [[:]] + values.map { [label: $0] }
     return plain + revisions.sorted().flatMap { revision in plain.map { $0.merging([revisionLabel: revision]) { $1 } } }
   }
@@ -96,17 +88,18 @@ enum WebhookAnalysis {
         let name = hook["name"].text ?? ""
         guard let address = hook["clientConfig"]["url"].text else {
           if !hook["clientConfig"]["service"].exists {
-            report.add(.invalidExternalControlPlane, configuration, "the webhook \(name) has neither a url nor a service")
+            report.add(Code.invalidExternalControlPlane, configuration, "the webhook \(name) has neither a url nor a service")
           }
           continue
         }
         guard let host = host(of: address) else {
-          report.add(.invalidExternalControlPlane, configuration, "the url of the webhook \(name) cannot be read: \(address)")
+          report.add(
+            Code.invalidExternalControlPlane, configuration, "the url of the webhook \(name) cannot be read: \(address)")
           continue
         }
         if AddressForm.isAddress(host) {
           report.add(
-            .externalControlPlaneAddress, configuration, "the webhook \(name) is called by the address \(host): use a name")
+            Code.externalControlPlaneAddress, configuration, "the webhook \(name) is called by the address \(host): use a name")
         }
       }
     }

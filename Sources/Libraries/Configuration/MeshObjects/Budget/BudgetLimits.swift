@@ -1,49 +1,49 @@
-/// The budget, and the bytes that the parts of objects count for. The weights round up what the compiler builds.
+/// The memory budget for compiled configuration, and the estimated cost in bytes of each item, rounded up.
 enum BudgetLimits {
-  /// What all objects together may compile to, in MiB: a quarter of a small host, and several times what ten thousand services
-  /// with subsets and routes take.
+  /// The default budget for the whole compiled configuration, in MiB. It is a quarter of a small host's memory, and several times
+  /// what ten thousand services with subsets and routes need.
   static let mebibytes = 512
-  /// What an operator may set instead.
+  /// The range of budgets in MiB that an operator may set.
   static let mebibytesAllowed = 1...32_768
-  /// Products saturate here, above every budget. Sums of millions of them still fit an `Int`.
+  /// The cap on any multiplied cost. It exceeds every budget, yet millions of such values can be summed in an `Int`.
   static let saturation = 1 << 36
-  /// Labels of a wildcard that tell it from others; a longer one counts for all that its last labels cover.
+  /// The most DNS labels of a wildcard host that the budget considers. Longer wildcards are grouped by their suffix.
   static let wildcardLabelsMax = 6
-  /// Instructions of all regular expressions of one source, which are compiled when it is read: they alone would fill the budget.
+  /// The most regex instructions in one input file, all compiled on parsing. This many would fill the budget on their own.
   static let patternInstructionsMax = 16_000_000
-  /// What the limits of one ConfigMap may take once they are read: YAML within it has aliases of its own.
+  /// The most memory for one ConfigMap's parsed rate limits, since its embedded YAML can expand aliases of its own.
   static let rateLimitBytesMax = 128 << 20
 
   static let route = 640
   static let match = 256
   static let destination = 320
-  /// A header, label, name or other short text, besides its bytes.
+  /// The overhead of a header, label, name or other short string, in addition to its bytes.
   static let text = 96
   static let pattern = 2_048
   static let patternInstruction = 32
-  /// The virtual host and the TCP service of a service's port.
+  /// The cost in bytes of one service port: its virtual host and its TCP routing entry.
   static let port = 1_536
   static let cluster = 512
   static let endpoint = 192
   static let listener = 2_048
-  /// Each compile matches a patch against every workload of the node, and gives it a copy: 512 bytes for each of 128 workloads.
+  /// The cost of an EnvoyFilter patch, which is copied to each local workload: 512 bytes for each of 128 workloads.
   static let patch = 64 << 10
-  /// A label or range that is compared with an object at every compile. It takes time, which the budget so bounds to seconds.
+  /// The cost of comparing a label or range with an object on each compile. Charging it bounds compile time to seconds.
   static let comparison = 16
-  /// The same for a byte of YAML that is parsed at every compile.
+  /// The cost charged for each byte of YAML that is parsed again on every compilation.
   static let parsedByte = 4
-  /// A policy and an object that it selects, or a Gateway and a delegate.
+  /// The cost of one pair: a policy and an object that it selects, or a Gateway and a delegate.
   static let pair = 256
-  /// A Gateway in the status of a policy.
+  /// The cost in bytes of one ancestor Gateway in a policy's status.
   static let ancestor = 2_048
-  /// An entry of the budget's own table.
+  /// The cost in bytes of one entry in the budget's own bookkeeping table.
   static let term = 192
-  /// Services that a wildcard within the mesh's domain is taken to cover: registered workloads imply services without any object.
+  /// The number of services that a wildcard host is assumed to match, since workloads can create services without an object.
   static let impliedServices = 256
   /// The largest hash ring (`TrafficLimits.ringPointsMax`), and Maglev's default table, which is larger than the default ring.
   static let ringMax = 500_000 * 16
   static let usualHashTable = 65_537 * 4
-  /// Ports of a service whose aliases are counted without looking at the service.
+  /// The number of ports assumed for the target of an ExternalName Service when estimating its cost.
   static let usualPorts = 16
 }
 

@@ -1,8 +1,8 @@
 import Primitives
 
-/// What users are told of objects that do not fit.
+/// Error messages for objects that exceed the compile budget.
 extension CompileBudget {
-  /// Errors for the objects that a change would leave out: its own, and stored ones that it multiplies.
+  /// Errors for the objects that a change would push over budget: its own, and stored ones whose cost it multiplies.
   mutating func findings(applying changeSet: ChangeSet, created: (ObjectKey) -> UInt64?) -> [Finding] {
     let (excess, limit) = excess(of: changeSet.objects.map { StoredObject($0, created: created($0.key) ?? .max) })
     return Self.largestFirst(excess).prefix(ConfigLimits.findingsMax).map { key, bytes in
@@ -14,7 +14,7 @@ extension CompileBudget {
     }
   }
 
-  /// Errors for the stored objects that are left out.
+  /// Errors for the stored objects that are excluded because they exceed the budget.
   package var findings: [Finding] {
     Self.largestFirst(leftOut).map { key, bytes in
       Finding(
@@ -23,7 +23,7 @@ extension CompileBudget {
     }
   }
 
-  /// Checks the annotation of the mesh's ConfigMap.
+  /// Validates the budget annotation on the mesh's ConfigMap.
   static func check(_ meta: ObjectMeta, into report: inout Report) {
     guard let text = meta.annotations[annotation], mebibytes(in: meta) == nil else { return }
     let range = BudgetLimits.mebibytesAllowed
@@ -47,7 +47,7 @@ extension CompileBudget {
   }
 
   private static func factors(_ kind: ObjectKind) -> String {
-    if case .product(let factors) = kind.duties.cost { " (\(factors))" } else { "" }
+    if case .product(let factors) = kind.traits.cost { " (\(factors))" } else { "" }
   }
 
   private static func consequence(_ kind: ObjectKind) -> String {
@@ -58,13 +58,13 @@ extension CompileBudget {
     case .securityPolicy: "its Secrets are left out, so its routes answer 500"
     case .issuer, .clusterIssuer, .certificate, .secret: "in force"
     case .backendTLSPolicy: "its authorities are left out, so connections fail"
-    default: kind.duties.isGuard ? "in force, as it may be an access control" : "left out"
+    default: kind.traits.isGuard ? "in force, as it may be an access control" : "left out"
     }
   }
 }
 
 extension StoredObject {
-  /// What is compiled instead of an object that does not fit, so that no restriction is lifted; nil: nothing is.
+  /// The substitute compiled for an over-budget object, so that no restriction is lifted. Nil if there is none.
   package var fallback: StoredObject? {
     let spec: MeshObject.Spec
     switch object.spec {
@@ -99,7 +99,7 @@ extension StoredObject {
     case .authorizationPolicy: return nil
     case .secret: return self
     case .configMap where key == MeshConfiguration.key: return self
-    default: return key.kind.duties.isGuard ? self : nil
+    default: return key.kind.traits.isGuard ? self : nil
     }
     return StoredObject(MeshObject(key: key, meta: object.meta, spec: spec, canonical: []), created: created)
   }

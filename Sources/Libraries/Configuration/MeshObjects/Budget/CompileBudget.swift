@@ -1,12 +1,12 @@
 import Primitives
 
-/// The one budget for what objects compile to (docs/internals/compilation.md). Validation refuses a change that does not fit, and the
-/// compiler leaves out stored objects that do not.
+/// The memory budget for the compiled configuration (docs/internals/compilation.md). Validation rejects a change that exceeds it,
+/// and the compiler excludes stored objects that do.
 ///
 /// While everything fits, a change costs what its own objects cost. Which objects are left out depends on the objects alone, not on
 /// the order in which they came, so all nodes agree.
 package struct CompileBudget: Sendable {
-  /// On the mesh's ConfigMap: another budget, in MiB.
+  /// The annotation on the mesh's ConfigMap that overrides the budget, in MiB.
   static let annotation = "mesh-node.io/compile-budget-mib"
 
   private let domain: String
@@ -24,7 +24,7 @@ package struct CompileBudget: Sendable {
 
   package init(domain: String) { self.domain = domain }
 
-  /// Bytes that the objects which fit compile to. Valid after `settle`.
+  /// The estimated compiled size in bytes of the objects within the budget. Valid after `settle`.
   package var used: Int { own + products.total }
 
   package mutating func put(_ object: StoredObject) {
@@ -37,7 +37,7 @@ package struct CompileBudget: Sendable {
     if key == MeshConfiguration.key { limit = BudgetLimits.mebibytes << 20 }
   }
 
-  /// Takes the changes into account.
+  /// Applies the pending changes and recomputes which objects fit.
   package mutating func settle() {
     if pending.isEmpty { return }
     var affected = Set(pending.keys)
@@ -59,7 +59,7 @@ package struct CompileBudget: Sendable {
     if !fits || used > limit { admitSmallestFirst() }
   }
 
-  /// The objects that a change would leave out, among them all of its own; the budget stays as it is.
+  /// Returns the objects that would exceed the budget if these were applied, without changing the budget's state.
   mutating func excess(of objects: [StoredObject]) -> (leftOut: [ObjectKey: Int], limit: Int) {
     settle()
     let before = (footprints: objects.map { footprints[$0.key] }, leftOut: leftOut, limit: limit)
@@ -73,7 +73,7 @@ package struct CompileBudget: Sendable {
     return (leftOut.filter { changed.contains($0.key) || before.leftOut[$0.key] == nil }, limit)
   }
 
-  /// The bytes that a namespace's objects add to all others, with their products, whether they fit or not.
+  /// Returns the bytes that a namespace's objects add, including costs multiplied with other objects, even if over budget.
   ///
   /// - Parameter keys: of the objects that they replace.
   func bytes(addedBy objects: [StoredObject], replacing keys: [ObjectKey]) -> Int {
@@ -86,7 +86,7 @@ package struct CompileBudget: Sendable {
     return budget.used - others + objects.sum { budget.leftOut[$0.key] ?? 0 }
   }
 
-  /// Stored objects as the compiler takes them, for whoever else joins them.
+  /// Returns the objects as the compiler sees them after applying the budget, for other code that cross-references them.
   package static func fitting(_ objects: [StoredObject], domain: String) -> [StoredObject] {
     var budget = CompileBudget(domain: domain)
     for object in objects { budget.put(object) }
@@ -128,7 +128,7 @@ package struct CompileBudget: Sendable {
     for term in draft.terms { products.add(term, amount: sign * term.amount.value(unit: unit)) }
   }
 
-  /// Charges an object if it fits. Its own size is looked at first, as that has the size of its terms.
+  /// Charges an object if it fits. Its own size is checked first, as that includes the bookkeeping for its multiplied costs.
   private mutating func admit(_ key: ObjectKey) -> Bool {
     guard let draft = footprints[key]?.draft else { return true }
     guard used + draft.own.value(unit: unit(of: draft)) <= limit else { return false }
@@ -138,13 +138,13 @@ package struct CompileBudget: Sendable {
     return false
   }
 
-  /// Starts anew, so that the largest objects are the ones that find no room.
+  /// Readmits all objects, smallest first, so that the largest are the ones excluded.
   private mutating func admitSmallestFirst() {
     var sizes = footprints.mapValues { $0.draft.own.value(unit: unit(of: $0.draft)) }
     func ascending() -> [ObjectKey] {
       sizes.map { ($0.value, footprints[$0.key]?.created ?? 0, $0.key) }.sorted(by: <).map(\.2)
     }
-    // An object that has no room by itself multiplies nothing.
+    // An object that does not fit even by its own size must not multiply the cost of others.
     var room = limit
     let candidates = ascending().prefix { key in
       room -= sizes[key] ?? 0

@@ -1,13 +1,13 @@
 import Primitives
 import SnapshotModel
 
-// The size of one compiled copy of what is written. Bodies and lists that the copies of a snapshot share count too: xDS spells them out.
+// The size of one compiled copy of each part. Bodies and lists that copies share count too, because xDS repeats them.
 
 private func patternBytes(_ text: String) -> Int {
   BudgetLimits.pattern + text.utf8.count + Pattern.instructions(estimatedFor: text) * BudgetLimits.patternInstruction
 }
 
-/// Operators such as `%REQ(x)%` are parts of their own.
+/// Returns a header's compiled size. Each operator such as `%REQ(x)%` is charged separately.
 private func headerBytes(_ name: String, _ value: String) -> Int {
   BudgetLimits.text * (1 + value.utf8.count { $0 == ASCII.percent }) + name.utf8.count + 2 * value.utf8.count
 }
@@ -76,7 +76,7 @@ extension VirtualService.ConnectionConditions {
 }
 
 extension GatewayAPI.HTTPRule {
-  /// Matches are ordered among those of other rules, so each may become a route of its own.
+  /// The compiled size. Matches are sorted among those of other rules, so each may become a separate route.
   package var compiledBytes: Int {
     let action = BudgetLimits.route + name.utf8.count + filters.sum(\.compiledBytes) + backends.sum(\.compiledBytes)
     let conditions = matches.sum { match in

@@ -1,6 +1,6 @@
 import Primitives
 
-/// The footprints of objects that select others by labels, or have Secrets and ConfigMaps parsed for them.
+/// Estimates the cost of objects that select others by label, or that refer to Secrets and ConfigMaps which must be parsed.
 extension Footprint.Draft {
   private static func scope(_ key: ObjectKey) -> String { "\(key.kind.rawValue)/\(key.namespace)/\(key.name)" }
 
@@ -35,7 +35,7 @@ extension Footprint.Draft {
 
   // MARK: Gateways and routes
 
-  /// Its Secrets are those of the gateway's namespace, which for a team is its own.
+  /// Charges for an Istio Gateway's Secrets. They are in the gateway workload's namespace, which for a team is its own.
   mutating func addJoins(of gateway: Gateway, _ key: ObjectKey) {
     let secure: [Gateway.TLS] = gateway.servers.compactMap(\.tls)
     addCertificates(secure.flatMap { $0.credentialNames + [$0.credentialName].compactMap(\.self) }, in: key.namespace)
@@ -48,7 +48,7 @@ extension Footprint.Draft {
     addTarget(key, gateways: 1)
   }
 
-  /// The unit is the CA certificates that each HTTPS listener of its ListenerSets copies.
+  /// Charges for a Gateway's references. Its CA certificates are copied to each HTTPS listener of its ListenerSets.
   mutating func addJoins(of gateway: GatewayAPI.Gateway, _ key: ObjectKey) {
     addCertificates([gateway.backendCertificate].compactMap(\.self), from: key.namespace)
     if let parameters = gateway.parametersKey(in: key.namespace) {
@@ -69,7 +69,7 @@ extension Footprint.Draft {
     size(.listenerSets, in: Self.scope(parent), set.listeners.count { $0.protocol == "HTTPS" })
   }
 
-  /// The routes of a delegate are at the Gateways of its root.
+  /// Charges for a VirtualService's Gateway bindings. Its delegates' routes are served on the same Gateways.
   mutating func addJoins(of service: VirtualService, _ key: ObjectKey) {
     let gateways: Int = service.gateways.count { $0 != GatewayName.mesh }
     addTarget(key, gateways: gateways)
@@ -82,7 +82,7 @@ extension Footprint.Draft {
     terms.append(Term(kind: .ancestors, factor: .count, scopes: delegates, amount: Amount(fixed: gateways)))
   }
 
-  /// A route or Gateway, which policies name or select.
+  /// Counts a route or Gateway as a possible target of policies.
   mutating func addTarget(_ key: ObjectKey, gateways: Int) {
     count(.selections, in: "\(key.kind.rawValue)/\(key.namespace)", 1)
     count(.ancestors, in: Self.scope(key), gateways)
@@ -140,7 +140,7 @@ extension Footprint.Draft {
     }
   }
 
-  /// Its Service is there a second time, under the name that spans sites.
+  /// An export duplicates its Service under the cross-site name.
   mutating func addExport(_ key: ObjectKey, _ domain: String) {
     let names: [String] = ["\(key.name).\(key.namespace).svc.\(domain)"]
     own.fixed += BudgetLimits.port
@@ -152,6 +152,6 @@ extension Footprint.Draft {
 }
 
 extension GatewayAPI.Selector {
-  /// What matching it against one object counts for.
+  /// The budget cost of matching this selector against one object.
   var comparedBytes: Int { (1 + labels.count + expressions.count) * BudgetLimits.comparison + expressions.sum(\.values.count) }
 }

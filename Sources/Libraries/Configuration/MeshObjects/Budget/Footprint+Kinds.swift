@@ -1,13 +1,13 @@
 import SnapshotModel
 
-/// The footprints of services and policies. An object that only takes about its own size has none.
+/// Estimates the compiled size of services and policies. Objects that compile to about their own size are not charged.
 extension Footprint.Draft {
   typealias Term = Footprint.Term
   typealias Amount = Footprint.Amount
 
   init(_ object: MeshObject, domain: String) {
     self.init()
-    guard object.key.kind.duties.cost != .ownSize else { return }
+    guard object.key.kind.traits.cost != .ownSize else { return }
     let key = object.key
     let patterns = object.patternInstructions * BudgetLimits.patternInstruction
     switch object.spec {
@@ -52,7 +52,7 @@ extension Footprint.Draft {
       own.fixed = patterns
       add(policy, key)
     case .telemetry(let policy):
-      // An entry without providers has all that were named before it.
+      // A Telemetry entry without providers inherits all those that were named before it.
       let lists = policy.accessLogging.map(\.providers) + policy.metrics.map(\.providers)
       own.fixed = saturatingProduct(lists.count, lists.sum(\.count), MemoryLayout<String>.stride) + patterns
     case .envoyFilter(let filter): own.fixed = patterns + filter.patches.count * BudgetLimits.patch
@@ -63,13 +63,13 @@ extension Footprint.Draft {
     case .issuer(let issuer): add(issuer, key)
     case .secret(let secret): add(secret, key)
     case .configMap(let map): add(map, object)
-    // Its names are counted below.
+    // A Certificate's names are charged below.
     case .certificate: break
     case .workloadGroup, .proxyConfig, .peerAuthentication, .requestAuthentication, .canary, .gatewayClass, .referenceGrant,
       .serviceAccount, .namespace, .ingressClass:
       break
     }
-    if key.kind.duties.uses.contains(.certificates) { addOrders(of: object) }
+    if key.kind.traits.uses.contains(.certificates) { addOrders(of: object) }
   }
 
   mutating func count(_ kind: Footprint.Product.Kind, in scope: String = "", _ count: Int, group: String? = nil) {
@@ -102,7 +102,7 @@ extension Footprint.Draft {
     count(.entryRoutes, in: "\(key.namespace)/\(key.name)", hosts.count * entry.ports.count)
   }
 
-  /// The unit is one cluster.
+  /// Charges for a service, with the size of one upstream cluster as the `unit`.
   private mutating func addService(
     _ hosts: [String], ports: Int, addresses: Int, _ selector: [String: String], _ key: ObjectKey
   ) {
@@ -114,7 +114,7 @@ extension Footprint.Draft {
     }
     own.fixed += saturatingProduct(hosts.count, ports, BudgetLimits.port + 3 * addresses * BudgetLimits.text)
     own.units = hosts.count * ports
-    // Rules pay for one port of each host that they name, as the host need not have an object.
+    // VirtualServices already pay for one port of each host that they name, since the host may have no Service object.
     let further = key.kind == .service ? ports - 1 : ports
     if further > 0 {
       terms.append(Term(kind: .routes, factor: .count, names: hosts, group: key.namespace, amount: Amount(fixed: further)))
@@ -140,13 +140,13 @@ extension Footprint.Draft {
     ].filter { $0.amount.fixed > 0 }
   }
 
-  /// Services without an object that a rule for a host or wildcard pays for.
+  /// Returns the number of services without a Service object that this host or wildcard is assumed to match.
   static func unseenServices(_ host: String, _ domain: String) -> Int {
     guard host.hasPrefix("*") else { return 1 }
     return HostName.overlap(host, "*.svc.\(domain)") ? BudgetLimits.impliedServices : 1
   }
 
-  /// Each listener of its own is one more client, with tables of all that it sees.
+  /// Each dedicated Sidecar listener counts as another client, with tables for everything that it sees.
   private mutating func add(_ sidecar: Sidecar, _ key: ObjectKey) {
     let listeners = sidecar.egress.filter { $0.port != nil && ($0.bind != nil || $0.captureMode == .none) }
     own.fixed = listeners.count * BudgetLimits.listener
@@ -205,7 +205,7 @@ extension Footprint.Draft {
 }
 
 extension DestinationRule.TrafficPolicy {
-  /// Of one cluster. A usual table is built for the few clusters that are called; with a warm-up, every cluster's is built at once.
+  /// The hash table cost per cluster. Tables are usually built only for called clusters, but with a warm-up for all at once.
   fileprivate var hashTableBytes: Int {
     ([blocks] + portLevelSettings.map(\.blocks)).map { blocks in
       let isEager = blocks.loadBalancer?.warmup != nil

@@ -2,7 +2,7 @@
 extension Footprint.Draft {
   // MARK: Istio
 
-  /// The unit is all of its routes, with those of delegates.
+  /// Charges for a VirtualService, with the size of all its routes, including delegated ones, as the `unit`.
   mutating func add(_ service: VirtualService, _ key: ObjectKey, _ domain: String) {
     let connections = service.tls.sum(\.compiledBytes) + service.tcp.sum(\.compiledBytes)
     unit = service.http.sum(\.compiledBytes) + connections
@@ -50,7 +50,7 @@ extension Footprint.Draft {
     addHosts(hosts, at: scopes)
   }
 
-  /// Each gets a copy of the routes of every wildcard that covers it.
+  /// Each host gets a copy of the routes of every wildcard that covers it.
   private mutating func addHosts(_ hosts: [String], at scopes: [String]) {
     terms.append(
       Term(
@@ -92,7 +92,7 @@ extension Footprint.Draft {
     addReferences(to: authorities, from: key.namespace, copies: listeners.count { $0.protocol == "HTTPS" })
   }
 
-  /// The unit is its routes on every port of the parents that it is attached to as a whole.
+  /// Charges for a Gateway API route. The `unit` is its size times the ports of the parents that it attaches to as a whole.
   mutating func add(_ route: GatewayAPI.RouteParents, bytes: Int, _ key: ObjectKey, _ domain: String) {
     own.fixed = bytes
     let hosts = route.hostnames.isEmpty ? ["*"] : route.hostnames
@@ -109,7 +109,7 @@ extension Footprint.Draft {
         count(.listenerRoutes, bytes)
       default:
         let scope = Self.scope(parent.kind, namespace, parent.name)
-        // The hosts of routes without a section stand on every listener.
+        // The hosts of routes without a `sectionName` are added to every listener.
         let section = parent.sectionName.map { "\(scope)/\($0)" }
         let everySection = "\(scope)/*"
         addHosts(hosts, at: [scope, section ?? everySection])
@@ -128,7 +128,7 @@ extension Footprint.Draft {
 
   // MARK: Ingress
 
-  /// Rules for one wildcard are joined from all Ingresses, and stand behind the TLS servers of all of those.
+  /// The rules of all Ingresses for one wildcard are merged, and copied to the TLS servers of each of those Ingresses.
   mutating func add(_ ingress: Ingress) {
     func bytes(_ rule: Ingress.Rule) -> Int {
       rule.paths.sum { BudgetLimits.route + BudgetLimits.destination + 2 * (BudgetLimits.match + $0.path.utf8.count) }

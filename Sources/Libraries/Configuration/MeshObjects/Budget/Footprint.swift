@@ -1,11 +1,11 @@
 import Primitives
 
-/// What one object adds to the size of a snapshot, in bytes, told without looking at any other object.
+/// An estimate of the bytes that one object adds to a snapshot, computed from that object alone.
 ///
 /// Where the compiler builds something for each pair of two objects' items, both objects have a term of the same product:
 /// a service gives its ports as the count, and a VirtualService for its host gives its routes as the size.
 final class Footprint: Sendable {
-  /// A place where the items of several objects multiply.
+  /// Identifies a cost that is the product of factors from several objects.
   struct Product: Hashable {
     enum Kind: UInt8 {
       /// By host: ports × routes and hash tables; clusters × subsets.
@@ -18,7 +18,7 @@ final class Footprint: Sendable {
       case entryRoutes
       /// By Secret or ConfigMap: its certificates × references to it.
       case authorities
-      /// The same for a Secret's chain and key, for its users and API keys, and for a ConfigMap's parameters.
+      /// Size × number of references, for a Secret's chain and key, a Secret's users and API keys, and a ConfigMap's parameters.
       case certificates, credentials, parameters
       /// By Gateway: its CA certificates × the HTTPS listeners of its ListenerSets.
       case listenerSets
@@ -26,11 +26,11 @@ final class Footprint: Sendable {
       case selections
       /// By route or Gateway: its Gateways × the logins that target it.
       case ancestors
-      /// Addresses of Gateways × pools and advertisements. By issuer: names of certificates × solvers.
+      /// Gateway addresses × address pools and advertisements. Per issuer: certificate names × ACME solvers.
       case addresses, solvers
-      /// Ports of all services, and routes that depend on the client, × listeners of a Sidecar.
+      /// The ports of all services × a Sidecar's listeners, and client-dependent routes × a Sidecar's listeners.
       case listenerPorts, listenerRoutes
-      /// Ports of the widest service × ExternalName Services.
+      /// The highest port count of any service × the number of ExternalName Services.
       case aliases
       /// Aliases of the trust domain × principals; targeted services × policies of their gateway.
       case principals, targets
@@ -41,23 +41,23 @@ final class Footprint: Sendable {
     var name = ""
   }
 
-  /// A contribution to one factor of the products of every scope and name.
+  /// One object's contribution to the count or the size of a `Product`, for each of the given scopes and names.
   struct Term {
-    /// The object of a `size` term is charged with the product.
+    /// The two factors of a cost, count × size. The object that supplies the size is charged for the result.
     enum Factor { case count, size }
 
     let kind: Product.Kind
     let factor: Factor
     var scopes = [""]
     var names = [""]
-    /// Whether the names are hosts that count under every wildcard above them instead of under themselves.
+    /// Whether `names` are hosts that are counted under each wildcard that matches them, instead of under their own names.
     var isForWildcardsAbove = false
-    /// Of groups only the largest counts, since a client meets one of them.
+    /// Terms are summed per group, such as a namespace. Only the largest sum is charged, as a client sees only one group.
     var group: String?
     var amount = Amount()
   }
 
-  /// A number of bytes or items, and so many times the object's unit.
+  /// A fixed number of bytes or items, plus a multiple of the object's `unit`.
   struct Amount {
     var fixed = 0
     var units = 0
@@ -65,7 +65,7 @@ final class Footprint: Sendable {
     func value(unit: Int) -> Int { min(BudgetLimits.saturation, fixed + saturatingProduct(units, unit)) }
   }
 
-  /// Something that objects provide and others include.
+  /// Content that one object defines and others embed when compiled, such as a delegate's routes or a service's endpoints.
   enum Part: Hashable {
     case delegate(namespace: String, name: String)
     case endpoints(namespace: String, service: String)
@@ -80,19 +80,19 @@ final class Footprint: Sendable {
   }
 
   struct Inclusion {
-    /// The smallest one counts.
+    /// Only the smallest of these parts is charged.
     let parts: [Part]
     /// Bytes that the including object adds to each item.
     var perItem = 0
   }
 
-  /// What is collected for a footprint.
+  /// Accumulates an object's costs while its footprint is being computed.
   struct Draft {
-    /// Bytes of what the object has many copies of, its routes or one cluster, without the inclusions.
+    /// The size of the part that is compiled many times (the object's routes or one cluster), excluding inclusions.
     var unit = 0
     var inclusions: [Inclusion] = []
     var provided: [(part: Part, size: Size)] = []
-    /// What does not depend on any product.
+    /// The cost that does not depend on other objects.
     var own = Amount()
     var terms: [Term] = []
   }
@@ -107,7 +107,7 @@ final class Footprint: Sendable {
     created = stored.created
   }
 
-  /// The nearest wildcard above a host or wildcard; nil above `*`.
+  /// Returns the next broader wildcard that covers a host or wildcard, or nil for `*`.
   static func wildcard(above host: String) -> String? {
     if host == "*" { return nil }
     let own = host.utf8.starts(with: "*.".utf8) ? host.utf8.dropFirst(2) : host.utf8[...]
@@ -116,7 +116,7 @@ final class Footprint: Sendable {
     return "*" + host[dot...]
   }
 
-  /// The name under which a host or wildcard counts: one that `wildcard(above:)` gives for all that it covers.
+  /// Returns the budget key for a host. Wildcards are normalised to the form that `wildcard(above:)` returns.
   static func name(_ host: String) -> String {
     guard host.utf8.first == ASCII.asterisk else { return host }
     return wildcard(above: "x" + host.dropFirst()) ?? host

@@ -1,9 +1,9 @@
-/// The sum of products whose factors are sums of terms. Adding or removing a term costs the same however many there are.
+/// Keeps the running total of all count × size costs. Adding or removing a term takes time independent of the table's size.
 struct ProductTable: Sendable {
-  /// The terms without a group, and the largest group.
+  /// One factor of a cost. Its value is the sum of the ungrouped terms plus the largest group's sum.
   private struct Factor {
     private var ungrouped = 0
-    /// Nearly all factors have one group at most, which so needs no allocation.
+    /// The first group is stored inline, because nearly all factors have at most one.
     private var first = (group: "", amount: 0)
     private var others: [String: Int] = [:]
     private var largestOther = 0
@@ -43,7 +43,7 @@ struct ProductTable: Sendable {
     }
   }
 
-  /// How often the amount of a `size` term is built.
+  /// Returns the total count by which a `size` term is multiplied.
   func count(for term: Footprint.Term) -> Int {
     var count = 0
     Self.forEachProduct(of: term) { count = min(BudgetLimits.saturation, count + (products[$0]?.count.value ?? 0)) }

@@ -1,15 +1,15 @@
 import Primitives
 
-/// Objects of cert-manager (`cert-manager.io`), as far as they order certificates by ACME.
+/// The subset of cert-manager's API (`cert-manager.io`) that is needed to order certificates by ACME.
 public enum CertManager {
   public static let group: String = "cert-manager.io"
-  /// Holds the Secrets of ClusterIssuers.
+  /// The namespace that holds the Secrets of ClusterIssuers.
   static let clusterNamespace: String = "cert-manager"
 
   /// An Issuer or a ClusterIssuer.
   public struct Issuer: Hashable, Sendable {
     public var acme: Account?
-    /// Why nothing can be ordered from it.
+    /// Why this issuer cannot issue certificates, if it cannot.
     public var obstacle: String?
   }
 
@@ -18,7 +18,7 @@ public enum CertManager {
     public var email: String?
     public var key: SecretValue?
     public var generatesKey: Bool
-    /// PEM; nil: the system's authorities.
+    /// The CA certificates in PEM. Nil means the system's CAs.
     public var authorities: [UInt8]?
     public var binding: Binding?
     public var profile: String?
@@ -40,7 +40,7 @@ public enum CertManager {
 
   public struct Solver: Hashable, Sendable {
     var selector: Selector
-    /// Replaces the self-check.
+    /// A fixed delay that replaces the challenge's self-check.
     public var wait: Duration?
     public var method: Method
   }
@@ -105,8 +105,8 @@ public enum CertManager {
     public var privateKey: KeyOptions
     public var renewBefore: Duration?
     public var renewBeforePercentage: Int?
-    public var secretTemplate: SecretTemplate = .init()
-    /// Why it cannot be ordered.
+    public var secretTemplate = SecretTemplate()
+    /// The reason why this certificate cannot be ordered, if any.
     public var obstacle: String?
   }
 
@@ -118,7 +118,7 @@ public enum CertManager {
   struct IssuerReference: Hashable, Sendable {
     var name: String
     var isOfCluster: Bool
-    /// Of another API group, such as a cloud's private CA.
+    /// Whether the issuer belongs to another API group, such as a cloud's private CA.
     var isExternal: Bool = false
 
     func key(from namespace: String) -> ObjectKey {
@@ -146,7 +146,7 @@ extension CertManager.Account {
     var best: (position: Int, rank: (Int, Int, Int))?
     for (position, solver) in solvers.enumerated() {
       let selector = solver.selector
-      // Authorities prove wildcards only by DNS, and addresses never.
+      // ACME CAs validate wildcards only by DNS-01, and never validate IP addresses that way.
       if solver.method == .gateway ? name.hasPrefix("*.") : AddressForm.isAddress(name) { continue }
       let zone = selector.zones.filter { name == $0 || name.hasSuffix(".\($0)") }.map(\.utf8.count).max()
       guard Labels.match(selector.labels, labels), selector.names.isEmpty || selector.names.contains(name),
@@ -162,8 +162,8 @@ extension CertManager.Account {
 extension ConfigLimits {
   /// Names of one certificate: the most that Let's Encrypt takes.
   static let certificateNamesMax: Int = 100
-  /// Certificates that a cluster orders: one node reads all their records at each step of each.
+  /// The most certificates that a cluster manages. One node reads all their records at every step of every order.
   static let managedCertificatesMax: Int = 1_000
-  /// Of a hook's `config`, which is written to its input in one piece.
+  /// The size limit of a hook's `config`, which is written to its input in one piece.
   static let hookConfigBytesMax: Int = 16 * 1024
 }

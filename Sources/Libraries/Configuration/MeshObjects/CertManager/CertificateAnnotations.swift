@@ -1,6 +1,6 @@
 import Primitives
 
-/// The Certificates that annotations of an Ingress, a Gateway or a ListenerSet ask for: one for each Secret that it names.
+/// Derives Certificates from cert-manager annotations on an Ingress, Gateway or ListenerSet, one per TLS Secret.
 struct CertificateAnnotations {
   private static let prefix: String = "\(CertManager.group)/"
   private static let read: Set<String> = [
@@ -33,7 +33,7 @@ struct CertificateAnnotations {
         if let secret = tls.secretName { hosts[secret, default: []] += tls.hosts }
       }
     }
-    for listener in spec.gatewayListeners {
+    for listener in spec.listeners {
       guard let host = listener.hostname, let tls = listener.tls, !tls.isPassthrough else { continue }
       for secret in tls.certificates where secret.kind == "Secret" && secret.namespace ?? meta.namespace == meta.namespace {
         hosts[secret.name, default: []].append(host)
@@ -59,7 +59,7 @@ struct CertificateAnnotations {
     }
   }
 
-  /// Names the annotations that order nothing, or less than they say.
+  /// Reports annotations that result in no certificate, or in less than they request.
   func check(into report: inout Report) {
     switch spec {
     case .ingress, .kubernetesGateway, .listenerSet, .gateway: break
@@ -94,26 +94,15 @@ struct CertificateAnnotations {
   }
 }
 
-extension MeshObject.Spec {
-  /// Of a Gateway or a ListenerSet of the Gateway API.
-  var gatewayListeners: [GatewayAPI.Listener] {
-    switch self {
-    case .kubernetesGateway(let gateway): gateway.listeners
-    case .listenerSet(let set): set.listeners
-    default: []
-    }
-  }
-}
-
 extension MeshObject {
-  /// Its own, or those of its annotations.
+  /// The certificates that this object requests, either as a Certificate or through annotations.
   var askedCertificates: [CertManager.Certificate] {
     if case .certificate(let certificate) = spec { [certificate] } else { CertificateAnnotations(meta, spec).certificates }
   }
 }
 
 extension ConfigurationIndex {
-  /// Whether an issuer of the configuration is to fill a Secret.
+  /// Whether this Secret is expected to receive a certificate from a configured issuer.
   func awaitsCertificate(in secret: String, namespace: String) -> Bool {
     all(in: namespace).contains { stored in
       stored.object.askedCertificates.contains { asked in

@@ -2,7 +2,7 @@ import Primitives
 
 /// The accounts and certificates that a configuration asks for.
 public struct CertificatePlan: Sendable {
-  /// The kinds that it is made of, besides `AdoptedClasses.key`.
+  /// The object kinds that the plan depends on, in addition to the ConfigMap `AdoptedClasses.key`.
   public static let kinds: Set<ObjectKind> = [
     .issuer, .clusterIssuer, .certificate, .ingress, .ingressClass, .gateway, .kubernetesGateway, .gatewayClass, .listenerSet,
     .namespace,
@@ -20,14 +20,14 @@ public struct CertificatePlan: Sendable {
   }
 
   public struct Certificate: Sendable {
-    /// One of annotations has the name of its Secret.
+    /// A certificate requested by annotations is named after its Secret.
     public let key: ObjectKey
-    /// The object that asks for it.
+    /// The object that requests this certificate.
     public let origin: ObjectKey
     public let labels: [String: String]
     public let spec: CertManager.Certificate
     public let isOfTeam: Bool
-    /// Why it cannot be ordered, with the remedy.
+    /// The reason why this certificate cannot be ordered, with the remedy.
     public fileprivate(set) var obstacle: String?
 
     public var issuer: ObjectKey { spec.issuer.key(from: key.namespace) }
@@ -41,9 +41,9 @@ public struct CertificatePlan: Sendable {
 
   public private(set) var issuers: [ObjectKey: Issuer] = [:]
   public private(set) var certificates: [ObjectKey: Certificate] = [:]
-  /// Of the Gateways and Ingresses of each team, and under nil of all others.
+  /// The ports of each team's Gateways and Ingresses. The nil key holds those of everyone else.
   private var portsByTeam: [String?: Ports] = [:]
-  /// Secrets without which a listener of the Gateway API stays closed.
+  /// The Secrets that Gateway API listeners need before they can be served.
   public private(set) var listenerSecrets: Set<ObjectKey> = []
 
   public init(_ objects: [StoredObject] = [], teams: Set<String> = []) {
@@ -65,7 +65,7 @@ public struct CertificatePlan: Sendable {
         var certificate = Certificate(
           key: key, origin: object.key, labels: object.meta.labels, spec: spec, isOfTeam: teams.contains(namespace))
         let owner = owners[certificate.secret]
-        // Annotations yield to whoever orders that Secret already.
+        // Ignore the annotation if another object already requests a certificate for this Secret.
         guard isWritten || owner == nil && certificates[key] == nil else { continue }
         certificate.obstacle = owner.map { "the older \($0) has the same secretName" } ?? obstacle(of: certificate)
         if certificate.obstacle == nil { owners[certificate.secret] = key }
@@ -83,8 +83,8 @@ public struct CertificatePlan: Sendable {
     }
   }
 
-  /// The ports that decide how its names are proved. A change of them ends its order, so a team's count only for that team,
-  /// unless nobody else has any.
+  /// The ports that determine the certificate's challenge type. Changing them cancels its order, so a team's ports count only for
+  /// that team, unless no one else has any.
   public func ports(for certificate: Certificate) -> Ports {
     var counted: [Ports] = [portsByTeam[nil], portsByTeam[certificate.key.namespace]].compactMap(\.self)
     if !certificate.isOfTeam, counted.allSatisfy({ $0 == Ports() }) { counted = Array(portsByTeam.values) }
@@ -118,7 +118,7 @@ public struct CertificatePlan: Sendable {
   private mutating func addPorts(of object: MeshObject, team: String?) {
     var open: Ports = portsByTeam[team] ?? Ports()
     defer { portsByTeam[team] = open }
-    for listener in object.spec.gatewayListeners {
+    for listener in object.spec.listeners {
       if listener.protocol == "HTTP" { open.plain.insert(listener.port) }
       guard let tls = listener.tls else { continue }
       open.secure.insert(listener.port)

@@ -1,17 +1,17 @@
-import Telemetry
+import Primitives
 
-/// How a certificate that the cluster orders stands. Times are seconds since 1970.
+/// The status of a certificate that the cluster orders. Times are seconds since 1970.
 public struct CertificateReport: Codable, Hashable, Sendable {
   public var namespace: String
   public var name: String
-  /// The object that asks for it.
+  /// The object that requests this certificate.
   public var origin: String
   public var issuer: ObjectKey
   public var secretName: String
   public var names: [String]
   /// Its Secret holds a valid certificate for these names.
   public var ready: Bool = false
-  /// What the order under way waits for.
+  /// The step that the ACME order in progress is waiting for.
   public var progress: String?
   /// Why it cannot be ordered, or why the last order has failed.
   public var problem: String?
@@ -32,18 +32,11 @@ public struct CertificateReport: Codable, Hashable, Sendable {
   }
 
   public var summary: String {
-    let attempt = nextAttempt.map { "; next attempt at \(Self.time($0))" } ?? ""
+    let attempt = nextAttempt.map { "; next attempt at \(UTCTime.text(seconds: $0))" } ?? ""
     return progress ?? problem.map { $0 + attempt } ?? (ready ? "issued" : "waiting for an order")
   }
 
-  /// RFC 3339.
-  public static func time(_ seconds: Int64) -> String {
-    var bytes: [UInt8] = []
-    UTCTime.append(milliseconds: UInt64(min(max(0, seconds), Int64.max / 1000)) * 1000, to: &bytes)
-    return String(decoding: bytes.dropLast(".000Z".utf8.count), as: UTF8.self) + "Z"
-  }
-
-  /// As cert-manager writes it.
+  /// The Certificate's `status` in cert-manager's format.
   public var status: YAMLNode {
     var conditions = [YAMLNode.condition("Ready", ready, ready ? "Ready" : "NotIssued", ready ? "issued" : summary)]
     if progress != nil || problem != nil {
@@ -51,7 +44,7 @@ public struct CertificateReport: Codable, Hashable, Sendable {
     }
     var fields: [(String, YAMLNode)] = [("conditions", .list(conditions))]
     for (name, seconds) in [("notBefore", notBefore), ("notAfter", notAfter), ("renewalTime", renewalTime)] {
-      if let seconds { fields.append((name, .text(Self.time(seconds)))) }
+      if let seconds { fields.append((name, .text(UTCTime.text(seconds: seconds)))) }
     }
     if failures > 0 { fields.append(("failedIssuanceAttempts", .number(failures))) }
     return .map(fields)

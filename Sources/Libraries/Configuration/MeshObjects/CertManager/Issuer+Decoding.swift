@@ -1,9 +1,9 @@
 import Primitives
 
-// Earlier versions skipped these objects. So only what cert-manager refuses is an error; what it alone can do is named.
+// Older versions skipped these objects, so only what cert-manager rejects is an error. Unsupported features are just reported.
 
 extension Fields {
-  /// Names the written fields that nobody has asked for.
+  /// Reports the fields that are present but that the decoder has not read.
   mutating func keepUnread() {
     for name in unread where slipAdvice(for: name) == nil { report.notEnforced(path / name, "it is not read") }
     ignoreUnread()
@@ -68,17 +68,13 @@ extension CertManager.SecretValue: FieldDecodable {
 }
 
 extension CertManager.Solver: FieldDecodable {
-  private struct Gateway: FieldDecodable {
-    /// Every gateway answers challenges itself, so the solver's pods, routes and classes are not needed.
-    init(_ fields: inout Fields) { fields.ignore("ingress", "gatewayHTTPRoute") }
-  }
-
   init(_ fields: inout Fields) {
     selector = fields.object("selector") ?? CertManager.Selector()
     wait = fields.duration("waitInsteadOfSelfCheck", min: .zero)
-    let gateway: Gateway? = fields.object("http01")
+    // Every gateway answers challenges itself, so the solver's pods, routes and classes are not needed.
+    let isByGateway = fields.object("http01") { $0.ignore("ingress", "gatewayHTTPRoute") } != nil
     let dns: CertManager.DNS? = fields.object("dns01")
-    if (gateway == nil) == (dns == nil), !fields.report.hasErrors { fields.error("", "write either http01 or dns01") }
+    if isByGateway == (dns != nil), !fields.report.hasErrors { fields.error("", "write either http01 or dns01") }
     method = dns.map { .dns($0) } ?? .gateway
     fields.keepUnread()
   }

@@ -1,11 +1,11 @@
 import Primitives
 
-/// The way from an object's root to a field: `spec.http[0].match[1].uri`.
+/// The path from an object's root to a field, such as `spec.http[0].match[1].uri`.
 public struct FieldPath: Hashable, Sendable, CustomStringConvertible {
   enum Step: Hashable, Sendable {
     case field(String)
     case index(Int)
-    /// A whole path as another node has written it, which is shown and not looked into.
+    /// A whole path received as text from another node. It is displayed, but never parsed.
     case written(String)
   }
   private(set) var steps: [Step] = []
@@ -25,7 +25,7 @@ public struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     if case .field(let name)? = steps.last { name } else { nil }
   }
 
-  /// The mapping that the field stands in, for an item of a list that of the list.
+  /// The path of the enclosing mapping. For a list item, that is the mapping which contains the list.
   var enclosing: FieldPath {
     var copy = self
     while case .index? = copy.steps.last { copy.steps.removeLast() }
@@ -53,7 +53,7 @@ public struct FieldPath: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Between nodes a path is its text.
+/// A path is encoded as its text when sent between nodes.
 extension FieldPath: Codable {
   public func encode(to encoder: any Encoder) throws {
     var container = encoder.singleValueContainer()
@@ -67,7 +67,7 @@ extension FieldPath: Codable {
 }
 
 extension YAMLNode {
-  /// Where the field at `path` stands, or its nearest enclosing one that is written.
+  /// Returns the source position of the field at `path`, or of its nearest ancestor that is present.
   func position(of path: FieldPath) -> SourcePosition {
     var node = self
     var position = self.position

@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension Fields {
-  /// The regular expression of a field; nil when it is wrong, or one too many, which is reported.
+  /// Compiles a field's regular expression. Reports an error and returns nil if it is invalid or over the budget.
   @discardableResult
   mutating func checkPattern(_ name: String, _ text: String) -> Pattern? {
     guard admitPattern(name, text) else { return nil }
@@ -11,7 +11,7 @@ extension Fields {
     }
   }
 
-  /// Whether there is room to compile one more: a few bytes such as `\pL{6}` take milliseconds.
+  /// Whether the regex budget allows compiling another pattern. Even a short one such as `\pL{6}` takes milliseconds.
   mutating func admitPattern(_ name: String, _ text: String) -> Bool {
     report.patternInstructions += Pattern.instructions(estimatedFor: text)
     if report.patternInstructions <= BudgetLimits.patternInstructionsMax { return true }

@@ -2,11 +2,11 @@ import Primitives
 
 /// A value decoded from a mapping by asking for each of its fields once.
 protocol FieldDecodable {
-  /// Asks `fields` for every field of the schema, in any case: what is never asked for is an unknown field.
+  /// Must read every field of the schema unconditionally, because unread fields are reported as unknown.
   init(_ fields: inout Fields)
 }
 
-/// The fields of one mapping. Asking for a field checks its type; what was never asked for is reported as unknown.
+/// Decodes the fields of one YAML mapping. Reading a field checks its type, and unread fields are reported as unknown.
 ///
 /// A wrong value is reported and decodes as absent, so one pass finds everything that is wrong.
 struct Fields {
@@ -21,7 +21,7 @@ struct Fields {
     self.report = report
   }
 
-  // The generic readers are compiled once: copies for some 300 types were a tenth of this target's build time.
+  // The generic readers are not specialised: doing so for about 300 types took a tenth of this target's build time.
 
   /// Decodes a mapping; anything else is an error and nil.
   @inline(never) @_semantics("optimize.sil.specialize.generic.never")
@@ -55,13 +55,13 @@ struct Fields {
   /// Whether the field is written (and not null).
   mutating func has(_ name: String) -> Bool { value(name) != nil }
 
-  /// Whether a field is written that this schema does not have.
+  /// Whether the document contains this field, which is not part of the schema.
   func hasForeign(_ name: String) -> Bool { entries.contains { $0.key == name } }
 
-  /// The fields that are written, not null, and were not asked for.
+  /// The non-null fields that the decoder has not read.
   var unread: [String] { entries.filter { !asked.contains($0.key) && DocumentTree($0.value).exists }.map(\.key) }
 
-  /// The entries of a mapping that any keys may be in; nil when it is absent or no mapping, which is reported.
+  /// Returns the entries of a mapping with arbitrary keys. Nil if it is absent, or is not a mapping, which is reported.
   mutating func entries(of name: String) -> [YAMLEntry]? {
     guard let node = value(name) else { return nil }
     guard case .mapping(let entries) = node.value else {
@@ -98,7 +98,7 @@ struct Fields {
         Self.dash(entry.key) ?? Spelling.nearest(to: entry.key, among: asked).map { "did you mean '\($0)'?" }
         ?? (asked.count <= 12 && !asked.isEmpty ? "known fields: \(asked.sorted().joined(separator: ", "))" : nil)
       let reason = "unknown field '\(entry.key.prefix(100))'"
-      // A slip is refused all the same: the field that was meant may restrict access.
+      // Still reject a likely typo, because the intended field may restrict access.
       if report.isProtobufJSON, slipAdvice(for: entry.key) == nil {
         report.warning(path / entry.key, "\(reason), which Istio ignores, too", hint: hint)
       } else {
@@ -120,7 +120,7 @@ struct Fields {
     return text
   }
 
-  /// A text, also where it is written like a number or a boolean.
+  /// Reads a scalar as a string, even if YAML would parse it as a number or a boolean.
   mutating func scalar(_ name: String) -> String? {
     switch value(name)?.value {
     case .int(let number): "\(number)"
@@ -228,7 +228,7 @@ struct Fields {
     return duration
   }
 
-  /// One of the names of `T`.
+  /// Reads an enum value by its name.
   @inline(never) @_semantics("optimize.sil.specialize.generic.never")
   mutating func name<T: RawRepresentable & CaseIterable>(_ name: String) -> T? where T.RawValue == String {
     guard let text = string(name) else { return nil }
@@ -253,12 +253,14 @@ struct Fields {
     return Fields.decode(node, at: path / name, into: &report, read)
   }
 
-  mutating func required<T: FieldDecodable>(_ name: String) -> T? {
+  mutating func required<T: FieldDecodable>(_ name: String) -> T? { self.required(name) { T(&$0) } }
+
+  mutating func required<T>(_ name: String, _ read: (inout Fields) -> T?) -> T? {
     guard let node = value(name) else {
       error(name, "required")
       return nil
     }
-    return Fields.decode(node, at: path / name, into: &report)
+    return Fields.decode(node, at: path / name, into: &report, read)
   }
 
   mutating func list<T: FieldDecodable>(_ name: String) -> [T] {
@@ -288,7 +290,7 @@ struct Fields {
     return nil
   }
 
-  /// What to do about a value that is no text.
+  /// Returns a hint for a value that should be a string but is not.
   private static func advice(for node: YAMLNode, nested: String? = nil) -> String? {
     switch node.value {
     case .null: "write '' for an empty text"
@@ -357,14 +359,14 @@ struct Fields {
     return values.sorted { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
   }
 
-  /// Takes a field as it stands, unchecked: for parts of foreign schemas that the mesh does not read.
+  /// Accepts these fields without validating them, for parts of third-party schemas that the mesh does not use.
   mutating func ignore(_ names: String...) { asked.append(contentsOf: names) }
 
   /// Accepts every field: for objects of which only some fields are read.
   mutating func ignoreOthers() { asked.append(contentsOf: entries.map(\.key)) }
 
-  /// Accepts fields of a schema of which only some are read, but for those that are a slip of one that is. To be called when
-  /// everything that is read has been asked for.
+  /// Accepts the remaining fields of a partly supported schema, except likely typos of supported ones. Call it after reading all
+  /// fields.
   mutating func ignoreUnread() {
     for entry in entries where !asked.contains(entry.key) {
       guard let hint = slipAdvice(for: entry.key) else { continue }
@@ -377,7 +379,7 @@ struct Fields {
     Self.dash(key) ?? asked.first { Spelling.isSlip(key, of: $0) }.map { "did you mean '\($0)'?" }
   }
 
-  /// `-port: 80` is a field; `- port: 80` is an item of a list.
+  /// Returns a hint for a missing space after a dash: `-port: 80` is a field, whereas `- port: 80` is a list item.
   private static func dash(_ key: String) -> String? {
     key.hasPrefix("-") ? "put a space after '-' for an item of a list" : nil
   }

@@ -3,7 +3,7 @@ import Primitives
 /// What the mesh does with a document by its `apiVersion` and `kind`.
 enum KindRecognition: Hashable {
   case supported(ObjectKind)
-  /// Configures a mesh, but nothing here acts on it.
+  /// The kind is mesh configuration, but this mesh does not implement it.
   case notEnforced
   /// Does not configure the mesh.
   case foreign
@@ -12,11 +12,11 @@ enum KindRecognition: Hashable {
   case unknownKind(hint: String?)
 
   private static let notEnforcedKinds: [String: [String]] = ["gateway.networking.x-k8s.io": ["XBackendTrafficPolicy", "XMesh"]]
-  /// Groups whose kinds are all known, so that every other one is an error.
+  /// API groups whose kinds are all known, so that any other kind in them is an error.
   private static let closedGroups: Set<String> = [
     "networking.istio.io", "security.istio.io", "telemetry.istio.io", "extensions.istio.io", "gateway.networking.k8s.io",
   ]
-  /// Kinds of Kubernetes that do not configure the mesh, in groups of which others do, and in those that people mistake for them.
+  /// Kubernetes kinds that do not configure the mesh, in API groups that also have mesh kinds or are confused with those.
   private static let foreignKinds: [String: [String]] = [
     "": [
       "Binding", "ComponentStatus", "Event", "LimitRange", "Node", "PersistentVolume", "PersistentVolumeClaim", "Pod",
@@ -58,7 +58,7 @@ enum KindRecognition: Hashable {
     }
   }
 
-  /// A Canary of another provider belongs to a real Flagger.
+  /// Classifies a Canary by its provider. One with another provider is left to an external Flagger.
   func byProvider(of document: YAMLNode) -> KindRecognition {
     switch self {
     case .supported(.canary), .unknownVersion(.canary, _):
@@ -67,7 +67,7 @@ enum KindRecognition: Hashable {
     }
   }
 
-  /// What was probably meant; nil when nothing says that it concerns the mesh.
+  /// Suggests the kind that was probably meant, or returns nil if the document seems unrelated to the mesh.
   private static func hint(for kind: String, of group: String) -> String? {
     let others = foreignKinds[group]
     if others?.contains(kind) == true { return nil }
@@ -80,7 +80,7 @@ enum KindRecognition: Hashable {
       return "did you mean \(namesakes.isEmpty ? "'\(first.documentKind)' with " : "")apiVersion: \(versions)?"
     }
     guard others != nil || ObjectKind.allCases.contains(where: { $0.group == group }) else {
-      // Anybody may have a group of their own, with kinds that are called as ours.
+      // Third-party API groups may have kinds with the same names as ours, so require a similar group name.
       let near = Spelling.nearest(to: group, among: meant.map(\.group).filter { !$0.isEmpty })
       return elsewhere(meant.filter { $0.group == near || $0.group.hasSuffix(".\(group)") })
     }
@@ -94,7 +94,7 @@ enum KindRecognition: Hashable {
     written == ObjectKind.plural(of: kind.documentKind.lowercased()) || Spelling.isSlip(written, of: kind.documentKind)
   }
 
-  /// Which key of a document without `apiVersion` or `kind` was probably meant to be it.
+  /// Finds a key that looks like a misspelling of the document's missing `apiVersion` or `kind`.
   static func misspeltHead(of document: YAMLNode) -> String? {
     guard case .mapping(let entries) = document.value else { return nil }
     let missing = ["apiVersion", "kind"].filter { name in !entries.contains { $0.key == name } }

@@ -7,7 +7,7 @@ package enum LocalityForm {
 
   private static func depth(_ locality: String) -> Int { locality.split(separator: "/").count { $0 != "*" } }
 
-  /// What is wrong with localities that have to exclude each other (Istio, `validateLocalities`); nil when nothing is.
+  /// Checks that the localities are valid and do not overlap (Istio, `validateLocalities`). Returns the problem or nil.
   static func problem(of localities: [String]) -> String? {
     var earlier: [[Substring]] = []
     for locality in localities {

@@ -5,9 +5,9 @@ struct Report {
   /// `VirtualService default/reviews`, as soon as it is known.
   var object = ""
   private(set) var findings: [Finding] = []
-  /// The document was accepted before, perhaps by a version that refused less.
+  /// Whether the document is already stored, and so may have been accepted by a less strict version.
   let isStored: Bool
-  /// Of the regular expressions read so far, with those of earlier documents of the source.
+  /// The total instructions of the regular expressions read so far, including the source's earlier documents.
   var patternInstructions = 0
   /// The text is read by Protobuf's JSON mapping, in which `max_path_tag_length` is `maxPathTagLength`, and Istio
   /// passes over unknown fields.
@@ -26,11 +26,11 @@ struct Report {
   mutating func error(_ path: FieldPath, _ reason: String, hint: String? = nil, code: String = Finding.Code.schema) {
     add(.error, code, path, reason, hint)
   }
-  /// Refuses what is applied, and keeps what is stored already.
+  /// Reports an error for a newly applied object, but tolerates it in a stored one.
   mutating func errorUnlessStored(_ path: FieldPath, _ reason: String, hint: String?) {
     if isStored { warning(path, reason, hint: hint) } else { error(path, reason, hint: hint) }
   }
-  /// An error with which the object is still decoded: see `Finding.sparesStored`.
+  /// Reports an error that still lets a stored object be decoded, reapplied unchanged or deleted (`Finding.sparesStored`).
   mutating func errorSparingStored(_ path: FieldPath, _ reason: String) {
     var finding = Finding(
       severity: .error, code: Finding.Code.schema, source: source, position: document.position(of: path), object: object,
@@ -41,7 +41,7 @@ struct Report {
   mutating func warning(_ path: FieldPath, _ reason: String, hint: String? = nil, code: String = Finding.Code.schemaWarning) {
     add(.warning, code, path, reason, hint)
   }
-  /// Makes warnings of the errors in a stored document, from one finding on; true where there were some.
+  /// Downgrades a stored document's errors to warnings, starting at index `first`. Returns whether there were any.
   mutating func forgiveStored(from first: Int) -> Bool {
     guard isStored else { return false }
     let errors = findings.indices.dropFirst(first).filter { findings[$0].severity == .error }
@@ -51,18 +51,30 @@ struct Report {
   mutating func deprecated(_ path: FieldPath, use replacement: String) {
     add(.warning, Finding.Code.deprecated, path, "deprecated", "use \(replacement)")
   }
-  /// The field is kept but nothing acts on it.
+  /// Reports that a field is accepted but has no effect.
   mutating func notEnforced(_ path: FieldPath, _ consequence: String) {
     add(.warning, Finding.Code.notEnforced, path, "accepted, not enforced: \(consequence)", nil)
   }
-  /// Also in a full report: no number of warnings may let it through.
+  /// Notes an Istio-internal setting without effect. It is not a warning, since Istio's installer writes some into every mesh.
+  mutating func idle(_ path: FieldPath) {
+    info(path, "\(path.name?.prefix(120) ?? "") has no effect here", code: Finding.Code.notEnforced)
+  }
+
+  mutating func dropped(_ path: FieldPath, _ reason: String, hint: String) {
+    warning(path, "an access control is dropped: \(reason)", hint: hint, code: Finding.Code.droppedGuard)
+  }
+
+  /// Reports an access control that the mesh cannot enforce, even if the report is full, so warnings cannot hide it.
   mutating func refuse(_ unenforced: UnenforcedGuard) {
     findings.append(
       Finding(
         severity: .error, code: Finding.Code.unenforcedGuard, source: source, position: document.position(of: unenforced.path),
         object: object, path: unenforced.path, reason: unenforced.reason, hint: unenforced.hint))
   }
-  mutating func info(_ path: FieldPath, _ reason: String, code: String) { add(.info, code, path, reason, nil) }
+  /// Adds an informational finding. These may fill only half of the report, so that they cannot crowd out errors.
+  mutating func info(_ path: FieldPath, _ reason: String, code: String) {
+    if findings.count < ConfigLimits.findingsMax / 2 { add(.info, code, path, reason, nil) }
+  }
 
   private mutating func add(
     _ severity: Finding.Severity, _ code: String, _ path: FieldPath, _ reason: String, _ hint: String?

@@ -1,13 +1,13 @@
 import Primitives
 
-/// A stored object as people see it, read without being checked again: what is listed by the thousand was checked when it came.
+/// A stored object for display. It is not validated again, since lists have thousands and each was validated on admission.
 public struct ShownObject {
   /// JSON with sorted keys; without the values of a Secret.
   private let canonical: [UInt8]
   public let labels: [String: String]
   /// `metadata.generation`
   public let generation: Int
-  /// Seconds since 1970 of the last change of its specification; nil for what was stored before this was kept.
+  /// When the spec last changed, in Unix seconds. Nil for objects stored by versions that did not record it.
   public let changed: Int64?
 
   /// - Parameter canonical: as `MeshObject.stored` gave it; nil when this version cannot read it.
@@ -35,7 +35,7 @@ public struct ShownObject {
     redacted(canonical, isSecret: kind == .secret).map { yaml($0, status: nil) }
   }
 
-  /// Kind and metadata; what comes behind them stays unread.
+  /// Parses only the kind and metadata at the start of the canonical JSON.
   private static func head(of canonical: [UInt8]) -> YAMLNode? {
     var reader = JSONReader(canonical, depthMax: ConfigLimits.depthMax)
     var entries: [(String, YAMLNode)] = []
@@ -79,7 +79,7 @@ public struct ShownObject {
     return writer.finished()
   }
 
-  /// The same as JSON.
+  /// Returns the object as JSON that can be applied again, with its status.
   public func json(status: YAMLNode?) -> String {
     guard let document = YAMLParser.parse(canonical).documents.first, case .mapping(let entries) = document.value else {
       return ""
@@ -96,7 +96,7 @@ public struct ShownObject {
 }
 
 extension ObjectKind {
-  /// Whether the mesh acts on every object of this kind; of others their content decides.
+  /// Whether the mesh enforces every object of this kind. For other kinds, that depends on the object's content.
   public var isAlwaysEnforced: Bool {
     switch self {
     case .securityPolicy: false

@@ -1,5 +1,5 @@
 extension [YAMLEntry] {
-  /// A key that is written in both spellings stays, and so is reported as unknown.
+  /// The entries with snake_case keys converted. A key present in both spellings is kept, and so is reported as unknown.
   var inCamelCase: [YAMLEntry] {
     let written = Set(map(\.key))
     return map { entry in

@@ -2,7 +2,7 @@ import Primitives
 
 /// Unix sockets in configuration.
 enum SocketForm {
-  /// What is wrong with `unix://` and a path, or with `unix://@` and an abstract name; nil when nothing is.
+  /// Validates a `unix://` path or a `unix://@` abstract name, and returns the problem or nil.
   static func problem(_ text: String) -> String? {
     let path = text.utf8.dropFirst("unix://".utf8.count)
     if path.count > ConfigLimits.socketPathBytesMax {

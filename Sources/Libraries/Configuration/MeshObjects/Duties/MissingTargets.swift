@@ -1,11 +1,11 @@
 import SnapshotModel
 
-/// The objects that a safe start leaves out altogether, as far as others are attached to them.
+/// The objects excluded during crash recovery (a safe start) to which policies or routes may be attached.
 package struct MissingTargets {
   private var keys: Set<ObjectKey> = []
-  /// The labels by which policies select each Gateway among them.
+  /// The labels by which policies select each missing Gateway.
   private var gateways: [ObjectKey: [String: String]] = [:]
-  /// Of the VirtualServices among them.
+  /// The route names of the missing VirtualServices.
   private var routeNames: Set<String> = []
 
   /// - Parameter served: with the earlier versions that stand in.
@@ -14,7 +14,7 @@ package struct MissingTargets {
     let absent: [MeshObject] = leftOut.filter { present[$0.key] == nil }
     keys = Set(absent.map(\.key))
     for case .virtualService(let service) in absent.map(\.spec) { routeNames.formUnion(service.http.map(\.name)) }
-    // A Gateway is not served without its class, and lacks the hosts of a ListenerSet.
+    // A Gateway is also affected if its GatewayClass or one of its ListenerSets is missing.
     var incomplete: [MeshObject] = present.values.filter { $0.classKey.map(keys.contains) == true }
     for object in absent {
       guard case .listenerSet(let set) = object.spec else { continue }
@@ -34,7 +34,7 @@ package struct MissingTargets {
       || keys.contains { [.httpRoute, .grpcRoute].contains($0.kind) && name.hasPrefix("\($0.namespace).\($0.name).") }
   }
 
-  /// Whether a policy or route is attached to one of them.
+  /// Whether a policy or route is attached to one of the missing objects.
   package func concern(_ object: MeshObject) -> Bool {
     let namespace: String = object.key.namespace
     func isMissing(group: String, kind: String, in namespace: String, name: String) -> Bool {

@@ -1,9 +1,9 @@
 import Primitives
 
-/// A host that `expose` has written, as its objects say now.
+/// A host published by the `expose` command, reconstructed from its current objects.
 public struct ExposedHost: Encodable, Sendable {
   public struct Route: Encodable, Sendable {
-    /// Nil for the rules that `--path` has not written.
+    /// The path prefix given with `--path`, or nil for rules that this option did not create.
     public let path: String?
     /// Each as `NAME:PORT`.
     public let targets: [String]
@@ -12,11 +12,11 @@ public struct ExposedHost: Encodable, Sendable {
 
   public let host: String
   public let namespace: String
-  /// It still has Istio's objects, as versions before 0.4.0 wrote them beside Istio's Gateways.
+  /// Whether the host still uses Istio API objects, as versions before 0.4.0 created when Istio Gateways existed.
   public let isIstio: Bool
-  /// It was removed, and only keeps its name from a wildcard.
+  /// The host was removed, and its name stays reserved only so that no wildcard serves it.
   public let isClosed: Bool
-  /// False where another Gateway has its name or port.
+  /// False if another Gateway has taken this host's name or port.
   public var isServed: Bool = true
   public let certificateNamespace: String
   public let httpPort: UInt16?
@@ -28,12 +28,12 @@ public struct ExposedHost: Encodable, Sendable {
   public var gateway: ObjectKey { key(isIstio ? .gateway : .kubernetesGateway) }
   var route: ObjectKey { key(isIstio ? .virtualService : .httpRoute) }
   var certificate: ObjectKey { ObjectKey(kind: .certificate, namespace: certificateNamespace, name: gateway.name) }
-  /// Lets the Gateway read a certificate that has stayed with the gateways.
+  /// The ReferenceGrant that lets the Gateway read a certificate left in the gateways' namespace.
   var grant: ObjectKey {
     ObjectKey(kind: .referenceGrant, namespace: certificateNamespace, name: "\(gateway.name).\(namespace)")
   }
 
-  /// All that it may have, except Secrets. A copy of the host in another namespace may share some of them.
+  /// The keys of all objects that the host may have, except Secrets. The same host in another namespace may share some.
   var keys: [ObjectKey] {
     [certificate, gateway, route] + (isIstio ? [] : [key(.httpRoute, ".redirect"), grant])
       + HostPolicy.allCases.map { $0.key(at: gateway) }
@@ -43,7 +43,7 @@ public struct ExposedHost: Encodable, Sendable {
     ObjectKey(kind: kind, namespace: namespace, name: Exposure.name(of: host) + ending)
   }
 
-  /// Writes what a first run would.
+  /// An exposure that generates the same objects as a first run of `expose`.
   var plainExposure: Exposure {
     var exposure = Exposure(namespace: namespace, service: "any", port: 80, issuer: certificate)
     exposure.plainPort = httpPort ?? exposure.plainPort
@@ -64,7 +64,7 @@ public struct ExposedHost: Encodable, Sendable {
     }
   }
 
-  /// Those among the addresses that lie in an IPAddressPool.
+  /// Returns the addresses that are gateway VIPs, meaning that they are in an IPAddressPool.
   public static func moving(_ addresses: @autoclosure () -> [String], among objects: [MeshObject]) -> [String] {
     let pools: [StoredObject] = objects.filter { $0.key.kind == .ipAddressPool }.map { StoredObject($0, created: 0) }
     if pools.isEmpty { return [] }

@@ -19,7 +19,7 @@ struct ExposedRoute {
 
   private static let pathPrefix: String = "path-"
   private static let hstsHeader: String = "strict-transport-security"
-  /// A year, without subdomains: those may be served elsewhere.
+  /// The HSTS header value: one year, without `includeSubDomains`, since subdomains may be served elsewhere.
   private static let hstsValue: String = "max-age=31536000"
 
   private let exposure: Exposure
@@ -28,12 +28,12 @@ struct ExposedRoute {
 
   // MARK: Reading
 
-  /// Of either API, without Istio's redirect to HTTPS.
+  /// The rules of an HTTPRoute or VirtualService, excluding Istio's redirect to HTTPS.
   static func rules(of route: YAMLNode) -> [YAMLNode] {
     route.nodes(at: ["spec", "rules"]) + route.nodes(at: ["spec", "http"]).filter { !IstioHostMove.isRedirect($0) }
   }
 
-  /// Nil for a rule that `--path` has not written.
+  /// Returns the rule's path prefix, or nil if the rule was not created by `--path`.
   static func path(of rule: YAMLNode) -> String? {
     guard DocumentTree(rule)["name"].text?.hasPrefix(pathPrefix) == true else { return nil }
     return DocumentTree((rule.nodes(at: ["matches", "path", "value"]) + rule.nodes(at: ["match", "uri", "exact"])).first).text
@@ -88,7 +88,7 @@ struct ExposedRoute {
     return .map([("filters", .list([.map([("type", .text("RequestRedirect")), ("requestRedirect", .map(target))])]))])
   }
 
-  /// A new rule takes requests from an old one, whose filters may guard them.
+  /// Bases a new rule on the one whose requests it takes over, since that rule's filters may protect them.
   private func rule(like old: YAMLNode?) -> YAMLNode {
     guard let old else { return rule }
     let kept: [YAMLNode] = old.nodes(at: ["filters"]).filter {
@@ -112,7 +112,7 @@ struct ExposedRoute {
       return rules
     }
     let own: String = exposure.path ?? ""
-    // The rules stand with the longest path first, so this one has the path now.
+    // Rules are ordered longest path first, so the first match is the rule that currently serves this path.
     let next: Int? = rules.firstIndex { rule in
       rule["matches"] == nil || Self.path(of: rule).map { own.hasPrefix($0 + "/") } == true
     }
@@ -137,7 +137,7 @@ struct ExposedRoute {
     return rules
   }
 
-  /// Replaces the backend that the general rules lead to, wherever these rules name it.
+  /// Replaces the host's default backend (that of the `general` rules) in every rule that uses it.
   private func replacingBackend(in rules: [YAMLNode], general: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
     func read(_ node: YAMLNode) -> Backend { Backend(node, in: exposure.namespace) }
     let named: [YAMLNode] = general.flatMap(Self.backends)
@@ -182,7 +182,7 @@ struct ExposedRoute {
     }
   }
 
-  /// An application would take the gateway's password for one of its own.
+  /// Strips the gateway's password from requests, because an application would mistake it for its own credentials.
   private func hidingPassword(_ rule: YAMLNode, _ isWanted: Bool) -> YAMLNode {
     func changed(_ names: [YAMLNode]) -> YAMLNode {
       .list(
@@ -191,7 +191,7 @@ struct ExposedRoute {
     return Self.changing("RequestHeaderModifier", at: ["requestHeaderModifier", "remove"], of: rule, by: changed)
   }
 
-  /// Changes a field of the rule's filter of that type, which comes and goes with its settings.
+  /// Changes a field in the rule's filter of this type, adding the filter if needed and removing it once empty.
   static func changing(_ type: String, at path: ArraySlice<String>, of rule: YAMLNode, by change: ([YAMLNode]) -> YAMLNode?)
     -> YAMLNode
   {

@@ -1,7 +1,6 @@
 import Primitives
-import Telemetry
 
-/// The objects that bring a service to HTTPS under a host name: what `mesh-node expose` writes.
+/// Generates the objects that `mesh-node expose` writes to publish a service over HTTPS under a host name.
 public struct Exposure: Sendable {
   struct Document {
     let key: ObjectKey
@@ -10,7 +9,7 @@ public struct Exposure: Sendable {
     var object: MeshObject? { ChangeSet([ConfigSource(name: "expose", text: tree.yaml)]).objects.first }
   }
 
-  /// What `service` names.
+  /// The kind of backend that `service` refers to.
   public enum TargetKind: Sendable {
     case service
     /// A host of the mesh, such as that of a ServiceEntry.
@@ -21,29 +20,30 @@ public struct Exposure: Sendable {
     case redirect
   }
 
-  /// Marks the objects that the command may write again. At a Gateway with it, gateways set the forwarded headers.
+  /// The label on objects that `expose` may overwrite. A Gateway with this label also sets the forwarded headers.
   static let label: (key: String, value: String) = ("app.kubernetes.io/created-by", "mesh-node-expose")
-  /// The headers in which an application learns of the user. No client may send them to a host with any login.
+  /// The headers that pass the user's identity to the application. Clients may not send them to a host that has a login.
   static let claimHeaders: [(header: String, claim: String)] = [
     ("x-user", "sub"), ("x-email", "email"), ("x-groups", "groups"),
   ]
   static let retryAnnotation: String = "mesh-node.io/retried-before"
-  /// Of the part of a name that comes from the host; the rest is left for the endings that gateways and Secrets add.
+  /// The most bytes of an object name derived from the host, leaving room for the suffixes of gateways and Secrets.
   private static let stemBytesMax: Int = 40
 
   public var namespace: String
   public var service: String
   public var kind: TargetKind = .service
   public var port: UInt16
-  /// The prefix of the paths that lead to the target; nil: all others.
+  /// The path prefix that is routed to the target. Nil means all paths that no other rule matches.
   public var path: String?
-  public var options: HostOptions = .init()
-  public var issuer: ObjectKey
+  public var options = HostOptions()
+  /// Nil where the user supplies the certificates.
+  public var issuer: ObjectKey?
   public var plainPort: UInt16 = 80
   public var securePort: UInt16 = 443
   public var addresses: [String] = []
 
-  public init(namespace: String, service: String, port: UInt16, issuer: ObjectKey) {
+  public init(namespace: String, service: String, port: UInt16, issuer: ObjectKey?) {
     self.namespace = namespace
     self.service = service
     self.port = port
@@ -53,12 +53,12 @@ public struct Exposure: Sendable {
   private var entryName: String { "to-\(Self.name(of: service.replacing(":", with: "-")))-\(port)" }
   var backendHost: String { kind == .address ? entryName + Self.entryDomain(of: namespace) : service }
 
-  /// Only gateways can call the hosts below it.
+  /// The domain suffix of generated ServiceEntry hosts, which only gateways may call.
   package static let entryDomain: String = ".expose.internal"
 
   static func entryDomain(of namespace: String) -> String { ".\(namespace)\(entryDomain)" }
 
-  /// The ServiceEntry of an address. Hosts with the same target share it.
+  /// Returns the ServiceEntry for a backend given as an address. Hosts with the same backend share it.
   func entry(in place: String) -> Document? {
     guard kind == .address else { return nil }
     let own = YAMLNode.map([("number", .number(Int(port))), ("name", .text("http")), ("protocol", .text("HTTP"))])
@@ -74,21 +74,21 @@ public struct Exposure: Sendable {
 
   package static func hasWritten(_ object: MeshObject) -> Bool { object.meta.labels[label.key] == label.value }
 
-  /// Of a Gateway of either API.
+  /// The hosts of an Istio or Gateway API Gateway.
   package static func hosts(of gateway: MeshObject) -> [String] { HostListener.all(of: gateway).map(\.host) }
 
   public static func isHost(_ text: String) -> Bool {
     !AddressForm.isAddress(text) && CertManager.Certificate.isCertifiable(text)
   }
 
-  /// The name of a host's objects. Hosts that dashes would confuse, or that are cut, differ by a hash.
+  /// The name for a host's objects. A hash is added if dashes would make it ambiguous, or if it is truncated.
   public static func name(of host: String) -> String {
     let stem = host.replacing("*", with: "wildcard").replacing(".", with: "-")
     guard stem.utf8.count > stemBytesMax || host.contains("-") || host.hasPrefix("*") else { return stem }
     return "\(stem.prefix(stemBytesMax))-\(String(FNV1a.hash(host.utf8) >> 40, radix: 16))"
   }
 
-  /// A ClusterIssuer that proves names at the gateways.
+  /// A ClusterIssuer that solves ACME challenges at the gateways.
   ///
   /// - Parameter authorities: PEM, by which the server is verified.
   public static func clusterIssuer(_ name: String, server: HTTPURL, email: String?, authorities: [UInt8]?) -> String {
@@ -113,15 +113,14 @@ public struct Exposure: Sendable {
     _ name: String, in namespace: String, for hosts: [String], by issuer: ObjectKey, retrying attempt: Int64?
   ) -> Document {
     let reference = YAMLNode.map([("kind", .text(issuer.kind.rawValue)), ("name", .text(issuer.name))])
-    var time: [UInt8] = []
-    if let attempt { UTCTime.append(milliseconds: UInt64(clamping: attempt), to: &time) }
+    let time = attempt.map { UTCTime.preciseText(milliseconds: UInt64(clamping: $0)) }
     return document(
       .certificate, name, in: namespace,
       [("secretName", .text("\(name)-tls")), ("dnsNames", .texts(hosts)), ("issuerRef", reference)],
-      annotations: time.isEmpty ? [] : [(retryAnnotation, .text(String(decoding: time, as: UTF8.self)))])
+      annotations: time.map { [(retryAnnotation, .text($0))] } ?? [])
   }
 
-  /// What a first run writes.
+  /// The documents that a first run of `expose` writes for the host.
   public func documents(for host: String) -> [String] { objects(for: host).map(\.tree.yaml) }
 
   /// - Parameters:
@@ -130,6 +129,7 @@ public struct Exposure: Sendable {
   ///     pause after a failed order.
   func objects(for host: String, certifiedIn place: String? = nil, retrying attempt: Int64? = nil) -> [Document] {
     let name = Self.name(of: host)
+    guard let issuer else { return gatewayAndRoutes(name, host) }
     let certificate = Self.certificateDocument(name, in: place ?? namespace, for: [host], by: issuer, retrying: attempt)
     return [certificate] + gatewayAndRoutes(name, host)
   }

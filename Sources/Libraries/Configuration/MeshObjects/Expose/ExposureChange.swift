@@ -1,27 +1,27 @@
 import Primitives
 import SnapshotModel
 
-/// What a run of `expose` writes and deletes, and what it may take from its hosts.
+/// The objects that a run of `expose` writes and deletes, and the protections that it may remove from its hosts.
 public struct ExposureChange: Sendable {
   public typealias Document = (key: ObjectKey, text: String)
 
-  /// The steps of a host's move from Istio's objects, which come first.
+  /// Transitional documents for migrating a host from Istio's objects. They are applied first.
   public private(set) var bridge: [Document] = []
   public private(set) var obsolete: [ObjectKey] = []
   public private(set) var written: [Document] = []
-  /// They are written, too, and never printed.
+  /// Secrets, which are written with the other documents but never printed.
   public internal(set) var secrets: [Document] = []
-  /// What the hosts no longer need, once the rest is written.
+  /// The obsolete objects, which are deleted after the others have been written.
   public private(set) var dropped: [ObjectKey] = []
-  /// With any of these, nothing may be written or deleted.
+  /// The reasons for rejecting the change. If there are any, nothing is written or deleted.
   public var refusals: [String] = []
   public internal(set) var remarks: [String] = []
-  /// The names that the dry run has to compare.
+  /// The host names whose access the dry run must compare before and after the change.
   public private(set) var hosts: [String] = []
-  /// The configuration with the steps so far.
+  /// The configuration with the changes planned so far applied.
   private(set) var objects: [ObjectKey: MeshObject]
   private let namespace: String
-  /// By the Gateway of each host, as `namespace/name`.
+  /// The options for each host, keyed by its Gateway's `namespace/name`.
   private var options: [String: HostOptions] = [:]
   /// The policies that the user has asked to change.
   private var asked: Set<String> = []
@@ -44,7 +44,7 @@ public struct ExposureChange: Sendable {
     }
   }
 
-  /// Nil unless `expose` has written it.
+  /// Returns the object only if `expose` created it.
   func own(_ key: ObjectKey) -> MeshObject? { objects[key].flatMap { Exposure.hasWritten($0) ? $0 : nil } }
 
   mutating func write(
@@ -95,7 +95,7 @@ public struct ExposureChange: Sendable {
   func hasSameEffect(as other: ExposureChange) -> Bool {
     func essence(_ document: Document) -> [[UInt8]] {
       YAMLParser.parse(Array(document.text.utf8)).documents.map { tree in
-        // The rate limit of 0.3.0 has no Retry-After.
+        // Ignore the added response headers, because rate limits written by 0.3.0 have no Retry-After.
         let filter: ArraySlice<String> = ["spec", "configPatches", "patch", "value", "typed_config"]
         return JSONText.canonical(tree.changing(filter) { $0.setting("response_headers_to_add", to: nil) })
       }
@@ -117,18 +117,18 @@ public struct ExposureChange: Sendable {
 
   // MARK: The dry run
 
-  /// Refuses the change if anything loses a guard unasked, and says who gains access otherwise.
+  /// Refuses the change if it removes an access control unintentionally. Otherwise reports who gains access.
   ///
   /// - Parameter teams: their guards cannot keep the administrator from a host.
   public mutating func judge(by comparison: GatewayComparison, teams: Set<String>) {
     if !comparison.isComplete { refusals.append("these hosts have too many routes and policies to tell who would gain access") }
     for gain in comparison.gains {
       let given = gain.gateways.compactMap { options[$0] }.first
-      // A name that leaves a wildcard is not meant to keep its settings.
+      // A host that is split off from a wildcard need not keep the wildcard's settings, except access controls.
       let losses = gain.losses.filter { $0.keepsClientsOut || given != nil }
       let unasked = losses.filter { loss in
         if loss.kind == .removal(header: "authorization"), given?.removed.contains(.passwords) == true { return false }
-        // A login that the options give a new host replaces that of a wildcard.
+        // A login that the user requests for a new host may replace the login of the wildcard that covered it.
         if loss.kind == .login, given == nil, gain.login.map(asked.contains) == true { return false }
         return !asked.contains(loss.owner) && !teams.contains(loss.namespace)
       }

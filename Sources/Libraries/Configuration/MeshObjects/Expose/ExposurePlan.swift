@@ -1,4 +1,4 @@
-/// Plans a run of `expose`. It changes only what the options name, so the edits of a host's objects stay.
+/// Plans a run of `expose`. It changes only what the options specify, so manual edits to a host's objects are kept.
 public struct ExposurePlan: Sendable {
   /// The kinds that a plan depends on.
   public static let kinds: Set<ObjectKind> = [
@@ -19,8 +19,8 @@ public struct ExposurePlan: Sendable {
     among objects: [MeshObject]
   ) {
     change = ExposureChange(in: exposure.namespace, among: objects)
-    if let fresh = issuer.flatMap({ YAMLParser.parse(Array($0.utf8)).documents.first }) {
-      change.write(Exposure.Document(key: exposure.issuer, tree: fresh)) { ExposureUpdate.issuer($0, like: fresh) }
+    if let key = exposure.issuer, let fresh = issuer.flatMap({ YAMLParser.parse(Array($0.utf8)).documents.first }) {
+      change.write(Exposure.Document(key: key, tree: fresh)) { ExposureUpdate.issuer($0, like: fresh) }
     }
     let present: [ExposedHost] = ExposedHost.all(among: objects).filter { $0.namespace == exposure.namespace }
     addEntry(of: exposure)
@@ -34,14 +34,14 @@ public struct ExposurePlan: Sendable {
     change.concern(host, exposure.options)
     let fresh = exposure.objects(for: host, certifiedIn: present?.certificateNamespace, retrying: attempt)
     if let present { consider(present, for: exposure) }
-    // The Certificate is the same in both APIs.
+    // The Certificate is the same whether the host uses Istio's API or the Gateway API.
     write(fresh.filter { $0.key.kind == .certificate }, for: exposure, at: host)
     var unmoved = change
     let move = present.flatMap { $0.isIstio ? change.move($0) : nil }
     let moved = change
     write(fresh.filter { $0.key.kind != .certificate }, for: exposure, at: host)
     addPolicies(of: exposure, at: host)
-    // A script that repeats its command needs no move.
+    // Skip the migration if the command changes nothing, as when a script repeats it.
     guard let move, !move.obstacles.isEmpty, !move.mendsPolicy, change.hasSameEffect(as: moved) else { return }
     unmoved.secrets = change.secrets
     unmoved.remarks.append("\(host) has these routes and policies already, so its edited objects stay as they are")
@@ -66,14 +66,14 @@ public struct ExposurePlan: Sendable {
     change.remarks += policies.remarks
   }
 
-  /// A new entry lies with the nodes' gateways, where a hardened cluster permits endpoints on loopback. One of an earlier version
-  /// stays in the host's namespace, whose DestinationRules hold for it.
+  /// A new ServiceEntry goes in the gateways' namespace, where a hardened cluster allows loopback endpoints. One from an older
+  /// version stays in the host's namespace, whose DestinationRules apply to it.
   private mutating func addEntry(of exposure: Exposure) {
     let entries = [exposure.namespace, GatewayDefinition.defaultNamespace].compactMap(exposure.entry)
     if let entry = entries.first(where: { change.own($0.key) != nil }) ?? entries.last { change.write(entry) { $0.tree } }
   }
 
-  /// What the run would do to the routes that it does not name.
+  /// Checks how the run would affect routes that it does not name.
   private mutating func consider(_ present: ExposedHost, for exposure: Exposure) {
     let host: String = present.host
     if exposure.kind == .redirect {

@@ -41,7 +41,7 @@ public struct ExposureRemoval: Sendable {
     change.drop(keys + [false, true].map { HostPolicy.secret(of: host.host, in: host.namespace, isOfPasswords: $0) })
   }
 
-  /// Listeners without routes keep the names. Those that pass TLS through need no certificate.
+  /// Reserves the host names with listeners that have no routes. TLS passthrough listeners need no certificate.
   private mutating func close(_ host: ExposedHost, like gateway: MeshObject) {
     let listeners = HostListener.all(of: gateway).filter { $0.protocol.hasPrefix("HTTP") }.enumerated().map { index, old in
       let isSecure = old.protocol == "HTTPS"

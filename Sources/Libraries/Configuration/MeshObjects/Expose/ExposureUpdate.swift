@@ -1,6 +1,6 @@
-/// Brings objects that `expose` wrote earlier in line with an exposure. It changes only the fields that options set, so edits stay.
+/// Updates objects from an earlier run of `expose`. It changes only the fields that options set, so manual edits are kept.
 struct ExposureUpdate {
-  /// A port of the host's Gateway; nil where that has no such listener, or does not exist.
+  /// The ports of the host's Gateway. Each is nil if the Gateway or that listener does not exist.
   struct Ports {
     var plain: UInt16?
     var secure: UInt16?

@@ -1,6 +1,6 @@
 /// One host of a listener, or of a server of Istio's Gateway.
 struct HostListener {
-  /// That of a removed host, which keeps its name from a wildcard.
+  /// The listener name for a removed host, which stays reserved so that no wildcard serves it.
   static let closedName: String = "closed"
 
   let name: String

@@ -1,6 +1,6 @@
-/// What a run of `expose` changes of a host besides its target. What is nil or false stays as it is.
+/// The `expose` options for a host, other than its backend. A nil or false option leaves the setting unchanged.
 public struct HostOptions: Sendable {
-  /// As on the command line.
+  /// The option names as they appear on the command line.
   public enum Name: String, CaseIterable, Sendable {
     case login, passwords, hsts, compress
     case allowUser = "allow-user"
@@ -18,17 +18,17 @@ public struct HostOptions: Sendable {
   public var scopes: [String]?
   /// The text of an htpasswd file.
   public var passwords: [UInt8]?
-  /// E-mail addresses.
+  /// The email addresses of the allowed users.
   public var users: [String]?
   public var groups: [String]?
-  /// Addresses and blocks.
+  /// The allowed client IP addresses and CIDR ranges.
   public var sources: [String]?
   public var hsts: Bool = false
   public var compresses: Bool = false
   public var stripsPath: Bool = false
   public var bodyBytes: Int?
   public var rate: (requests: Int, seconds: Int)?
-  /// Beside a path, the user knows that the options hold for the other paths, too.
+  /// Confirms that the options should apply to the whole host, even though a path was given.
   public var isForWholeHost: Bool = false
 
   public init() {}
@@ -52,6 +52,6 @@ public struct HostOptions: Sendable {
     }
   }
 
-  /// Nil where the option stays as it is.
+  /// Returns true if the option was given, false if it was removed, and nil if it is unchanged.
   func wants(_ name: Name, isGiven: Bool) -> Bool? { isGiven ? true : removed.contains(name) ? false : nil }
 }

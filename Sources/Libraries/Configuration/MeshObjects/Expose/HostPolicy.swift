@@ -1,10 +1,10 @@
 import Primitives
 
-/// An object that options of `expose` give a host.
+/// The policy objects that `expose` options can create for a host.
 package enum HostPolicy: CaseIterable {
   case login, users, sources, body, rate, compression
 
-  /// A policy cannot name Istio's Gateway, so it selects the gateway and stands in that one's namespace.
+  /// A policy cannot target an Istio Gateway, so it selects the gateway workload and is in that workload's namespace.
   package func key(at gateway: ObjectKey) -> ObjectKey {
     let name = gateway.name
     let namespace = gateway.namespace
@@ -27,7 +27,7 @@ package enum HostPolicy: CaseIterable {
     ObjectKey(kind: .secret, namespace: namespace, name: "\(Exposure.name(of: host)).\(isOfPasswords ? "passwords" : "client")")
   }
 
-  /// The values of a claim with which the policy `users` admits.
+  /// The values of a claim that the `users` policy admits.
   static func admitted(by claim: String, in policy: YAMLNode?) -> [String] {
     let conditions: [YAMLNode] = policy?.nodes(at: ["spec", "rules"]).first?.nodes(at: ["when"]) ?? []
     return conditions.map { DocumentTree($0) }.filter { $0["key"].text == "request.auth.claims[\(claim)]" }.flatMap {
@@ -35,7 +35,7 @@ package enum HostPolicy: CaseIterable {
     }
   }
 
-  /// The options that a stored policy stands for.
+  /// The command-line options that correspond to a stored policy.
   func words(for policy: YAMLNode) -> [String] {
     func texts(_ path: ArraySlice<String>) -> [String] { policy.nodes(at: path).compactMap { DocumentTree($0).text } }
     func option(_ name: HostOptions.Name, _ values: [String]) -> [String] {

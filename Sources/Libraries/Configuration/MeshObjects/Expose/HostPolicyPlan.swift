@@ -1,6 +1,6 @@
 import Primitives
 
-/// The policies and Secrets of one host after a run of `expose`. One that no option concerns stays as it is.
+/// Plans one host's policies and Secrets for a run of `expose`. Those that no option affects are left unchanged.
 struct HostPolicyPlan {
   private static let unlimitedRequests: Int = 1_000_000_000
 
@@ -44,7 +44,7 @@ struct HostPolicyPlan {
 
   private func key(_ policy: HostPolicy) -> ObjectKey { policy.key(at: gateway) }
 
-  /// Those on the host's Gateway or route, which would take precedence over its own.
+  /// Other login policies on the host's Gateway or route, which would take precedence over its own.
   private var otherLogins: [MeshObject] {
     objects.values.filter { object in
       guard case .securityPolicy(let login) = object.spec, object.key.namespace == gateway.namespace else { return false }
@@ -125,7 +125,7 @@ struct HostPolicyPlan {
     HostPolicy.secret(of: host, in: exposure.namespace, isOfPasswords: isOfPasswords)
   }
 
-  /// Returns the reference to the Secret.
+  /// Adds a Secret that stores `value` under `field` to the plan, and returns a YAML reference to it by name.
   private mutating func write(_ value: [UInt8], as field: String, isOfPasswords: Bool) -> YAMLNode {
     let key: ObjectKey = secret(isOfPasswords: isOfPasswords)
     let tree: YAMLNode = Exposure.document(.secret, key.name, in: key.namespace, []).tree.setting("spec", to: nil)
@@ -146,7 +146,7 @@ struct HostPolicyPlan {
     for user in options.users ?? [] where user.hasPrefix("@") || user.dropFirst().dropLast().contains("*") {
       remarks.append("--allow-user \(user) admits nobody; write an address, or *@DOMAIN for each domain")
     }
-    // The name of an LDAP group has commas.
+    // Warn about what looks like a comma-separated list. LDAP group names also contain commas, but have `=` too.
     for group in options.groups ?? [] where group.contains(",") && !group.contains("=") {
       remarks.append("'\(group)' is taken as one group; for several, repeat --allow-group")
     }
@@ -154,7 +154,7 @@ struct HostPolicyPlan {
       values.isEmpty ? [] : [.map([("key", .text("request.auth.claims[\(claim)]")), (test, .texts(values))])]
     }
     let inNoGroup: [YAMLNode] = condition("groups", "notValues", groups)
-    // At some providers, users choose their own address.
+    // Require a verified email, because some providers let users choose any address.
     let unverified: [[YAMLNode]] = users.isEmpty ? [] : [condition("email_verified", "values", ["false"]) + inNoGroup]
     return denial(.users, ([condition("email", "notValues", users) + inNoGroup] + unverified).map { ("when", .list($0)) })
   }
@@ -163,7 +163,7 @@ struct HostPolicyPlan {
     denial(.sources, [("from", .list([.map([("source", .map([("notRemoteIpBlocks", .texts(blocks))]))])]))])
   }
 
-  /// DENY, since any other ALLOW policy of the gateway would admit as well.
+  /// Uses DENY, because with ALLOW any other ALLOW policy on the gateway would also admit callers.
   private func denial(_ policy: HostPolicy, _ rules: [(String, YAMLNode)]) -> YAMLNode {
     document(policy, [targets, ("action", .text("DENY")), ("rules", .list(rules.map { .map([$0]) }))])
   }

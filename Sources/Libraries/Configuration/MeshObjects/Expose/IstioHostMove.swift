@@ -1,17 +1,17 @@
 import Primitives
 
-/// Moves a host that an earlier version wrote with Istio's objects to the Gateway API, without a moment in which it is down or open.
+/// Migrates a host that an older `expose` created from Istio's API to the Gateway API, with no downtime or unprotected gap.
 ///
 /// `bridge` is written first. It serves nothing yet, because Istio's Gateway has the name. Deleting the old objects then hands
 /// the host over in one revision. The Certificate stays where it is, so nothing has to be ordered.
 struct IstioHostMove {
   /// The host's objects after the move.
   private(set) var documents: [Exposure.Document] = []
-  /// The same with policies that hold in both APIs.
+  /// A transitional version of the objects, with policies that apply under both APIs.
   private(set) var bridge: [Exposure.Document] = []
-  /// The edits that have no counterpart here.
+  /// Manual edits that the migration cannot translate.
   private(set) var obstacles: [String] = []
-  /// An edit keeps a policy from a part of the host, which only the move would mend.
+  /// Whether a manual edit leaves part of the host outside a policy, which only the migration would fix.
   private(set) var mendsPolicy: Bool = false
   private let host: ExposedHost
 
@@ -112,7 +112,7 @@ struct IstioHostMove {
     check(old["rewrite"], has: strips ? ["uri", "authority"] : ["authority"], in: host.route)
     check(old["redirect"], has: ["scheme", "authority", "port", "redirectCode"], in: host.route)
     var rule = YAMLNode.map([]).setting("name", to: path == nil ? nil : old["name"])
-    // A rule whose matches are an obstacle must not pass for the host's general rule.
+    // A rule with untranslatable matches must not be mistaken for the host's catch-all rule.
     if old["match"] != nil { rule = rule.setting("matches", to: ExposedRoute.matches(below: path ?? "/")) }
     rule = rule.putting(.list(old.nodes(at: ["route"]).map { backend(like: $0) }), at: ["backendRefs"])
     rule = ExposedRoute.stripping(strips, rule.putting(old["timeout"], at: ["timeouts", "request"]))
@@ -146,7 +146,7 @@ struct IstioHostMove {
 
   // MARK: Policies
 
-  /// Whether the fields that the move replaces let a policy hold wherever the host is served.
+  /// Whether the policy applies everywhere that the host is served, judging by the fields that the migration replaces.
   private func isWhole(_ policy: YAMLNode, among objects: [ObjectKey: MeshObject]) -> Bool {
     func values(_ tree: YAMLNode?, _ path: String...) -> Set<[UInt8]> {
       Set(tree?.nodes(at: ["spec"] + path).map(JSONText.canonical) ?? [])
@@ -180,7 +180,7 @@ struct IstioHostMove {
       return rule.putting(rest.contains { $0["operation"] == nil } ? nil : .list(rest), at: ["to"])
     }
     let both = YAMLNode.list(others + [gateway, host.gateway].map(HostPolicy.target))
-    // A policy that selects the gateway holds in both APIs as it is.
+    // A policy that selects the gateway workload works unchanged under both Istio's API and the Gateway API.
     add(
       key, tree, meanwhile: key != old.key ? nil : targets.isEmpty ? old.tree : tree.putting(both, at: ["spec", "targetRefs"]))
   }

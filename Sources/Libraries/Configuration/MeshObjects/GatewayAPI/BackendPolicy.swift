@@ -8,7 +8,7 @@ extension GatewayAPI {
     package var resolved = Condition.resolved
     /// Services, by fully qualified host, with the name of a port or nil for all.
     package let targets: [(service: String, portName: String?)]
-    /// The same for the hosts of ServiceEntries, which are of the policy's namespace.
+    /// The targeted ServiceEntry hosts, each with an optional port name. They are in the policy's namespace.
     package let entryTargets: [(host: String, portName: String?)]
     package let tls: UpstreamTLS
 
@@ -39,7 +39,7 @@ extension GatewayAPI {
           targets: targets.map { ("\($0.name).\(stored.key.namespace)", $0.sectionName) }, entryTargets: entryTargets,
           tls: .simple(
             serverName: written.hostname, subjectAltNames: alternatives,
-            // Without a single authority nothing can be verified, so every connection fails.
+            // Without any CA, nothing can be verified, so every connection fails.
             caCertificates: isUsable
               ? (authorities.isEmpty ? nil : PEMForm.inline(authorities))
               : "authorities of BackendTLSPolicy \(stored.key.namespace)/\(stored.key.name)",
@@ -62,14 +62,14 @@ extension GatewayAPI {
     }
   }
 
-  /// What a Gateway shows to backends that a BackendTLSPolicy has called by TLS (`tls.backend.clientCertificateRef`).
+  /// The client certificate that a Gateway presents to backends with a BackendTLSPolicy (`tls.backend.clientCertificateRef`).
   package struct BackendCertificate: Sendable {
     package var resolved = Condition.resolved
-    /// PEM, or what no file is called: then connections fail, rather than go without what the backend may ask for.
+    /// PEM, or a nonexistent file name so that connections fail instead of omitting the client certificate.
     private let chain: String
     private let key: String
 
-    /// nil where the Gateway has none.
+    /// Returns nil if the Gateway configures no client certificate.
     init?(_ gateway: Gateway, _ name: ObjectKey, _ references: ReferenceTable) {
       guard let reference = gateway.backendCertificate else { return nil }
       var secret: Secret?
@@ -83,7 +83,7 @@ extension GatewayAPI {
       key = secret?.privateKey.map(PEMForm.inline) ?? nothing
     }
 
-    /// The same TLS, with this certificate.
+    /// Returns the TLS settings with this client certificate.
     package func shown(in tls: UpstreamTLS) -> UpstreamTLS {
       guard case .simple(let serverName, let names, let authorities, let isInsecure, let revocations) = tls else { return tls }
       return .mutual(

@@ -1,5 +1,5 @@
 extension GatewayAPI {
-  /// One statement about an object, in the words of its API.
+  /// A status condition of a Gateway API object.
   public struct Condition: Hashable, Sendable {
     public var type: String
     public var isTrue: Bool
@@ -18,7 +18,7 @@ extension GatewayAPI {
     static let resolved = Condition("ResolvedRefs", true, "ResolvedRefs")
     static let unconflicted = Condition("Conflicted", false, "NoConflicts")
 
-    /// `Accepted` of a Gateway or ListenerSet with so many listeners, of which these are not accepted.
+    /// The `Accepted` condition of a Gateway or ListenerSet with `count` listeners, of which `names` are invalid.
     static func listenersNotValid(_ names: [String], of count: Int) -> Condition {
       Condition(
         "Accepted", names.count < count, "ListenersNotValid",
@@ -26,7 +26,7 @@ extension GatewayAPI {
     }
   }
 
-  /// Why a reference leads nowhere.
+  /// The reason why a reference cannot be resolved.
   package struct ReferenceProblem: Error, Hashable {
     let reason: String
     let message: String

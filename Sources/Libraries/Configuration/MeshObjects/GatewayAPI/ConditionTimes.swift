@@ -1,14 +1,14 @@
 extension GatewayAPI {
-  /// Since when conditions are what they are, as far as they have been looked at.
+  /// The last observed transition time of each condition.
   public struct ConditionTimes: Sendable {
     fileprivate var seen: [String: (isTrue: Bool, since: Int64)] = [:]
     public init() {}
   }
 
-  /// Tells the time of each condition of one status: that of the status before while a condition stays as it is.
+  /// Computes the `lastTransitionTime` of each condition, keeping the previous time while the condition is unchanged.
   struct ConditionClock {
     private let before: ConditionTimes
-    /// Only of the conditions that there are now.
+    /// The transition times of the current conditions only.
     private(set) var times = ConditionTimes()
     private let seconds: Int64
 
@@ -17,8 +17,8 @@ extension GatewayAPI {
       self.seconds = seconds
     }
 
-    /// A condition that was never seen, or is another now, became so when its object was changed last, if that is not known to be
-    /// earlier than the last change of the condition; else now.
+    /// Returns the transition time. A new or changed condition gets its object's last change time, unless that is known to
+    /// precede the previous transition. Otherwise it gets the current time.
     ///
     /// - Parameter changed: when the object was, since 1970; nil when that is not known.
     mutating func since(_ condition: Condition, at place: String, changed: Int64?) -> Int64 {

@@ -1,8 +1,8 @@
 import Primitives
 
 extension GatewayAPI {
-  /// Rules of the Gateway API's definitions that decoding does not need: the forms of names, and the keys of lists. Earlier
-  /// releases stored objects that break them, and those stay in force.
+  /// CRD validation rules that decoding does not need: name formats and unique list keys. Objects that earlier releases stored in
+  /// breach of them stay in force.
   struct DefinitionRules {
     private var problems: [(path: FieldPath, reason: String)] = []
 
@@ -13,7 +13,7 @@ extension GatewayAPI {
       for problem in rules.problems { report.errorSparingStored(problem.path, problem.reason) }
     }
 
-    /// Mappings whose keys are the writer's own.
+    /// Mappings with user-defined keys.
     private static let freeMappings: Set = ["labels", "annotations", "options", "matchLabels"]
     /// Lists in which no two items have the same value of a field; without a field, lists of distinct values.
     private static let listKeys: [String: String?] = [
@@ -103,7 +103,7 @@ extension GatewayAPI {
 
     // MARK: Forms
 
-    /// `example.com/name`
+    /// Whether the text is a domain-prefixed name, such as `example.com/name`.
     private static func isPrefixedName(_ text: String) -> Bool {
       let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
       return parts.count == 2 && NameForm.isSubdomain(parts[0])
@@ -120,7 +120,7 @@ extension GatewayAPI {
       NameForm.isAlphanumeric(byte) || "-/._~!$&'()*+,;=:@".utf8.contains(byte)
     }
 
-    /// RFC 3986's characters of a path, and `%` before two hexadecimal digits.
+    /// Returns the first character that RFC 3986 does not allow in a path. `%` must be followed by two hexadecimal digits.
     private static func firstForeignCharacter(ofPath path: String) -> Character? {
       path.indices.first { index in
         guard path[index] == "%" else { return !path[index].utf8.allSatisfy(isPathByte) }

@@ -50,7 +50,7 @@ extension GatewayAPI.ExternalAuth: FieldDecodable {
 }
 
 extension Fields {
-  /// In lower case.
+  /// Reads a list of header names, and lower-cases them.
   fileprivate mutating func headerNames(_ name: String) -> [String] {
     let names = strings(name)
     for (index, item) in names.enumerated() where !NameForm.isFieldName(item) {

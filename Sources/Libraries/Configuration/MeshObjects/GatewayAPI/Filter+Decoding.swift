@@ -75,7 +75,7 @@ extension GatewayAPI.HeaderChange: FieldDecodable {
 }
 
 extension Fields {
-  /// `hostname` where no wildcard is allowed.
+  /// Reads a `hostname` field that may not contain a wildcard.
   fileprivate mutating func preciseHostname() -> String? {
     let hostname = text("hostname")
     if let hostname, !GatewayAPI.isHostname(hostname) || hostname.hasPrefix("*") {
@@ -101,6 +101,11 @@ extension GatewayAPI.Rewrite: FieldDecodable {
   init(_ fields: inout Fields) {
     hostname = fields.preciseHostname()
     path = fields.object("path")
+    switch path {
+    case .full(let text) where !text.hasPrefix("/"), .prefix(let text) where !text.hasPrefix("/") && !text.isEmpty:
+      fields.report.notEnforced(fields.path / "path", "a path begins with a slash")
+    default: break
+    }
   }
 }
 
@@ -136,20 +141,17 @@ extension GatewayAPI.Mirror: FieldDecodable {
     backend =
       fields.reference("backendRef", kind: "Service") ?? GatewayAPI.ObjectReference(group: "", kind: "Service", name: "")
     let percent = fields.int("percent", in: 0...100)
-    let fraction: Fraction? = fields.object("fraction")
+    let fraction: UInt32? = fields.object("fraction", Self.readPartsPerMillion)
     if backend.name.isEmpty && !fields.report.hasErrors { fields.error("backendRef", "required") }
     if percent != nil && fraction != nil { fields.error("percent", "Only one of percent or fraction may be specified") }
-    partsPerMillion = fraction?.partsPerMillion ?? UInt32(clamping: (percent ?? 100) * 10_000)
+    partsPerMillion = fraction ?? UInt32(clamping: (percent ?? 100) * 10_000)
   }
 
-  private struct Fraction: FieldDecodable {
-    let partsPerMillion: UInt32
-    init(_ fields: inout Fields) {
-      let numerator = fields.int("numerator", in: 0...Int(Int32.max)) ?? 0
-      let denominator = fields.int("denominator", in: 1...Int(Int32.max)) ?? 100
-      if numerator > denominator { fields.error("numerator", "numerator must be less than or equal to denominator") }
-      partsPerMillion = UInt32(clamping: min(1_000_000, numerator * 1_000_000 / max(1, denominator)))
-    }
+  private static func readPartsPerMillion(_ fields: inout Fields) -> UInt32 {
+    let numerator = fields.int("numerator", in: 0...Int(Int32.max)) ?? 0
+    let denominator = fields.int("denominator", in: 1...Int(Int32.max)) ?? 100
+    if numerator > denominator { fields.error("numerator", "numerator must be less than or equal to denominator") }
+    return UInt32(clamping: min(1_000_000, numerator * 1_000_000 / max(1, denominator)))
   }
 }
 

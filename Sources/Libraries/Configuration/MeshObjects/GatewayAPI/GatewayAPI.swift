@@ -3,7 +3,7 @@ public enum GatewayAPI {
   public static let group = "gateway.networking.k8s.io"
   /// The controller of this mesh's GatewayClass.
   public static let controllerName = "istio.io/gateway-controller"
-  /// The class that exists without an object.
+  /// The built-in class, which needs no GatewayClass object.
   public static let className = "istio"
 
   /// A class of Gateways and who serves it.
@@ -21,7 +21,7 @@ public enum GatewayAPI {
     public var labels: [String: String]
     public var annotations: [String: String]
     public var parameters: ObjectReference?
-    /// Shown to backends.
+    /// The client certificate that is presented to backends.
     public var backendCertificate: ObjectReference?
     public var frontend: FrontendTLS
   }
@@ -41,15 +41,17 @@ public enum GatewayAPI {
     public var `protocol`: String
     public var tls: ListenerTLS?
     public var allowedNamespaces: NamespaceSelection
-    /// Empty: every kind that fits the protocol.
+    /// The route kinds that may attach. Empty allows every kind that suits the protocol.
     public var allowedKinds: [RouteKind]
   }
 
   public struct ListenerTLS: Hashable, Sendable {
     public var isPassthrough: Bool
     public var certificates: [ObjectReference]
-    /// The gateway shows its identity of the mesh, and demands the client's.
+    /// The gateway presents its mesh certificate, and requires one from the client.
     public var isIstioMutual = false
+    /// Whether clients must present a certificate issued by the `ca.crt` in the listener's Secret.
+    public var isMutual: Bool = false
     /// As Istio's mode AUTO_PASSTHROUGH.
     public var isAutoPassthrough = false
     static let modeOption = "gateway.istio.io/tls-terminate-mode"
@@ -82,29 +84,10 @@ public enum GatewayAPI {
   /// `matchLabels` and `matchExpressions`; all must hold.
   public struct Selector: Hashable, Sendable {
     public var labels: [String: String]
-    public var expressions: [Expression]
-    public struct Expression: Hashable, Sendable {
-      public var key: String
-      public var operation: Operation
-      public var values: [String]
-    }
-    public enum Operation: String, CaseIterable, Hashable, Sendable {
-      case isIn = "In"
-      case isNotIn = "NotIn"
-      case exists = "Exists"
-      case doesNotExist = "DoesNotExist"
-    }
+    public var expressions: [LabelRequirement]
 
     package func matches(_ labels: [String: String]) -> Bool {
-      guard Labels.match(self.labels, labels) else { return false }
-      return expressions.allSatisfy { item in
-        switch item.operation {
-        case .isIn: labels[item.key].map(item.values.contains) ?? false
-        case .isNotIn: !(labels[item.key].map(item.values.contains) ?? false)
-        case .exists: labels[item.key] != nil
-        case .doesNotExist: labels[item.key] == nil
-        }
-      }
+      Labels.match(self.labels, labels) && expressions.allSatisfy { $0.matches(labels) }
     }
   }
 
@@ -124,10 +107,10 @@ public enum GatewayAPI {
     public var port: UInt16?
   }
 
-  /// What every route has.
+  /// The fields that all route kinds share.
   public struct RouteParents: Hashable, Sendable {
     public var parents: [ObjectReference]
-    /// Lower case; empty: the listener's.
+    /// The route's lower-case host names. If empty, the listener's host name applies.
     public var hostnames: [String]
   }
 
@@ -143,7 +126,7 @@ public enum GatewayAPI {
     public var matches: [HTTPMatch]
     public var filters: [Filter]
     public var backends: [Backend]
-    /// nil: none; `0s` is none.
+    /// Nil means no timeout, and so does `0s`.
     public var requestTimeout: Duration?
     public var backendTimeout: Duration?
     public var retry: Retry?
@@ -155,12 +138,12 @@ public enum GatewayAPI {
     public var headers: [Field]
     public var query: [Field]
     public var method: String?
-    /// GRPCRoute: bytes of service and method that are compared exactly, by which rules are ordered.
+    /// For a GRPCRoute, the lengths of the exactly matched service and method, which determine rule precedence.
     public var grpc: GRPCMethod?
   }
   public enum Path: Hashable, Sendable {
     case exact(String)
-    /// By segments, without trailing slash; empty: everything.
+    /// A prefix of whole path segments, without a trailing slash. An empty prefix matches every path.
     case prefix(String)
     case regex(String)
   }
@@ -183,7 +166,7 @@ public enum GatewayAPI {
     case mirror(Mirror)
     case cors(CORS)
     case externalAuth(ExternalAuth)
-    /// Not known here: requests of the rule are answered 500.
+    /// An unsupported filter. Requests that match the rule get a 500 response.
     case unsupported(String)
   }
   public struct HeaderChange: Hashable, Sendable {
@@ -210,16 +193,16 @@ public enum GatewayAPI {
     public var backend: ObjectReference
     public var partsPerMillion: UInt32
   }
-  /// A service that decides about requests first (GEP-1494).
+  /// An external authorization service that checks each request before it is forwarded (GEP-1494).
   public struct ExternalAuth: Hashable, Sendable {
     public var backend: ObjectReference
     public var form: Form
-    /// 0: it is told of requests without their bodies.
+    /// The most body bytes to send to the authorizer. With 0, it gets no body.
     public var bodyBytesMax: Int
     public enum Form: Hashable, Sendable {
-      /// Envoy's `ext_authz`; fields that it is told, none: all.
+      /// Envoy's `ext_authz` protocol, with the headers to send. An empty list means all.
       case grpc(allowedHeaders: [String])
-      /// The path stands before that of the request; response fields that the backend gets, none: all.
+      /// `path` is prefixed to the request's path. `allowedResponseHeaders` go to the backend, and an empty list means all.
       case http(path: String, allowedHeaders: [String], allowedResponseHeaders: [String])
     }
   }
@@ -277,7 +260,7 @@ public enum GatewayAPI {
 
   /// How connections to a Service's endpoints are secured.
   public struct BackendTLSPolicy: Hashable, Sendable {
-    /// With `sectionName`: one port by its name.
+    /// The targets of the policy. A `sectionName` selects a single port by name.
     public var targets: [ObjectReference]
     public var authorities: [ObjectReference]
     public var usesSystemAuthorities: Bool

@@ -23,7 +23,9 @@ extension GatewayAPI.Gateway: FieldDecodable {
     addresses = fields.list("addresses")
     let allowed = fields.object("allowedListeners") { $0.object("namespaces") as GatewayAPI.NamespaceFields? }
     allowedListeners = allowed?.selection ?? .none
-    let infrastructure: InfrastructureFields? = fields.object("infrastructure")
+    let infrastructure = fields.object("infrastructure") {
+      (labels: $0.stringMap("labels"), annotations: $0.stringMap("annotations"), parameters: $0.parameters("the Gateway"))
+    }
     labels = infrastructure?.labels ?? [:]
     annotations = infrastructure?.annotations ?? [:]
     parameters = infrastructure?.parameters
@@ -42,17 +44,6 @@ extension GatewayAPI.Gateway: FieldDecodable {
     GatewayAPI.Listener.check(listeners, &fields)
   }
 
-  private struct InfrastructureFields: FieldDecodable {
-    let labels: [String: String]
-    let annotations: [String: String]
-    let parameters: GatewayAPI.ObjectReference?
-    init(_ fields: inout Fields) {
-      labels = fields.stringMap("labels")
-      annotations = fields.stringMap("annotations")
-      parameters = fields.parameters("the Gateway")
-    }
-  }
-
   private struct TLS: FieldDecodable {
     let backend: GatewayAPI.ObjectReference?
     let frontend: GatewayAPI.FrontendTLS?
@@ -63,21 +54,15 @@ extension GatewayAPI.Gateway: FieldDecodable {
   }
 }
 
-extension GatewayAPI {
-  fileprivate struct ParametersFields: FieldDecodable {
-    let reference: ObjectReference
-    init(_ fields: inout Fields) {
-      reference = ObjectReference(
-        group: fields.string("group") ?? "", kind: fields.string("kind") ?? "", namespace: fields.text("namespace"),
-        name: fields.string("name") ?? "", sectionName: nil, port: nil)
-    }
-  }
-}
-
 extension Fields {
-  /// `parametersRef`. Where it names what nobody knows, whoever it is for is not accepted.
+  /// Reads `parametersRef`. If it refers to something unknown, its owner is not accepted.
   fileprivate mutating func parameters(_ owner: String) -> GatewayAPI.ObjectReference? {
-    guard let reference = (object("parametersRef") as GatewayAPI.ParametersFields?)?.reference else { return nil }
+    let reference = object("parametersRef") {
+      GatewayAPI.ObjectReference(
+        group: $0.string("group") ?? "", kind: $0.string("kind") ?? "", namespace: $0.text("namespace"),
+        name: $0.string("name") ?? "", sectionName: nil, port: nil)
+    }
+    guard let reference else { return nil }
     if !reference.group.isEmpty || reference.kind != "ConfigMap" {
       report.warning(
         path / "parametersRef", "parameters are in a ConfigMap, and a \(reference.kind.prefix(80)) is not known here",
@@ -89,21 +74,12 @@ extension Fields {
 
 extension GatewayAPI.FrontendTLS: FieldDecodable {
   init(_ fields: inout Fields) {
-    byDefault = (fields.required("default") as Setting?)?.validation
-    let list: [PortSetting] = fields.list("perPort")
-    ports = Dictionary(list.map { ($0.port, $0.setting?.validation) }) { first, _ in first }
-  }
-  private struct Setting: FieldDecodable {
-    let validation: GatewayAPI.ClientValidation?
-    init(_ fields: inout Fields) { validation = fields.object("validation") }
-  }
-  private struct PortSetting: FieldDecodable {
-    let port: UInt16
-    let setting: Setting?
-    init(_ fields: inout Fields) {
-      port = fields.requiredPort("port")
-      setting = fields.required("tls")
+    func validation(_ setting: inout Fields) -> GatewayAPI.ClientValidation? { setting.object("validation") }
+    byDefault = fields.required("default", validation)
+    let list: [(UInt16, GatewayAPI.ClientValidation?)] = fields.list("perPort") {
+      ($0.requiredPort("port"), $0.required("tls", validation))
     }
+    ports = Dictionary(list) { first, _ in first }
   }
 }
 
@@ -205,10 +181,13 @@ extension GatewayAPI.ListenerTLS: FieldDecodable {
     certificates = fields.references("certificateRefs", kind: "Secret")
     let options = fields.stringMap("options")
     isIstioMutual = !isPassthrough && options[Self.modeOption] == "ISTIO_MUTUAL"
+    isMutual = options[Self.modeOption] == "MUTUAL"
+    if isMutual, isPassthrough { fields.report.errorSparingStored(fields.path / "options", "MUTUAL needs the mode Terminate") }
     isAutoPassthrough = isPassthrough && options[Self.protocolOption] == "auto-passthrough"
-    if options.count > (isIstioMutual || isAutoPassthrough ? 1 : 0) {
+    if options.count > (isMutual || isIstioMutual || isAutoPassthrough ? 1 : 0) {
       fields.report.notEnforced(
-        fields.path / "options", "only \(Self.modeOption): ISTIO_MUTUAL and \(Self.protocolOption): auto-passthrough are known")
+        fields.path / "options",
+        "only \(Self.modeOption): MUTUAL or ISTIO_MUTUAL and \(Self.protocolOption): auto-passthrough are known")
     }
     if !isPassthrough && certificates.isEmpty && !fields.has("options") && !fields.report.hasErrors {
       fields.error("certificateRefs", "certificateRefs or options must be specified when mode is Terminate")
@@ -237,7 +216,7 @@ extension GatewayAPI {
     }
   }
 
-  /// A DNS name in lower case, or `*.` and one; no address.
+  /// Whether the text is a lower-case DNS name, optionally prefixed with `*.`. IP addresses are not allowed.
   static func isHostname(_ text: String) -> Bool {
     let name = text.hasPrefix("*.") ? String(text.dropFirst(2)) : text
     return NameForm.isSubdomain(name) && !AddressForm.isAddress(name)
@@ -251,7 +230,7 @@ extension GatewayAPI.Selector: FieldDecodable {
   }
 }
 
-extension GatewayAPI.Selector.Expression: FieldDecodable {
+extension LabelRequirement: FieldDecodable {
   init(_ fields: inout Fields) {
     key = fields.requiredString("key")
     operation = fields.name("operator") ?? .exists
@@ -348,43 +327,26 @@ extension GatewayAPI.BackendTLSPolicy: FieldDecodable {
 }
 
 extension Fields {
-  /// Takes a field that nothing acts on, and says so where it is written.
+  /// Accepts a field that has no effect, and reports that if the field is present.
   mutating func note(_ name: String, _ consequence: String) {
     if has(name) { report.notEnforced(path / name, consequence) }
   }
 }
 
 extension Fields {
-  /// A reference with a group and kind of its own.
+  /// Reads an object reference, with `kind` and `group` as the defaults.
   mutating func reference(_ name: String, kind: String, group: String = "") -> GatewayAPI.ObjectReference? {
-    (object(name) as ReferenceFields?)?.completed(kind: kind, group: group)
+    object(name) { $0.asReference(kind: kind, group: group) }
   }
 
   mutating func references(_ name: String, kind: String, group: String = "") -> [GatewayAPI.ObjectReference] {
-    (list(name) as [ReferenceFields]).map { $0.completed(kind: kind, group: group) }
-  }
-}
-
-struct ReferenceFields: FieldDecodable {
-  let group: String?
-  let kind: String?
-  let namespace: String?
-  let name: String
-  let sectionName: String?
-  let port: UInt16?
-
-  init(_ fields: inout Fields) {
-    group = fields.string("group")
-    kind = fields.text("kind")
-    namespace = fields.text("namespace")
-    name = fields.requiredString("name")
-    sectionName = fields.text("sectionName")
-    port = fields.port("port")
+    list(name) { $0.asReference(kind: kind, group: group) }
   }
 
-  func completed(kind byDefault: String, group: String) -> GatewayAPI.ObjectReference {
+  /// Reads this mapping itself as a reference. The kind and the group count where none is written.
+  mutating func asReference(kind: String, group: String = "") -> GatewayAPI.ObjectReference {
     GatewayAPI.ObjectReference(
-      group: self.group ?? group, kind: kind ?? byDefault, namespace: namespace, name: name, sectionName: sectionName,
-      port: port)
+      group: string("group") ?? group, kind: text("kind") ?? kind, namespace: text("namespace"), name: requiredString("name"),
+      sectionName: text("sectionName"), port: port("port"))
   }
 }

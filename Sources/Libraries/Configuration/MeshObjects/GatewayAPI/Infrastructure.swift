@@ -12,15 +12,17 @@ extension GatewayAPI {
     package private(set) var serviceAnnotations: [String: String] = [:]
     package private(set) var trafficDistribution: String?
     package private(set) var isSticky = false
-    /// Where the proxy's container would get files.
+    /// Whether the Gateway requests an address that is reachable only from a private network.
+    private(set) var isPrivate: Bool = false
+    /// The paths where volumes would be mounted in the proxy's container.
     private(set) var mountPaths: [String] = []
-    /// Fields that shape only objects of Kubernetes or a cloud's load balancer.
+    /// The ignored fields, which affect only Kubernetes objects or a cloud load balancer.
     private var skipped: [String] = []
 
     private static let path = FieldPath.spec / "infrastructure"
     private static let overlays = ["deployment", "service", "serviceAccount", "horizontalPodAutoscaler", "podDisruptionBudget"]
     private static let serviceKeys = ["networking.istio.io/exportTo", "networking.istio.io/traffic-distribution"]
-    /// Beginnings of Istio's annotations for the Service's type, the container and its injection.
+    /// The prefixes of Istio's annotations for the Service type, the proxy container and its injection.
     private static let deploymentKeys = [
       "networking.istio.io/service-type", "sidecar.istio.io/proxy", "sidecar.istio.io/inject", "ambient.istio.io/",
       "istio.io/rev",
@@ -29,8 +31,10 @@ extension GatewayAPI {
     init() {}
 
     init(_ gateway: Gateway, _ object: MeshObject?, among objects: (ObjectKey) -> MeshObject?, into report: inout Report) {
+      isPrivate = [gateway.annotations, object?.meta.annotations ?? [:]].joined().contains(
+        where: AnnotationGuards.asksForPrivateAddress)
       if gateway.annotations.isEmpty {
-        // Istio copies the Gateway's own then, most of which are meant for other readers.
+        // Without infrastructure annotations, Istio copies the Gateway's own, most of which are meant for other tools.
         let own = object?.meta.annotations.filter { $0.key == ProxyAnnotation.key || Self.serviceKeys.contains($0.key) }
         read(own ?? [:], at: .annotations, into: &report)
       } else {
@@ -96,8 +100,10 @@ extension GatewayAPI {
         report.notEnforced(path, "names are resolved as on the node's host")
       case "service.metadata.annotations":
         read(value.textMap, at: path, ofPods: false, into: &report)
+        if value.textMap.contains(where: AnnotationGuards.asksForPrivateAddress) { isPrivate = true }
         FieldGuards.notePrivateAddress(in: value, at: path, into: &report)
       case "service.spec.type" where value.text == "ClusterIP":
+        isPrivate = true
         FieldGuards.notePrivateAddress(at: path, into: &report)
       case "service.spec.trafficDistribution": trafficDistribution = value.text
       case "service.spec.sessionAffinity": isSticky = value.text == "ClientIP"
@@ -127,7 +133,7 @@ extension GatewayAPI {
       }
     }
 
-    /// The restrictions of a ConfigMap that patches a Gateway's Service.
+    /// Returns the unenforced access restrictions in a ConfigMap that patches a Gateway's Service.
     static func guards(in map: ConfigMap) -> [UnenforcedGuard] {
       guard let text = map.data["service"] else { return [] }
       let service = DocumentTree(YAMLParser.parse(Array(text.utf8)).documents.first)
@@ -154,7 +160,7 @@ extension GatewayAPI.Gateway {
 }
 
 extension MeshObject {
-  /// The ConfigMap without which a Gateway, or a GatewayClass of the mesh, is not accepted.
+  /// The `parametersRef` ConfigMap that must exist for this Gateway or GatewayClass to be accepted.
   var parametersKey: ObjectKey? {
     switch spec {
     case .kubernetesGateway(let gateway): return gateway.parametersKey(in: key.namespace)
@@ -179,6 +185,6 @@ extension DocumentTree {
 }
 
 extension ConfigLimits {
-  /// Names in one finding about skipped fields, which has to stay a line that people read.
+  /// The most skipped fields that one finding names, so that it stays readable.
   static let skippedNamesMax = 12
 }

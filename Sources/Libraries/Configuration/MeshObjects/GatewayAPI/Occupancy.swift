@@ -4,11 +4,11 @@ import SnapshotModel
 extension GatewayAPI {
   /// The gateway workloads of the cluster.
   public struct Fleet: Sendable {
-    /// By node; that of the node that is asked comes first.
+    /// The gateway workloads grouped by node, with the queried node first.
     let nodes: [[GatewaySite]]
-    /// Names of services whose workloads were a Gateway's own gateways, and are all down.
+    /// The service names of dedicated gateways whose workloads are all down.
     let absentHosts: Set<String>
-    public var holdings: [AddressHolding] = []
+    public var holdings: [VIPOwnership] = []
 
     public init(nodes: [[GatewaySite]], absentHosts: Set<String> = []) {
       self.nodes = nodes
@@ -16,16 +16,16 @@ extension GatewayAPI {
     }
   }
 
-  /// Where Gateways are served, and which of their listeners find their port taken. The compiler of each node decides by the same rules.
+  /// Determines where Gateways are served and which listeners lose a port conflict, by the same rules as the compiler.
   struct Occupancy {
-    /// Of the first node that serves each Gateway.
+    /// Each Gateway's addresses on the first node that serves it.
     private(set) var addresses: [ObjectKey: [String]] = [:]
     /// Indices of the topology's listeners that have a port on some node.
     private var opened: Set<Int> = []
     private var obstacles: [Int: String] = [:]
-    /// Listeners at the workloads where Istio's Gateways and Ingresses leave them their port.
+    /// The listeners, per workload, whose port is not taken by an Istio Gateway or an Ingress.
     private(set) var spared: Set<Seat> = []
-    /// The others, with the Gateway or Ingress that has the port.
+    /// The listeners that lost their port, each with the Gateway or Ingress that took it.
     private(set) var displaced: [Loss] = []
     private var outranked: Set<Int> = []
     private var takers: [Int: ObjectKey] = [:]
@@ -75,7 +75,7 @@ extension GatewayAPI {
       }
     }
 
-    /// The Gateway of Istio or the Ingress that has the port of a listener that no node opens.
+    /// For a listener that no node opens, the Istio Gateway or Ingress that took its port.
     func taker(from listener: Int) -> ObjectKey? { opened.contains(listener) ? nil : takers[listener] }
 
     /// The listeners that no node opens, because others have their port or host.
@@ -89,15 +89,15 @@ extension GatewayAPI {
     private mutating func claims(
       of sites: [GatewaySite], on node: Int, _ topology: Topology, _ owning: Set<ObjectKey>, _ gateways: [StoredObject],
       _ services: [StoredObject]
-    ) -> [GatewayPlace: [Claim]] {
-      var claims: [GatewayPlace: [Claim]] = [:]
+    ) -> [GatewayBinding: [Claim]] {
+      var claims: [GatewayBinding: [Claim]] = [:]
       var served: [ObjectKey: [String]] = [:]
       for (position, site) in sites.enumerated() {
-        // An Envoy opens its ports on an address of its own.
+        // An external Envoy gateway listens on its own address, so it does not compete for the node's ports.
         let suffix = XDSRole(labels: site.labels) == nil ? "" : " \(position)"
         func add(_ claim: Claim, _ port: UInt16, at addresses: [String], isUDP: Bool = false) {
           for address in addresses {
-            claims[GatewayPlace(port: port, bind: address + suffix, isUDP: isUDP), default: []].append(claim)
+            claims[GatewayBinding(port: port, bind: address + suffix, isUDP: isUDP), default: []].append(claim)
           }
         }
         let servers = IstioServers(at: site, among: gateways, scope, teams: teams) { site.port(ofServer: $0, behind: services) }
@@ -136,7 +136,7 @@ extension GatewayAPI {
       return claims
     }
 
-    /// The workload with the oldest Gateway has the address and port. There the listeners come by age.
+    /// The workload with the oldest Gateway wins the address and port. Within it, older listeners take precedence.
     private mutating func settle(_ claims: [Claim], _ topology: Topology) {
       guard let oldest = claims.min(by: { $0.created < $1.created }) else { return }
       var held: [Claim] = []

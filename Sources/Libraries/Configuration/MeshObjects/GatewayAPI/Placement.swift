@@ -5,9 +5,10 @@ extension GatewayAPI {
   /// Decides which gateway workloads serve a Gateway. Istio would deploy some for it; here operators add them.
   package struct Placement: Sendable {
     package let gateway: ObjectKey
-    /// The IP addresses that it asks for; empty: any.
+    package let className: String
+    /// The IP addresses that the Gateway requests. Empty means any.
     package let addresses: [String]
-    /// Those of them that move between nodes, by leave of an IPAddressPool.
+    /// The requested addresses that are gateway VIPs, as permitted by an IPAddressPool.
     package internal(set) var moving: [String] = []
     /// The Services that addresses of type Hostname name (Istio, manual deployment), with their objects where those exist.
     let services: [(key: ObjectKey, spec: KubernetesService?)]
@@ -21,11 +22,13 @@ extension GatewayAPI {
     package let infrastructure: Infrastructure
     /// The parts of `infrastructure` that have no effect.
     let findings: [Finding]
-    /// The port whose listener of mode Passthrough is an east-west gateway's, by the labels that Istio reads.
+    /// The port on which a Passthrough listener acts as an east-west gateway (AUTO_PASSTHROUGH), according to Istio's labels.
     package let autoPassthroughPort: UInt16?
 
     /// A team's Gateway is served only by gateways of its own namespace.
     var isOfTeam = false
+    /// A private Gateway is served by the public default gateways only at an address that it requests explicitly.
+    let isPrivate: Bool
 
     static let nameAnnotation = "gateway.istio.io/name-override"
     static let accountAnnotation = "gateway.istio.io/service-account"
@@ -33,6 +36,7 @@ extension GatewayAPI {
     package init(_ gateway: Gateway, _ key: ObjectKey, of object: MeshObject?, among objects: (ObjectKey) -> MeshObject?) {
       let annotations = object?.meta.annotations ?? [:]
       self.gateway = key
+      className = gateway.className
       var usual = GatewayDefinition.name(forGateway: key.name)
       if gateway.className != GatewayAPI.className,
         case .gatewayClass(let written)? = objects(ObjectKey(kind: .gatewayClass, namespace: "", name: gateway.className))?.spec,
@@ -56,13 +60,14 @@ extension GatewayAPI {
         }
       }
       findings = report.findings
+      isPrivate = infrastructure.isPrivate && addresses.isEmpty && annotations[UnenforcedGuard.waiver] != "true"
       serviceAccount = infrastructure.serviceAccount ?? annotations[Self.accountAnnotation] ?? usual
       let own = object?.meta.labels ?? [:]
       autoPassthroughPort = own["topology.istio.io/network"].flatMap { _ in
         UInt16(own["networking.istio.io/gatewayPort"] ?? "15443")
       }
       labels = gateway.labels.merging(infrastructure.podLabels) { $1 }.merging([GatewayLabels.gatewayName: key.name]) { $1 }
-      let canonical = ["service.istio.io/canonical-name": name, "service.istio.io/canonical-revision": "latest"]
+      let canonical = [CanonicalLabels.nameKey: name, CanonicalLabels.revisionKey: "latest"]
       let fixed = ["istio.io/gateway-name": key.name, "gateway.istio.io/managed": "istio.io-gateway-controller"]
       // Without `infrastructure.labels`, Istio copies the Gateway's own.
       let layers = [gateway.labels.isEmpty ? own : [:], labels, fixed]
@@ -78,7 +83,7 @@ extension GatewayAPI {
       GatewayLabels.isNamed(labels) && namespace == gateway.namespace && labels[GatewayLabels.gatewayName] == gateway.name
     }
 
-    /// The services of its own gateways. The mesh keeps such a name while all of them are down, and so knows that they exist.
+    /// Returns the service hosts of the Gateway's dedicated workloads, which stay known to the mesh while those are down.
     package func ownHosts(domain: String) -> [String] {
       let usual = GatewayDefinition.name(forGateway: gateway.name)
       return (name == usual ? [usual] : [usual, name]).map { "\($0).\(gateway.namespace).svc.\(domain)" }
@@ -97,11 +102,11 @@ extension GatewayAPI {
           spec.map { site.isSelected(by: $0, in: key.namespace) } ?? (key.name == site.name && key.namespace == site.namespace)
         }
       }
-      guard GatewayLabels.isNamed(site.labels) else { return true }
+      guard GatewayLabels.isNamed(site.labels) else { return !isPrivate }
       return GatewayLabels.addresses(site.labels).contains(where: addresses.contains)
     }
 
-    /// The addresses at which a workload would listen for it. An Envoy holds none that moves.
+    /// The addresses at which a workload would listen for this Gateway. An Envoy cannot hold a VIP.
     func addresses(at site: GatewaySite) -> [String] {
       let own = site.addresses.filter { addresses.isEmpty || addresses.contains($0) }
       return moving.isEmpty || XDSRole(labels: site.labels) != nil ? own : own + moving.filter { !own.contains($0) }
@@ -115,7 +120,7 @@ extension GatewayAPI {
       return site.targetPorts[number] ?? number
     }
 
-    /// The gateway that would serve it.
+    /// Returns the definition of a dedicated gateway workload for this Gateway.
     func definition(for listeners: [Listener]) -> GatewayDefinition {
       let ports = Set(listeners.map(\.port)).sorted().map { GatewayDefinition.Port($0) }
       let addresses = self.addresses.filter { !moving.contains($0) }
@@ -140,7 +145,7 @@ extension GatewayDefinition {
     self.init(
       name: placement.name, namespace: key.namespace, serviceAccount: placement.serviceAccount,
       ports: Array(ports.prefix(GatewayLimits.portsMax)))
-    // Without `app` and `istio`, which follow the name that the operator chooses in the end.
+    // Omit the `app` and `istio` labels, which are derived later from the name that the operator chooses.
     labels = gateway.labels.merging(placement.infrastructure.podLabels) { $1 }
   }
 }
@@ -159,7 +164,7 @@ extension GatewayAPI.Address {
 }
 
 extension GatewayAPI.Gateway {
-  /// The IP addresses that it wants to be reached at; empty: any.
+  /// The IP addresses that the Gateway requests. Empty means any.
   var askedAddresses: [String] {
     addresses.filter { $0.type == GatewayAPI.Address.ip && !$0.value.isEmpty }.map { AddressForm.canonical($0.value) }
   }

@@ -1,15 +1,15 @@
 import SnapshotModel
 
-/// The annotation by which a Gateway has a `defaultConfig` of its own.
+/// Parses the `proxy.istio.io/config` annotation, which overrides MeshConfig's `defaultConfig` for one Gateway.
 enum ProxyAnnotation {
   static let key = "proxy.istio.io/config"
-  /// They change what Istio's proxy for the Gateway does.
-  private static let unread = [
+  /// Unsupported settings that would change the proxy's behaviour in Istio, and so cause a warning.
+  private static let unread: [String] = [
     "proxyMetadata", "runtimeValues", "customConfigFile", "proxyBootstrapTemplatePath", "caCertificatesPem", "zipkinAddress",
     "statsdUdpAddress", "envoyAccessLogService", "envoyMetricsService",
   ]
 
-  /// A text with a mistake gives no settings. It is no error, as Gateways were accepted with any text there.
+  /// Invalid text yields no settings. It is not an error, because earlier versions accepted any text here.
   static func settings(_ text: String, at path: FieldPath, into report: inout Report) -> [ListenerSetting] {
     guard let tree = DocumentTree(embedded: text, at: path, into: &report), let node = tree.node else { return [] }
     var inner = Report(source: "", document: node)
@@ -18,6 +18,8 @@ enum ProxyAnnotation {
     for finding in inner.findings {
       if finding.severity == .error {
         report.notEnforced(finding.path, "\(finding.reason); the whole annotation is left out")
+      } else if finding.severity == .info {
+        if !unread.contains(where: { finding.path.steps.starts(with: (path / $0).steps) }) { report.idle(finding.path) }
       } else {
         report.warning(finding.path, finding.reason, hint: finding.hint, code: finding.code)
       }

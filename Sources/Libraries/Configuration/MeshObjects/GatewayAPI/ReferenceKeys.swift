@@ -1,12 +1,12 @@
 import SnapshotModel
 
 extension GatewayAPI.ObjectReference {
-  /// The object that is meant from within a namespace; nil for a kind that the mesh does not store.
+  /// Resolves the reference from the referrer's namespace. Returns nil for a kind that the mesh does not store.
   func key(from referrer: String) -> ObjectKey? {
     ObjectKind(group: group, documentKind: kind).map { ObjectKey(kind: $0, namespace: namespace ?? referrer, name: name) }
   }
 
-  /// The host that a backend stands for; nil for what is no service.
+  /// Returns the host name of a backend reference, or nil if it does not refer to a service.
   func host(from referrer: String, domain: String) -> String? {
     switch (group, kind) {
     case ("", "Service"): "\(name).\(namespace ?? referrer).svc.\(domain)"
@@ -18,7 +18,7 @@ extension GatewayAPI.ObjectReference {
 }
 
 extension GatewayAPI.ListenerSet {
-  /// The Gateway of the parent's name, whatever kind the reference gives.
+  /// Returns the parent's key as a Gateway, ignoring the kind in the reference.
   func parentKey(from namespace: String) -> ObjectKey {
     ObjectKey(kind: .kubernetesGateway, namespace: parent.namespace ?? namespace, name: parent.name)
   }

@@ -2,7 +2,7 @@ import Primitives
 import SnapshotModel
 
 extension GatewayAPI {
-  /// What objects of this API may refer to, and who has granted it.
+  /// The objects that Gateway API objects can refer to, and the ReferenceGrants for them.
   package struct ReferenceTable: Sendable {
     /// A Service, ServiceEntry or host name that requests can be sent to.
     package struct Target: Hashable, Sendable {
@@ -13,7 +13,7 @@ extension GatewayAPI {
     }
 
     private let domain: String
-    /// Ports by fully qualified host; those of a team's ServiceEntry, which count only for its own routes, by `namespace/host`.
+    /// The service ports by fully qualified host. A team's ServiceEntry serves only its routes, and uses `namespace/host`.
     private var ports: [String: Set<UInt16>] = [:]
     private var udpPorts: [String: Set<UInt16>] = [:]
     /// ServiceEntry hosts by `namespace/name`.
@@ -61,7 +61,7 @@ extension GatewayAPI {
       }
     }
 
-    /// Whether `reference`, written by an object of `kind` in `namespace`, stays at home or is granted.
+    /// Whether a reference from a `kind` object in `namespace` stays in that namespace or has a ReferenceGrant.
     func isPermitted(_ reference: ObjectReference, kind: String, from namespace: String) -> Bool {
       let target = reference.namespace ?? namespace
       if target == namespace { return true }
@@ -72,7 +72,7 @@ extension GatewayAPI {
     package enum Parent: Sendable {
       /// A Gateway, or a ListenerSet of one.
       case gateway
-      /// A Service: clients of the mesh may call every other Service themselves, so that their routes need no grant (GEP-1294).
+      /// A Service. Mesh routes need no ReferenceGrant, since their clients could call any backend directly (GEP-1294).
       case mesh
     }
 
@@ -126,7 +126,7 @@ extension GatewayAPI {
 
     func knownPorts(of host: String, from namespace: String) -> Set<UInt16>? { ports["\(namespace)/\(host)"] ?? ports[host] }
 
-    /// Why the object that `parametersRef` names cannot be used; nil when it can. A ConfigMap is known, and nothing else.
+    /// Returns the reason why a `parametersRef` is unusable, or nil. Only ConfigMaps are supported.
     func problem(ofParameters reference: ObjectReference, from namespace: String) -> Condition? {
       let name = "\(reference.namespace ?? namespace)/\(reference.name)"
       let reason: String
@@ -162,7 +162,7 @@ extension GatewayAPI {
       return secret
     }
 
-    /// PEM of the authorities behind references to ConfigMaps (`ca.crt`) or Secrets.
+    /// The PEM CA certificates from the referenced ConfigMaps (`ca.crt`) or Secrets.
     func authorities(
       _ reference: ObjectReference, kind: String, from namespace: String
     ) throws(ReferenceProblem) -> [UInt8] {
@@ -185,11 +185,11 @@ extension GatewayAPI {
   }
 }
 
-/// Armour of certificates and keys (RFC 7468), as far as it can be seen without decoding.
+/// Checks the PEM framing of certificates and keys (RFC 7468) without decoding them.
 package enum PEMForm {
   static let start = "-----BEGIN "
 
-  /// A value of a Secret or ConfigMap for `UpstreamTLS`, which takes text that begins otherwise for the path of a file.
+  /// Formats a Secret or ConfigMap value as inline PEM for `UpstreamTLS`, which treats other text as a file path.
   package static func inline(_ value: [UInt8]) -> String {
     let first = value.firstRange(of: Array(start.utf8))?.lowerBound
     return first.map { String(decoding: value[$0...], as: UTF8.self) } ?? start

@@ -25,14 +25,14 @@ extension GatewayAPI.RouteParents {
 extension GatewayAPI.HTTPRoute: FieldDecodable {
   init(_ fields: inout Fields) {
     common = GatewayAPI.RouteParents(&fields)
-    let written: [GatewayAPI.HTTPRuleFields] = fields.list("rules")
-    rules = written.isEmpty && !fields.has("rules") ? [.everything] : written.map(\.rule)
+    let written: [GatewayAPI.HTTPRule] = fields.list("rules", GatewayAPI.readHTTPRule)
+    rules = written.isEmpty && !fields.has("rules") ? [.everything] : written
     GatewayAPI.HTTPRule.checkNames(rules, &fields)
   }
 }
 
 extension GatewayAPI.HTTPRule {
-  /// A route without rules: everything, to nowhere.
+  /// The default for a route without rules: it matches everything and has no backends.
   static let everything = GatewayAPI.HTTPRule(
     name: "", matches: [.everything], filters: [], backends: [], requestTimeout: nil, backendTimeout: nil, retry: nil)
 
@@ -50,23 +50,20 @@ extension GatewayAPI.HTTPMatch {
 }
 
 extension GatewayAPI {
-  struct HTTPRuleFields: FieldDecodable {
-    let rule: HTTPRule
-    init(_ fields: inout Fields) {
-      let name = fields.text("name") ?? ""
-      let matches: [HTTPMatch] = fields.list("matches")
-      let filters = Filter.list(&fields)
-      let backends: [Backend] = fields.list("backendRefs")
-      let timeouts: Timeouts? = fields.object("timeouts")
-      let retry: Retry? = fields.object("retry")
-      let session: Session? = fields.object("sessionPersistence")
-      if matches.count > 64 { fields.error("matches", "at most 64 matches") }
-      Backend.check(backends, &fields)
-      HTTPRule.check(filters, backends, matches, &fields)
-      rule = HTTPRule(
-        name: name, matches: matches.isEmpty ? [.everything] : matches, filters: filters, backends: backends,
-        requestTimeout: timeouts?.request, backendTimeout: timeouts?.backend, retry: retry, session: session)
-    }
+  fileprivate static func readHTTPRule(_ fields: inout Fields) -> HTTPRule {
+    let name = fields.text("name") ?? ""
+    let matches: [HTTPMatch] = fields.list("matches")
+    let filters = Filter.list(&fields)
+    let backends: [Backend] = fields.list("backendRefs")
+    let timeouts: Timeouts? = fields.object("timeouts")
+    let retry: Retry? = fields.object("retry")
+    let session: Session? = fields.object("sessionPersistence")
+    if matches.count > 64 { fields.error("matches", "at most 64 matches") }
+    Backend.check(backends, &fields)
+    HTTPRule.check(filters, backends, matches, &fields)
+    return HTTPRule(
+      name: name, matches: matches.isEmpty ? [.everything] : matches, filters: filters, backends: backends,
+      requestTimeout: timeouts?.request, backendTimeout: timeouts?.backend, retry: retry, session: session)
   }
 
   private struct Timeouts: FieldDecodable {
@@ -127,7 +124,7 @@ extension GatewayAPI.HTTPMatch: FieldDecodable {
     }
   }
 
-  /// Of entries with equivalent names the first counts.
+  /// Removes duplicate entries, keeping the first of those with equivalent names.
   fileprivate static func unique(_ written: [FieldFields], lowercased: Bool) -> [GatewayAPI.Field] {
     var seen: Set<String> = []
     return written.map(\.field).compactMap { field in
@@ -206,8 +203,7 @@ extension GatewayAPI.Retry: FieldDecodable {
 
 extension GatewayAPI.Backend: FieldDecodable {
   init(_ fields: inout Fields) {
-    let target = ReferenceFields(&fields)
-    reference = target.completed(kind: "Service", group: "")
+    reference = fields.asReference(kind: "Service")
     weight = fields.int("weight", in: 0...1_000_000) ?? 1
     filters = fields.has("filters") ? GatewayAPI.Filter.list(&fields) : []
   }
@@ -280,7 +276,7 @@ extension GatewayAPI.GRPCRoute: FieldDecodable {
 }
 
 extension GatewayAPI.GRPCMethod {
-  /// `/service/method`, where what is absent is any.
+  /// The gRPC match as a path, `/service/method`. An omitted service or method matches any.
   var path: GatewayAPI.Path {
     switch (service, method) {
     case (nil, nil): return .prefix("")

@@ -1,7 +1,7 @@
 extension GatewayAPI {
   /// A listener of a Gateway, or of a ListenerSet that adds to one.
   package struct ServedListener: Sendable {
-    /// The object it is written in.
+    /// The Gateway or ListenerSet that defines this listener.
     package let owner: ObjectKey
     package let gateway: ObjectKey
     package let spec: Listener
@@ -9,13 +9,15 @@ extension GatewayAPI {
     var accepted = Condition.accepted
     var resolved = Condition.resolved
     var conflicted = Condition.unconflicted
-    /// PEM pairs, where TLS ends here.
+    /// The PEM certificate and key pairs, if this listener terminates TLS.
     package var certificates: [Secret] = []
     package var clientValidation: ClientValidation?
-    /// PEM.
+    /// The PEM CA certificates for verifying clients.
     package var clientAuthorities: [UInt8] = []
+    /// Indices into the topology's attachments.
+    package var attachments: [Int] = []
     var attachedRoutes: Set<ObjectKey> = []
-    /// Whether its Gateway is accepted, whatever its listeners are.
+    /// Whether the parent Gateway is accepted, regardless of the validity of its listeners.
     var isGatewayAccepted = true
 
     package var isServed: Bool { isGatewayAccepted && accepted.isTrue && !conflicted.isTrue && resolved.isTrue }

@@ -3,13 +3,13 @@ import Primitives
 extension GatewayAPI {
   /// `sessionPersistence` of a rule.
   public struct Session: Hashable, Sendable {
-    /// nil: one of the proxy's own making.
+    /// The session's name. If nil, the proxy generates one.
     public var name: String?
     public var isHeader: Bool
     public var absoluteTimeout: Duration?
     public var idleTimeout: Duration?
     public var isPermanent: Bool
-    /// nil: the path that the rule's requests have in common.
+    /// The cookie's path. If nil, it is the longest path prefix that the rule's matches share.
     public var cookiePath: String?
   }
 }
@@ -23,12 +23,8 @@ extension GatewayAPI.Session: FieldDecodable {
     case permanent = "Permanent"
     case session = "Session"
   }
-  private struct CookieConfig: FieldDecodable {
-    let lifetime: Lifetime?
-    init(_ fields: inout Fields) { lifetime = fields.name("lifetimeType") }
-  }
 
-  /// `cookie` and `header`, which later versions of the API have for `sessionName` and `cookieConfig`.
+  /// Decodes `cookie` and `header`, which replace `sessionName` and `cookieConfig` in newer Gateway API versions.
   private struct Cookie: FieldDecodable {
     let name: String?
     let path: String
@@ -44,28 +40,24 @@ extension GatewayAPI.Session: FieldDecodable {
       }
     }
   }
-  private struct Header: FieldDecodable {
-    let name: String
-    init(_ fields: inout Fields) { name = fields.requiredString("name") }
-  }
 
   init(_ fields: inout Fields) {
     let described: Cookie? = fields.object("cookie")
-    let header: Header? = fields.object("header")
+    let header: String? = fields.object("header") { $0.requiredString("name") }
     let sessionName = fields.text("sessionName")
-    name = described?.name ?? header?.name ?? sessionName
+    name = described?.name ?? header ?? sessionName
     cookiePath = described?.path
     isHeader = fields.name("type") as Kind? == .header
     absoluteTimeout = fields.duration("absoluteTimeout", min: .seconds(1))
     idleTimeout = fields.duration("idleTimeout", min: .seconds(1))
-    let cookie: CookieConfig? = fields.object("cookieConfig")
-    isPermanent = (described?.lifetime ?? cookie?.lifetime) == .permanent
+    let isConfigPermanent: Bool? = fields.object("cookieConfig") { $0.name("lifetimeType") == Lifetime.permanent }
+    isPermanent = described?.lifetime.map { $0 == .permanent } ?? isConfigPermanent ?? false
     if let name, name.utf8.count > 128 || !NameForm.isFieldName(name) {
       fields.error(
         name == sessionName ? "sessionName" : isHeader ? "header" : "cookie",
         "'\(name.prefix(40))' is not a name of at most 128 letters, digits and -._~!#$%&'*+^`|")
     }
-    if cookie != nil && isHeader { fields.error("cookieConfig", "cookieConfig can only be set with type Cookie") }
+    if isConfigPermanent != nil && isHeader { fields.error("cookieConfig", "cookieConfig can only be set with type Cookie") }
     if described != nil && isHeader { fields.error("cookie", "cookie must be nil if type is not Cookie") }
     if header != nil && !isHeader { fields.error("header", "header must be nil if type is not Header") }
     if isPermanent && absoluteTimeout == nil && !fields.report.hasErrors {

@@ -1,15 +1,14 @@
 import Primitives
 import SnapshotModel
-import Telemetry
 
 extension GatewayAPI {
   /// `status` of the objects of this API, as a controller would write it. Computed from the configuration alone.
   public struct Status: Sendable {
     private let byKey: [ObjectKey: YAMLNode]
-    /// Since when each condition is what it is: pass it to the next status.
+    /// The transition time of each condition. Pass it in when computing the next status.
     public let times: ConditionTimes
 
-    /// Listeners that some gateway of the cluster leaves out, since a Gateway of Istio or an Ingress has their port.
+    /// Findings for listeners that some gateway does not serve because an Istio Gateway or an Ingress has taken their port.
     public let displacements: [Finding]
     /// Gateways and ListenerSets with a listener that no gateway serves, because another has its port or host.
     public let displaced: Set<ObjectKey>
@@ -52,7 +51,7 @@ extension GatewayAPI {
   }
 }
 
-/// Writes what a topology says in the form of the API.
+/// Renders a topology as Gateway API status fields.
 private struct StatusWriter {
   typealias Condition = GatewayAPI.Condition
 
@@ -61,7 +60,7 @@ private struct StatusWriter {
   /// The addresses of all gateways.
   let usable: Set<String>
   let occupancy: GatewayAPI.Occupancy?
-  let holdings: [AddressHolding]?
+  let holdings: [VIPOwnership]?
   let stamps: [ObjectKey: ObjectStamp]
   var clock: GatewayAPI.ConditionClock
 
@@ -118,7 +117,7 @@ private struct StatusWriter {
     ])
   }
 
-  /// `ResolvedRefs`, where the Gateway refers to something itself, or one of its listeners does in vain.
+  /// The `ResolvedRefs` condition, if the Gateway has references of its own or a listener has an unresolved one.
   private func references(of key: ObjectKey) -> Condition? {
     let own = topology.gatewayReferences[key]
     if let own, !own.isTrue { return own }
@@ -144,7 +143,7 @@ private struct StatusWriter {
     return .map([("conditions", conditions([acceptance(of: key), programmed], of: key)), ("listeners", listeners(of: key))])
   }
 
-  /// `Programmed` of a Gateway or ListenerSet that has lost a port. Its other listeners may do no more than redirect there.
+  /// `Programmed` for a Gateway or ListenerSet that lost a port. Its other listeners might only redirect to that port.
   private func displacement(of owner: ObjectKey) -> Condition? {
     for index in topology.ownListeners[owner] ?? 0..<0 {
       guard let taker = occupancy?.taker(from: index) else { continue }
@@ -220,7 +219,7 @@ private struct StatusWriter {
     return result
   }
 
-  /// One ancestor for each Gateway that leads to a target of the policy.
+  /// Renders a BackendTLSPolicy's status, with one ancestor for each Gateway that routes to one of its targets.
   private mutating func policy(_ policy: GatewayAPI.BackendPolicy) -> YAMLNode {
     let targets = Set(policy.targets.map(\.service))
     var ancestors: Set<ObjectKey> = []
@@ -270,14 +269,5 @@ private struct StatusWriter {
           ("status", .text(item.isTrue ? "True" : "False")), ("type", .text(item.type)),
         ])
       })
-  }
-}
-
-extension UTCTime {
-  /// `2026-08-22T10:00:00Z`
-  fileprivate static func text(seconds: Int64) -> String {
-    var bytes: [UInt8] = []
-    append(milliseconds: UInt64(max(0, seconds)) &* 1000, to: &bytes)
-    return String(decoding: bytes.prefix(19) + [ASCII.upperZ], as: UTF8.self)
   }
 }

@@ -1,24 +1,24 @@
 import SnapshotModel
 
 extension GatewayAPI {
-  /// The objects of this API joined: which listeners there are, which routes are attached to what, and what is wrong with the rest.
+  /// The resolved Gateway API objects: their listeners, their route attachments and the reasons for any rejections.
   package struct Topology: Sendable {
-    /// A route at a listener.
+    /// A route's attachment to a listener.
     package struct Attachment: Sendable {
       package let route: Int
       package let listener: Int
-      /// What route and listener have in common; `*` is every host.
+      /// The intersection of the route's and the listener's host names. `*` matches every host.
       package let hostnames: [String]
     }
 
-    /// A route at a Service's own name in the mesh.
+    /// A mesh route that is attached to a Service.
     package struct MeshAttachment: Sendable {
       package let route: Int
       /// nil: every port.
       package let port: UInt16?
     }
 
-    /// What a route hears of one of its parents.
+    /// A route's status for one of its parents.
     struct ParentStatus {
       let route: ObjectKey
       let reference: ObjectReference
@@ -43,12 +43,11 @@ extension GatewayAPI {
 
     package let references: ReferenceTable
     package let teams: Set<String>
-    /// Served Gateways, oldest first.
     package private(set) var gateways: [(key: ObjectKey, gateway: Gateway)] = []
     package private(set) var placements: [ObjectKey: Placement] = [:]
     package private(set) var created: [ObjectKey: UInt64] = [:]
-    /// Those of the oldest Gateway first.
-    package private(set) var movingAddresses: [MovingAddress] = []
+    /// The gateway VIPs, with those of the oldest Gateway first.
+    package private(set) var movingAddresses: [GatewayVIP] = []
     /// A Gateway's own listeners, then those of its ListenerSets.
     package private(set) var listeners: [ServedListener] = []
     /// Oldest first, then by name.
@@ -57,16 +56,16 @@ extension GatewayAPI {
     /// By host.
     package private(set) var meshAttachments: [String: [MeshAttachment]] = [:]
     private(set) var parents: [ParentStatus] = []
-    /// Those of served Gateways.
+    /// The ListenerSets of the served Gateways.
     private(set) var listenerSets: [(key: ObjectKey, gateway: ObjectKey)] = []
-    /// Gateways and ListenerSets that are not accepted whatever their listeners are.
+    /// The Gateways and ListenerSets that are rejected for a reason other than their listeners.
     private(set) var refusals: [ObjectKey: Condition] = [:]
     /// Indices of listeners by the Gateway or ListenerSet that they are written in.
     private(set) var ownListeners: [ObjectKey: Range<Int>] = [:]
-    /// The same by Gateway and port.
+    /// The indices of the listeners, keyed by Gateway and port.
     private var listenersOnPort: [PortPlace: [Int]] = [:]
     private(set) var gatewayReferences: [ObjectKey: Condition] = [:]
-    /// What Gateways show to backends that are called by TLS, where they have a certificate of their own.
+    /// The client certificates that Gateways present to TLS backends.
     package private(set) var backendCertificates: [ObjectKey: BackendCertificate] = [:]
     package private(set) var policies: [BackendPolicy] = []
     /// `Accepted` of this mesh's GatewayClasses.
@@ -114,14 +113,18 @@ extension GatewayAPI {
           names.insert(stored.key.name)
           classes[stored.key] = item.parameters.flatMap { references.problem(ofParameters: $0, from: "") } ?? .accepted
         } else if adopted.contains(stored.key.name) {
-          // Its parameters are for the other controller.
+          // A class taken over from another controller has parameters meant for that controller, so ignore them.
           classes[stored.key] = .accepted
         } else {
           names.remove(stored.key.name)
         }
       }
       let pools = AddressPools(among: objects, teams: teams)
-      func find(_ key: ObjectKey) -> MeshObject? { objects.first { $0.key == key }?.object }
+      let named = objects.filter {
+        [.gatewayClass, .configMap, .service, .namespace, .kubernetesGateway].contains($0.key.kind)
+      }
+      let byKey = Dictionary(named.map { ($0.key, $0.object) }) { first, _ in first }
+      func find(_ key: ObjectKey) -> MeshObject? { byKey[key] }
       for stored in objects {
         guard case .kubernetesGateway(let gateway) = stored.object.spec, names.contains(gateway.className) else { continue }
         gateways.append((stored.key, gateway))
@@ -134,7 +137,7 @@ extension GatewayAPI {
       movingAddresses = pools.addresses(of: gateways.compactMap { placements[$0.key] }, among: find)
     }
 
-    /// Why a Gateway is not accepted whatever its listeners are.
+    /// Returns the condition that rejects a Gateway for a reason other than its listeners, if any.
     private func refusal(of gateway: Gateway, _ key: ObjectKey) -> Condition? {
       let name = ObjectKey(kind: .gatewayClass, namespace: "", name: gateway.className)
       if let accepted = classes[name], !accepted.isTrue {
@@ -159,7 +162,7 @@ extension GatewayAPI {
       return .listenersNotValid(refused.map(\.spec.name), of: own.count)
     }
 
-    /// Of a Gateway those of its own, of a ListenerSet those that it adds.
+    /// The listeners that this Gateway or ListenerSet itself defines.
     package func listeners(of owner: ObjectKey) -> [ServedListener] { ownListeners[owner].map { Array(listeners[$0]) } ?? [] }
 
     private mutating func add(_ set: ListenerSet, _ key: ObjectKey) {
@@ -185,7 +188,7 @@ extension GatewayAPI {
       for index in own {
         listenersOnPort[PortPlace(of: listeners[index]), default: []].append(index)
       }
-      // Those of an object before keep the port; among what is left none is preferred.
+      // Listeners of earlier objects win the port. If the remaining ones conflict with each other, none wins.
       for rivals in [0..<own.lowerBound, own] {
         let conflicts = own.compactMap { index in conflict(of: index, with: rivals).map { (index, $0) } }
         for (index, conflict) in conflicts {
@@ -214,7 +217,14 @@ extension GatewayAPI {
       }
       if let tls = spec.tls, !tls.isPassthrough, !tls.isIstioMutual, ["HTTPS", "TLS"].contains(spec.protocol) {
         resolveCertificates(tls, &listener)
-        if spec.protocol == "HTTPS" { resolveClients(gateway.gateway.frontend, &listener) }
+        let frontend = gateway.gateway.frontend
+        var validation = spec.protocol == "HTTPS" ? frontend.ports[spec.port] ?? frontend.byDefault : nil
+        if tls.isMutual {
+          var own = Array(tls.certificates.prefix(1))
+          for index in own.indices where own[index].namespace == nil { own[index].namespace = owner.namespace }
+          validation = ClientValidation(authorities: validation?.authorities ?? own, allowsInsecureFallback: false)
+        }
+        if let validation { resolveClients(validation, &listener) }
       }
       listeners.append(listener)
     }
@@ -230,8 +240,7 @@ extension GatewayAPI {
       }
     }
 
-    private func resolveClients(_ frontend: FrontendTLS, _ listener: inout ServedListener) {
-      guard let validation = frontend.ports[listener.spec.port] ?? frontend.byDefault else { return }
+    private func resolveClients(_ validation: ClientValidation, _ listener: inout ServedListener) {
       listener.clientValidation = validation
       for reference in validation.authorities {
         do throws(ReferenceProblem) {
@@ -284,7 +293,7 @@ extension GatewayAPI {
       }
     }
 
-    /// Such listeners take no kind of route.
+    /// The conflict between terminating and passthrough listeners. Such listeners support no route kinds.
     private static let mixedTermination = Condition(
       "Conflicted", true, "ProtocolConflict", "TLS for one port and host cannot be both terminated and passed through")
 
@@ -345,6 +354,7 @@ extension GatewayAPI {
       }
       for item in shared {
         listeners[item.listener].attachedRoutes.insert(route.key)
+        listeners[item.listener].attachments.append(attachments.count)
         attachments.append(Attachment(route: index, listener: item.listener, hostnames: item.hostnames))
       }
       return .accepted
@@ -367,7 +377,7 @@ extension GatewayAPI {
         && references.isSelected(route.key.namespace, by: listener.spec.allowedNamespaces, own: listener.owner.namespace)
     }
 
-    /// What both have; a listener or route without names has them all.
+    /// The intersection of the host names. A listener or route without host names matches all.
     package static func shared(_ listener: String?, _ route: [String]) -> [String] {
       guard let listener else { return route.isEmpty ? ["*"] : route }
       if route.isEmpty { return [listener] }
@@ -392,7 +402,7 @@ extension GatewayAPI {
       return .accepted
     }
 
-    /// `ResolvedRefs`: the first reference of the route that leads nowhere.
+    /// Returns the route's `ResolvedRefs` condition, which reports its first unresolved reference.
     private func resolution(of route: Route, at parent: ReferenceTable.Parent) -> Condition {
       for reference in route.references {
         do throws(ReferenceProblem) {
@@ -407,7 +417,7 @@ extension GatewayAPI {
 }
 
 extension GatewayAPI.Filter {
-  /// The service that it calls itself.
+  /// The backend that this filter itself calls, if any.
   fileprivate var backend: GatewayAPI.ObjectReference? {
     switch self {
     case .mirror(let mirror): mirror.backend

@@ -20,7 +20,7 @@ public struct AdoptedClasses: Hashable, Sendable {
 
   public static func isClassName(_ text: String) -> Bool { NameForm.isSubdomain(text) }
 
-  /// The ConfigMap that says so. The names have to be class names.
+  /// The ConfigMap that lists the adopted classes. The names must be valid class names.
   public var yaml: String {
     """
     apiVersion: v1

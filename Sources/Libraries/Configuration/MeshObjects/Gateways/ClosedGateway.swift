@@ -1,6 +1,6 @@
 import Primitives
 
-/// A Gateway whose ports no live node opens. Its clients reach no proxy, so no failed call shows it.
+/// A Gateway that no live node listens for. Its clients never reach a proxy, so the outage is absent from request metrics.
 public struct ClosedGateway: Sendable, Hashable {
   public struct Place: Sendable {
     let site: GatewaySite
@@ -14,18 +14,20 @@ public struct ClosedGateway: Sendable, Hashable {
     }
   }
 
-  /// The Gateway, or a VirtualService that names one which does not exist.
+  public static let kinds: Set<ObjectKind> = GuardCoverage.kinds.union([.tlsRoute, .tcpRoute, .udpRoute])
+
+  /// The unserved Gateway, or a route that no Gateway accepts.
   public let object: ObjectKey
   public let reason: String
   public let remedy: String
-  /// Those that would serve it.
+  /// The dead nodes that would otherwise serve the Gateway.
   public var deadNodes: [String] = []
 
-  /// - Parameter objects: at least those of `GuardCoverage.kinds`.
+  /// - Parameter objects: at least those of `kinds`.
   public static func all(among objects: [StoredObject], at places: [Place], _ settings: ReferenceRules.Settings)
     -> [ClosedGateway]
   {
-    let scene = GuardScene(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
+    let scene = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
     let scope = GatewayScope(scene[GatewayScope.key])
     let ofIstio = scene.all(.gateway).compactMap { stored -> ClosedGateway? in
       guard case .gateway(let gateway) = stored.object.spec else { return nil }
@@ -34,14 +36,12 @@ public struct ClosedGateway: Sendable, Hashable {
           && scope.selects(gateway, stored.key, namespace: site.namespace, labels: site.labels)
       }
     }
-    // One with addresses may be served at a moving address, which has a problem of its own.
+    // A Gateway with addresses may be served at a VIP, whose failure is reported as a separate problem.
     let ofAPI = scene.placements.compactMap { placement in
       let serving = placement.serving(among: places.map(\.site))
       return closed(placement.gateway, at: places) { !placement.addresses.isEmpty || serving.contains($0) }
     }
-    return (ofIstio + ofAPI + scene.all(.virtualService).compactMap { orphaned($0, in: scene) }).sorted {
-      $0.object < $1.object
-    }
+    return (ofIstio + ofAPI + unattached(among: objects, settings)).sorted { $0.object < $1.object }
   }
 
   private static func closed(_ key: ObjectKey, at places: [Place], where serves: (GatewaySite) -> Bool) -> ClosedGateway? {
@@ -52,12 +52,19 @@ public struct ClosedGateway: Sendable, Hashable {
       deadNodes: places.filter { serves($0.site) }.map(\.node))
   }
 
-  private static func orphaned(_ stored: StoredObject, in scene: GuardScene) -> ClosedGateway? {
-    guard case .virtualService(let service) = stored.object.spec else { return nil }
-    let names = GatewayName.resolve(service.gateways, namespace: stored.key.namespace).filter { $0 != GatewayName.mesh }
-    return names.first { GatewayName.keys(of: $0).allSatisfy { scene[$0] == nil } }.map {
-      ClosedGateway(
-        object: stored.key, reason: "its Gateway \($0) does not exist", remedy: "apply that Gateway, or correct the name")
+  private static func unattached(among objects: [StoredObject], _ settings: ReferenceRules.Settings) -> [ClosedGateway] {
+    let concerned = objects.map(\.object).filter {
+      GatewayObjects.mayMatter($0, sites: []) || [.tlsRoute, .tcpRoute, .udpRoute].contains($0.key.kind)
+    }
+    let index = ConfigurationIndex(reading: objects, domain: settings.domain)
+    var rules = References(settings, index)
+    let fields: [FieldPath] = ["gateways", "parentRefs", "parentRef", "gatewayClassName"].map { .spec / $0 }
+    return concerned.compactMap { object in
+      rules.problems(of: object).first { problem in
+        problem.code != Finding.Code.notEnforced && fields.contains { problem.path.steps.starts(with: $0.steps) }
+      }.map {
+        ClosedGateway(object: object.key, reason: $0.reason, remedy: $0.hint ?? "apply that Gateway, or correct the name")
+      }
     }
   }
 }

@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// `gateway add --for` copies a Gateway's labels once. This names the copies that a change outdates, since policies select by them.
+/// Finds gateway workloads whose labels, copied once by `gateway add --for`, a change makes stale. Policies select by them.
 struct CopiedLabels {
   /// The gateways that were added for a Gateway, with that Gateway's labels before the change.
   private let copies: [(site: GatewaySite, gateway: ObjectKey, former: [String: String])]

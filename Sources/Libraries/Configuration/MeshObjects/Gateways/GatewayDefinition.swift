@@ -24,7 +24,7 @@ public struct GatewayDefinition: Codable, Sendable, Hashable {
   }
 
   public struct Problem: Error, Sendable {
-    /// The key of the cluster file that has the mistake.
+    /// The cluster file key whose value is invalid.
     public let field: String
     public let reason: String
   }
@@ -33,16 +33,16 @@ public struct GatewayDefinition: Codable, Sendable, Hashable {
   public var namespace: String
   public var serviceAccount: String
   public var labels: [String: String]
-  /// Empty: the node's.
+  /// The addresses to listen on. Empty means the node's addresses.
   public var addresses: [String]
-  /// Of the service that has the gateway's name; empty: there is no such service.
+  /// The ports of the service named after the gateway. If empty, there is no such service.
   public var ports: [Port]
 
   public static let defaultNamespace = "istio-system"
   public static let defaultPorts = [Port(80), Port(443)]
   /// The gateways that `istioctl install` makes.
   static let namesOfProfiles = ["istio-ingressgateway", "istio-egressgateway"]
-  /// The gateway of `"gateway": true`.
+  /// The default gateway, which `"gateway": true` in the cluster file creates.
   public static let nodeDefault = GatewayDefinition(name: "istio-ingressgateway", ports: [])
 
   /// Fills in the labels and the account that Istio's installers give a gateway of this name.
@@ -69,12 +69,12 @@ public struct GatewayDefinition: Codable, Sendable, Hashable {
   /// `namespace/name`
   public var key: String { "\(namespace)/\(name)" }
 
-  /// The labels of its row in the registry.
+  /// The labels in the gateway's registry entry.
   public var publishedLabels: [String: String] {
     labels.merging(GatewayLabels.labels(isNamed: key != Self.nodeDefault.key, addresses: addresses)) { $1 }
   }
 
-  /// The command that adds it to a node.
+  /// The CLI command that adds this gateway to a node.
   public var command: String {
     let served = labels[GatewayLabels.gatewayName]
     var implied = Self.labels(of: name)
@@ -119,12 +119,12 @@ public struct GatewayDefinition: Codable, Sendable, Hashable {
 }
 
 public enum GatewayLimits {
-  /// Gateways of one node. Each has route tables of its own, so all are compiled again when a Gateway changes.
+  /// The most gateways per node. Each has its own route tables, all of which are recompiled when a Gateway changes.
   public static let gatewaysMax = 256
   /// Addresses of a gateway, as many as a Gateway of the Gateway API may ask for.
   static let addressesMax = 16
-  /// With the addresses they have to fit into the 64 labels of a row.
+  /// These labels and the addresses together must fit the 64 labels of a registry entry.
   static let labelsMax = 40
-  /// As many as a row has.
+  /// The same as the port limit of a registry entry.
   static let portsMax = 64
 }

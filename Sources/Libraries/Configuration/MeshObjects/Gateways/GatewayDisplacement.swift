@@ -1,17 +1,17 @@
 import Primitives
 import SnapshotModel
 
-/// Listeners of the Gateway API that a change takes offline, since Istio's Gateways or Ingresses come to have their port.
+/// Finds Gateway API listeners that a change would take offline by giving their port to an Istio Gateway or an Ingress.
 package enum GatewayDisplacement {
   private static let portKinds: Set<ObjectKind> = [
     .gateway, .ingress, .ingressClass, .kubernetesGateway, .listenerSet, .gatewayClass,
   ]
-  /// With what decides whether a listener is served, and at which port.
+  /// Also includes the kinds that determine whether a listener is served, and on which port.
   package static let kinds: Set<ObjectKind> = portKinds.union([
     .service, .secret, .configMap, .namespace, .referenceGrant, .ipAddressPool, .l2Advertisement,
   ])
 
-  /// A listener at one gateway workload, by names that outlast a change.
+  /// Identifies a listener on one gateway workload by name, so that it can be compared before and after a change.
   private struct Listener: Hashable {
     let owner: ObjectKey
     let name: String
@@ -44,7 +44,7 @@ package enum GatewayDisplacement {
     return losses.compactMap { loss -> Finding? in
       let owner = loss.listener.owner
       let name = loss.listener.name
-      // A team takes no port from others, and is not told their names.
+      // A team cannot take a port from others, and must not learn their names.
       let isHidden = settings.teams.contains(loss.taker.namespace) && loss.taker.namespace != owner.namespace
       guard !isHidden, served.contains(loss.listener), told.insert(Listener(owner: owner, name: name)).inserted
       else { return nil }
@@ -72,7 +72,7 @@ package enum GatewayDisplacement {
     let ordered = DiscoveredNamespaces.visible(objects).sorted(by: StoredObject.isOlder)
     let topology = GatewayAPI.Topology(
       objects: ordered, services: ChunkedArray(), domain: settings.domain, teams: settings.teams)
-    // The two APIs meet within one workload, so its node does not matter.
+    // Conflicts between the two APIs occur within one workload, so its node does not matter.
     let fleet = GatewayAPI.Fleet(nodes: settings.gatewaySites.map { [$0] })
     let occupancy = GatewayAPI.Occupancy(topology, fleet, objects: ordered, domain: settings.domain, teams: settings.teams)
     func listener(_ seat: GatewayAPI.Occupancy.Seat) -> Listener {

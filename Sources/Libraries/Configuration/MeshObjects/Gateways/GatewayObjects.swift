@@ -1,12 +1,11 @@
 import Primitives
-import SnapshotModel
 
-/// Tells the objects that may bear on gateways from the rest, so that a dry run need not compile the whole mesh.
+/// Selects the objects that may affect gateways, so that a dry run need not compile the whole mesh.
 package struct GatewayObjects {
   private let sites: [GatewaySite]
-  /// Those of the gateways and of the Gateway API's Gateways, and the root namespace.
+  /// The namespaces of the gateway workloads and Gateway API Gateways, and the root namespace.
   private let namespaces: Set<String>
-  /// By which policies select gateways, or Gateways of the Gateway API.
+  /// The label sets by which policies select gateway workloads or Gateway API Gateways.
   private let labels: [[String: String]]
 
   package static let kinds: Set<ObjectKind> = GatewayDisplacement.kinds.union(LoginAttachments.kinds).union([
@@ -26,7 +25,7 @@ package struct GatewayObjects {
     labels = Set(self.sites.map(\.labels)) + ofGateways
   }
 
-  /// Whether its change may call for a dry run. Most Secrets and ConfigMaps are the applications' own.
+  /// Whether changing this object may require a gateway dry run. Most Secrets and ConfigMaps belong to applications.
   package static func mayMatter(_ object: MeshObject, sites: [GatewaySite]) -> Bool {
     switch object.spec {
     case .secret(let secret): secret.certificateChain != nil
@@ -53,7 +52,7 @@ package struct GatewayObjects {
       && (!target.isChosen || target.references.contains { $0.kind.hasPrefix("Gateway") })
   }
 
-  /// Whether it may keep clients out, or show them a certificate. Without such an object, a dry run finds nothing.
+  /// Whether the object may deny clients or configure TLS. Without any such object, a dry run has nothing to report.
   package static func mayGuard(_ object: MeshObject) -> Bool {
     switch object.spec {
     case .virtualService(let service): service.http.contains { $0.directResponse != nil || $0.redirect != nil }
@@ -64,33 +63,15 @@ package struct GatewayObjects {
     }
   }
 
-  /// The hosts that an object can take or give up; `*` where it does not name them.
-  package static func hosts(concernedBy object: MeshObject) -> [String] {
-    // A listener keeps its names with and without a certificate.
-    if object.key.kind == .secret { return [] }
-    var hosts = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.hostnames ?? Exposure.hosts(of: object)
-    if case .virtualService(let service) = object.spec { hosts = service.hosts.map { $0.lowercased() } }
-    // A short name stands for the host of a service.
-    return hosts.isEmpty || hosts.contains { !$0.contains(".") } ? ["*"] : hosts
-  }
-
   package static func addresses(among objects: [StoredObject]) -> Set<String> {
     var found: Set<String> = []
     for case .kubernetesGateway(let gateway) in objects.map(\.object.spec) { found.formUnion(gateway.askedAddresses) }
     return found
   }
 
-  /// Sealed Secrets that stand in for the missing ones of listeners, which open as soon as their certificates are issued.
+  /// Placeholders for listeners' missing Secrets, since those listeners will open once their certificates are issued.
   package static func missingCertificates(among objects: [StoredObject]) -> [StoredObject] {
-    var wanted: Set<ObjectKey> = []
-    for stored in objects {
-      var listeners: [GatewayAPI.Listener] = []
-      if case .kubernetesGateway(let gateway) = stored.object.spec { listeners = gateway.listeners }
-      if case .listenerSet(let set) = stored.object.spec { listeners = set.listeners }
-      for reference in listeners.flatMap({ $0.tls?.certificates ?? [] }) {
-        wanted.insert(ObjectKey(kind: .secret, namespace: reference.namespace ?? stored.key.namespace, name: reference.name))
-      }
-    }
+    let wanted = Set(objects.flatMap(\.object.certificateKeys).filter { $0.kind == .secret })
     return wanted.subtracting(objects.map(\.key)).sorted().compactMap { key in
       let tree = Exposure.document(.secret, key.name, in: key.namespace, []).tree.setting("spec", to: nil)
         .putting(.text(SealedSecret.redaction), at: ["data", "tls.crt"])

@@ -21,7 +21,7 @@ package struct GatewayScope: Sendable {
 
   package init(among objects: [StoredObject]) { self.init(objects.first { $0.key == Self.key }?.object) }
 
-  /// The scope that an IstioOperator, a HelmRelease or istiod's Deployment sets; nil when the document does not have the variable.
+  /// Reads the scope from an IstioOperator, a HelmRelease or istiod's Deployment. Nil if the document does not set it.
   init?(setBy document: DocumentTree) {
     guard ["IstioOperator", "HelmRelease", "Deployment"].contains(document["kind"].text ?? "") else { return nil }
     let spec = document["spec"]

@@ -1,14 +1,14 @@
 import SnapshotModel
 
-/// A gateway workload on one node, as far as it decides which Gateways are served there, and at which addresses.
-public struct GatewaySite: Hashable, Sendable {
+/// The properties of a gateway workload on one node that determine which Gateways it serves, and at which addresses.
+public struct GatewaySite: Hashable, Sendable, Codable {
   public var name: String
   public var namespace: String
   public var labels: [String: String]
   var serviceAccount = ""
   /// The addresses of its node.
   public var hosts: [String]
-  /// The ports that it opens for those of its own service.
+  /// Maps the ports of the gateway's own service to the ports that it opens.
   public var targetPorts: [UInt16: UInt16]
   private var namedPorts: [String: UInt16] = [:]
 
@@ -29,7 +29,7 @@ public struct GatewaySite: Hashable, Sendable {
     namedPorts = Dictionary(record.ports.map { ($0.name, $0.port) }) { first, _ in first }
   }
 
-  /// Where it listens.
+  /// The addresses on which the gateway listens.
   public var addresses: [String] {
     let own = GatewayLabels.addresses(labels)
     return own.isEmpty ? hosts : own
@@ -38,7 +38,7 @@ public struct GatewaySite: Hashable, Sendable {
   /// Services with this label do not translate the ports of Istio's Gateways. Knative needs that for its second Service at port 80.
   package static let untranslatedLabel = "experimental.istio.io/disable-gateway-port-translation"
 
-  /// The port that it opens for a port of a Service; nil when the Service does not select it, or has no such port.
+  /// Maps a Service port to the port that this gateway opens. Nil if the Service does not select it or lacks that port.
   func targetPort(_ number: UInt16, of service: KubernetesService, in namespace: String) -> UInt16? {
     guard isSelected(by: service, in: namespace), let port = service.ports.first(where: { $0.port == number && !$0.isUDP })
     else { return nil }
@@ -56,8 +56,8 @@ public struct GatewaySite: Hashable, Sendable {
     return targetPorts[number] ?? number
   }
 
-  /// Whether Istio's Gateways of a namespace may select it. One that was added for a team's Gateway has the labels that the team
-  /// wrote there, and must not draw others' Gateways, and the Secrets of Ingresses, to itself.
+  /// Whether Istio Gateways in namespace `other` may select this workload. A team controls its own gateway's labels, and must not
+  /// use them to attract others' Gateways or the Secrets of Ingresses.
   package func mayBeConfigured(from other: String, teams: Set<String>) -> Bool {
     let hasLabelsOfTeam = teams.contains(namespace) && labels[GatewayLabels.gatewayName] != nil
     return other == namespace || !teams.contains(other) && !hasLabelsOfTeam

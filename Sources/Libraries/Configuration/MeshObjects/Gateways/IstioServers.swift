@@ -7,14 +7,14 @@ package struct IstioServers {
   package struct Server {
     package let gateway: ObjectKey
     let created: UInt64
-    /// Among the servers of its Gateway.
+    /// The index among its Gateway's servers.
     package let index: Int
     package let spec: Gateway.Server
-    /// The one that the workload opens; nil for a Unix socket.
+    /// The port that the workload opens, or nil for a Unix socket.
     package let port: UInt16?
 
     package var hosts: [String] { spec.bareHosts }
-    /// As `Topology.transport` names it.
+    /// The server's transport protocol, named as in `Topology.transport`.
     package var transport: String { spec.protocol.isPlaintextHTTP ? "HTTP" : spec.protocol.needsTLS ? "TLS" : "TCP" }
   }
 
@@ -46,7 +46,7 @@ package struct IstioServers {
 
   package func on(_ port: UInt16) -> [Server] { byPort[port] ?? [] }
 
-  /// The Gateway or Ingress that keeps a listener from its port: at every address, whichever is older, and also while its
+  /// The Istio Gateway or Ingress that takes a listener's port. It wins at every address, regardless of age, and even while its
   /// certificate is missing.
   package func holder(of port: UInt16, against listener: GatewayAPI.ServedListener) -> ObjectKey? {
     listener.spec.isUDP ? nil : on(port).first { excludes($0, listener) }.map { IngressRules.origin(of: $0.gateway) }
@@ -57,14 +57,14 @@ package struct IstioServers {
     if server.transport != transport || transport == "TCP" || server.hosts.contains(listener.spec.hostname ?? "*") {
       return true
     }
-    // Snapshots and patches know a Gateway by its name alone.
+    // An Istio Gateway and a Gateway API Gateway with the same name conflict, as snapshots and patches use only the name.
     if server.gateway.namespace == listener.gateway.namespace, server.gateway.name == listener.gateway.name { return true }
-    // An Envoy cannot choose a plain port's policies by the route, and a socket for all addresses leaves none for others.
+    // Envoy cannot select a plaintext port's policies by route, and a wildcard socket leaves no address for others.
     return transport == "HTTP" && XDSRole(labels: site.labels) != nil || NodePorts.isEveryAddress(server.spec.bind)
   }
 }
 
 extension Gateway.Server {
-  /// In lower case, and without the namespaces that may use them.
+  /// The hosts in lower case, without their namespace prefixes.
   package var bareHosts: [String] { hosts.map { $0.split(separator: "/").last?.lowercased() ?? $0 } }
 }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Finds the gateway workload that Istio's Gateway was written for, so that `apply` can print the command that adds it.
+/// Infers the missing gateway workload that an Istio Gateway selects, so that `apply` can suggest a command to add it.
 enum MissingGateway {
   /// - Parameter key: of the Gateway.
   static func definition(for gateway: Gateway, _ key: ObjectKey, _ scope: GatewayScope, _ index: ConfigurationIndex)
@@ -25,7 +25,7 @@ enum MissingGateway {
     return GatewayDefinition(name: name, namespace: namespace ?? usual, labels: selector, ports: ports)
   }
 
-  /// The gateway whose service a host is: that of a Gateway of the Gateway API, or one that Istio's installer makes.
+  /// Infers the gateway workload behind a service host: that of a Gateway API Gateway, or one that Istio installs.
   static func definition(ofHost host: String, _ settings: ReferenceRules.Settings, _ index: ConfigurationIndex)
     -> GatewayDefinition?
   {
@@ -53,7 +53,7 @@ enum MissingGateway {
     return nil
   }
 
-  /// The end of a hint. A definition that no node would take gives none: its texts may be anything, and people paste commands.
+  /// Returns the command to suggest, or nothing for an invalid definition, whose arbitrary text would be unsafe to paste.
   static func advice(_ definition: GatewayDefinition) -> String {
     do throws(GatewayDefinition.Problem) { try definition.validate() } catch {
       return "add one with mesh-node gateway add"

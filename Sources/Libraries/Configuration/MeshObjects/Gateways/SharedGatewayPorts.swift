@@ -2,22 +2,22 @@ import Primitives
 import SnapshotModel
 
 extension References {
-  /// Servers of Istio's Gateway whose address and port another gateway of the same node wants for another Gateway.
-  func sharedPorts(of gateway: Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
+  /// Reports an Istio Gateway's servers whose address and port conflict with another gateway workload on the same node.
+  func sharedPorts(of gateway: Gateway, _ key: ObjectKey) -> [Problem] {
     let sites = settings.gatewaySites.filter { XDSRole(labels: $0.labels) == nil }
     guard sites.contains(where: { GatewayLabels.isNamed($0.labels) }) else { return [] }
     let byNode = Dictionary(grouping: sites, by: \.hosts)
-    let pairs = sites.filter { serves($0, key, index) }.flatMap { site in
+    let pairs = sites.filter { serves($0, key) }.flatMap { site in
       (byNode[site.hosts] ?? []).filter { other in
-        !serves(other, key, index) && other.addresses.contains(where: site.addresses.contains)
+        !serves(other, key) && other.addresses.contains(where: site.addresses.contains)
       }.map { (own: site, other: $0) }
     }
     return gateway.servers.enumerated().compactMap { position, server -> Problem? in
       guard server.bind == nil else { return nil }
       let rivals = index.definitions(of: .port(server.port))
       for (own, other) in pairs {
-        let port = openedPort(server.port, at: own, index)
-        guard port == openedPort(server.port, at: other, index), let rival = rivals.first(where: { serves(other, $0, index) })
+        let port = openedPort(server.port, at: own)
+        guard port == openedPort(server.port, at: other), let rival = rivals.first(where: { serves(other, $0) })
         else { continue }
         return Problem(
           severity: .warning, code: Finding.Code.conflictingGateways, path: (.spec / "servers")[position] / "port",
@@ -29,12 +29,12 @@ extension References {
     }
   }
 
-  private func openedPort(_ number: UInt16, at site: GatewaySite, _ index: ConfigurationIndex) -> UInt16 {
+  private func openedPort(_ number: UInt16, at site: GatewaySite) -> UInt16 {
     let services = index.definitions(of: .domain(".\(site.namespace).svc.\(index.domain)")).compactMap { index[$0] }
     return site.port(ofServer: number, behind: services)
   }
 
-  private func serves(_ site: GatewaySite, _ key: ObjectKey, _ index: ConfigurationIndex) -> Bool {
+  private func serves(_ site: GatewaySite, _ key: ObjectKey) -> Bool {
     guard case .gateway(let gateway)? = index[key]?.object.spec else { return false }
     return GatewayScope(index).selects(gateway, key, namespace: site.namespace, labels: site.labels)
   }

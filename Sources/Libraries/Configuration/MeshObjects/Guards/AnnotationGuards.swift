@@ -1,6 +1,6 @@
 /// Annotations by which other ingress controllers and load balancers restrict access.
 enum AnnotationGuards {
-  /// A prefix with one of these words is a controller's: `nginx.ingress.kubernetes.io`, `haproxy.org`, `konghq.com`.
+  /// Words that identify a controller's annotation prefix, as in `nginx.ingress.kubernetes.io`, `haproxy.org`, `konghq.com`.
   private static let controllers: Set<String> = [
     "ingress", "nginx", "haproxy", "traefik", "konghq", "apisix", "projectcontour", "higress", "getambassador", "pomerium",
     "zalando",
@@ -15,9 +15,9 @@ enum AnnotationGuards {
   private static let ruleLists = [
     "allowed_", "http-allow-methods", "http-block-methods", "block-user-agents", "block-referers",
   ]
-  /// These name objects of the controller, which may be guards of any kind.
+  /// Annotations that refer to the controller's own objects, which may be access controls of any kind.
   private static let references: Set<String> = ["router.middlewares", "plugins", "plugin-config-name", "policies", "policy"]
-  /// Directives of snippets and filter chains that turn requests away.
+  /// The directives in configuration snippets and filter chains that reject requests.
   private static let directives = [
     "deny ", "deny;", "auth_request", "auth_basic", "auth_jwt", "return 40", "return 444", "ssl_verify_client",
     "ssl_client_verify",
@@ -37,7 +37,7 @@ enum AnnotationGuards {
     }
   }
 
-  /// The name behind the prefix, where that is of a controller or a load balancer.
+  /// Returns the annotation's name without its prefix, if the prefix belongs to an ingress controller or a load balancer.
   static func controllerSetting(_ key: String) -> String? {
     let parts = key.lowercased().split(separator: "/", maxSplits: 1)
     guard parts.count == 2, balancers.contains(String(parts[0])) || !parts[0].words.isDisjoint(with: controllers) else {

@@ -1,4 +1,4 @@
-/// Annotations of other ingress controllers that restrict no access, each with what does its job here.
+/// Other ingress controllers' annotations that do not restrict access, each with its equivalent in this mesh.
 enum ControllerAnnotations {
   private static let replacements: [(word: String, replacement: String)] = [
     ("redirect", "the filter RequestRedirect of an HTTPRoute"), ("app-root", "the filter RequestRedirect of an HTTPRoute"),

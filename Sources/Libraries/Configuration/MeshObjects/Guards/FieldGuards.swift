@@ -1,16 +1,16 @@
-/// Fields of Kubernetes and of the Gateway API that restrict access by means that a mesh of hosts does not have.
+/// Detects Kubernetes and Gateway API fields that restrict access in ways that this mesh cannot enforce on plain hosts.
 enum FieldGuards {
   static func admitsEverybody(_ ranges: [String]) -> Bool {
     ranges.isEmpty || ranges.contains("0.0.0.0/0") || ranges == ["::/0"]
   }
 
-  /// Of a Service.
+  /// The unenforced source-range restrictions of a Service.
   static func sourceRanges(in spec: DocumentTree, at path: FieldPath = .spec) -> [UnenforcedGuard] {
     let name = "loadBalancerSourceRanges"
     return admitsEverybody(spec[name].texts) ? [] : [UnenforcedGuard(name, at: path / name, use: .addresses)]
   }
 
-  /// Of a Gateway or ListenerSet.
+  /// The unenforced access restrictions of a Gateway or ListenerSet.
   static func gatewayGuards(in spec: DocumentTree) -> [UnenforcedGuard] {
     let options = spec["listeners"].items.enumerated().flatMap { index, listener in
       listener["tls"]["options"].entries.filter { asksForClientCertificate($0.key, $0.value.text ?? "") }.map { key, _ in
@@ -23,22 +23,18 @@ enum FieldGuards {
   }
 
   private static func asksForClientCertificate(_ option: String, _ value: String) -> Bool {
-    if option == GatewayAPI.ListenerTLS.modeOption { return value == "MUTUAL" }
-    return !option.words.isDisjoint(with: ["mtls", "client", "verify"]) && !["false", "off"].contains(value.lowercased())
+    !option.words.isDisjoint(with: ["mtls", "client", "verify"]) && !["false", "off"].contains(value.lowercased())
   }
 
-  /// Warns of checks of clients' certificates that never run. Istio accepts them, too.
+  /// Warns about client certificate checks that never take effect. They are not errors, since Istio accepts them too.
   static func noteClientChecks(of spec: MeshObject.Spec, into report: inout Report) {
-    func dropped(_ path: FieldPath, _ reason: String, hint: String) {
-      report.warning(path, "an access control is dropped: \(reason)", hint: hint, code: Finding.Code.droppedGuard)
-    }
     switch spec {
     case .gateway(let gateway):
       for (index, server) in gateway.servers.enumerated() {
         guard let tls = server.tls, ![.mutual, .optionalMutual, .istioMutual].contains(tls.mode),
           !(tls.subjectAltNames + tls.certificateHashes + tls.publicKeyHashes).isEmpty
         else { continue }
-        dropped(
+        report.dropped(
           (.spec / "servers")[index] / "tls", "mode \(tls.mode.rawValue) asks clients for no certificate, so none is checked",
           hint: "write mode: MUTUAL")
       }
@@ -47,7 +43,7 @@ enum FieldGuards {
       where listener.protocol == "TLS" && listener.tls?.isPassthrough == false
         && (gateway.frontend.ports[listener.port] ?? gateway.frontend.byDefault) != nil
       {
-        dropped(
+        report.dropped(
           (.spec / "listeners")[index] / "protocol", "tls.frontend holds for HTTPS listeners only",
           hint: "write a Gateway of Istio with mode: MUTUAL")
       }
@@ -55,7 +51,7 @@ enum FieldGuards {
     }
   }
 
-  /// Warns of annotations that other controllers read. They are no guards, or those of a network that is the operator's.
+  /// Warns about other controllers' annotations that restrict no access, or restrict it only in the operator's own network.
   static func noteAnnotations(in document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) {
     var places = [(document["metadata"]["annotations"], FieldPath.annotations)]
     switch spec {
@@ -76,9 +72,9 @@ enum FieldGuards {
   }
 
   static func notePrivateAddress(at path: FieldPath, into report: inout Report) {
-    report.warning(
+    report.dropped(
       path,
-      "an access control is dropped: there is no private load balancer, and gateways listen at the addresses of their nodes unless they have their own (gateway add --address)",
-      hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)", code: Finding.Code.droppedGuard)
+      "there is no private load balancer, and gateways listen at the addresses of their nodes unless they have their own (gateway add --address)",
+      hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)")
   }
 }

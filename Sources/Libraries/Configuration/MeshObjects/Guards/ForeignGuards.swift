@@ -1,6 +1,6 @@
 /// Kinds of other meshes, gateways and network plug-ins that restrict access. The mesh reads none of them.
 public enum ForeignGuards {
-  /// By API group; an empty list stands for all its kinds.
+  /// The access control kinds of each API group. An empty list means all kinds in the group.
   private static let policies: [String: [String]] = [
     "authentication.istio.io": [], "rbac.istio.io": [],
     "config.istio.io": ["denier", "listchecker"],
@@ -9,7 +9,7 @@ public enum ForeignGuards {
     "kuma.io": ["MeshTrafficPermission", "TrafficPermission"], "access.smi-spec.io": [], "kuadrant.io": ["AuthPolicy"],
     "security.policy.gloo.solo.io": [], "getambassador.io": ["AuthService", "FilterPolicy"],
   ]
-  /// Settings by which a policy that is attached to a gateway, route or Service restricts access, in lower case.
+  /// The lower-case field names that show that a third-party policy on a gateway, route or Service restricts access.
   private static let settings: Set<String> = [
     "clientvalidation", "extauth", "extauthz", "extproc", "jwt", "jwtauth", "jwtauthentication", "oidc", "oauth2", "basicauth",
     "apikeyauth", "apikeyauthentication", "rbac", "authorization", "authentication", "iap", "securitypolicy", "waf", "csrf",
@@ -18,12 +18,12 @@ public enum ForeignGuards {
     "Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "Service",
   ]
 
-  /// Whether an object of a kind can be a guard, so that its content has to be looked at.
+  /// Whether objects of this kind may restrict access, so that their content must be inspected.
   public static func mayGuard(group: String, kind: String) -> Bool {
     ObjectKind(rawValue: kind)?.group != group && (policies[group] != nil || kind.hasSuffix("Policy"))
   }
 
-  /// The guard that a custom resource is, unless its annotation says that it is enforced elsewhere.
+  /// Returns the custom resource as an unenforced access control, unless it is annotated as enforced elsewhere.
   public static func unenforced(group: String, kind: String, json: [UInt8]) -> UnenforcedGuard? {
     guard mayGuard(group: group, kind: kind) else { return nil }
     let document = DocumentTree(YAMLParser.parse(json).documents.first)
@@ -44,7 +44,7 @@ public enum ForeignGuards {
     return restricts ? UnenforcedGuard(subject, at: .root / "kind", use: .policies) : nil
   }
 
-  /// Without its CORS policy, browsers let other sites do less.
+  /// Ignoring a CORS-only policy is safe, because browsers are stricter without it.
   private static func isCORSAlone(_ spec: DocumentTree) -> Bool {
     spec.entries.map(\.key).filter { !$0.hasPrefix("target") } == ["cors"]
   }
@@ -55,7 +55,7 @@ public enum ForeignGuards {
       || kind == "SecurityGroupPolicy"
   }
 
-  /// The warning for a stored record of such a kind, unless its annotation says that it is enforced elsewhere.
+  /// Returns the warning for a stored network policy, unless it is annotated as enforced elsewhere.
   package static func dropped(group: String, kind: String, json: @autoclosure () -> [UInt8]) -> String? {
     guard filtersPackets(group: group, kind: kind),
       !UnenforcedGuard.isWaived(in: DocumentTree(YAMLParser.parse(json()).documents.first))
@@ -69,7 +69,7 @@ public enum ForeignGuards {
   private static let droppedHint =
     "write an AuthorizationPolicy for callers, and a Sidecar with outboundTrafficPolicy for calls that leave"
 
-  /// Reports a document that is no object of the mesh, if it restricts access; false when it does not.
+  /// Reports a third-party document that restricts access. Returns false if it does not restrict access.
   static func check(_ document: DocumentTree, apiVersion: String, kind: String, into report: inout Report) -> Bool {
     let group = apiVersion.contains("/") ? String(apiVersion.prefix { $0 != "/" }) : ""
     if UnenforcedGuard.isWaived(in: document) { return false }

@@ -1,6 +1,6 @@
-/// Which unenforced guards refuse a change.
+/// Decides whether to reject a change because it contains access controls that the mesh cannot enforce.
 enum GuardAdmission {
-  /// Without the guards of objects that another controller serves.
+  /// Returns the findings, except for unenforced access controls in objects that another controller serves.
   static func findings(
     _ findings: [Finding], of objects: [MeshObject], among classes: (ObjectKey) -> MeshObject?
   ) -> [Finding] {
@@ -10,7 +10,7 @@ enum GuardAdmission {
       ? findings : findings.filter { $0.code != Finding.Code.unenforcedGuard || !others.contains($0.object) }
   }
 
-  /// Of stored objects that the mesh begins to serve, because a change gives it their class.
+  /// Reports unenforced access controls in stored objects that the mesh starts serving because it takes over their class.
   ///
   /// - Parameter state: with the change.
   static func adopted(by changes: [Plan.Change], in state: ConfigurationIndex) -> [Finding] {
@@ -29,8 +29,8 @@ enum GuardAdmission {
     }
   }
 
-  /// The guards of an object that is stored as it is written are warnings, and so are its errors that spare stored objects: it must
-  /// not keep an export from being applied again.
+  /// For unchanged objects, downgrades unenforced access controls and `sparesStored` errors to warnings, so that an exported
+  /// configuration can be applied again.
   static func findings(_ findings: [Finding], of changes: [Plan.Change]) -> [Finding] {
     func concerns(_ finding: Finding) -> Bool { finding.code == Finding.Code.unenforcedGuard || finding.sparesStored }
     guard findings.contains(where: concerns) else { return findings }

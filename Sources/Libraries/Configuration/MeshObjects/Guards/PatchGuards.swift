@@ -1,15 +1,15 @@
 import Primitives
 import SnapshotModel
 
-/// Patches of an EnvoyFilter that restrict access and are not run here.
+/// Detects EnvoyFilter patches that restrict access but that this proxy does not implement.
 enum PatchGuards {
-  /// Envoy's filters that turn callers away, by the part of their name and of their type's package.
+  /// The Envoy filters that can deny requests, identified by a component of their name or protobuf package.
   private static let filters: [(name: String, replacement: UnenforcedGuard.Replacement)] = [
     ("ext_authz", .authorizer), ("rbac", .rules), ("jwt_authn", .tokens), ("oauth2", .login), ("oauth", .login),
     ("basic_auth", .authorizer), ("api_key_auth", .authorizer), ("client_ssl_auth", .clientCertificates), ("csrf", .rules),
     ("direct_response", .response),
   ]
-  /// Code can do anything. These in its names or settings tell that it guards.
+  /// Custom code is assumed to restrict access if one of these words appears in its names or settings.
   private static let guardingWords = [
     "auth", "oidc", "jwt", "waf", "coraza", "modsec", "firewall", "rbac", "allow", "deny", "block", "whitelist", "blacklist",
     "access", "secur", "guard", "token", "apikey", "api_key", "api-key",
@@ -40,7 +40,7 @@ enum PatchGuards {
     }
   }
 
-  /// For each patch, the guard that it runs where its conditions hold.
+  /// Returns, for each patch, a description of the access control that this proxy enforces for it, or nil.
   private static func translatedGuards(in spec: DocumentTree, of filter: EnvoyFilter) -> [String?] {
     let own = zip(spec["configPatches"].items, filter.patches).map { written, patch -> String? in
       if patch.effects[InsertedAuthorizer.self] != nil { return "the filter ext_authz" }
@@ -53,7 +53,7 @@ enum PatchGuards {
     }
   }
 
-  /// The first thing that restricts access in a piece of Envoy's configuration.
+  /// Returns the first access restriction found in a piece of Envoy configuration.
   ///
   /// - Parameter isClassed: its author has declared it to be authentication or authorization.
   static func restriction(
@@ -61,7 +61,7 @@ enum PatchGuards {
   ) -> (subject: String, replacement: UnenforcedGuard.Replacement)? {
     let named = filterNames(in: value)
     let enforcesRules = value.hasEntry { key, _ in key == "rules" || key == "matcher" }
-    // Shadow rules alone decide nothing.
+    // An RBAC filter with only shadow rules denies nothing.
     if let filter = filters.first(where: { named.contains($0.name) && ($0.name != "rbac" || enforcesRules) }) {
       return ("the filter \(filter.name)", filter.replacement)
     }
@@ -96,7 +96,7 @@ enum PatchGuards {
     if value.hasEntry(where: { $0 == "directresponse" && ($1["status"].number ?? 0) >= 400 }) {
       return ("a route that refuses requests", .response)
     }
-    // Other statuses imitate a failure.
+    // Only a 401 or 403 abort restricts access. Other statuses are fault injection.
     if value.hasEntry(where: { $0 == "abort" && [401, 403].contains($1["http_status"].number ?? $1["httpStatus"].number) }) {
       return ("a fault that refuses requests", .response)
     }
@@ -104,7 +104,7 @@ enum PatchGuards {
     return nil
   }
 
-  /// The parts of the names and types of all filters in a value, except those that a route switches off.
+  /// Returns the components of all filter names and types in a value, excluding filters that a route disables.
   private static func filterNames(in value: DocumentTree) -> Set<String> {
     func parts(_ name: String) -> [String] { name.split { $0 == "." || $0 == "/" }.map(String.init) }
     var found = value.items.reduce(into: Set<String>()) { $0.formUnion(filterNames(in: $1)) }
@@ -142,12 +142,12 @@ enum PatchGuards {
 
 extension EnvoyFilter.Patch {
   fileprivate var isClassed: Bool { filterClass == .authentication || filterClass == .authorization }
-  /// Whether it stands wherever the other patch would in the proxies that that is written for.
+  /// Whether this patch has the same name and `applyTo` as `other`, and applies everywhere that `other` does.
   fileprivate func isVariant(of other: Self) -> Bool {
     applyTo == other.applyTo && name == other.name && match.includes(other.match) && (!isDisabled || other.isDisabled)
       && proxy?.includesWorkloads(of: other.proxy) != false
   }
-  /// Whether it inserts a route that refuses requests, and all proxies that it is for get that route.
+  /// Whether the patch inserts a route that denies requests, and every proxy that it targets gets that route.
   fileprivate var refusesEverywhere: Bool {
     guard let route = effects[InsertedRoute.self], case .respond(400..., _) = route.action else { return false }
     return match.context == .gateway || route.isForWorkloads && match.context != .waypoint
@@ -156,7 +156,7 @@ extension EnvoyFilter.Patch {
 }
 
 extension DocumentTree {
-  /// The value of a patch without the settings of these filters for routes.
+  /// The patch's value without the per-route settings of these filters.
   fileprivate func without(overridesOf filters: [String]) -> DocumentTree {
     guard !filters.isEmpty, let node, case .mapping(let entries) = node.value else { return self }
     let kept = entries.map { entry in

@@ -1,15 +1,15 @@
 import SnapshotModel
 
-/// A rule on paths that a client can evade by a spelling which the application reads as another path than the policy does.
+/// A path rule that clients can bypass, because the application normalises some paths differently from the policy.
 public struct PathEvasion: Sendable {
   let path: FieldPath
-  /// One clause.
+  /// The reason, phrased as a single clause.
   public let reason: String
   public let remedy: String
-  /// False where only `;` is left, which no setting of the mesh removes.
+  /// Whether path normalisation can prevent the evasion. False if only `;` remains, which no mesh setting strips.
   public let isClosedByNormalization: Bool
 
-  /// The first such rule of each AuthorizationPolicy in force.
+  /// Returns the first path rule that can be bypassed in each enforced AuthorizationPolicy.
   ///
   /// - Parameter settings: the mesh's ConfigMap.
   public static func all(in objects: [MeshObject], settings: MeshObject?) -> [(key: ObjectKey, evasion: PathEvasion)] {
@@ -23,7 +23,7 @@ public struct PathEvasion: Sendable {
     for list in policy.valueLists where list.attribute == .path || list.attribute == .target {
       let keepsOut: Bool = (policy.action == .allow) == list.isNegated
       if list.values.contains(where: { ["*", "/*", "/{**}"].contains($0) }) { continue }
-      // An exact path admits only that one spelling.
+      // Allowing an exact path is safe, because it admits no other spelling.
       guard let index = list.values.firstIndex(where: { keepsOut || $0.contains("*") }) else { continue }
       let value = String(list.values[index].prefix(80))
       let spellings: [String] = Self.spellings(evading: value, keepsOut: keepsOut, under: mode)
@@ -42,7 +42,7 @@ public struct PathEvasion: Sendable {
   }
 
   private static func spellings(evading value: String, keepsOut: Bool, under mode: PathNormalizationMode) -> [String] {
-    // `/admin;.css` ends like a style sheet.
+    // A suffix rule such as `*.css` also allows `/admin;.css`.
     if !keepsOut && value.hasPrefix("*") { return ["';'"] }
     var found: [String] = mode == .none ? ["'/../'"] : []
     if keepsOut, mode != .mergeSlashes, mode != .decodeAndMergeSlashes { found.append("'//'") }

@@ -1,4 +1,4 @@
-/// Warns of configuration that counts on a proxy which does not exist here, or on the absence of one that does.
+/// Warns about configuration that assumes a sidecar where this mesh has no proxy, or no sidecar where it has one.
 struct SidecarAssumptions {
   private typealias Problem = References.Problem
   let index: ConfigurationIndex
@@ -10,10 +10,6 @@ struct SidecarAssumptions {
     case .authorizationPolicy(let policy): uninjected(reachedBy: object.key, policy.target) + waypoints(in: policy)
     case .peerAuthentication(let policy): uninjected(reachedBy: object.key, policy.target)
     case .requestAuthentication(let policy): uninjected(reachedBy: object.key, policy.target)
-    case .kubernetesGateway where object.isWaypoint:
-      index.users(of: .waypoint(namespace: object.key.namespace, account: object.key.name)).prefix(1).map {
-        waypoint(object.key, subject: "\($0)", at: .spec / "gatewayClassName")
-      }
     default: []
     }
   }
@@ -27,12 +23,12 @@ struct SidecarAssumptions {
   }
 
   private func uninjected(reachedBy policy: ObjectKey, _ target: PolicyTarget) -> [Problem] {
-    // A selector in the root namespace is written for a gateway.
+    // Skip root namespace policies with a selector, since they are meant for gateways.
     guard target.selects(policy.namespace == rootNamespace ? [:] : target.matchLabels ?? [:]) else { return [] }
     let reached = index.definitions(of: .withoutSidecars).filter {
       policy.namespace == rootNamespace || $0.name == policy.namespace
     }
-    // Gateways have their proxy without injection, and Istio's own namespace has little else.
+    // Skip the root namespace: it holds little besides gateways, which have a proxy without sidecar injection.
     .filter { $0.name != rootNamespace }
     return reached.isEmpty ? [] : [enforced("it", in: reached, at: .spec)]
   }
@@ -51,17 +47,13 @@ struct SidecarAssumptions {
   private func waypoints(in policy: AuthorizationPolicy) -> [Problem] {
     policy.namedAccounts.compactMap { named in
       index.definitions(of: .waypoint(namespace: named.namespace, account: named.account)).first.map {
-        waypoint($0, subject: "the rule", at: (.spec / "rules")[named.rule] / "from")
+        Problem(
+          severity: .warning, code: Finding.Code.differentProxy, path: (.spec / "rules")[named.rule] / "from",
+          reason:
+            "the rule names the identity of the waypoint \($0.namespace)/\($0.name), which nobody has here: workloads see their callers",
+          hint: "name the callers; a policy with targetRefs to the Service holds without a waypoint")
       }
     }
-  }
-
-  private func waypoint(_ key: ObjectKey, subject: String, at path: FieldPath) -> Problem {
-    Problem(
-      severity: .warning, code: Finding.Code.differentProxy, path: path,
-      reason:
-        "\(subject) names the identity of the waypoint \(key.namespace)/\(key.name), which nobody has here: workloads see their callers",
-      hint: "name the callers; a policy with targetRefs to the Service holds without a waypoint")
   }
 }
 
@@ -76,7 +68,7 @@ extension MeshObject {
 }
 
 extension AuthorizationPolicy {
-  /// The service accounts that its rules let in or shut out by name.
+  /// The service accounts that the policy's rules allow or deny by name.
   var namedAccounts: [(rule: Int, namespace: String, account: String)] {
     var found: [(rule: Int, namespace: String, account: String)] = []
     for (position, rule) in rules.enumerated() {

@@ -1,15 +1,15 @@
-/// A part of a document that restricts access, and that the mesh does not enforce. A change that has one is refused; a stored
-/// object keeps it and is shown as an error.
+/// An access restriction in a document that the mesh does not enforce. A change that contains one is rejected, and an object that
+/// is already stored is shown with an error.
 public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
   public let path: FieldPath
-  /// Such as `the filter ext_authz`.
+  /// The phrase that names the restriction in messages, such as `the filter ext_authz`.
   let subject: String
   let replacement: Replacement
 
-  /// With the value `true`, the operator says that something outside the mesh enforces the guards of an object.
+  /// Setting this annotation to `true` declares that something outside the mesh enforces the object's access controls.
   static let waiver = "mesh-node.io/enforced-elsewhere"
 
-  /// The configuration that has the same effect here.
+  /// The supported configuration that achieves the same effect in this mesh.
   enum Replacement: String, Sendable {
     case authorizer = "an AuthorizationPolicy with action: CUSTOM, and its service in the mesh's extensionProviders"
     case login = "a SecurityPolicy of gateway.envoyproxy.io, or an AuthorizationPolicy with action: CUSTOM and a login service"
@@ -42,7 +42,7 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
 
   public var description: String { "\(reason); \(hint)" }
 
-  /// Reports the guards of an object of the mesh, and returns those that nothing else is said to enforce.
+  /// Reports a mesh object's unenforced access controls, and returns those not marked as enforced elsewhere.
   static func check(_ document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) -> [UnenforcedGuard] {
     let found = all(in: document, spec)
     guard !isWaived(in: document) else {
@@ -80,12 +80,12 @@ extension FieldPath {
 }
 
 extension ConfigLimits {
-  /// Unenforced guards that are named for one object: one refuses it, and further ones mostly have the same remedy.
+  /// The most unenforced access controls reported per object. One suffices to reject it, and most share a remedy.
   static let guardsMax = 8
 }
 
 extension MeshObject {
-  /// Whether the object's class belongs to another controller, which serves it and enforces its guards.
+  /// Whether the object's class belongs to another controller, which serves it and enforces its access controls.
   public func isOfAnotherController(among objects: (ObjectKey) -> MeshObject?) -> Bool {
     guard let classKey, !AdoptedClasses(objects(AdoptedClasses.key)).names.contains(classKey.name) else { return false }
     return switch objects(classKey)?.spec {
@@ -95,7 +95,7 @@ extension MeshObject {
     }
   }
 
-  /// Of an Ingress or a Gateway.
+  /// The key of an Ingress's IngressClass, or of a Gateway's GatewayClass.
   var classKey: ObjectKey? {
     switch spec {
     case .ingress(let ingress): ingress.className.map { ObjectKey(kind: .ingressClass, namespace: "", name: $0) }
@@ -106,8 +106,7 @@ extension MeshObject {
 }
 
 extension DocumentTree {
-  /// Whether `isMeant` holds for an entry at any depth. Its key comes in lower case without `_`, so that both of protobuf's
-  /// spellings are one.
+  /// Whether `isMeant` holds for an entry at any depth. Keys are lower-cased without `_`, to match both protobuf spellings.
   func hasEntry(where isMeant: (_ key: String, _ value: DocumentTree) -> Bool) -> Bool {
     entries.contains { isMeant($0.key.lowercased().filter { $0 != "_" }, $0.value) || $0.value.hasEntry(where: isMeant) }
       || items.contains { $0.hasEntry(where: isMeant) }

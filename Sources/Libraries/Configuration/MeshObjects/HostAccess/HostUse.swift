@@ -1,19 +1,19 @@
 import Primitives
 import SnapshotModel
 
-/// One place where an object reaches the host of a node.
+/// One use of a node's host resources, such as a file or a local address, by a configuration object.
 public struct HostUse: Sendable, Hashable {
   public enum Kind: Sendable, Hashable {
     case file, socket, script
-    /// An address or a name, which may lead to the node's host.
+    /// An endpoint address or DNS name, which may resolve to the node's own host.
     case endpoint
-    /// A port that a Sidecar leads calls to: nothing says that it is its workload's own.
+    /// A local port that a Sidecar forwards calls to, which might not belong to its own workload.
     case localPort
     /// A ServiceEntry whose callers choose the address.
     case anyAddress
   }
 
-  /// Stands for a refused file: none can lie below a device.
+  /// The path substituted for a forbidden file. It cannot exist, because `/dev/null` is not a directory.
   public static let closedFile = "/dev/null/not-in-fileRoots"
 
   public let kind: Kind
@@ -21,7 +21,7 @@ public struct HostUse: Sendable, Hashable {
   public let target: String
   public let path: FieldPath
 
-  /// The key of the cluster file that allows it.
+  /// The cluster file key that permits this kind of host access.
   public var right: String {
     switch kind {
     case .file: "fileRoots"
@@ -31,7 +31,7 @@ public struct HostUse: Sendable, Hashable {
     }
   }
 
-  /// Completes "the object …".
+  /// A description of the access for error messages, phrased to follow "the object".
   public var act: String {
     let shown = target.prefix(ConfigLimits.shownPathBytesMax)
     return switch kind {
@@ -44,31 +44,31 @@ public struct HostUse: Sendable, Hashable {
     }
   }
 
-  /// The remedy for a path that no root can allow.
+  /// Explains why the path must be rewritten, if it is malformed so that no allowed directory could contain it.
   public var rewriting: String? {
     kind == .file || kind == .socket ? PathRoots.problem(of: target, mayBeAbstract: kind == .socket) : nil
   }
 
-  /// The entry of the cluster file that allows just this.
+  /// Returns the cluster file entry that would permit exactly this access.
   public func grant(in namespace: String) -> String {
     "\"\(right)\": [\(JSONText.quoted(kind == .file || kind == .socket ? target : namespace))]"
   }
 }
 
 extension ConfigLimits {
-  /// Of a path in a message; `PATH_MAX` is 4096, and real ones are far shorter.
+  /// The most bytes of a path to show in a message. `PATH_MAX` is 4096, but real paths are far shorter.
   static let shownPathBytesMax = 256
 }
 
 extension HostConfinement {
-  /// The same under the root namespace that the mesh's settings name.
+  /// Returns this confinement with the root namespace from the mesh's settings.
   public func under(meshSettings: MeshObject?) -> HostConfinement {
     var rules = self
     rules.rootNamespace = MeshConfiguration.of(meshSettings)?.rootNamespace ?? MeshConfiguration.key.namespace
     return rules
   }
 
-  /// Judges by the text alone. The proxy judges the address that a name or a caller leads to when it connects.
+  /// Checks only the configured text. The proxy checks the resolved address when it connects.
   ///
   /// - Parameter nodeAddresses: count as local, too.
   public func allow(_ use: HostUse, in namespace: String, nodeAddresses: Set<[UInt8]> = []) -> Bool {
@@ -82,14 +82,14 @@ extension HostConfinement {
     case .endpoint:
       if allowsLocalEndpoints(in: namespace) { return true }
       guard let address = AddressForm.parse(use.target) else {
-        // RFC 6761 6.3
+        // Names under `localhost` resolve to loopback (RFC 6761 6.3).
         return use.target.lowercased().split(separator: ".").last != "localhost"
       }
       return InwardAddress.kind(of: address) == nil && !nodeAddresses.contains(InwardAddress.embedded(in: address))
     }
   }
 
-  /// Errors for the objects that a change writes, and warnings for those that it leaves as they are stored.
+  /// Reports forbidden host access: as errors in the objects that a change writes, and as warnings in unchanged ones.
   ///
   /// - Parameter node: whose cluster file has the grants.
   public func findings(

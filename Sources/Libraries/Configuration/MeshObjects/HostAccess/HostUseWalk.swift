@@ -11,7 +11,7 @@ extension MeshObject {
     return uses
   }
 
-  /// The object in a form in which calls through these uses fail. Leaving them out would let calls pass without TLS or a filter.
+  /// Returns a copy in which calls that need forbidden host access fail. Dropping those fields would skip TLS or a filter.
   public func closingHostUses(where isRefused: (HostUse) -> Bool) -> MeshObject {
     var closed = 0
     let changed = withoutActuallyEscaping(isRefused) { isRefused in
@@ -22,14 +22,14 @@ extension MeshObject {
       }.visit(spec)
     }
     guard closed > 0 else { return self }
-    // Objects are compared by their text, which blanks change and leave JSON.
+    // Objects are compared by their text, so append spaces to make it differ while staying valid JSON.
     return MeshObject(
       key: key, meta: meta, spec: changed, canonical: canonical + [UInt8](repeating: ASCII.space, count: closed))
   }
 }
 
 extension ObjectKind {
-  /// The kinds that `HostUseWalk` looks into.
+  /// Whether objects of this kind can refer to host resources, and so are inspected by `HostUseWalk`.
   public var mayUseHost: Bool {
     switch self {
     case .destinationRule, .gateway, .sidecar, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice, .service,
@@ -40,8 +40,8 @@ extension ObjectKind {
   }
 }
 
-/// The one list of the fields by which objects reach a host. Paths of access logs are not among them: the node takes only their last
-/// component, in a folder of its own.
+/// Visits every field through which an object can access a node's host. Access log paths are exempt, because the node uses only
+/// their file name, inside its own directory.
 private struct HostUseWalk {
   private static let noSocket = "unix:///dev/null/not-granted"
   private static let socketScheme = "unix://"
@@ -59,7 +59,7 @@ private struct HostUseWalk {
     case .gateway(var gateway):
       gateway.servers = gateway.servers.enumerated().compactMap { index, server in
         var server = server
-        // A Gateway ignores the files of these modes; a Sidecar does not.
+        // A Gateway ignores certificate files in the passthrough modes, whereas a Sidecar does not.
         if server.tls?.mode != .passthrough, server.tls?.mode != .autoPassthrough {
           visit(&server.tls, at: (.spec / "servers")[index] / "tls")
         }
@@ -163,7 +163,7 @@ private struct HostUseWalk {
     sidecar.egress = written.egress.enumerated().compactMap { index, egress in
       egress.port != nil && refusesSocket(egress.bind, at: (.spec / "egress")[index] / "bind") ? nil : egress
     }
-    // Without any egress, its workloads would see every host.
+    // If all egress entries were removed, add one that matches nothing, since an empty list makes every host visible.
     if sidecar.egress.isEmpty, !written.egress.isEmpty {
       sidecar.egress = [
         Sidecar.Egress(port: nil, bind: nil, captureMode: .byDefault, hosts: [Sidecar.Host("~/*")].compactMap(\.self))
@@ -176,7 +176,7 @@ private struct HostUseWalk {
     let usual = ["0.0.0.0", "[::]"].map { "\($0):\(ingress.port.number)" }
     let target = ingress.defaultEndpoint ?? usual[0]
     if target.hasPrefix(Self.socketScheme) { return refusesSocket(target, at: path) }
-    // Without a listener of its own, the entry holds only for a port that the workload was registered with.
+    // An ingress entry without its own listener applies only to a port that the workload has registered.
     return (ingress.opensListener || !usual.contains(target)) && refuses(.localPort, target, at: path)
   }
 
@@ -196,7 +196,7 @@ private struct HostUseWalk {
     case .fixed: if refused(written.addresses, "addresses") > 0 { entry.endpoints = [.empty] }
     case .dns, .dnsRoundRobin: if refused(written.hosts, "hosts") > 0 { entry.endpoints = [.empty] }
     case .none, .dynamicDNS:
-      // The proxy refuses these when it connects.
+      // Only report forbidden addresses and hosts, because the proxy blocks them itself when it connects.
       _ = refused(written.addresses, "addresses") + refused(written.hosts, "hosts")
       _ = refuses(.anyAddress, "", at: .spec / "resolution")
     }

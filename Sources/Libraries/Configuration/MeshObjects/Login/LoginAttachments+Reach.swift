@@ -1,12 +1,12 @@
 import Primitives
 import SnapshotModel
 
-// What lies behind the logins: services, hosts and paths.
+// Determines the services, hosts and paths that each login policy protects.
 extension LoginAttachments {
   /// One route object that names a Gateway, with the policies that may guard its requests.
   private struct Way {
     let root: ObjectKey
-    /// The root and its delegates.
+    /// The root route and the VirtualServices to which it delegates.
     let routes: [ObjectKey]
     let gateways: [ObjectKey]
     let ofRoutes: Set<Int>
@@ -34,7 +34,7 @@ extension LoginAttachments {
     }
   }
 
-  /// The hosts of the services that the routes of each login lead to, for the logins that may set headers.
+  /// Returns the backend service hosts behind each login policy that may set identity headers.
   package func services(domain: String) -> [Int: Set<String>] {
     let wanted: Set<Int> = Set(logins.indices.filter { logins[$0].oidc != nil || !logins[$0].identityHeaders.isEmpty })
     if wanted.isEmpty { return [:] }
@@ -70,7 +70,7 @@ extension LoginAttachments {
 
   // MARK: The safe start
 
-  /// The guarded requests that need one of these objects to meet their guard. Without it they could take a route that is open.
+  /// Returns the protected hosts and paths that depend on a missing object, and could fall through to an unprotected route.
   ///
   /// - Parameter guardedGateways: have other access controls than logins.
   package func places(needing missing: Set<ObjectKey>, guardedGateways: Set<ObjectKey>, teams: Set<String>)
@@ -103,7 +103,7 @@ extension LoginAttachments {
     return found.removingRepeats()
   }
 
-  /// The beginnings of the paths that rules of a way refuse, or ask an authorizer about.
+  /// The path prefixes that the route's rules deny or send to an external authorizer.
   private func guardedPaths(of way: Way) -> [[UInt8]] {
     let paths: [String] = way.routes.flatMap { key -> [String] in
       guard case .virtualService(let service)? = objects[key]?.spec else {
@@ -111,7 +111,7 @@ extension LoginAttachments {
       }
       return service.http.flatMap { rule -> [String] in
         let status: Int = rule.directResponse?.status ?? (rule.fault?.abort?.percentage == 100 ? 403 : 200)
-        // A last rule that answers 404 hides nothing that another rule would show.
+        // A final catch-all 404 is not an access control: it hides nothing that another rule would serve.
         return rule.prefixes.filter { status == 401 || status == 403 || status >= 400 && $0.utf8.count > 1 }
       }
     }
@@ -130,7 +130,7 @@ extension LoginAttachments {
     return own.listeners + listenerSets(of: gateway).flatMap(\.listeners)
   }
 
-  /// The objects without which some of its listeners are not opened.
+  /// Returns the objects that a Gateway needs in order to open all of its listeners.
   private func parts(ofGateway key: ObjectKey, _ missing: Set<ObjectKey>) -> [ObjectKey] {
     if case .gateway(let gateway)? = objects[key]?.spec {
       let names: [String] = gateway.servers.compactMap(\.tls).flatMap {
@@ -154,7 +154,7 @@ extension LoginAttachments {
     return own.servers.flatMap(\.hosts).map { String($0.split(separator: "/").last ?? "*").lowercased() }
   }
 
-  /// Only literal beginnings of paths are taken over, since a pattern may be what the node has died of.
+  /// Returns a route's hosts and literal path prefixes. Regexes are not compiled, as one may have crashed the node.
   private func requests(of root: ObjectKey) -> (hosts: [String], prefixes: [[UInt8]]) {
     var hosts: [String] = []
     var paths: [String] = []
@@ -170,7 +170,7 @@ extension LoginAttachments {
 }
 
 extension VirtualService.HTTPRoute {
-  /// Every path that it matches begins with one of these.
+  /// Path prefixes that together cover every path that this rule matches.
   var prefixes: [String] { match.isEmpty ? [""] : match.map { $0.uri?.literal ?? "" } }
 }
 
@@ -186,7 +186,7 @@ extension GatewayAPI.HTTPRule {
 }
 
 extension VirtualService.TextMatch {
-  /// What every matching text begins with; nil for a pattern.
+  /// The literal prefix of every matching string, or nil for a regular expression.
   var literal: String? {
     switch self {
     case .exact(let text), .prefix(let text): text

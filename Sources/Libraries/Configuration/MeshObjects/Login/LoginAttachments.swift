@@ -3,7 +3,7 @@ import SnapshotModel
 
 /// The SecurityPolicies of a configuration, joined with their Secrets, routes and Gateways.
 package struct LoginAttachments: Sendable {
-  /// The kinds that decide what a policy guards, and how.
+  /// The object kinds that determine which routes a SecurityPolicy protects, and how.
   package static let kinds: Set<ObjectKind> = [
     .securityPolicy, .secret, .referenceGrant, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .gateway,
     .virtualService, .backendTLSPolicy, .configMap,
@@ -11,14 +11,14 @@ package struct LoginAttachments: Sendable {
 
   package struct Policy: Sendable {
     package let key: ObjectKey
-    /// Those at which requests can meet it.
+    /// The Gateways at which this policy can apply to requests.
     package fileprivate(set) var gateways: Set<ObjectKey> = []
-    /// Those that it may read.
+    /// The Secrets that this policy may read.
     package fileprivate(set) var secrets: [ObjectKey] = []
-    /// The Gateways of each target with that target's condition; the target itself where it leads to none.
+    /// Each target's condition, keyed by the target's Gateways, or by the target itself if it has none.
     fileprivate(set) var ancestors: [ObjectKey: GatewayAPI.Condition] = [:]
     fileprivate var warnings: [String] = []
-    /// `GuardCoverage` reports them.
+    /// The policy's coverage gaps, which `GuardCoverage` reports.
     fileprivate(set) var gaps: [GuardGap] = []
   }
 
@@ -60,12 +60,12 @@ package struct LoginAttachments: Sendable {
     for index in policies.indices where teams.contains(policies[index].key.namespace) { confine(index) }
   }
 
-  /// The index of the login of a listener. That of a ListenerSet has the login of its Gateway unless it has its own.
+  /// Returns the index of a listener's login policy. A ListenerSet inherits its Gateway's unless it has its own.
   package func login(of owner: ObjectKey, listener: String? = nil) -> Int? {
     places[Place(owner: owner, listener: listener)] ?? places[Place(owner: owner)] ?? places[Place(owner: gateway(of: owner))]
   }
 
-  /// The parent of a ListenerSet; a Gateway itself.
+  /// Returns a ListenerSet's parent Gateway, or the key itself for a Gateway.
   func gateway(of owner: ObjectKey) -> ObjectKey {
     guard case .listenerSet(let set)? = objects[owner]?.spec else { return owner }
     return set.parentKey(from: owner.namespace)
@@ -106,7 +106,7 @@ package struct LoginAttachments: Sendable {
       default: continue
       }
       for gateway in gateways { routes[gateway, default: []].insert(GatewayLogins.Target(key)) }
-      // A team does not bring the login of another namespace to its hosts.
+      // A team cannot attach another namespace's login to its own hosts through delegation.
       for route in [key] + delegates(of: key) where route.namespace == key.namespace || !teams.contains(key.namespace) {
         parents[route, default: []].formUnion(gateways)
       }
@@ -127,7 +127,7 @@ package struct LoginAttachments: Sendable {
     return service.http.compactMap(\.delegate).map { $0.key(from: key.namespace) }
   }
 
-  /// A root's login holds for the requests that it delegates, unless its own namespace has given the delegate another policy.
+  /// A root VirtualService's login also covers its delegates, unless the root's namespace gave a delegate another policy.
   private mutating func judgeDelegates(teams: Set<String>) {
     for root in objects.keys.filter({ $0.kind == .virtualService }).sorted() {
       let isGuarded: Bool = targets[GatewayLogins.Target(root)].map { !logins[$0].isOpen } ?? false
@@ -145,7 +145,7 @@ package struct LoginAttachments: Sendable {
     }
   }
 
-  /// A team's login answers only at paths that the root hands to the team.
+  /// A team's login works only on the paths that the root VirtualService delegates to the team.
   private func unreachablePaths(of login: Login, on delegate: ObjectKey, below root: ObjectKey) -> [String] {
     guard let oidc = login.oidc, case .virtualService(let service)? = objects[root]?.spec else { return [] }
     let rules: [VirtualService.HTTPRoute] = service.http.filter {
@@ -181,7 +181,7 @@ package struct LoginAttachments: Sendable {
     login.oidc?.authorities = authorities.authorities(
       of: spec.oidc?.backends ?? [], from: namespace, warnings: &policy.warnings)
     if let written = stored.object.meta.annotations[LoginPolicy.claimHeadersAnnotation] {
-      // An application that trusts these headers must not get a client's own.
+      // Applications trust these headers, so client-supplied values must never reach them.
       let headers: [OpenIDLogin.ClaimHeader]? = LoginPolicy.claimHeaders(in: written)
       login.oidc?.claimHeaders = headers ?? []
       if headers == nil {
@@ -214,7 +214,7 @@ package struct LoginAttachments: Sendable {
     }
     let sections: [String] = self.sections(of: key, object)
     let position: Int? = target.section.flatMap { sections.firstIndex(of: $0) }
-    // A renamed rule or listener must not fall open: the policy then holds for the whole object, and closes it.
+    // Fail closed if the targeted rule or listener was renamed: the policy then blocks the whole object.
     if let section = target.section, position == nil {
       let problem: String = "the \(key) has no \(isGateway ? "listener" : "rule") named \(section); correct sectionName"
       logins[index].problem = problem
@@ -241,8 +241,7 @@ package struct LoginAttachments: Sendable {
 
   private func sections(of key: ObjectKey, _ object: MeshObject) -> [String] {
     switch object.spec {
-    case .kubernetesGateway(let gateway): gateway.listeners.map(\.name)
-    case .listenerSet(let set): set.listeners.map(\.name)
+    case .kubernetesGateway, .listenerSet: object.spec.listeners.map(\.name)
     case .httpRoute(let route): route.rules.map(\.name)
     case .grpcRoute(let route): route.rules.map(\.name)
     default: []
@@ -251,8 +250,8 @@ package struct LoginAttachments: Sendable {
 
   private static func hasOpaquePorts(_ object: MeshObject, section: String?) -> Bool {
     switch object.spec {
-    case .kubernetesGateway(let gateway): gateway.listeners.contains { !$0.carriesRequests && $0.name == section ?? $0.name }
-    case .listenerSet(let set): set.listeners.contains { !$0.carriesRequests && $0.name == section ?? $0.name }
+    case .kubernetesGateway, .listenerSet:
+      object.spec.listeners.contains { !$0.carriesRequests && $0.name == section ?? $0.name }
     case .gateway(let gateway): gateway.servers.contains { !$0.carriesRequests }
     case .virtualService(let service): !service.tcp.isEmpty || !service.tls.isEmpty
     default: false

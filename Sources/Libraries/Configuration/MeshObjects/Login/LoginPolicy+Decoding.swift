@@ -14,7 +14,7 @@ extension LoginPolicy: FieldDecodable {
     apiKeyAuth = fields.object("apiKeyAuth")
     hasOtherGuards = false
     for other in Self.otherGuards where fields.has(other.field) { hasOtherGuards = true }
-    // Null counts as absent, and a policy without a method opens its targets.
+    // Null counts as absent, and a policy without an authentication method would leave its targets unprotected.
     for method in ["oidc", "basicAuth", "apiKeyAuth"] where !hasMethod && fields.hasForeign(method) && !fields.has(method) {
       fields.report.warning(
         fields.path / method, "it is empty, so the policy asks for no login",
@@ -128,7 +128,7 @@ extension LoginPolicy.APIKeys: FieldDecodable {
 
 extension LoginPolicy.OpenID: FieldDecodable {
   private struct Provider: FieldDecodable {
-    var settings: OpenIDLogin = .init()
+    var settings = OpenIDLogin()
     var backends: [GatewayAPI.ObjectReference] = []
 
     init(_ fields: inout Fields) {
@@ -151,7 +151,7 @@ extension LoginPolicy.OpenID: FieldDecodable {
     let reference: GatewayAPI.ObjectReference
 
     init(_ fields: inout Fields) {
-      reference = ReferenceFields(&fields).completed(kind: "Service", group: "")
+      reference = fields.asReference(kind: "Service")
       for name in ["weight", "fallback"] { fields.note(name, "the provider is called at its URLs") }
     }
   }
@@ -231,7 +231,7 @@ extension LoginPolicy.OpenID: FieldDecodable {
     }
   }
 
-  /// A path that is canonical under every normalization, and can stand in a cookie's attribute.
+  /// Whether the path is unchanged by every normalisation mode, and is valid in a cookie attribute.
   private static func isPath(_ text: String) -> Bool {
     text.hasPrefix("/") && (2...256).contains(text.utf8.count) && !text.contains("//")
       && text.utf8.allSatisfy { $0 == ASCII.slash || PercentEscape.isUnreserved($0) }
@@ -266,13 +266,13 @@ extension Fields {
     }
   }
 
-  /// Nil for zero, which is Envoy Gateway's word for the default.
+  /// Reads a lifetime. Returns nil for zero, which means the default in Envoy Gateway.
   fileprivate mutating func lifetime(_ name: String) -> UInt64? {
     guard let written = duration(name, min: .zero), written > .zero else { return nil }
     return Swift.min(UInt64(written.inSeconds.rounded(.up)), LoginPolicyLimits.lifetimeSecondsMax)
   }
 
-  /// In lower case.
+  /// Reads the name of an identity header, and lower-cases it.
   fileprivate mutating func identityHeader(_ name: String) -> String? {
     guard let header = string(name)?.lowercased() else { return nil }
     if !LoginPolicy.canNameClient(header) {

@@ -3,12 +3,12 @@ import SnapshotModel
 /// Envoy Gateway's SecurityPolicy: who may use the routes of gateways.
 public struct LoginPolicy: Hashable, Sendable {
   static let group: String = "gateway.envoyproxy.io"
-  /// With the value `true` in the root namespace, the policy's routes show the dashboard.
+  /// If this annotation is `true` on a policy in the root namespace, the policy's routes serve the mesh dashboard.
   static let dashboardAnnotation: String = "mesh-node.io/dashboard"
-  /// The issuers besides the provider whose tokens pass with `passThroughAuthHeader`, with commas between them.
+  /// The annotation that lists further issuers, comma-separated, whose tokens are accepted with `passThroughAuthHeader`.
   static let issuersAnnotation: String = "mesh-node.io/token-issuers"
 
-  /// `HEADER=CLAIM`, with commas between them: what the application is told about a user of `oidc`.
+  /// The annotation that maps OIDC claims to request headers, as comma-separated `HEADER=CLAIM` pairs.
   static let claimHeadersAnnotation: String = "mesh-node.io/claim-headers"
 
   /// An object of the policy's own namespace.
@@ -26,22 +26,22 @@ public struct LoginPolicy: Hashable, Sendable {
     func key(seenFrom own: String) -> ObjectKey { ObjectKey(kind: .secret, namespace: namespace ?? own, name: name) }
   }
 
-  // The settings of these three lack what the Secrets hold.
+  // The settings of these three login methods exclude the values that come from Secrets.
   struct OpenID: Hashable, Sendable {
-    var settings: OpenIDLogin = .init()
+    var settings = OpenIDLogin()
     var clientID: SecretName?
     var clientSecret: SecretName?
-    /// Their BackendTLSPolicies have the CAs of the provider.
+    /// The provider's backends, whose BackendTLSPolicies supply its CAs.
     var backends: [GatewayAPI.ObjectReference] = []
   }
 
   struct Passwords: Hashable, Sendable {
-    var settings: PasswordLogin = .init()
+    var settings = PasswordLogin()
     var users: SecretName?
   }
 
   struct APIKeys: Hashable, Sendable {
-    var settings: APIKeyLogin = .init()
+    var settings = APIKeyLogin()
     var credentials: [SecretName] = []
   }
 
@@ -49,7 +49,7 @@ public struct LoginPolicy: Hashable, Sendable {
   var oidc: OpenID?
   var basicAuth: Passwords?
   var apiKeyAuth: APIKeys?
-  /// It has fields that only something else can enforce.
+  /// Whether the policy has access restrictions that the mesh cannot enforce.
   var hasOtherGuards: Bool
 
   var hasMethod: Bool { oidc != nil || basicAuth != nil || apiKeyAuth != nil }
@@ -60,12 +60,12 @@ public struct LoginPolicy: Hashable, Sendable {
 }
 
 enum LoginPolicyLimits {
-  /// Of each list of a policy. Envoy Gateway's schema has this bound for most of them.
+  /// The most items in each list of a policy. Envoy Gateway's schema has this limit for most of them.
   static let itemsMax: Int = 16
-  /// bcrypt takes about a second at this cost, and checks wait for each other.
+  /// The highest bcrypt cost. A check takes about a second at this cost, and other checks queue behind it.
   static let bcryptCostMax: Int = 14
-  /// SHA-crypt takes about as long with so many.
+  /// SHA-crypt takes about a second with this many rounds.
   static let roundsMax: Int = 1_000_000
-  /// Browsers keep no cookie for longer.
+  /// The longest lifetime, 400 days, which is the most that browsers allow for a cookie.
   static let lifetimeSecondsMax: UInt64 = 400 * 86_400
 }

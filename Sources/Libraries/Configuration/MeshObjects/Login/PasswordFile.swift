@@ -3,7 +3,7 @@ import Primitives
 /// The users of a file that `htpasswd` has written.
 package struct PasswordFile {
   package private(set) var hashes: [String: String] = [:]
-  /// The numbers of lines that name no user with a hash that can be checked.
+  /// The numbers of the lines that lack a user name or a supported password hash.
   package private(set) var unusableLines: [Int] = []
 
   package init(_ bytes: [UInt8]) {
@@ -41,7 +41,7 @@ package struct PasswordFile {
 }
 
 extension ArraySlice<UInt8> {
-  /// `echo` and editors end a value with a line break.
+  /// The value without surrounding whitespace, since `echo` and editors append a newline.
   var withoutBlanksAround: ArraySlice<UInt8> {
     var rest: ArraySlice<UInt8> = drop { $0 <= ASCII.space }
     while let last = rest.last, last <= ASCII.space { rest.removeLast() }

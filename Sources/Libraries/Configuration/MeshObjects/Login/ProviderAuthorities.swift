@@ -6,9 +6,9 @@ final class ProviderAuthorities {
   /// Oldest first.
   private let policies: [(key: ObjectKey, spec: GatewayAPI.BackendTLSPolicy)]
   private let objects: [StoredObject]
-  private lazy var references: GatewayAPI.ReferenceTable = .init(
+  private lazy var references = GatewayAPI.ReferenceTable(
     objects: objects, services: ChunkedArray(), domain: "", teams: [])
-  /// Logins share the bytes.
+  /// Caches the CA certificates, so that logins share their storage.
   private var read: [ObjectKey: [UInt8]] = [:]
 
   init(_ objects: [StoredObject]) {
@@ -19,7 +19,7 @@ final class ProviderAuthorities {
     }
   }
 
-  /// By host. Where none can be read they are empty, and calls of that host fail.
+  /// Returns the CA certificates by host. If none can be read the value is empty, and calls to that host fail.
   func authorities(of backends: [GatewayAPI.ObjectReference], from namespace: String, warnings: inout [String])
     -> [String: [UInt8]]
   {

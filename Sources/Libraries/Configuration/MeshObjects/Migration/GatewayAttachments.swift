@@ -37,9 +37,9 @@ struct GatewayAttachments {
     return classes.count == parents.count ? classes.first : nil
   }
 
-  /// References that lead nowhere are left out: Services and Secrets often come from elsewhere.
+  /// Returns the object's status problems, except unresolved references: Services and Secrets are often defined elsewhere.
   func findings(of object: MeshObject) -> [Finding] {
-    // The policies of a waypoint hold without it.
+    // A waypoint's policies are enforced even though its Gateway is not served.
     if let name = unservedClass(of: object), !object.isWaypoint {
       return [
         Self.finding(

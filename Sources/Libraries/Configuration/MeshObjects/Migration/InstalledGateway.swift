@@ -1,11 +1,11 @@
-/// A gateway that files install with Istio: by an IstioOperator, a Deployment, or Flux's release of Istio's gateway chart.
+/// An Istio gateway that the input files install, through an IstioOperator, a Deployment or a Flux HelmRelease.
 struct InstalledGateway {
   let name: String
   let namespace: String
   let labels: [String: String]
   let file: String
 
-  /// Without the labels by which installers find their own objects, unless a Gateway selects by them.
+  /// Returns the gateway's definition without installer labels such as Helm's, unless the selector uses them.
   func definition(for selector: [String: String]) -> GatewayDefinition {
     let ofInstallers = ["chart", "heritage", "release", "istio.io/", "helm.sh/", "/managed-by", "/part-of", "/version"]
     let own = labels.filter { key, _ in selector[key] != nil || !ofInstallers.contains { key.contains($0) } }

@@ -1,7 +1,7 @@
-/// Collects the steps of a verdict, each once. Of gateways that want one port, all but the first need an address of their own.
+/// Collects deduplicated migration steps. If several gateways need the same port, all but the first need their own address.
 struct MigrationSteps {
   private var steps: [(step: MigrationVerdict.Step, gateway: String?)] = []
-  /// By the keys of the gateways that listen at their node's address.
+  /// The ports of each gateway that listens on its node's address, keyed by gateway.
   private var ports: [String: Set<UInt16>] = [:]
 
   var all: [MigrationVerdict.Step] {
@@ -29,7 +29,7 @@ struct MigrationSteps {
     add(MigrationVerdict.Step(reason: reason, command: command), gateway: nil)
   }
 
-  /// People paste commands, so a definition that no node would take gives none.
+  /// Suggests no command for an invalid definition, because users paste these commands.
   mutating func note(_ reason: String, _ gateway: GatewayDefinition, opening wanted: [UInt16]) {
     let command: String? = (try? gateway.validate()).map { gateway.command }
     if command != nil, gateway.addresses.isEmpty { ports[gateway.key, default: []].formUnion(wanted) }

@@ -1,10 +1,10 @@
 import Primitives
 
-/// What would become of each object of some files here, for somebody who comes from Istio.
+/// Reports how this mesh would treat each object in a set of files, for users migrating from Istio.
 public struct MigrationVerdict: Encodable, Sendable {
   public enum Outcome: String, Encodable, Sendable, CaseIterable {
     case inForce
-    /// A field has no effect, or another one than with Istio.
+    /// Some field has no effect, or behaves differently than in Istio.
     case partly
     case withoutEffect
     case refused
@@ -31,18 +31,18 @@ public struct MigrationVerdict: Encodable, Sendable {
     public let causes: [Cause]
   }
 
-  /// Something to do besides applying the files. The outcomes hold once it is done.
+  /// A migration step that is needed besides applying the files. The reported outcomes assume that it has been done.
   public struct Step: Encodable, Hashable, Sendable {
     public let reason: String
     public let command: String?
   }
 
-  /// The objects of Istio and the Gateway API, and Ingresses; of other kinds only those that something has to be said of.
+  /// All Istio, Gateway API and Ingress objects, and objects of other kinds only if they have something to report.
   public let objects: [Object]
   public let steps: [Step]
-  /// Warnings that are the same with Istio, such as of a Service or a Secret that the files do not have.
+  /// The number of warnings that would also apply with Istio, such as a Service or Secret missing from the files.
   public let warnings: Int
-  /// Whether everything that Istio would serve is in force. It says nothing of what is not rendered.
+  /// Whether this mesh supports everything that Istio would serve. Unrendered templates are not considered.
   public let isWhole: Bool
 
   public func count(_ outcome: Outcome) -> Int { objects.count { $0.outcome == outcome } }
@@ -50,7 +50,7 @@ public struct MigrationVerdict: Encodable, Sendable {
   /// Objects that Istio would serve.
   public var served: Int { objects.count - count(.notIstios) - count(.notRendered) }
 
-  /// Judges each object as `apply` would, beside the other objects. Of several variants of one, those of its own folder count.
+  /// Validates the objects together, as `apply` would. If an object has several variants, the one in the same folder is used.
   ///
   /// - Parameters:
   ///   - classes: of other controllers, judged as after `gateway adopt`.
@@ -64,7 +64,7 @@ public struct MigrationVerdict: Encodable, Sendable {
     adopted.names = Set(classes.filter(AdoptedClasses.isClassName))
     let adoption = adopted.names.isEmpty ? [] : [ConfigSource(name: "", text: adopted.yaml)]
     let repository = Repository(sources + adoption, namespace: namespace)
-    var judge = MigrationJudge(repository, settings: settings)
+    var judge = MigrationClassifier(repository, settings: settings)
     objects = repository.folders.flatMap { judge.objects(of: $0, furtherChecks) }
     judge.noteGatewaysOfInstallation()
     let adopt = "mesh-node gateway adopt " + adopted.names.sorted().joined(separator: " ")

@@ -1,5 +1,5 @@
-/// The documents of a folder of somebody's YAML, each decoded by itself: a repository holds variants of one object, templates, and
-/// files that are no objects at all.
+/// The YAML documents in a user's repository. Each is decoded separately, because a repository may hold variants of one object,
+/// templates and unrelated files.
 struct Repository {
   struct Entry {
     let document: WrittenDocument
@@ -8,7 +8,7 @@ struct Repository {
     let namespace: String
     /// nil for a patch, and for a document that is no valid YAML.
     let changes: ChangeSet?
-    /// The `meshConfig` of one of Istio's installers, as the ConfigMap that it has to be moved to.
+    /// Whether this is an Istio installer's `meshConfig`, converted to the ConfigMap to which the user must move it.
     var isMovedMeshConfig = false
 
     var object: MeshObject? { changes?.objects.first }

@@ -1,7 +1,7 @@
 /// One document of a repository, read by itself, so that a template does not hide the objects beside it.
 struct WrittenDocument {
   let file: String
-  /// Lines of the file before this document. Positions within `content` begin anew.
+  /// The number of lines before this document in its file. Positions in `content` are relative to the document.
   let offset: Int
   let content: Result<YAMLNode, YAMLError>
   private let lines: [Substring]
@@ -22,7 +22,7 @@ struct WrittenDocument {
     }
   }
 
-  /// `apiVersion` or `kind`, also of a document that is no valid YAML.
+  /// Returns the value of `apiVersion` or `kind`, even if the document is not valid YAML.
   func head(_ key: String) -> String? {
     guard case .failure = content else { return tree[key].text }
     return lines.first { $0.hasPrefix("\(key):") }.map { String($0.dropFirst(key.count + 1).filter { !" \"'".contains($0) }) }
@@ -31,7 +31,7 @@ struct WrittenDocument {
   /// Whether a line has a placeholder of Helm, Flux, envsubst or ytt, or one for the reader to fill in.
   func hasPlaceholder(at line: Int) -> Bool {
     if case .failure = content, lines.contains(where: { $0.contains("{{") }) { return true }
-    // To YAML, a value of ytt is a comment, and the errors show at the fields around it.
+    // YAML parses a ytt expression as a comment, so the resulting errors appear on neighbouring fields.
     if lines.contains(where: { $0.contains(": #@ ") || $0.contains("- #@ ") }) { return true }
     guard lines.indices.contains(line - 1) else { return false }
     let text = lines[line - 1]
@@ -63,7 +63,7 @@ struct Kustomizations {
 
   func isPatch(_ file: String) -> Bool { patches.contains(Self.steps(file)) }
 
-  /// That of the nearest kustomization above a file that sets one.
+  /// The namespace from the nearest enclosing kustomization that sets one.
   func namespace(of file: String) -> String? {
     let path = Self.steps(file)
     return path.indices.reversed().lazy.compactMap { namespaces[Array(path[..<$0])] }.first

@@ -1,13 +1,13 @@
 extension ChangeSet {
-  /// `metadata.resourceVersion` of an object as it was written: the state that the writer saw. nil when none is written, and in
-  /// what kubectl printed: there it counts another store's changes. Only such objects have a `uid`.
+  /// The `metadata.resourceVersion` that the writer saw. Nil if absent, and for kubectl output (recognised by its `uid`), where
+  /// it refers to another store.
   public func resourceVersion(of key: ObjectKey) -> String? {
     guard let place = places[key] else { return nil }
     let metadata = DocumentTree(place.document)["metadata"]
     return metadata["uid"].text == nil ? metadata["resourceVersion"].text : nil
   }
 
-  /// A finding at the place where an object was written.
+  /// Creates a finding at the object's position in its source.
   public func finding(about key: ObjectKey, code: String, reason: String, hint: String?) -> Finding {
     let place = places[key]
     let path = FieldPath.root / "metadata" / "resourceVersion"

@@ -30,16 +30,16 @@ public struct SkippedDocument: Hashable, Sendable {
   public let source: String
   public let position: SourcePosition
   public let kind: String
-  /// The one written, else the one that objects without one get.
+  /// The document's namespace, or the default namespace if it has none.
   public let namespace: String
   public let name: String
-  /// Configures Istio or restricts access, so somebody may rely on it; otherwise it does not concern a mesh.
+  /// Whether the document configures Istio or restricts access, so that skipping it may matter to the user.
   public let isMesh: Bool
 }
 
-/// What sources say: objects in the order written, what was left out, and everything there is to report.
+/// The parsed sources: their objects in order, the skipped documents and all findings.
 public struct ChangeSet: Sendable {
-  /// One entry a key; a later document with the same key is an error.
+  /// The objects, with unique keys. A later document with a duplicate key is an error.
   public private(set) var objects: [MeshObject] = []
   public private(set) var skipped: [SkippedDocument] = []
   /// In the order of sources and lines.
@@ -48,7 +48,7 @@ public struct ChangeSet: Sendable {
   private(set) var places: [ObjectKey: Place] = [:]
   private var remarks = 0
 
-  /// Where an object was written.
+  /// An object's location in its source.
   struct Place: Sendable {
     let source: String
     let document: YAMLNode
@@ -76,7 +76,7 @@ public struct ChangeSet: Sendable {
     findings = GuardAdmission.findings(findings, of: objects) { key in classes.first { $0.key == key } }
   }
 
-  /// Of one document that was parsed already.
+  /// Creates a change set from one already parsed document.
   init(_ document: YAMLNode, source: String, defaultNamespace: String) {
     var decoder = DocumentDecoder(source: source, defaultNamespace: defaultNamespace)
     switch decoder.decode(document) {
@@ -116,7 +116,7 @@ public struct ChangeSet: Sendable {
     }
   }
 
-  /// A document that installs Istio is skipped, but its scope of Gateways separates tenants and has to hold.
+  /// Keeps the namespace scope of Gateway selectors from a skipped Istio installation document, as it isolates tenants.
   private mutating func add(_ scope: GatewayScope, setBy document: SkippedDocument, _ decoder: inout DocumentDecoder) {
     let key = GatewayScope.key
     func note(_ reason: String, hint: String) {

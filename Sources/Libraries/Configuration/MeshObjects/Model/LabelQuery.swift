@@ -2,13 +2,7 @@
 public struct LabelQuery: Sendable {
   public struct SyntaxError: Error { public let reason: String }
 
-  private enum Requirement {
-    case isIn(String, Set<String>)
-    case isNotIn(String, Set<String>)
-    case exists(String)
-    case isMissing(String)
-  }
-  private var requirements: [Requirement] = []
+  private var requirements: [LabelRequirement] = []
 
   public init(parsing text: String) throws(SyntaxError) {
     for part in Self.parts(text) { requirements.append(try Self.requirement(part)) }
@@ -16,27 +10,12 @@ public struct LabelQuery: Sendable {
 
   public var isEmpty: Bool { requirements.isEmpty }
 
-  /// The labels that it looks at.
-  public var keys: [String] {
-    requirements.map {
-      switch $0 {
-      case .isIn(let key, _), .isNotIn(let key, _), .exists(let key), .isMissing(let key): key
-      }
-    }
-  }
+  /// The label keys that the query tests.
+  public var keys: [String] { requirements.map(\.key) }
 
-  public func matches(_ labels: [String: String]) -> Bool {
-    requirements.allSatisfy { requirement in
-      switch requirement {
-      case .isIn(let key, let values): labels[key].map(values.contains) ?? false
-      case .isNotIn(let key, let values): labels[key].map { !values.contains($0) } ?? true
-      case .exists(let key): labels[key] != nil
-      case .isMissing(let key): labels[key] == nil
-      }
-    }
-  }
+  public func matches(_ labels: [String: String]) -> Bool { requirements.allSatisfy { $0.matches(labels) } }
 
-  /// At commas that stand in no brackets.
+  /// Splits the text at commas outside parentheses.
   private static func parts(_ text: String) -> [String] {
     var parts: [String] = []
     var current = ""
@@ -54,25 +33,26 @@ public struct LabelQuery: Sendable {
     return (parts + [current]).map(trimmed).filter { !$0.isEmpty }
   }
 
-  private static func requirement(_ part: String) throws(SyntaxError) -> Requirement {
+  private static func requirement(_ part: String) throws(SyntaxError) -> LabelRequirement {
     for (word, isIn) in [(" notin ", false), (" in ", true)] {
       guard let range = part.firstRange(of: word) else { continue }
       let list = trimmed(String(part[range.upperBound...]))
       guard list.hasPrefix("("), list.hasSuffix(")") else {
         throw SyntaxError(reason: "'\(part)' needs values in brackets: (a,b)")
       }
-      let values = Set(list.dropFirst().dropLast().split(separator: ",").map { trimmed(String($0)) })
+      let values = list.dropFirst().dropLast().split(separator: ",").map { trimmed(String($0)) }
       let key = trimmed(String(part[..<range.lowerBound]))
-      return isIn ? .isIn(key, values) : .isNotIn(key, values)
+      return LabelRequirement(key: key, operation: isIn ? .isIn : .isNotIn, values: values)
     }
     for (sign, isIn) in [("!=", false), ("==", true), ("=", true)] {
       guard let range = part.firstRange(of: sign) else { continue }
       let key = trimmed(String(part[..<range.lowerBound]))
       let value = trimmed(String(part[range.upperBound...]))
       guard !key.isEmpty else { throw SyntaxError(reason: "'\(part)' names no label") }
-      return isIn ? .isIn(key, [value]) : .isNotIn(key, [value])
+      return LabelRequirement(key: key, operation: isIn ? .isIn : .isNotIn, values: [value])
     }
-    return part.hasPrefix("!") ? .isMissing(trimmed(String(part.dropFirst()))) : .exists(part)
+    guard part.hasPrefix("!") else { return LabelRequirement(key: part, operation: .exists) }
+    return LabelRequirement(key: trimmed(String(part.dropFirst())), operation: .doesNotExist)
   }
 
   private static func trimmed(_ text: String) -> String {

@@ -1,6 +1,6 @@
 import Primitives
 
-/// One document of a source: an object, or the reason why there is none.
+/// Decodes one document of a source into an object, or reports why it cannot.
 struct DocumentDecoder {
   enum Outcome {
     case object(MeshObject)
@@ -12,10 +12,10 @@ struct DocumentDecoder {
   let defaultNamespace: String
   private(set) var findings: [Finding] = []
 
-  /// Whether objects may name no other namespace.
+  /// Whether objects are forbidden to specify a namespace other than the given one.
   let isNamespaceFixed: Bool
   private let isStored: Bool
-  /// Of the documents so far.
+  /// The total number of regex instructions in the documents decoded so far.
   private var patternInstructions = 0
 
   init(source: String, defaultNamespace: String, isNamespaceFixed: Bool = false, isStored: Bool = false) {
@@ -148,7 +148,7 @@ struct DocumentDecoder {
     func decode<T: FieldDecodable>(_ wrap: (T) -> MeshObject.Spec) -> MeshObject.Spec? {
       Fields.decode(node, at: .spec, into: &report).map(wrap)
     }
-    /// Kinds whose fields stand beside their metadata.
+    /// Decodes a kind whose fields are at the top level, next to `metadata`.
     func decodeWhole<T: FieldDecodable>(_ wrap: (T) -> MeshObject.Spec) -> MeshObject.Spec? {
       Fields.decode(document, at: .root, into: &report).map(wrap)
     }
@@ -198,7 +198,7 @@ struct DocumentDecoder {
     }
   }
 
-  /// The document without what a server adds, with its namespace written out, in the version that is stored.
+  /// Normalises a document: strips server-set fields, fills in the namespace and uses the storage API version.
   private static func canonicalTree(_ document: YAMLNode, kind: ObjectKind, namespace: String) -> YAMLNode {
     guard case .mapping(let entries) = document.value else { return document }
     let left = ["status", "metadata", "apiVersion"] + (kind == .secret ? SealedSecret.valueFields : [])
@@ -245,15 +245,15 @@ extension MeshObject {
   public var yaml: String { YAMLParser.parse(canonical).documents.first?.yaml ?? "" }
 }
 
-/// Why stored bytes are no object.
+/// Why stored bytes could not be decoded into an object.
 public struct CanonicalError: Error, Hashable, Sendable {
   public let reason: String
 }
 
 extension MeshObject {
-  /// Whether the mesh acts on the object; otherwise it is only kept, or tried.
+  /// Whether the mesh enforces the object; otherwise it is only stored, or is a dry run.
   public var isEnforced: Bool { notEnforced == nil && unenforcedGuards.isEmpty && !PolicyRules.isDryRun(meta) }
 
-  /// What does not happen although the object is accepted; nil when the mesh acts on it.
+  /// Describes the effect that the accepted object fails to have; nil if the mesh enforces it.
   public var notEnforced: String? { Enforcement.consequence(of: spec, key) }
 }

@@ -25,7 +25,7 @@ public struct ObjectMeta: Hashable, Sendable {
   public var namespace: String
   public var labels: [String: String]
   public var annotations: [String: String]
-  /// Of a stored object.
+  /// The generation and modification time of a stored object.
   public var stamp = ObjectStamp()
 }
 
@@ -37,9 +37,9 @@ public struct MeshObject: Hashable, Sendable {
   /// The whole document as JSON with sorted keys, without status and server-side metadata: equal objects have equal bytes.
   /// `MeshObject.decode(canonical:)` reads it back. A Secret's values are left out: `stored(sealing:)` keeps them.
   public let canonical: [UInt8]
-  /// The parts that are meant to restrict access and do not.
+  /// The access controls in this object that the mesh does not enforce.
   public internal(set) var unenforcedGuards: [UnenforcedGuard] = []
-  /// Of all its regular expressions.
+  /// The total number of instructions in the object's compiled regular expressions.
   var patternInstructions = 0
 
   public indirect enum Spec: Hashable, Sendable {
@@ -109,7 +109,7 @@ public struct StoredObject: Hashable, Sendable {
   }
   public var key: ObjectKey { object.key }
 
-  /// Oldest first, then name, then namespace (Istio, general rules), then kind: no two objects are alike.
+  /// Orders by age, name and namespace (Istio, general rules), and then by kind to make the order total.
   package static func isOlder(_ a: StoredObject, _ b: StoredObject) -> Bool {
     (a.created, a.key.name, a.key.namespace, a.key.kind) < (b.created, b.key.name, b.key.namespace, b.key.kind)
   }

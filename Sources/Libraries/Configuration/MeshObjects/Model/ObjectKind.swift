@@ -19,7 +19,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   case telemetry = "Telemetry"
   case wasmPlugin = "WasmPlugin"
   case trafficExtension = "TrafficExtension"
-  /// Only with `provider: mesh-node`.
+  /// Flagger's Canary, which is handled only if it has `provider: mesh-node`.
   case canary = "Canary"
 
   case gatewayClass = "GatewayClass"
@@ -58,9 +58,9 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   public var documentKind: String { self == .kubernetesGateway ? "Gateway" : rawValue }
 
   /// Whether objects of this kind live in a namespace.
-  public var isNamespaced: Bool { duties.team != .clusterWide }
+  public var isNamespaced: Bool { traits.team != .clusterWide }
 
-  /// The kind that documents of this API group call so; nil when this version has none.
+  /// Looks up a kind by API group and `kind` name; nil if this version does not know it.
   public init?(group: String, documentKind: String) {
     guard let kind = Self.allCases.first(where: { $0.group == group && $0.documentKind == documentKind }) else { return nil }
     self = kind
@@ -91,7 +91,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   }
 
   /// API versions accepted, the one that is stored first.
-  public var versions: [String] { duties.versions }
+  public var versions: [String] { traits.versions }
 
   /// `apiVersion` of stored documents.
   public var apiVersion: String {
@@ -116,7 +116,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     self = match
   }
 
-  /// What to say of a name that means no kind: the nearest that does, or all of them.
+  /// A hint for an unknown kind name: the closest valid kind, or the list of all kinds.
   public static func hint(forUnknown text: String) -> String {
     let names = allCases.map { $0.rawValue.lowercased() }
     let near = Spelling.nearest(to: text.lowercased(), among: names + allCases.map { plural(of: $0.documentKind.lowercased()) })

@@ -1,5 +1,3 @@
-import Primitives
-
 extension ObjectMeta: FieldDecodable {
   init(_ fields: inout Fields) {
     name = fields.requiredString("name")

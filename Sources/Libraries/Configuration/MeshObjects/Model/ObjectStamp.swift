@@ -7,7 +7,7 @@ import Primitives
 public struct ObjectStamp: Hashable, Sendable {
   /// `metadata.generation`: 1 for a new object, one more with each change of anything but its metadata.
   public var generation: Int
-  /// Seconds since 1970; nil for what was stored before this was kept.
+  /// The modification time in Unix seconds; nil if an earlier release stored the object without it.
   public var changed: Int64?
 
   public init(generation: Int = 1, changed: Int64? = nil) {
@@ -19,8 +19,7 @@ public struct ObjectStamp: Hashable, Sendable {
   private static let writesField = "managedFields"
   private static let timeField = "time"
 
-  /// What is written in place of `old`, the bytes that are stored now: `bytes` with their stamp, or `old` itself where only
-  /// the stamp would be another.
+  /// Returns the bytes to store over `old`: `bytes` with a new stamp, or `old` itself if only the stamp would differ.
   ///
   /// - Parameter seconds: now, since 1970.
   public static func write(_ bytes: [UInt8], over old: [UInt8]?, at seconds: Int64) -> [UInt8] {
@@ -33,7 +32,7 @@ public struct ObjectStamp: Hashable, Sendable {
     return new.bytes(with: ObjectStamp(generation: before.stamp.generation + 1, changed: seconds), created: before.created)
   }
 
-  /// Of a stored document.
+  /// Reads the stamp of a stored document.
   init(of document: YAMLNode) {
     self.init()
     guard let metadata = document["metadata"] else { return }
@@ -47,7 +46,7 @@ public struct ObjectStamp: Hashable, Sendable {
 
   static func isOwn(_ name: String) -> Bool { name == generationField || name == writesField }
 
-  /// When a stored document was created, in seconds since 1970; nil where that was not kept.
+  /// The creation time of a stored document in Unix seconds; nil if it was not recorded.
   fileprivate func creation(of document: YAMLNode) -> Int64? {
     if generation == 1 { return changed }
     guard case .sequence(let writes)? = document["metadata"]?[Self.writesField]?.value,
@@ -56,7 +55,7 @@ public struct ObjectStamp: Hashable, Sendable {
     return seconds
   }
 
-  /// The last write comes first; from the second generation on, the creation follows it.
+  /// Serialises the stamp: the modification time first, then the creation time from generation 2 onwards.
   fileprivate func entries(created: Int64?) -> [(String, YAMLNode)] {
     let times = [changed, generation > 1 ? created : nil].compactMap(\.self)
     let writes = times.isEmpty ? nil : YAMLNode.list(times.map { .map([(Self.timeField, .number(Int($0)))]) })
@@ -64,14 +63,14 @@ public struct ObjectStamp: Hashable, Sendable {
   }
 }
 
-/// A stored document taken apart.
+/// A stored document, split into its stamp and its content.
 private struct StampedDocument {
   let stamp: ObjectStamp
   let created: Int64?
   private let metadata: [YAMLEntry]
   private let rest: [YAMLEntry]
 
-  /// nil for what is no object, or has no stamp.
+  /// Fails if the bytes are not an object or have no stamp.
   init?(_ bytes: [UInt8]) {
     guard let document = YAMLParser.parse(bytes).documents.first, case .mapping(let entries) = document.value,
       case .mapping(let metadata)? = document["metadata"]?.value, case .string(let version)? = document["apiVersion"]?.value,

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Shifts the requests of one rule between its destinations, in the object as it is written: whatever else it says stays.
+/// Changes the destination weights of one rule in the object's document, and leaves everything else unchanged.
 public struct RouteWeights {
   /// Why the weights of a rule cannot be set this way.
   public struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
@@ -8,7 +8,7 @@ public struct RouteWeights {
     public init(_ text: String) { description = text }
   }
 
-  /// Percent, by subset; in an HTTPRoute by Service.
+  /// The weights in percent, by subset name, or by Service name for an HTTPRoute.
   private let weights: [(name: String, percent: Int)]
 
   /// - Parameter weights: whole percents whose sum is 100.
@@ -37,7 +37,7 @@ public struct RouteWeights {
     return document.setting("spec", to: spec.setting(list, to: .list(rules))).yaml
   }
 
-  /// The Services among which a rule of an HTTPRoute shares requests out, those without a share too; nil for other objects.
+  /// The backend Services of an HTTPRoute rule, including those with weight 0; nil for other kinds.
   public static func backends(of object: MeshObject, rule: Int) -> [String]? {
     guard object.key.kind == .httpRoute, let document = YAMLParser.parse(object.canonical).documents.first,
       case .sequence(let rules)? = document["spec"]?["rules"]?.value, rules.indices.contains(rule),
@@ -80,7 +80,7 @@ public struct RouteWeights {
     return zip(old, names).map { entry, name in entry.setting("weight", to: .number(percent(of: name) ?? 0)) }
   }
 
-  /// Destinations that stay keep what else is said of them; one that is new is written like the first.
+  /// Existing destinations keep their other settings; a new destination is modelled on the first.
   private func routes(_ old: [YAMLNode], like first: YAMLNode, of object: MeshObject) throws(Refusal) -> [YAMLNode] {
     let hosts = Set(old.map { $0["destination"]?["host"]?.text ?? "" })
     guard hosts.count == 1, let destination = first["destination"] else {
@@ -89,7 +89,7 @@ public struct RouteWeights {
     var known: Set<String> = []
     var new: [YAMLNode] = []
     for entry in old {
-      // What has no weight here is no version that there is, or stands for all of them.
+      // Drop a destination without a new weight: its version does not exist, or it names no subset.
       guard let name = entry["destination"]?["subset"]?.text, let percent = percent(of: name), known.insert(name).inserted
       else { continue }
       new.append(entry.setting("weight", to: .number(percent)))

@@ -1,5 +1,4 @@
 import Primitives
-import SnapshotModel
 
 /// Decides whether the hosts, ports, subsets, delegates and gateways that a route names exist for the clients that follow it.
 final class ReferenceResolver {
@@ -9,7 +8,6 @@ final class ReferenceResolver {
   private let index: ConfigurationIndex
   private let clients: RouteClients
   private let teams: Set<String>
-  private lazy var grants: [String: [StoredObject]] = Dictionary(grouping: index.all(.referenceGrant), by: \.key.namespace)
 
   init(_ index: ConfigurationIndex, _ settings: ReferenceRules.Settings, directory: ServiceDirectory) {
     self.directory = directory
@@ -18,7 +16,7 @@ final class ReferenceResolver {
     teams = settings.teams
   }
 
-  /// Takes an object of any kind. An object that the mesh does not see has no clients, and so no problems.
+  /// Returns the unresolved references of any object. Objects outside `discoverySelectors` have none.
   func problems(of object: MeshObject) -> [UnresolvedReference] {
     let key = object.key
     guard directory.discovered.contains(key) else { return [] }
@@ -90,8 +88,8 @@ final class ReferenceResolver {
   private func missingGrant(for destination: WrittenDestination, of route: ObjectKey) -> [UnresolvedReference] {
     guard case .backend(let reference, _) = destination.form, let target = reference.namespace, target != route.namespace
     else { return [] }
-    for stored in grants[target] ?? [] {
-      guard case .referenceGrant(let grant) = stored.object.spec else { continue }
+    for key in index.definitions(of: .scope(.referenceGrant, target)) {
+      guard case .referenceGrant(let grant)? = index[key]?.object.spec else { continue }
       if grant.permits(reference, kind: route.kind.documentKind, from: route.namespace) { return [] }
     }
     return [
@@ -104,13 +102,13 @@ final class ReferenceResolver {
 
   // MARK: Destinations
 
-  /// At most one problem each for the host, the port and the subset: that of the first client which has one.
+  /// Returns at most one problem each for the host, port and subset, taken from the first affected client.
   private func problems(
     of destination: WrittenDestination, in namespace: String, exportTo: [String] = [], for all: [Client]
   ) -> [UnresolvedReference] {
     let host = HostName.resolve(destination.name, namespace: namespace, domain: directory.domain)
     let candidates = directory.candidates(for: destination.name, from: namespace, exportTo: exportTo)
-    // A route that nobody follows yet is judged from where it is written, and only for what is evident.
+    // A route with no clients yet is checked from its own namespace, and only for problems that affect all callers.
     let named = Visibility.resolve(exportTo, own: namespace, byDefault: ["."]).sorted().map { $0 == "*" ? namespace : $0 }
     let judges = all.isEmpty ? named.map { Client(namespace: $0) } : all
     var ofHost: UnresolvedReference?
@@ -134,7 +132,7 @@ final class ReferenceResolver {
             "callers in \(place(of: client, toldTo: namespace)) use its definition in \(service.namespace); add the port there"
         }
       }
-      // The Gateway API looks for the port at the name that is written, too.
+      // For a Gateway API backend that is an alias, the port must also exist on the alias itself.
       if case .backend = destination.form, last != host, let alias = named {
         ofPort = ofPort ?? problem(ofPortAt: alias, destination, in: namespace)
       }
@@ -144,7 +142,7 @@ final class ReferenceResolver {
     if var merged = candidates.first {
       merged.ports = candidates.contains { $0.ports == nil } ? nil : candidates.flatMap { $0.ports ?? [] }.removingRepeats()
       let lenient = problem(ofPortAt: merged, destination, in: namespace)
-      let isEvident = lenient != nil && (destination.port != nil || lenient?.code == .portSelectorRequired)
+      let isEvident = lenient != nil && (destination.port != nil || lenient?.code == Code.portSelectorRequired)
       ofPort?.isEvident = isEvident
     }
     if ofHost != nil, ofSubset == nil { ofSubset = problem(ofUndefinedSubsetOf: host, destination, in: namespace) }
@@ -228,7 +226,7 @@ final class ReferenceResolver {
         subject: .port, path: destination.path, reason: "\(host) has no ports", hint: "give the service a port")
     }
     return UnresolvedReference(
-      subject: .port, code: .portSelectorRequired, path: destination.path, reason: "\(host) has several ports",
+      subject: .port, code: Code.portSelectorRequired, path: destination.path, reason: "\(host) has several ports",
       hint: listing() + "say which one is meant")
   }
 
@@ -253,7 +251,7 @@ final class ReferenceResolver {
       directory.rule(for: service, client: client.namespace, labels: labels)?.subsets.contains(subset) == true
     }
     let selectors = directory.selectors(ofRulesFor: service.host, in: client.namespace)
-    // Where no workload is known, any rule with a workloadSelector may be the one that is meant.
+    // If the client's workloads are unknown, assume that any rule with a `workloadSelector` may apply.
     let isFound =
       selectors.isEmpty || client.labels.isEmpty ? (selectors + [[:]]).contains(where: has) : client.labels.allSatisfy(has)
     if isFound { return nil }

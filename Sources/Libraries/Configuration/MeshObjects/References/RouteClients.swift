@@ -1,19 +1,18 @@
 import Primitives
-import SnapshotModel
 
-/// Finds the workloads that follow a route. They decide what its destinations mean, and the route's own namespace does not.
+/// Finds the workloads that use a route. Its destinations are resolved from their view, not from the route's namespace.
 final class RouteClients {
-  /// The gateways or the other workloads of one namespace.
+  /// A group of a route's clients: either the gateways or the ordinary workloads of one namespace.
   struct Client {
     let namespace: String
     /// `mesh`, or `namespace/name` of the Gateway.
     var gateway: String = GatewayName.mesh
-    /// Of each workload; empty where none is known.
+    /// The labels of each workload; empty if no workload is known.
     var labels: [[String: String]] = []
 
     var isGateway: Bool { gateway != GatewayName.mesh }
 
-    /// Without the workloads that fail a test; nil if none is left.
+    /// Keeps only the workloads whose labels satisfy `isKept`. Returns nil if none remain.
     func narrowed(_ isKept: ([String: String]) -> Bool) -> Client? {
       let kept = labels.filter(isKept)
       return kept.isEmpty && !(labels.isEmpty && isKept([:]))
@@ -38,7 +37,7 @@ final class RouteClients {
 
   // MARK: Routes
 
-  /// A delegate has the clients of the roots that see it.
+  /// A delegate VirtualService inherits the clients of the root VirtualServices to which it is visible.
   func clients(ofVirtualService key: ObjectKey, _ spec: DocumentTree) -> [Client] {
     let exportTo = exported(spec["exportTo"].texts, from: key.namespace)
     guard spec["hosts"].texts.isEmpty else {
@@ -59,7 +58,7 @@ final class RouteClients {
     GatewayName.resolve(gateways, namespace: namespace).flatMap { name -> [Client] in
       guard name == GatewayName.mesh else { return gateway(named: name).map { clients(at: $0, seeing: exportTo) } ?? [] }
       let hosts = written.map { HostName.resolve($0, namespace: namespace, domain: settings.domain) }
-      let reach = TeamReach(namespace, among: settings.teams, domain: settings.domain)
+      let reach = TeamScope(namespace, among: settings.teams, domain: settings.domain)
       let isForOthers = reach.map { hosts.allSatisfy($0.owns) } ?? true
       return callers(of: hosts, exportTo, in: namespace).filter { isForOthers || $0.namespace == namespace }
         .compactMap { client in
@@ -76,7 +75,7 @@ final class RouteClients {
       guard key.kind == .service || key.kind == .serviceEntry else {
         return key.kind == .kubernetesGateway ? clients(at: key) : []
       }
-      // A route in another namespace than its Service's holds only for the clients there.
+      // A route outside its Service's namespace (a consumer route) applies only to clients in its own namespace.
       let exportTo: Set<String> = key.namespace == namespace ? ["*"] : [namespace]
       guard let host = parent.host(from: namespace, domain: settings.domain) else {
         return callers(of: [], exportTo, in: namespace)
@@ -91,7 +90,7 @@ final class RouteClients {
     gateways(named: "") { $0.labels["istio"] == GatewayDefinition.nodeDefault.labels["istio"] }
   }
 
-  /// Those of the clients for which one of a rule's matches can hold.
+  /// The clients that can satisfy at least one of a rule's matches.
   func clients(_ all: [Client], matching matches: [DocumentTree], in namespace: String) -> [Client] {
     if matches.isEmpty { return all }
     return all.compactMap { client in
@@ -111,8 +110,8 @@ final class RouteClients {
 
   // MARK: The mesh
 
-  /// Of "everyone", these are the namespaces of the route, of its hosts and of known workloads. A namespace from which all the hosts
-  /// are hidden has no reason to call them.
+  /// The possible callers. An export to `*` expands to the namespaces of the route, its hosts and known workloads. A namespace
+  /// that sees none of the hosts is skipped, as it has no reason to call them.
   private func callers(of hosts: [String], _ exportTo: Set<String>, in namespace: String) -> [Client] {
     let owners = hosts.flatMap { directory.services(named: $0).map(\.namespace) }
     let all = ([namespace] + (exportTo.contains("*") ? owners + namespaces : exportTo.sorted())).removingRepeats()
@@ -157,7 +156,7 @@ final class RouteClients {
   /// The Gateway of either API that a VirtualService means by `namespace/name`.
   func gateway(named name: String) -> ObjectKey? { GatewayName.keys(of: name).first { index[$0] != nil } }
 
-  /// The gateways that take a VirtualService which is exported to these namespaces.
+  /// The gateway workloads to which a VirtualService with this `exportTo` is visible.
   func clients(at gateway: ObjectKey, seeing exportTo: Set<String>) -> [Client] {
     clients(at: gateway).filter { Visibility.binds(exportTo, gatewayIn: gateway.namespace, workloadIn: $0.namespace) }
   }

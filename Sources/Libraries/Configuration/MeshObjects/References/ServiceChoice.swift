@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// What an object or a registration says of a host, as far as it matters when several define that host.
+/// A definition of a host by an object or a registration, with the properties needed to choose among several.
 public protocol ServiceDefinition {
   var origin: Service.Origin { get }
   var namespace: String { get }
@@ -22,7 +22,7 @@ extension ServiceDefinition {
     (origin.rank, created, namespace, name) < (other.origin.rank, other.created, other.namespace, other.name)
   }
 
-  /// A team's ServiceEntry does not take the calls that other namespaces, or the mesh itself, make to its host.
+  /// A team's ServiceEntry must not capture traffic from other namespaces or from the mesh itself.
   public func takesCalls(from caller: String?, teams: Set<String>) -> Bool {
     origin != .serviceEntry || namespace == caller || !teams.contains(namespace)
   }
@@ -31,11 +31,11 @@ extension ServiceDefinition {
 /// Chooses among the definitions of a host, for the compiler, `apply` and `analyze`. They pass only the definitions that lie in
 /// `DiscoveredNamespaces`.
 public enum ServiceChoice {
-  /// How far an externalName that stands for another is followed (Istio).
+  /// The maximum length of a chain of externalName aliases (Istio).
   public static let aliasDepthMax: Int = 10
 
-  /// Splits the definitions in one namespace into the parts of its service, and those without effect. The first definition counts.
-  /// Others add to it if they find their endpoints in the same way and the same clients see them (Istio, `canMergeServices`).
+  /// Splits one namespace's definitions of a host into merged and ignored ones. The first always applies. Others are merged into
+  /// it if they have the same endpoint resolution and visibility (Istio, `canMergeServices`).
   package static func merge<Definition: ServiceDefinition>(_ all: [Definition]) -> (parts: [Definition], ignored: [Definition])
   {
     let sorted = all.sorted { $0.precedes($1) }
@@ -47,7 +47,7 @@ public enum ServiceChoice {
     return (sorted.filter(isPart), sorted.filter { !isPart($0) })
   }
 
-  /// Finds where a client's calls to a host end. The client prefers the service of its own namespace, and follows aliases.
+  /// Resolves a host to a service for a client, preferring the client's own namespace and following aliases.
   ///
   /// - Parameter services: the merged services of a host, one for each namespace.
   /// - Returns: `named` is the service under the given name, which may be an alias, and `host` is the last name on the way.

@@ -2,7 +2,7 @@ import Primitives
 import SnapshotModel
 
 extension ServiceDirectory {
-  /// Of stored objects and registrations.
+  /// Builds the directory from stored objects and registrations.
   convenience init(_ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
     let mesh = index.mesh
     let defaults = mesh.map(Visibility.Defaults.init) ?? Visibility.Defaults()
@@ -19,7 +19,7 @@ extension ServiceDirectory {
       defaults: defaults, discovered: index.discovered)
   }
 
-  /// Reads the documents of an analysis as the objects that they are stored as, and leniently if they do not decode.
+  /// Builds the directory from the documents under analysis. Documents that fail to decode are read leniently.
   convenience init(_ input: AnalysisInput) {
     let defaults = input.exportDefaults
     let settings = GuardAnalysis.settings(of: input)
@@ -51,7 +51,7 @@ extension ServiceDirectory.Definition {
     _ host: String, of stored: StoredObject, _ settings: ReferenceRules.Settings, _ defaults: Visibility.Defaults
   ) {
     let key = stored.key
-    let reach = TeamReach(key.namespace, among: settings.teams, domain: settings.domain)
+    let reach = TeamScope(key.namespace, among: settings.teams, domain: settings.domain)
     switch stored.object.spec {
     case .service(let service):
       self.init(
@@ -78,7 +78,7 @@ extension ServiceDirectory.Definition {
     created = stored.created
   }
 
-  /// Everyone sees a service that registrations imply. One that another site exports follows the mesh's default.
+  /// A service implied by registered workloads is visible to all. One from another site uses the default `exportTo`.
   fileprivate init(registered host: String, _ settings: ReferenceRules.Settings, _ defaults: Visibility.Defaults) {
     let isShared = host.hasSuffix(ExportedService.suffix)
     let namespace = String(host.split(separator: ".", maxSplits: 2).dropFirst().first ?? "")
@@ -112,7 +112,7 @@ extension ServiceDirectory.Definition {
         return definition
       }
     case "Service":
-      // One without a source stands for registrations.
+      // A resource without a source represents registered workloads.
       let isRegistered = resource.source.isEmpty
       definition.host = "\(resource.name).\(resource.namespace).svc.\(domain)"
       definition.origin = isRegistered ? .registration : .kubernetesService

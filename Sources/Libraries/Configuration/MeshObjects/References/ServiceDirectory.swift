@@ -5,7 +5,7 @@ import SnapshotModel
 ///
 /// It goes by the same rules as the compiler, which are in `ServiceChoice` and `Visibility`, and reads only the hosts that it is asked for.
 final class ServiceDirectory {
-  /// What one object or registration says of a host.
+  /// The definition of a host by one object or registration.
   struct Definition: ServiceDefinition {
     var host: String
     var namespace: String
@@ -13,7 +13,7 @@ final class ServiceDirectory {
     var origin: Service.Origin
     var created: UInt64 = .max
     var exportTo: Set<String>
-    /// Without those for UDP; nil where nobody tells them.
+    /// The ports, excluding UDP ports; nil if they are unknown.
     var ports: [Int]?
     var udpPorts: [Int] = []
     var workloadSelector: [String: String]?
@@ -21,7 +21,7 @@ final class ServiceDirectory {
     var aliasTarget: String?
   }
 
-  /// What a DestinationRule says of subsets.
+  /// The subsets that a DestinationRule defines.
   struct Rule {
     var namespace: String
     var name: String
@@ -33,7 +33,7 @@ final class ServiceDirectory {
 
   /// Where definitions come from: stored objects, or documents that may be invalid.
   struct Source {
-    /// Those that are written for just this host or wildcard.
+    /// Returns the definitions for exactly this host or wildcard.
     let definitions: (String) -> [Definition]
     let rules: (String) -> [Rule]
     /// The hosts that a wildcard covers.
@@ -61,9 +61,9 @@ final class ServiceDirectory {
     self.discovered = discovered
   }
 
-  /// A team is told only of its own services.
+  /// Findings for a team may mention only its own services.
   func mayDescribe(_ host: String, to namespace: String) -> Bool {
-    TeamReach(namespace, among: teams, domain: domain)?.owns(host) ?? true
+    TeamScope(namespace, among: teams, domain: domain)?.owns(host) ?? true
   }
 
   // MARK: Hosts and ports
@@ -72,7 +72,7 @@ final class ServiceDirectory {
   func services(named host: String) -> [Definition] {
     if let known = services[host] { return known }
     var all = source.definitions(host).filter { discovered.contains($0.namespace) }.map(withOwnService)
-    // Files do not tell which sites there are.
+    // Configuration files alone do not reveal which sites exist.
     if all.isEmpty, let whole = ExportedService.wholeHost(of: host) {
       all = services(named: whole).filter { $0.origin == .serviceImport }
     }
@@ -81,7 +81,7 @@ final class ServiceDirectory {
     return found
   }
 
-  /// A name that spans sites has the ports of this site's service too, and is seen by those who see that one.
+  /// A cross-site name also gets the ports and the visibility of this site's own service.
   private func withOwnService(_ shared: Definition) -> Definition {
     guard shared.origin == .serviceImport, let host = ExportedService.ownHost(of: shared.host, domain: domain),
       host != shared.host,
@@ -93,7 +93,7 @@ final class ServiceDirectory {
     return result
   }
 
-  /// The definition that counts, with the ports of all that add to it.
+  /// The winning definition, with the ports of all definitions that are merged into it.
   private static func joined(_ all: [Definition]) -> Definition {
     let parts = ServiceChoice.merge(all).parts
     var first = parts[0]
@@ -108,7 +108,7 @@ final class ServiceDirectory {
     ServiceChoice.target(of: host, seenFrom: client, teams: teams, services: services(named:), definition: { $0 })
   }
 
-  /// Blames the `discoverySelectors` if a host has no service, and belongs to a namespace that they leave out.
+  /// Reports `discoverySelectors` as the cause if an unknown host belongs to a namespace that they exclude.
   func undiscovered(host: String, toldTo namespace: String, at path: FieldPath) -> UnresolvedReference? {
     guard services(named: host).isEmpty, mayDescribe(host, to: namespace) else { return nil }
     let owners =
@@ -116,7 +116,7 @@ final class ServiceDirectory {
     return undiscovered(host, in: owners, at: path)
   }
 
-  /// Blames the `discoverySelectors` if they leave out one of the namespaces in which something lies.
+  /// Reports `discoverySelectors` as the cause if they exclude one of the given namespaces.
   func undiscovered(
     _ name: String, in namespaces: [String], as subject: UnresolvedReference.Subject = .hiddenHost, at path: FieldPath
   ) -> UnresolvedReference? {
@@ -132,8 +132,8 @@ final class ServiceDirectory {
     ([host] + HostName.wildcards(covering: host).filter { $0 != host }).flatMap { services(named: $0) }
   }
 
-  /// What Istio's analyzers take a host to mean: any service that covers it and that the object's namespace sees, or one of those
-  /// to which the object is exported.
+  /// Resolves a host as Istio's analyzers do: to every matching service that is visible from the object's namespace, or from a
+  /// namespace to which the object is exported.
   func candidates(for name: String, from namespace: String, exportTo: [String]) -> [Definition] {
     let host = HostName.resolve(name, namespace: namespace, domain: domain)
     let clients = Visibility.resolve(exportTo, own: namespace, byDefault: ["."]).map { $0 == "*" ? namespace : $0 }
@@ -144,12 +144,12 @@ final class ServiceDirectory {
     return exact.isEmpty && !name.isEmpty ? seen(services(covering: host)) : exact
   }
 
-  /// The services that a host or wildcard of a DestinationRule concerns.
+  /// The services that a DestinationRule's host or wildcard matches.
   func services(concernedBy host: String) -> [Definition] {
     services(covering: host) + (host.hasPrefix("*") ? source.hosts(host).sorted().flatMap { services(named: $0) } : [])
   }
 
-  /// A service for which a DestinationRule holds at some client.
+  /// Returns a service to which the DestinationRule applies for at least one client.
   func service(ruledBy host: String, in namespace: String, exportTo: [String]) -> Definition? {
     let clients = Visibility.resolve(exportTo, own: namespace, byDefault: defaults.destinationRules)
     return services(concernedBy: host).first { service in
@@ -173,7 +173,7 @@ final class ServiceDirectory {
     return found
   }
 
-  /// Those that any rule defines, sorted.
+  /// The sorted names of the subsets that any DestinationRule defines for the host.
   func subsets(of host: String) -> [String] { Set(rules(covering: host).joined().flatMap(\.subsets)).sorted() }
 
   /// The namespaces whose rules define a subset, whether they are discovered or not.
@@ -186,7 +186,7 @@ final class ServiceDirectory {
     rules(covering: host).joined().filter { $0.namespace == namespace }.compactMap(\.selector)
   }
 
-  /// The rule in force for a client, with the subsets of those that are merged into it.
+  /// The DestinationRule that applies to a client, including the subsets of the rules merged into it.
   func rule(for service: Definition, client: String, labels: [String: String]) -> Rule? {
     let patterns = rules(covering: service.host)
     for place in Visibility.placesOfRules(for: client, serviceNamespace: service.namespace, rootNamespace: rootNamespace) {

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Something that an object names and that a client does not find. `apply` and `analyze` tell it in these words.
+/// A reference in an object that a client cannot resolve, with the message that `apply` and `analyze` print.
 struct UnresolvedReference {
   enum Subject: Equatable {
     /// No object or registration defines the host.
@@ -15,15 +15,15 @@ struct UnresolvedReference {
   }
 
   let subject: Subject
-  var code: FindingCode = .referenceNotFound
+  var code: String = Code.referenceNotFound
   let path: FieldPath
   let reason: String
   var hint: String?
-  /// It also fails in the lenient reading of Istio's analyzers, which do not ask who follows the route.
+  /// The reference also fails the lenient check of Istio's analyzers, which ignore who uses the route.
   var isEvident: Bool = false
 
   func isSuppressed(by object: MeshObject) -> Bool {
-    AnalysisInput.suppressedCodes(object.meta.annotations)?.isDisjoint(with: [code.rawValue, "*"]) == false
+    AnalysisInput.suppressedCodes(object.meta.annotations)?.isDisjoint(with: [code, "*"]) == false
   }
 
   static func unknown(host: String, at path: FieldPath) -> UnresolvedReference {
@@ -37,10 +37,10 @@ struct UnresolvedReference {
       hint: "add that namespace to the service's exportTo, or to the mesh's defaultServiceExportTo if the service has none")
   }
 
-  /// The object itself lies in a namespace that the mesh does not see.
+  /// The problem to report when `discoverySelectors` exclude the object's own namespace.
   static func ignored(in namespace: String) -> UnresolvedReference {
     UnresolvedReference(
-      subject: .namespace, code: .notEnforced, path: .root / "metadata",
+      subject: .namespace, code: Code.notEnforced, path: .root / "metadata",
       reason: "accepted, not enforced: discoverySelectors do not select namespace \(namespace)",
       hint: DiscoveredNamespaces.remedy)
   }
@@ -63,8 +63,5 @@ struct UnresolvedReference {
       hint: (nearest ?? others) + "until one does, requests get 503", isEvident: true)
   }
 
-  static func listed(_ names: [String]) -> String {
-    let more = names.count - ConfigLimits.hintNamesMax
-    return names.prefix(ConfigLimits.hintNamesMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
-  }
+  static func listed(_ names: [String]) -> String { names.listed(atMost: ConfigLimits.hintNamesMax) }
 }

@@ -1,4 +1,4 @@
-/// A place where a route names a service.
+/// A route's reference to a service, as written in the object.
 struct WrittenDestination {
   enum Form {
     /// `destination` of a VirtualService.
@@ -14,9 +14,9 @@ struct WrittenDestination {
   let name: String
   var port: Int?
   var subset: String?
-  /// The matches of its rule in a VirtualService, which may ask who the client is.
+  /// The match conditions of the enclosing VirtualService rule, which may restrict it to certain clients.
   var matches: [DocumentTree] = []
-  /// Requests are sent to it, not connections or copies of requests.
+  /// Whether the destination receives requests, as opposed to connections or mirrored requests.
   var getsRequests: Bool = false
 
   var hostPath: FieldPath { if case .virtualService = form { path / "host" } else { path / "name" } }

@@ -8,7 +8,7 @@ extension BackendTrafficPolicy: FieldDecodable {
     case replace = "Replace"
   }
 
-  /// The fields without effect, each with what does its job here.
+  /// The unsupported fields, each with the alternative to use in this mesh.
   private static let others: KeyValuePairs<String, String> = [
     "loadBalancer": "write a DestinationRule with loadBalancer", "retry": "write retry in the HTTPRoute",
     "timeout": "write timeouts in the HTTPRoute", "circuitBreaker": "write a DestinationRule with connectionPool",
@@ -52,7 +52,7 @@ extension BackendTrafficPolicy: FieldDecodable {
 }
 
 extension Fields {
-  /// Nil, with a finding, for a kind that has no HTTP responses at a gateway.
+  /// Reads the target's kind. Reports a finding and returns nil if that kind serves no HTTP at a gateway.
   fileprivate mutating func targetKind() -> ObjectKind? {
     let group = string("group") ?? GatewayAPI.group
     let name = requiredString("kind")

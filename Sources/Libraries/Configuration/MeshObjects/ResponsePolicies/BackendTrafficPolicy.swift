@@ -17,7 +17,7 @@ public struct BackendTrafficPolicy: Hashable, Sendable {
 
   struct Override: Hashable, Sendable {
     var rule: ResponseOverride
-    /// The ConfigMap that has the body of its page.
+    /// The ConfigMap that contains the body of the error page.
     var configMap: String?
   }
 
@@ -27,7 +27,7 @@ public struct BackendTrafficPolicy: Hashable, Sendable {
   var overrides: [Override]?
   var inherits = false
 
-  /// The objects that it names.
+  /// The objects that the policy references.
   func references(from namespace: String) -> [ObjectKey] {
     targets.map { ObjectKey(kind: $0.kind, namespace: namespace, name: $0.name) }
       + (overrides ?? []).compactMap(\.configMap).map { ObjectKey(kind: .configMap, namespace: namespace, name: $0) }
@@ -35,21 +35,22 @@ public struct BackendTrafficPolicy: Hashable, Sendable {
 }
 
 extension ResponseOverride {
-  /// A team may not: its scripts could read another host's pages with the address of their visitor.
+  /// A team may not redirect to another host: its scripts could read that host's pages from their visitor's address.
   var namesHost: Bool { if case .redirect(_?, _, _, _) = action { true } else { false } }
 }
 
 enum ResponsePolicyLimits {
   static let pageBytes: Int = ErrorPage.bytesMax
-  /// Of one policy: every response is compared with each.
+  /// The maximum number of overrides in a policy, since every response is compared with each.
   static let overrides = 64
-  /// Gateways in the status of one policy, as in the Gateway API, and problems that are reported of it. It may select all routes.
+  /// The maximum number of Gateways in a policy's status (as in the Gateway API), and of its findings. A policy may select all
+  /// routes.
   static let ancestors = 16
   static let findings = 16
-  /// Of one override, as in Envoy Gateway.
+  /// The maximum number of statuses in an override, as in Envoy Gateway.
   static let statuses = 50
   static let headers = 16
-  /// Places of one page that are tried as operators. Each may cost a search for the name that was meant.
+  /// The maximum number of `%…%` operators in an error page. Each may cost a search for a spelling suggestion.
   static let operators = 128
   static let operatorBytes = 256
 }

@@ -31,7 +31,7 @@ enum PageText {
     return text.isEmpty ? parts : parts + [.text(text)]
   }
 
-  /// Capitals up to the next `%`, perhaps with an argument and a length. Two of them are a percent-encoded byte.
+  /// Matches `%NAME%` with an optional argument and length. A two-character name is treated as percent-encoding.
   private static func operatorText(atStartOf rest: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
     let window = rest.prefix(ResponsePolicyLimits.operatorBytes)
     let name = window.prefix {

@@ -64,15 +64,13 @@ private struct StatusFields: FieldDecodable {
     case range = "Range"
   }
 
-  private struct Bounds: FieldDecodable {
-    var range: ClosedRange<Int>?
-
-    init(_ fields: inout Fields) {
-      let start = fields.requiredInt("start", in: 100...999)
-      let end = fields.requiredInt("end", in: 100...999)
-      guard let start, let end else { return }
-      if start < end { range = start...end } else { fields.error("end", "end must be greater than start") }
-    }
+  private static func readBounds(_ fields: inout Fields) -> ClosedRange<Int>? {
+    let start = fields.requiredInt("start", in: 100...999)
+    let end = fields.requiredInt("end", in: 100...999)
+    guard let start, let end else { return nil }
+    if start < end { return start...end }
+    fields.error("end", "end must be greater than start")
+    return nil
   }
 
   let range: ClosedRange<Int>?
@@ -80,8 +78,8 @@ private struct StatusFields: FieldDecodable {
   init(_ fields: inout Fields) {
     let kind: Kind = fields.name("type") ?? .value
     let value = fields.int("value", in: 100...999)
-    let bounds = fields.object("range") as Bounds?
-    range = kind == .value ? value.map { $0...$0 } : bounds?.range
+    let bounds = fields.object("range", Self.readBounds)
+    range = kind == .value ? value.map { $0...$0 } : bounds
     let needed = kind.rawValue.lowercased()
     if !fields.has(needed) { fields.error(needed, "\(needed) must be set for type \(kind.rawValue)") }
   }
@@ -95,21 +93,17 @@ private struct HeaderMatchFields: FieldDecodable {
     case expression = "RegularExpression"
   }
 
-  private struct Value: FieldDecodable {
-    let match: StringMatch?
-
-    init(_ fields: inout Fields) {
-      let kind: Kind = fields.name("type") ?? .exact
-      let text = fields.requiredString("value")
-      let bytes = Array(text.utf8)
-      switch kind {
-      case .exact: match = .exact(bytes)
-      case .prefix: match = .prefix(bytes)
-      case .suffix:
-        let quoted = text.unicodeScalars.map { "\\x{\(String($0.value, radix: 16))}" }.joined()
-        match = fields.checkPattern("value", ".*" + quoted).map { .regex($0) }
-      case .expression: match = fields.checkPattern("value", text).map { .regex($0) }
-      }
+  private static func readValue(_ fields: inout Fields) -> StringMatch? {
+    let kind: Kind = fields.name("type") ?? .exact
+    let text = fields.requiredString("value")
+    let bytes = Array(text.utf8)
+    switch kind {
+    case .exact: return .exact(bytes)
+    case .prefix: return .prefix(bytes)
+    case .suffix:
+      let quoted = text.unicodeScalars.map { "\\x{\(String($0.value, radix: 16))}" }.joined()
+      return fields.checkPattern("value", ".*" + quoted).map { .regex($0) }
+    case .expression: return fields.checkPattern("value", text).map { .regex($0) }
     }
   }
 
@@ -117,9 +111,9 @@ private struct HeaderMatchFields: FieldDecodable {
 
   init(_ fields: inout Fields) {
     let name = fields.requiredString("name")
-    let value = fields.required("value") as Value?
+    let value: StringMatch? = fields.required("value", Self.readValue)
     if !name.isEmpty, !NameForm.isFieldName(name) { fields.error("name", "'\(name.prefix(80))' is not a header name") }
-    match = value?.match.map { FieldMatch(name: Array(name.lowercased().utf8), match: $0) }
+    match = value.map { FieldMatch(name: Array(name.lowercased().utf8), match: $0) }
   }
 }
 

@@ -2,18 +2,18 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// The BackendTrafficPolicies of a configuration with their targets and pages found. Of two for one target the older holds.
+/// The BackendTrafficPolicies with their targets and error pages resolved. If two share a target, the older wins.
 package struct ResponsePolicyAttachments: Sendable {
   /// The kinds that policies can name.
   package static let kinds: Set<ObjectKind> = [
     .backendTrafficPolicy, .configMap, .kubernetesGateway, .httpRoute, .grpcRoute, .gateway, .virtualService,
   ]
 
-  /// What policies need of a target, found once.
+  /// Cached information about a policy's target.
   private struct Subject {
-    /// The Gateways that it is or is attached to.
+    /// The Gateways that the target is attached to, or the target itself if it is a Gateway.
     let gateways: [ObjectKey]
-    /// Positions by name.
+    /// The index of each section, by name.
     let sections: [String: Int]
     var hasPolicy = false
   }
@@ -25,14 +25,14 @@ package struct ResponsePolicyAttachments: Sendable {
 
   private var byPlace: [Place: ResponsePolicy] = [:]
   package private(set) var routes: [ResponsePolicyTable.RouteKey: ResponsePolicy] = [:]
-  /// The Gateways that those routes name.
+  /// The parent Gateways of the targeted routes.
   package private(set) var gatewaysOfRoutes: Set<ObjectKey> = []
-  /// By policy and Gateway, the first problem that it has there. A target that leads to no Gateway stands for one.
+  /// The first problem of each policy at each Gateway. A target without a Gateway is itself used as the ancestor.
   private(set) var ancestors: [ObjectKey: [ObjectKey: GatewayAPI.Condition]] = [:]
   package private(set) var findings: [Finding] = []
   private var findingCounts: [ObjectKey: Int] = [:]
   private var subjects: [ObjectKey: Subject] = [:]
-  /// By ConfigMap, so that policies share the bytes of a page; nil: it has none.
+  /// Parsed error pages, cached by ConfigMap so that policies share them; nil if the ConfigMap has no page.
   private var pages: [ObjectKey: [CommandFormat.Part]?] = [:]
 
   /// - Parameter objects: oldest first.
@@ -81,7 +81,7 @@ package struct ResponsePolicyAttachments: Sendable {
     byPlace[Place(target: gateway, section: listener)] ?? byPlace[Place(target: gateway, section: nil)]
   }
 
-  /// An override whose page is missing is left out; the others hold.
+  /// Skips a response override whose error page is missing. The other overrides still apply.
   private mutating func resolve(_ written: BackendTrafficPolicy, _ key: ObjectKey, _ objects: [ObjectKey: MeshObject])
     -> (ResponsePolicy, problem: GatewayAPI.Condition?)
   {
@@ -116,7 +116,7 @@ package struct ResponsePolicyAttachments: Sendable {
     return PageText.parts(of: text)
   }
 
-  /// Returns why the policy does not hold there.
+  /// Attaches the policy to a target, and returns the reason if that fails.
   private mutating func attach(_ policy: ResponsePolicy, to key: ObjectKey, section: String?) -> GatewayAPI.Condition? {
     guard let subject = subjects[key] else {
       return GatewayAPI.Condition("Accepted", false, "TargetNotFound", "the \(key) is not found")
@@ -160,7 +160,7 @@ extension MeshObject {
     }
   }
 
-  /// The Gateways and ListenerSets that a route names; a Gateway itself.
+  /// The parent Gateways and ListenerSets of a route. For a Gateway, this is the Gateway itself.
   fileprivate var gateways: [ObjectKey] {
     if case .virtualService(let service) = spec {
       return GatewayName.resolve(service.gateways, namespace: key.namespace).compactMap { name in
@@ -174,8 +174,8 @@ extension MeshObject {
 }
 
 extension References {
-  /// Targets and pages that are not there.
-  func problems(of policy: BackendTrafficPolicy, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
+  /// Reports the policy's missing targets and error pages.
+  func problems(of policy: BackendTrafficPolicy, _ key: ObjectKey) -> [Problem] {
     let related = Set(policy.references(from: key.namespace) + [key]).sorted().compactMap { index[$0] }
     return ResponsePolicyAttachments(related).findings.map {
       Problem(severity: $0.severity, code: $0.code, path: $0.path, reason: $0.reason, hint: nil)

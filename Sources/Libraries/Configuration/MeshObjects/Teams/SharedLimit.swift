@@ -6,29 +6,29 @@ package enum SharedLimit: Sendable, CaseIterable {
   case entryNames, resolvedNames, ports, logins, keySets, plugins, accessLogs
   case exports, certificates, addresses
 
-  /// Before the factor of `TeamQuota`.
+  /// A team's share before it is multiplied by the `TeamQuota` factor.
   var share: Int {
     switch self {
-    // Each may take a virtual address, or one of the 4,096 places in a node's resolver.
+    // Each host name may use a virtual address, or one of the 4,096 entries in a node's DNS resolver.
     case .entryNames, .resolvedNames: 200
-    // Each takes a descriptor on every worker of the gateway's node.
+    // Each port uses a file descriptor on every worker thread of the gateway's node.
     case .ports: 256
-    // A tenth of those that a worker counts apart. Each has a cookie key and a list of logouts on every gateway.
+    // A tenth of the logins that a worker counts separately. Each has a cookie key and a logout list on every gateway.
     case .logins: 100
-    // A node fetches eight at a time, and each may keep the others waiting for seconds.
+    // A node fetches eight JWKS at a time, and a slow one can delay the others for seconds.
     case .keySets: 64
-    // Each has a virtual machine for each workload and worker.
+    // Each plug-in needs one VM per workload and worker thread.
     case .plugins: 64
-    // Of the 1,024 that a node keeps open.
+    // A node keeps at most 1,024 access logs open.
     case .accessLogs: 32
-    // A tenth of a site's 500, a tenth of the cluster's 1,000, and an eighth of its 64.
+    // A tenth of a site's 500 exports, a tenth of the cluster's 1,000 certificates, and an eighth of its 64 VIPs.
     case .exports: 50
     case .certificates: 100
     case .addresses: 8
     }
   }
 
-  /// Whether a team may use more while nobody else needs the room. Otherwise more is refused.
+  /// Whether a team may exceed its share while there is spare capacity. If false, the excess is rejected.
   var lendsRoom: Bool {
     switch self {
     case .exports, .certificates, .addresses: true
@@ -51,12 +51,12 @@ package enum SharedLimit: Sendable, CaseIterable {
     }
   }
 
-  /// How much of it these objects use.
+  /// How much of this limit the objects use.
   func usage(of objects: [MeshObject]) -> Int {
-    Set(objects.lazy.filter { $0.key.kind.duties.uses.contains(self) }.flatMap(items)).count
+    Set(objects.lazy.filter { $0.key.kind.traits.uses.contains(self) }.flatMap(items)).count
   }
 
-  /// Equal items count once.
+  /// The items of an object that count towards this limit. Duplicates count once.
   private func items(of object: MeshObject) -> [String] {
     func numbered(_ count: Int) -> [String] { (0..<count).map { "\(object.key) \($0)" } }
     func names(_ addresses: [String]) -> [String] { addresses.filter { NameForm.isHost($0) && !AddressForm.isAddress($0) } }
@@ -67,7 +67,7 @@ package enum SharedLimit: Sendable, CaseIterable {
     case (.resolvedNames, .endpoints(let written)):
       return names(written.groups.flatMap(\.addresses).map { $0.address.lowercased() })
     case (.ports, .gateway(let gateway)): return gateway.servers.map { "\($0.port)" }
-    case (.ports, _): return object.spec.gatewayListeners.map { "\($0.port)" }
+    case (.ports, _): return object.spec.listeners.map { "\($0.port)" }
     case (.logins, _), (.exports, _): return numbered(1)
     case (.keySets, .requestAuthentication(let policy)):
       return policy.rules.filter { $0.jwks == nil }.compactMap { $0.jwksURI ?? $0.issuer }
@@ -83,7 +83,7 @@ package enum SharedLimit: Sendable, CaseIterable {
     }
   }
 
-  /// The order in which claims get room: as given, but those beyond their team's share after all others.
+  /// Orders claims for allocation: in the given order, except that claims beyond their team's share come last.
   ///
   /// - Parameters:
   ///   - claims: oldest first.

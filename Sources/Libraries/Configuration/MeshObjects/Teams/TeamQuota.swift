@@ -1,6 +1,6 @@
 /// The share of the cluster's limits that one namespace of a team may use.
 public struct TeamQuota: Sendable {
-  /// On the Namespace, which a team cannot write: multiplies all parts of the quota.
+  /// The annotation that multiplies all of a team's quotas. It is set on the Namespace, which teams cannot edit.
   public static let annotation = "mesh-node.io/quota-factor"
   private static let factorMax = 16
 
@@ -11,11 +11,11 @@ public struct TeamQuota: Sendable {
     factor = min(max(namespace?.meta.annotations[Self.annotation].flatMap { Int($0) } ?? 1, 1), Self.factorMax)
   }
 
-  /// Objects and auxiliary records: a fiftieth of the cluster's.
+  /// The maximum number of objects and auxiliary records: a fiftieth of the cluster's limit.
   public var objects: Int { 1_000 * factor }
-  /// Their bytes: a twelfth of the cluster's, and room for ten revisions of several Helm releases.
+  /// The maximum stored size: a twelfth of the cluster's limit, enough for ten revisions of several Helm releases.
   public var bytes: Int { (4 << 20) * factor }
-  /// A sixteenth of the usual budget.
+  /// The maximum compiled size: a sixteenth of the default budget.
   var compiledBytes: Int { (32 << 20) * factor }
 
   func share(of limit: SharedLimit) -> Int { limit.share * factor }
@@ -24,7 +24,7 @@ public struct TeamQuota: Sendable {
     "delete objects, or have an administrator raise the annotation \(annotation) (1 to \(factorMax)) of the Namespace \(namespace)"
   }
 
-  /// The shares that a namespace exceeds, and by more than before: what it has already must not keep it from changing anything.
+  /// The quotas that a namespace exceeds by more than before. Existing excess must not block all further changes.
   ///
   /// - Parameter objects: all of the namespace, after and `before` a change.
   func excess(of objects: [StoredObject], before: [StoredObject], in budget: CompileBudget) -> [(share: String, isLent: Bool)] {

@@ -1,6 +1,7 @@
 import SnapshotModel
 
-/// A team configures the gateways of its own namespace. Of another gateway it gets the hosts that the Gateway gives it by name.
+/// A team controls the gateways in its namespace. On other gateways, it may use only the hosts that the Gateway explicitly grants
+/// to its namespace.
 extension TeamRules {
   func problems(of gateway: Gateway) -> [Problem] {
     let sites = settings.gatewaySites.filter { Labels.match(gateway.selector, $0.labels) }
@@ -12,7 +13,7 @@ extension TeamRules {
   func problems(of gateway: GatewayAPI.Gateway, _ key: ObjectKey) -> [Problem] {
     let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
     let sites = placement.serving(among: settings.gatewaySites)
-    // All ports of an address that a pool gives the team are its own.
+    // A team may use any port on a VIP that an address pool grants to it.
     let ports = !placement.moving.isEmpty && placement.moving == placement.addresses ? [] : gateway.listeners.map(\.port)
     return problems(at: sites, ports: ports, .spec, adding: "--for \(key.name)")
   }
@@ -61,7 +62,7 @@ extension TeamRules {
         written -> (host: String, withheld: [String]) in
         let host = String(written.dropFirst(prefix.count))
         return (
-          host, host.hasPrefix("*") ? TeamReach.withheld(from: host, by: otherHosts(at: server.port, beside: gateway)) : []
+          host, host.hasPrefix("*") ? TeamScope.withheld(from: host, by: otherHosts(at: server.port, beside: gateway)) : []
         )
       }
     }
@@ -76,7 +77,7 @@ extension TeamRules {
       }
   }
 
-  /// The hosts of a port that are not the team's, in all Gateways that share a gateway with this one.
+  /// The hosts on a port that do not belong to the team, across all Gateways served by the same gateway workload.
   private func otherHosts(at port: UInt16, beside gateway: Gateway) -> [String] {
     let sites = settings.gatewaySites.filter { Labels.match(gateway.selector, $0.labels) }
     return index.keys.filter { $0.kind == .gateway && !settings.teams.contains($0.namespace) }.flatMap { key -> [String] in

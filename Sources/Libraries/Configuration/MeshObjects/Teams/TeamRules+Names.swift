@@ -1,5 +1,5 @@
 extension TeamRules {
-  /// Findings about a team's object name no object of another namespace, unless the team has written that name itself.
+  /// Hides other namespaces' object names in findings about a team's object, unless the team itself wrote the name.
   static func withoutOthersNames(
     _ findings: [Finding], of objects: [MeshObject], in index: ConfigurationIndex, _ settings: ReferenceRules.Settings
   ) -> [Finding] {

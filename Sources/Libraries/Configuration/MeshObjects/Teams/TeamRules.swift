@@ -6,7 +6,7 @@ import SnapshotModel
 public struct TeamRules {
   typealias Problem = References.Problem
 
-  let reach: TeamReach
+  let reach: TeamScope
   let index: ConfigurationIndex
   let settings: ReferenceRules.Settings
   private let mesh: MeshConfiguration?
@@ -14,14 +14,14 @@ public struct TeamRules {
   var namespace: String { reach.namespace }
 
   private init?(_ namespace: String, _ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
-    guard let reach = TeamReach(namespace, among: settings.teams, domain: settings.domain) else { return nil }
+    guard let reach = TeamScope(namespace, among: settings.teams, domain: settings.domain) else { return nil }
     self.reach = reach
     self.index = index
     self.settings = settings
     mesh = index.mesh
   }
 
-  /// The objects of teams' namespaces that do less there than elsewhere.
+  /// Reports the objects whose effect is restricted because they are in a team's namespace.
   public static func findings(in objects: [MeshObject], settings: ReferenceRules.Settings) -> [Finding] {
     let index = ConfigurationIndex(objects.map { StoredObject($0, created: 0) }, domain: settings.domain)
     return findings(of: objects, replacing: [], in: index, settings) { _ in nil }
@@ -67,7 +67,7 @@ public struct TeamRules {
   }
 
   private func problems(of object: MeshObject) -> [Problem] {
-    switch object.key.kind.duties.team {
+    switch object.key.kind.traits.team {
     case .free, .clusterWide: return []
     case .refused(let act, let hint): return [refusal(.root, act, hint: hint)]
     case .confined: break
@@ -82,7 +82,7 @@ public struct TeamRules {
     case .serviceEntry(let entry): return problems(of: entry)
     case .certificate(let certificate):
       guard certificate.issuer.isOfCluster else { return [] }
-      // No error: earlier versions accepted it.
+      // This is not an error, because earlier releases accepted such objects.
       let reason = "\(namespace) is a team's namespace, for which a ClusterIssuer orders nothing"
       return [
         Problem(
@@ -133,7 +133,7 @@ public struct TeamRules {
     let isForMesh = gateways.contains(GatewayName.mesh)
     let isForOthers = isForMesh && isExported(rules.exportTo, mesh?.virtualServiceExportTo)
     let foreign = TenantRules(index, settings: settings).foreignHosts(of: object, in: index)
-    // With `tenantIsolation`, `References` has said this.
+    // With `tenantIsolation`, `References` has already reported these hosts.
     var found = (settings.isolatesTenants ? [] : foreign).map {
       refusal($0.path, "direct others' calls to \($0.host), a host of namespace \($0.owner)", hint: Self.keepHome)
     }

@@ -1,10 +1,13 @@
 import Primitives
 import SnapshotModel
 
-/// What `analyze` knows of the objects of a change: its own analyzers, over these objects and those that they have to do with.
+/// Runs the analyzers of `analyze` over the objects of a change and the objects related to them.
 struct ChangeAnalysis {
+  /// The kinds whose selectors are analysed here. Other rules check the selectors of the remaining kinds.
+  private static let selectingKinds: Set<ObjectKind> = [.destinationRule, .sidecar, .telemetry]
+
   private let input: AnalysisInput?
-  /// The change's objects, as analyzers name them.
+  /// The keys of the changed objects, indexed by the names that analyzers use for them.
   private let keys: [String: ObjectKey]
 
   /// - Parameter state: with the change.
@@ -16,12 +19,12 @@ struct ChangeAnalysis {
       related.formUnion(state.related(to: object))
     }
     var hosts = objects.reduce(into: Set<String>()) { $0.formUnion(state.hosts(of: $1)) }
-    // A shared name also has the ports of this site's service.
+    // A cross-site host name also has the ports of the local service, so include that service.
     for own in hosts.compactMap({ ExportedService.ownHost(of: $0, domain: settings.domain) }) {
       hosts.insert(own)
       related.formUnion(state.definitions(of: .host(own)).filter { $0.kind == .service })
     }
-    // An export and the routes of its service do not name each other.
+    // A ServiceExport and its service's routes do not reference each other, so add the routes explicitly.
     for object in objects where object.key.kind == .serviceExport {
       related.formUnion(state.definitions(of: .host("\(object.key.name).\(object.key.namespace).svc.\(settings.domain)")))
     }
@@ -40,14 +43,9 @@ struct ChangeAnalysis {
     }
     var input = AnalysisInput(rootNamespace: settings.rootNamespace, domain: settings.domain)
     input.nodesOpenPorts = true
+    input.isForIstio = false
     input.storedDirectory = ServiceDirectory(state, settings)
     input.gateways = settings.gateways
-    // Where an object defines the service as well, its ports count.
-    let registered = hosts.filter { host in
-      settings.registeredHosts.contains(host)
-        && !state.definitions(of: .host(host)).contains { $0.kind == .service || $0.kind == .serviceEntry }
-    }.sorted()
-    for host in registered { input.add(Self.service(host, settings.registeredPorts[host] ?? [])) }
     for key in related.sorted() {
       if let object = state[key]?.object { input.add(ConfigSource(name: "", bytes: object.canonical)) }
     }
@@ -55,10 +53,20 @@ struct ChangeAnalysis {
       guard let place = changeSet.places[object.key] else { continue }
       input.add(place.document, source: place.source, namespace: object.key.namespace)
     }
+    if objects.contains(where: { Self.selectingKinds.contains($0.key.kind) }) {
+      let namespaces = Set(
+        objects.map(\.key.namespace) + hosts.compactMap { MeshNames.service(ofHost: $0, domain: settings.domain)?.namespace })
+      for (number, workload) in (settings.gateways + (settings.workloads ?? [])).enumerated()
+      where namespaces.contains(workload.namespace) {
+        let labels = YAMLNode.map(workload.labels.map { ($0.key, .text($0.value)) })
+        input.addPod(
+          "\(workload.service)-\(number)", in: workload.namespace, .map([("metadata", .map([("labels", labels)]))]), source: "")
+      }
+    }
     self.input = input
   }
 
-  /// What analyzers say of the change's own objects and nobody has said yet, as warnings: the change may be half of what is to come.
+  /// The analyzers' new findings about the changed objects. They are only warnings, since a later change may complete this one.
   func findings(besides known: [Finding]) -> [Finding] {
     guard let input else {
       return [
@@ -68,58 +76,23 @@ struct ChangeAnalysis {
           hint: "mesh-node analyze looks at the whole configuration")
       ]
     }
-    var seen = Set(known.map(Place.init))
-    let lost = Set(known.filter { $0.path.name == "host" }.map(Surroundings.init))
-    return Analyzer.all.filter { $0.scope == .configuration }.flatMap { $0.findings(in: input) }.compactMap { finding in
-      guard let key = keys[finding.object], !input.suppresses(finding) else { return nil }
-      var finding = finding
-      finding.object = key.description
-      finding.severity = min(finding.severity, .warning)
-      // Of a host that nobody knows there is no more to say.
-      if lost.contains(Surroundings(finding)) { return nil }
-      return seen.insert(Place(finding)).inserted ? finding : nil
-    }
+    return Analyzer.all.filter { $0.scope == .configuration || $0.scope == .workloads && input.hasWorkloads }.flatMap {
+      analyzer in
+      analyzer.findings(in: input).compactMap { found -> Finding? in
+        guard let key = keys[found.object], !input.suppresses(found),
+          analyzer.scope == .configuration || Self.selectingKinds.contains(key.kind)
+        else { return nil }
+        var finding = found
+        finding.object = key.description
+        // Findings about workloads are only informational, since configuration is often applied before they start.
+        finding.severity = min(found.severity, analyzer.scope == .workloads ? .info : .warning)
+        return finding
+      }
+    }.removingRepeats().beyond(known)
   }
 
-  private struct Place: Hashable {
-    let code: String
-    let object: String
-    let path: FieldPath
-
-    init(_ finding: Finding) {
-      // Istio has a code of its own for the settings of a single port.
-      code =
-        finding.code == FindingCode.noVerificationAtPort.rawValue ? Finding.Code.noVerificationAtDestination : finding.code
-      object = finding.object
-      path = finding.path
-    }
-  }
-
-  /// The mapping of an object that a finding's field stands in.
-  private struct Surroundings: Hashable {
-    let object: String
-    let path: FieldPath
-
-    init(_ finding: Finding) {
-      object = finding.object
-      path = finding.path.enclosing
-    }
-  }
-
-  /// As analyzers name objects.
+  /// Formats a key the way analyzers name objects.
   private static func label(_ key: ObjectKey) -> String {
     "\(key.kind.documentKind) " + (key.namespace.isEmpty ? key.name : "\(key.namespace)/\(key.name)")
-  }
-
-  /// The Service that a registration implies.
-  private static func service(_ host: String, _ ports: Set<UInt16>) -> ConfigSource {
-    let labels = host.split(separator: ".", maxSplits: 2)
-    let name = labels.first ?? ""
-    let namespace = labels.dropFirst().first ?? ""
-    let items = ports.sorted().map { "{port: \($0)}" }.joined(separator: ", ")
-    let type: String =
-      host.hasSuffix(ExportedService.suffix) ? "\(ServiceExport.group)/v1beta1, kind: ServiceImport" : "v1, kind: Service"
-    let text = "{apiVersion: \(type), metadata: {name: '\(name)', namespace: '\(namespace)'}, spec: {ports: [\(items)]}}"
-    return ConfigSource(name: "", bytes: Array(text.utf8))
   }
 }

@@ -1,49 +1,50 @@
 import Primitives
 import SnapshotModel
 
-/// The objects of a configuration, found by key and by the names that tie them together: so what a change has to do with is found
-/// without looking at anything else, however many objects there are.
+/// Indexes objects by key and by the names that link them, so that finding the objects related to a change needs no scan, however
+/// large the configuration is.
 public struct ConfigurationIndex: Sendable {
-  /// What objects have in common.
+  /// An index key that links related objects.
   enum Name: Hashable, Sendable {
     /// A host, or a wildcard for hosts, in lower case.
     case host(String)
-    /// What stands after the first label of a host.
+    /// A host name without its first label.
     case domain(Substring)
     /// The name of a Service, whatever its namespace.
     case serviceName(String)
-    /// An object that others name.
+    /// An object that other objects reference.
     case object(ObjectKey)
-    /// A port that a Gateway opens, and a certificate that it shows.
+    /// A port that a Gateway listens on, and a certificate that it presents.
     case port(UInt16)
     case certificate(String)
     /// A domain of rate limits.
     case rateLimits(String)
     /// A filter or cluster that an EnvoyFilter adds.
     case patched(String)
-    /// Objects that are for a whole namespace.
+    /// The namespace-wide objects of one kind in one namespace.
     case scope(ObjectKind, String)
-    /// All policies that ask an authorizer, which may be guarded by another of them.
+    /// All CUSTOM policies. They are related because one may apply to the external authorizer of another.
     case customPolicies
     /// The policies of a namespace, and the namespaces in which Istio would enforce none.
     case policies(String)
     case withoutSidecars
+    /// The SecurityPolicies that target an HTTPRoute or GRPCRoute, or all others.
+    case logins(ofRoutes: Bool)
     /// All ServiceExports.
     case exports
     /// The service account that Istio gives a waypoint.
     case waypoint(namespace: String, account: String)
   }
 
-  /// What the names of services end in.
+  /// The domain suffix of service names.
   let domain: String
   private(set) var objects: [ObjectKey: StoredObject] = [:]
-  /// The guards in which a change of another object can open a gap.
+  /// The access-control objects, other than logins, whose protection a change to another object can weaken.
   private(set) var dependentGuards: Set<ObjectKey> = []
-  package private(set) var securityPolicyCount: Int = 0
   private var definers: [Name: Set<ObjectKey>] = [:]
   private var users: [Name: Set<ObjectKey>] = [:]
   private var byNamespace: [String: Set<ObjectKey>] = [:]
-  private(set) var discovered: DiscoveredNamespaces = .init()
+  private(set) var discovered = DiscoveredNamespaces()
   private(set) var mesh: MeshConfiguration?
   private(set) var budget: CompileBudget
 
@@ -53,12 +54,18 @@ public struct ConfigurationIndex: Sendable {
     for object in objects { put(object) }
   }
 
+  /// Creates a read-only index, which needs no size budget.
+  init(reading objects: [StoredObject], domain: String) {
+    self.init(domain: domain)
+    for object in objects { link(object) }
+  }
+
   public subscript(key: ObjectKey) -> StoredObject? { objects[key] }
   public var keys: [ObjectKey] { objects.keys.sorted() }
-  /// In the order of keys.
+  /// All objects, sorted by key.
   public var all: [StoredObject] { keys.compactMap { objects[$0] } }
 
-  /// In no order.
+  /// All objects of a kind, unordered.
   func all(_ kind: ObjectKind) -> [StoredObject] { objects.values.filter { $0.key.kind == kind } }
   package func all(of kinds: Set<ObjectKind>) -> [StoredObject] { objects.values.filter { kinds.contains($0.key.kind) } }
   func all(in namespace: String) -> [StoredObject] { (byNamespace[namespace] ?? []).compactMap { objects[$0] } }
@@ -82,7 +89,6 @@ public struct ConfigurationIndex: Sendable {
   private mutating func link(_ object: StoredObject) {
     unlink(object.key)
     objects[object.key] = object
-    if object.key.kind == .securityPolicy { securityPolicyCount += 1 }
     byNamespace[object.key.namespace, default: []].insert(object.key)
     discovered.use(object.object, at: object.key)
     if object.key == MeshConfiguration.key { mesh = MeshConfiguration.of(object.object) }
@@ -93,7 +99,6 @@ public struct ConfigurationIndex: Sendable {
 
   private mutating func unlink(_ key: ObjectKey) {
     guard let old = objects.removeValue(forKey: key) else { return }
-    if key.kind == .securityPolicy { securityPolicyCount -= 1 }
     Self.take(key, from: &byNamespace[key.namespace])
     discovered.use(nil, at: key)
     if key == MeshConfiguration.key { mesh = nil }
@@ -107,7 +112,7 @@ public struct ConfigurationIndex: Sendable {
     if keys?.isEmpty == true { keys = nil }
   }
 
-  /// Lets `body` look at what these changes lead to, and takes them back.
+  /// Applies the changes temporarily, runs `body` on the result, and rolls them back.
   mutating func trying<Result>(
     _ put: [MeshObject], without keys: [ObjectKey] = [], _ body: (ConfigurationIndex) -> Result
   ) -> Result {
@@ -121,12 +126,19 @@ public struct ConfigurationIndex: Sendable {
 
   // MARK: Looking
 
-  /// In the order of keys.
+  /// The objects that define the name, sorted by key.
   func definitions(of name: Name) -> [ObjectKey] { (definers[name] ?? []).sorted() }
   func users(of name: Name) -> [ObjectKey] { (users[name] ?? []).sorted() }
   func count(of name: Name) -> Int { definers[name]?.count ?? 0 }
 
-  /// Objects that say something of a host: under its name or a wildcard that covers it; of a wildcard, all that it covers, too.
+  /// The SecurityPolicies whose findings may depend on objects of these kinds. No HTTPRoute bears on the login of a Gateway.
+  package func logins(dependingOn kinds: Set<ObjectKind>) -> [ObjectKey] {
+    let read = kinds.intersection(LoginAttachments.kinds)
+    let others = read.isSubset(of: [.httpRoute, .grpcRoute]) ? [] : definitions(of: .logins(ofRoutes: false))
+    return read.isEmpty ? [] : definitions(of: .logins(ofRoutes: true)) + others
+  }
+
+  /// The objects that configure a host by name or by a covering wildcard. For a wildcard, also those of the hosts it covers.
   func definitions(ofHost host: String) -> [ObjectKey] {
     var found = definers[.host(host)] ?? []
     for pattern in HostName.wildcards(covering: host) { found.formUnion(definers[.host(pattern)] ?? []) }
@@ -140,24 +152,28 @@ public struct ConfigurationIndex: Sendable {
     definers.keys.compactMap { if case .host(let host) = $0, HostName.covers(wildcard, host) { host } else { nil } }
   }
 
-  /// Objects that need something that an object defines, and others that define the same.
+  /// The objects that reference a name that this object defines, or that define the same name.
   func concerned(by object: MeshObject) -> Set<ObjectKey> {
     var found: Set<ObjectKey> = []
     for name in defined(by: object) {
       found.formUnion(users[name] ?? [])
-      guard case .host(let host) = name, host.utf8.first == ASCII.asterisk else { continue }
+      guard case .host(let host) = name else { continue }
+      if object.key.kind == .serviceEntry {
+        found.formUnion(HostName.wildcards(covering: host).flatMap { users[.host($0)] ?? [] })
+      }
+      guard host.utf8.first == ASCII.asterisk else { continue }
       for case (.host(let other), let keys) in users where HostName.covers(host, other) { found.formUnion(keys) }
     }
     return found
   }
 
-  /// Objects that an object names, and those that have something in common with it.
+  /// The objects that this object references, and those that share an index key with it.
   func related(to object: MeshObject) -> Set<ObjectKey> {
     var found: Set<ObjectKey> = []
     for name in defined(by: object) + used(by: object) {
       switch name {
       case .host(let host): found.formUnion(definitions(ofHost: host))
-      case .domain, .serviceName, .policies, .withoutSidecars, .waypoint, .exports: break
+      case .domain, .serviceName, .policies, .withoutSidecars, .waypoint, .exports, .logins: break
       default: found.formUnion(definers[name] ?? [])
       }
     }
@@ -167,7 +183,7 @@ public struct ConfigurationIndex: Sendable {
     return found.filter { objects[$0] != nil }
   }
 
-  /// Hosts that an object defines or leads to, wildcards among them.
+  /// The hosts that an object defines or routes to, including wildcards.
   func hosts(of object: MeshObject) -> Set<String> {
     Set((defined(by: object) + used(by: object)).compactMap { if case .host(let host) = $0 { host } else { nil } })
   }
@@ -187,7 +203,7 @@ public struct ConfigurationIndex: Sendable {
     case .serviceEntry: return named
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
     case .virtualService(let service):
-      // Of those for gateways alone any number may have the same host.
+      // Any number of gateway-only VirtualServices may share a host.
       let isForMesh = service.gateways.isEmpty || service.gateways.contains(GatewayName.mesh)
       return [.object(key)] + (isForMesh ? service.hosts.map { .host(resolve($0, key)) } : [])
     case .gateway(let gateway):
@@ -195,12 +211,15 @@ public struct ConfigurationIndex: Sendable {
       return [.object(key)] + gateway.servers.map { .port($0.port) } + credentials.map { .certificate($0) }
     case .kubernetesGateway where object.isWaypoint:
       return [.object(key), .waypoint(namespace: key.namespace, account: key.name)]
-    case .kubernetesGateway(let gateway): return [.object(key)] + gateway.listeners.map { .port($0.port) }
-    case .listenerSet(let set): return set.listeners.map { .port($0.port) }
+    case .kubernetesGateway, .listenerSet:
+      return [.object(key)] + object.spec.listeners.map { .port($0.port) }
+        + object.certificateKeys.map { .certificate($0.name) }
     case .gatewayClass, .httpRoute, .grpcRoute: return [.object(key)]
-    case .telemetry, .sidecar: return [.scope(key.kind, key.namespace)]
+    case .telemetry, .sidecar, .referenceGrant: return [.scope(key.kind, key.namespace)]
     case .authorizationPolicy(let policy) where policy.action == .custom: return [.customPolicies, .policies(key.namespace)]
     case .authorizationPolicy, .peerAuthentication, .requestAuthentication: return [.policies(key.namespace)]
+    case .securityPolicy(let policy):
+      return [.logins(ofRoutes: policy.targets.contains { [.httpRoute, .grpcRoute].contains($0.kind) })]
     case .namespace where object.refusesSidecars: return [.withoutSidecars]
     case .envoyFilter(let filter): return filter.patches.flatMap(\.providedNames).map { .patched($0) }
     case .configMap(let map): return [.object(key)] + RateLimitConfiguration.domains(in: map).map { .rateLimits($0.name) }
@@ -230,6 +249,7 @@ public struct ConfigurationIndex: Sendable {
     case .httpRoute, .grpcRoute, .connectionRoute:
       return GatewayAPI.Topology.route(StoredObject(object, created: 0)).map { used(by: $0) } ?? []
     case .backendTrafficPolicy(let policy): return policy.references(from: key.namespace).map { .object($0) }
+    case .backendTLSPolicy(let policy): return policy.authorities.compactMap { $0.key(from: key.namespace).map(Name.object) }
     case .ingress(let ingress):
       let backends = [ingress.defaultBackend] + ingress.rules.flatMap(\.paths).map(\.backend)
       return backends.compactMap { $0 }.map { .host("\($0.service).\(key.namespace).svc.\(domain)") }
@@ -249,9 +269,7 @@ public struct ConfigurationIndex: Sendable {
 
   private func used(by route: GatewayAPI.Topology.Route) -> [Name] {
     let key = route.key
-    let gateways = route.common.parents.filter { $0.group == GatewayAPI.group && $0.kind == "Gateway" }.map { parent in
-      Name.object(ObjectKey(kind: .kubernetesGateway, namespace: parent.namespace ?? key.namespace, name: parent.name))
-    }
+    let gateways = route.common.parents.compactMap { $0.key(from: key.namespace).map(Name.object) }
     return gateways + route.references.compactMap { $0.host(from: key.namespace, domain: domain).map { .host($0) } }
   }
 }

@@ -22,7 +22,7 @@ enum DestinationRuleRules {
     }
   }
 
-  /// Without outlier detection nothing is ever found to fail.
+  /// Failover needs outlier detection; without it, no endpoint is ever considered failed.
   private static func checkFailover(_ rule: DestinationRule, into report: inout Report) {
     let own = rule.trafficPolicy
     func warn(_ blocks: DestinationRule.Blocks, inherits: DestinationRule.OutlierDetection?, at path: FieldPath) {

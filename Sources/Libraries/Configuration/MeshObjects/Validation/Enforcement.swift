@@ -1,6 +1,6 @@
-/// What becomes of objects that are kept although nothing acts on them yet.
+/// Describes the consequences for objects that are stored but not yet enforced.
 enum Enforcement {
-  /// nil when the mesh acts on such an object.
+  /// Describes the consequence of not enforcing the object; nil if it is enforced.
   static func consequence(of spec: MeshObject.Spec, _ key: ObjectKey) -> String? {
     switch spec {
     case .envoyFilter(let filter): IdlePatches(of: filter).summary

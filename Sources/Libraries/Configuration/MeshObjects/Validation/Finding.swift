@@ -1,4 +1,4 @@
-/// One thing to tell the person who wrote a source: where, what, and what to do.
+/// A diagnostic about a configuration file, with its location, reason and suggested fix.
 public struct Finding: Hashable, Sendable, CustomStringConvertible {
   public enum Severity: String, Hashable, Sendable, Codable, Comparable {
     case info, warning, error
@@ -26,9 +26,9 @@ public struct Finding: Hashable, Sendable, CustomStringConvertible {
   public var path: FieldPath
   public var reason: String
   public var hint: String?
-  /// Hosts whose traffic it is about, in lower case, where it is about traffic.
+  /// The hosts whose traffic the finding affects, if any, in lower case.
   public var hosts: [String] = []
-  /// An error by a rule that is younger than objects in store: such an object can still be applied unchanged, and deleted.
+  /// The error comes from a rule newer than some stored objects, which can still be re-applied unchanged or deleted.
   public var sparesStored = false
   /// The Gateway or ListenerSet that loses a listener by the change.
   public var displaced: ObjectKey?
@@ -62,7 +62,7 @@ public struct Finding: Hashable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Between nodes it has what people are told.
+/// Only the user-visible fields are sent between nodes.
 extension Finding: Codable {
   private enum CodingKeys: String, CodingKey {
     case severity, code, source, line, column, object, path, reason, hint, displaced

@@ -1,9 +1,10 @@
+import Primitives
 import SnapshotModel
 
-/// What Gateways, and routes that name them, need beside services: workloads that open the ports, certificates, listeners.
+/// Checks the dependencies of Gateways and their routes other than services: gateway workloads, certificates, listeners.
 extension References {
-  /// Of Istio's Gateway.
-  func problems(of gateway: Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
+  /// Checks an Istio Gateway.
+  func problems(of gateway: Gateway, _ key: ObjectKey) -> [Problem] {
     guard !settings.gateways.isEmpty || settings.workloads != nil else { return [] }
     let scope = GatewayScope(index)
     guard
@@ -19,31 +20,44 @@ extension References {
       let one = tls.credentialName.map { [(path / "credentialName", $0)] } ?? []
       let several = tls.credentialNames.enumerated().map { ((path / "credentialNames")[$0.offset], $0.element) }
       return (one + several).compactMap { place, name in
-        secret(name, in: workload.namespace, at: place, writtenIn: key.namespace, index)
+        secret(name, in: workload.namespace, at: place, writtenIn: key.namespace)
       }
     }
   }
 
-  /// Of the Gateway API's.
-  func problems(of gateway: GatewayAPI.Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
+  /// Checks a Gateway API Gateway.
+  func problems(of gateway: GatewayAPI.Gateway, _ key: ObjectKey) -> [Problem] {
     let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
-    let unmet = placement.findings.map {
-      Problem(severity: $0.severity, code: $0.code, path: $0.path, reason: $0.reason, hint: $0.hint)
-    }
-    return unplaced(gateway, placement, index) + unmet + withheldAddresses(of: placement, index)
-      + gateway.listeners.enumerated().flatMap { position, listener -> [Problem] in
-        guard let tls = listener.tls, !tls.isPassthrough else { return [] }
-        let path = (FieldPath.spec / "listeners")[position] / "tls" / "certificateRefs"
-        return tls.certificates.enumerated().compactMap { item, reference in
-          guard reference.group.isEmpty, reference.kind == "Secret" else { return nil }
-          let namespace = reference.namespace ?? key.namespace
-          return secret(reference.name, in: namespace, at: path[item] / "name", writtenIn: key.namespace, index)
-        }
-      }
+    return unplaced(gateway, placement) + placement.findings.map(Problem.init) + withheldAddresses(of: placement)
   }
 
-  /// Of a Gateway or a GatewayClass.
-  func missingParameters(of object: MeshObject, _ index: ConfigurationIndex) -> [Problem] {
+  /// Checks the listeners of a Gateway or ListenerSet.
+  func problems(
+    of listeners: [GatewayAPI.Listener], _ owner: MeshObject, _ parents: [GatewayAPI.ObjectReference]
+  ) -> [Problem] {
+    let own = owner.key.namespace
+    return listeners.enumerated().flatMap { position, listener -> [Problem] in
+      guard let tls = listener.tls, !tls.isPassthrough else { return [] }
+      let path = (FieldPath.spec / "listeners")[position] / "tls" / "certificateRefs"
+      return tls.certificates.enumerated().filter { $1.group.isEmpty && $1.kind == "Secret" }.compactMap { item, reference in
+        secret(reference.name, in: reference.namespace ?? own, at: path[item] / "name", writtenIn: own)
+      }
+    } + refusedParts(of: owner, parents)
+  }
+
+  /// Finds a DestinationRule's missing Secrets. Each caller takes the Secret from its own namespace.
+  func missingCredentials(of rule: DestinationRule, in namespace: String) -> [Problem] {
+    Set(rule.allBlocks.compactMap { $0.tls?.credentialName }).sorted().filter { name in
+      !Set([namespace] + (settings.gateways + (settings.workloads ?? [])).map(\.namespace)).contains { place in
+        [name, "\(name)-cacert"].contains { index[ObjectKey(kind: .secret, namespace: place, name: $0)] != nil }
+      }
+    }.map {
+      missing(.spec, "there is no Secret \($0.prefix(253))", hint: "until the caller's namespace has one, its calls fail")
+    }
+  }
+
+  /// Reports a missing parameters object of a Gateway or GatewayClass.
+  func missingParameters(of object: MeshObject) -> [Problem] {
     guard let key = object.parametersKey, index[key] == nil else { return [] }
     let isClass = object.key.kind == .gatewayClass
     return [
@@ -54,24 +68,23 @@ extension References {
     ]
   }
 
-  private func unplaced(_ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement, _ index: ConfigurationIndex)
-    -> [Problem]
-  {
+  private func unplaced(_ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement) -> [Problem] {
     let isKnown = !settings.gatewaySites.isEmpty || settings.workloads != nil && settings.gateways.isEmpty
     guard isKnown, gateway.addresses.allSatisfy(\.isSupported) else { return [] }
     let serving = placement.serving(among: settings.gatewaySites)
-    if !serving.isEmpty { return unmetAnnotations(gateway, placement, serving, index) }
+    if !serving.isEmpty { return unmetAnnotations(gateway, placement, serving) }
     let asked = gateway.addresses.map { String($0.value.prefix(253)) }.filter { !$0.isEmpty }.joined(separator: ", ")
+    let detail = placement.isPrivate ? ", since it asks to be private" : asked.isEmpty ? "" : " at \(asked)"
     return [
       unserved(
-        asked.isEmpty ? .spec : .spec / "addresses", "no gateway serves it" + (asked.isEmpty ? "" : " at \(asked)"),
+        asked.isEmpty ? .spec : .spec / "addresses", "no gateway serves it\(detail)",
         placement.definition(for: gateway.listeners))
     ]
   }
 
-  /// A Gateway that is served, but not under the name or the identity that its annotations ask for.
+  /// Reports a Gateway that is served without the name or identity that its annotations request.
   private func unmetAnnotations(
-    _ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement, _ serving: [GatewaySite], _ index: ConfigurationIndex
+    _ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement, _ serving: [GatewaySite]
   ) -> [Problem] {
     guard placement.services.isEmpty else { return [] }
     var reasons: [(annotation: String, text: String)] = []
@@ -103,7 +116,7 @@ extension References {
     return [unserved(.spec, "no gateway has the label istio=ingressgateway", wanted)]
   }
 
-  /// A cluster without any gateway may get its configuration first, so there it is no warning.
+  /// Reports a Gateway that no workload serves. This is not a warning if the cluster has no gateways at all yet.
   private func unserved(_ path: FieldPath, _ reason: String, _ definition: GatewayDefinition) -> Problem {
     Problem(
       severity: settings.gateways.isEmpty ? .info : .warning, code: Finding.Code.referenceNotFound, path: path, reason: reason,
@@ -112,11 +125,11 @@ extension References {
 
   static let istioClasses = ["istio-waypoint", "istio-remote", "istio-east-west"]
 
-  /// Of an Ingress or a Gateway whose class the mesh does not serve.
-  func foreignClass(of object: MeshObject, at path: FieldPath, _ index: ConfigurationIndex) -> Problem? {
+  /// Reports an Ingress or Gateway whose class the mesh does not serve.
+  func foreignClass(of object: MeshObject, at path: FieldPath) -> Problem? {
     guard let name = object.foreignClass(among: { index[$0]?.object }), let key = object.classKey else { return nil }
     let isMissing = index[key] == nil && key.kind == .gatewayClass
-    // Istio's further classes are for waypoints and other clusters, whose listeners no gateway here could serve.
+    // Istio's other GatewayClasses are for waypoints and remote clusters, so this mesh cannot adopt them.
     let isAdoptable = AdoptedClasses.isClassName(name) && (key.kind == .ingressClass || !Self.istioClasses.contains(name))
     let adoption = isAdoptable ? ", or serve this class, too: mesh-node gateway adopt \(name)" : ""
     return Problem(
@@ -127,9 +140,7 @@ extension References {
       hint: "no node serves this \(object.key.kind.documentKind); use \(GatewayAPI.className)\(adoption)")
   }
 
-  private func secret(
-    _ name: String, in namespace: String, at path: FieldPath, writtenIn own: String, _ index: ConfigurationIndex
-  ) -> Problem? {
+  private func secret(_ name: String, in namespace: String, at path: FieldPath, writtenIn own: String) -> Problem? {
     func exists(_ namespace: String) -> Bool { index[ObjectKey(kind: .secret, namespace: namespace, name: name)] != nil }
     if exists(namespace) || index.awaitsCertificate(in: name, namespace: namespace) { return nil }
     let advice = exists(own) ? "the one in \(own) is not read: write it with namespace: \(namespace); " : ""
@@ -137,72 +148,61 @@ extension References {
       path, "there is no Secret \(namespace)/\(name.prefix(253))", hint: advice + "until there is one, TLS handshakes fail")
   }
 
-  /// Of a route: parents to which it cannot be attached.
-  mutating func problems(
-    ofParents parents: [GatewayAPI.ObjectReference], _ namespace: String, _ index: ConfigurationIndex
-  ) -> [Problem] {
-    var found: [Problem] = []
-    for (position, parent) in parents.enumerated() {
+  /// Reports the parents to which a route cannot attach.
+  mutating func problems(ofParents parents: [GatewayAPI.ObjectReference], _ namespace: String) -> [Problem] {
+    parents.enumerated().compactMap { position, parent -> Problem? in
       let path = (FieldPath.spec / "parentRefs")[position]
       switch (parent.group, parent.kind) {
-      case (GatewayAPI.group, "Gateway"):
-        if let problem = problem(ofGateway: parent, namespace, path, index) { found.append(problem) }
+      case (GatewayAPI.group, "Gateway"), (GatewayAPI.group, "ListenerSet"): return problem(ofParent: parent, namespace, path)
       case (GatewayAPI.group, "Service"):
-        found.append(
-          missing(
-            path / "kind", "Services are not of the group \(GatewayAPI.group), which counts where none is written",
-            hint: "add group: ''; until then the route does nothing"))
+        return missing(
+          path / "kind", "Services are not of the group \(GatewayAPI.group), which counts where none is written",
+          hint: "add group: ''; until then the route does nothing")
       case ("", "Service"):
         guard let host = parent.host(from: namespace, domain: settings.domain),
           index.discovered.contains(parent.namespace ?? namespace), resolver.directory.services(covering: host).isEmpty
-        else { continue }
-        found.append(
-          missing(
-            path / "name", "no service is known as \(host)",
-            hint: suggestion(for: host, index) + "until one is, the route does nothing"))
-      case (_, "ServiceEntry"), (_, "ListenerSet"), (_, "XListenerSet"): break
+        else { return nil }
+        return missing(
+          path / "name", "no service is known as \(host)",
+          hint: suggestion(for: host) + "until one is, the route does nothing")
+      case (_, "ServiceEntry"), (_, "ListenerSet"), (_, "XListenerSet"): return nil
       default:
         let remedy: String =
           parent.kind == "ServiceImport"
           ? "write a VirtualService for its name below clusterset.local"
           : "name a Gateway, a ListenerSet, a ServiceEntry, or a Service with group: ''"
-        found.append(
-          missing(
-            path / "kind", "a route has no effect at a \(parent.kind.prefix(63)) of the group '\(parent.group.prefix(253))'",
-            hint: remedy))
+        return missing(
+          path / "kind", "a route has no effect at a \(parent.kind.prefix(63)) of the group '\(parent.group.prefix(253))'",
+          hint: remedy)
       }
     }
-    return found
   }
 
-  private func problem(
-    ofGateway parent: GatewayAPI.ObjectReference, _ namespace: String, _ path: FieldPath, _ index: ConfigurationIndex
-  ) -> Problem? {
+  func problem(ofParent parent: GatewayAPI.ObjectReference, _ namespace: String, _ path: FieldPath) -> Problem? {
     let owner = parent.namespace ?? namespace
     let name = "\(owner)/\(parent.name)"
-    let key = ObjectKey(kind: .kubernetesGateway, namespace: owner, name: parent.name)
-    guard case .kubernetesGateway(let gateway)? = index[key]?.object.spec else {
+    guard let found = parent.key(from: namespace).flatMap({ index[$0]?.object }) else {
       let isIstios = index[ObjectKey(kind: .gateway, namespace: owner, name: parent.name)] != nil
       return missing(
-        path / "name", "the Gateway \(name) is not found",
+        path / "name", "the \(parent.kind) \(name) is not found",
         hint: isIstios ? "the one of this name is Istio's, whose routes are VirtualServices" : nil)
     }
-    if let foreign = index[key]?.object.foreignClass(among: { index[$0]?.object }) {
+    if let foreign = found.foreignClass(among: { index[$0]?.object }) {
       return Problem(
         severity: .warning, code: Finding.Code.notEnforced, path: path / "name",
         reason: "accepted, not enforced at the Gateway \(name): no node serves its class \(foreign.prefix(80))", hint: nil)
     }
-    let fits = gateway.listeners.contains { listener in
+    let fits = found.spec.listeners.contains { listener in
       (parent.sectionName ?? listener.name) == listener.name && (parent.port ?? listener.port) == listener.port
     }
     if fits { return nil }
-    let listeners = gateway.listeners.map { "\($0.name) (port \($0.port))" }.joined(separator: ", ")
+    let listeners = found.spec.listeners.map { "\($0.name) (port \($0.port))" }.joined(separator: ", ")
     return missing(
-      path / (parent.sectionName == nil ? "port" : "sectionName"), "the Gateway \(name) has no such listener",
+      path / (parent.sectionName == nil ? "port" : "sectionName"), "the \(parent.kind) \(name) has no such listener",
       hint: "its listeners are \(listeners); until one fits, the route does nothing")
   }
 
-  private func missing(_ path: FieldPath, _ reason: String, hint: String?) -> Problem {
-    Problem(severity: .warning, code: Finding.Code.referenceNotFound, path: path, reason: reason, hint: hint)
+  func missing(_ path: FieldPath, _ reason: String, hint: String?) -> Problem {
+    Problem(severity: .warning, code: Finding.Code.referenceNotFound, path: path, reason: reason, hint: hint, isEvident: true)
   }
 }

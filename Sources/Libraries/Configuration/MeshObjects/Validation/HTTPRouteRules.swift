@@ -6,7 +6,7 @@ import Telemetry
 struct HTTPRouteRules {
   let path: FieldPath
   let isDelegate: Bool
-  /// Requests of the mesh take the rules, perhaps besides those of gateways.
+  /// Whether the rules apply to mesh traffic, possibly in addition to gateways.
   let appliesToMesh: Bool
 
   func check(_ route: VirtualService.HTTPRoute, into report: inout Report) {
@@ -18,7 +18,7 @@ struct HTTPRouteRules {
     if let fault = route.fault, fault.delay == nil && fault.abort == nil, !report.hasErrors {
       report.error(path / "fault", "HTTP fault injection must have an abort and/or a delay")
     }
-    if let retries = route.retries { RetryWords.check(retries, at: path / "retries", into: &report) }
+    if let retries = route.retries { RetryOnNames.check(retries, at: path / "retries", into: &report) }
     if let cors = route.corsPolicy { checkCORS(cors, into: &report) }
     checkHeaders(route.headers, at: path / "headers", into: &report)
     let operations = route.headers.request
@@ -137,6 +137,14 @@ struct HTTPRouteRules {
 
   private func checkRewrite(_ rewrite: VirtualService.Rewrite, into report: inout Report) {
     let place = path / "rewrite"
+    if let uri = rewrite.uri, !uri.isEmpty, !uri.hasPrefix("/") {
+      report.notEnforced(place / "uri", "a path begins with a slash; to strip /a, match the prefix /a/ and rewrite it to /")
+    }
+    if let regex = rewrite.uriRegexRewrite, regex.match.hasPrefix("^"), !regex.match.contains("|"),
+      let first = regex.rewrite.first, first != "/", first != "\\"
+    {
+      report.notEnforced(place / "uriRegexRewrite" / "rewrite", "a path begins with a slash")
+    }
     if rewrite.uri != nil && rewrite.uriRegexRewrite != nil {
       report.error(place / "uriRegexRewrite", "rewrite may only contain one of uri or uriRegexRewrite")
     }
@@ -203,13 +211,13 @@ struct HTTPRouteRules {
   }
 }
 
-/// Forms of header values in configuration.
+/// Validates the syntax of configured header values.
 enum HeaderValueForm {
   static func hasControls(_ value: String) -> Bool {
     value.utf8.contains { $0 < ASCII.space && $0 != ASCII.tab || $0 == ASCII.delete }
   }
 
-  /// Operators are refused as Envoy refuses them, and said where nothing stands for them.
+  /// Rejects the `%` operators that Envoy rejects, and reports those that have no value in this proxy.
   static func checkOperators(_ value: String, at place: FieldPath, isAuthority: Bool = false, into report: inout Report) {
     guard value.utf8.contains(ASCII.percent) else { return }
     guard let format = CommandFormat(value) else {

@@ -24,7 +24,7 @@ package enum HostName {
   /// Whether some name is matched by both.
   static func overlap(_ a: String, _ b: String) -> Bool { covers(a, b) || covers(b, a) }
 
-  /// Exact names first, then the longest wildcard, then bytes.
+  /// Orders exact names first, then longer wildcards, and breaks ties in byte order.
   package static func isMoreSpecific(_ a: String, _ b: String) -> Bool {
     let wildcards = (a.hasPrefix("*"), b.hasPrefix("*"))
     if wildcards.0 != wildcards.1 { return !wildcards.0 }

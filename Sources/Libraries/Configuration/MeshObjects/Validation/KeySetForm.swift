@@ -1,7 +1,7 @@
 import Primitives
 
-/// What a key set of the configuration is good for, by its form (RFC 7517, RFC 7518 6). Whether its numbers make keys is seen by who
-/// verifies with them.
+/// Checks the structure of a configured JWKS (RFC 7517, RFC 7518 6). The verifier checks whether the key material itself is
+/// valid.
 enum KeySetForm {
   /// Why no signature can be checked with a key set; nil when one can.
   static func problem(_ text: String) -> String? {
@@ -31,7 +31,7 @@ enum KeySetForm {
     }
   }
 
-  /// By curve, or by the algorithm of a key that names no curve.
+  /// The bytes in each half of an EC point, by curve, or by algorithm for a key that names no curve.
   private static let halves = ["P-256": 32, "P-384": 48, "P-521": 66, "ES256": 32, "ES384": 48, "ES512": 66]
   private static let algorithms: Set<String> = [
     "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "HS256", "HS384", "HS512", "EdDSA",

@@ -1,12 +1,12 @@
-/// Ports that every node listens on for the mesh itself: nothing else may be opened there, or it would share what comes in.
+/// The ports that every node reserves for the mesh. Another listener on one would receive part of the mesh's traffic.
 public struct NodePorts: Sendable, Hashable {
   public var mesh: UInt16
   public var link: UInt16
   public var metrics: UInt16
   public var health: UInt16
-  /// Workloads call by a port each, from here upwards.
+  /// The first outbound port. Each workload has its own, counting up from here.
   public var outboundFirst: UInt16
-  /// How many of those are in use, on the node that has most workloads.
+  /// The number of outbound ports in use on the node with the most workloads.
   public var outboundCount = 0
 
   public init(mesh: UInt16, link: UInt16, metrics: UInt16, health: UInt16, outboundFirst: UInt16) {
@@ -17,7 +17,7 @@ public struct NodePorts: Sendable, Hashable {
     self.outboundFirst = outboundFirst
   }
 
-  /// Whether a server that binds this address listens on the nodes' own as well.
+  /// Whether `bind` is a wildcard address, which includes the node's own address.
   package static func isEveryAddress(_ bind: String?) -> Bool { bind == "0.0.0.0" || bind == "::" }
 
   /// What a port is for; nil when it is free.

@@ -1,4 +1,4 @@
-/// What became of one object in a change, as people are told, and nodes tell each other.
+/// The outcome of a change for one object, as shown to users and sent between nodes.
 public struct ObjectChange: Codable, Sendable, Hashable {
   public enum Action: String, Sendable, Hashable {
     case created, configured, unchanged, deleted, skipped

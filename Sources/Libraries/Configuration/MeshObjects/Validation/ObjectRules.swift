@@ -1,6 +1,6 @@
 import Primitives
 
-/// Rules about one object that its schema cannot say (Istio, validation).
+/// Validation rules for a single object that its schema cannot express (Istio, validation).
 enum ObjectRules {
   static func check(_ spec: MeshObject.Spec, kind: ObjectKind, meta: ObjectMeta, into report: inout Report) {
     if kind == .service || kind == .namespace, NameForm.isSubdomain(meta.name), !NameForm.isHost(meta.name) {
@@ -33,7 +33,7 @@ enum ObjectRules {
     }
   }
 
-  /// Annotations that Istio's admission reads on objects of its own.
+  /// Validates the annotations that Istio's admission webhook checks on Istio resources.
   private static func checkAnnotations(_ kind: ObjectKind, _ meta: ObjectMeta, into report: inout Report) {
     let path = FieldPath.root.field("metadata") / "annotations"
     if kind != .authorizationPolicy, meta.annotations[PolicyRules.dryRun] != nil {
@@ -53,7 +53,7 @@ enum ObjectRules {
   private static func checkService(_ service: KubernetesService, into report: inout Report) {
     let ports = FieldPath.spec / "ports"
     for (index, port) in service.ports.enumerated() {
-      // 0 stands for what was no port, which has been said.
+      // Port 0 marks an invalid port, which has already been reported.
       if port.port != 0, service.ports[..<index].contains(where: { $0.port == port.port && $0.isUDP == port.isUDP }) {
         report.error(ports[index] / "port", "port \(port.port) stands twice")
       }

@@ -1,41 +1,30 @@
 import Primitives
 
-/// Finds ISTIO_MUTUAL towards the endpoints of a ServiceEntry. Few servers outside the mesh can prove an identity of the mesh.
-struct OutsideMutualTLS {
-  let index: ConfigurationIndex
-
-  func problems(of rule: DestinationRule, for host: String) -> [References.Problem] {
+extension References {
+  /// Finds ISTIO_MUTUAL towards the endpoints of a ServiceEntry. Few servers outside the mesh can prove an identity of the mesh.
+  func mutualTLSOutside(of rule: DestinationRule, for host: String) -> [Problem] {
     guard rule.demandsMutualTLS else { return [] }
-    let reached = index.definitions(ofHost: host).lazy.compactMap { key -> References.Problem? in
+    for key in index.definitions(ofHost: host) {
       guard case .serviceEntry(let entry)? = index[key]?.object.spec, entry.mayLeadOutside,
-        let own = entry.hosts.first(where: { HostName.covers(host, $0.lowercased()) })
-      else { return nil }
-      return problem(host: own, of: entry, at: .spec / "host", "it demands ISTIO_MUTUAL of the endpoints of \(key)")
+        let own = entry.hosts.map({ $0.lowercased() }).first(where: {
+          HostName.covers(host, $0) && !hasNearerRule(for: $0, than: host)
+        })
+      else { continue }
+      // For MESH_EXTERNAL, Istio also requires a mesh identity. For MESH_INTERNAL, it expects a sidecar on that port.
+      let problem = Problem(
+        severity: .warning, code: entry.location == .meshInternal ? Code.differentProxy : Code.schemaWarning,
+        path: .spec / "host",
+        reason: "it demands ISTIO_MUTUAL of the endpoints of \(key): calls to \(own.prefix(253)) get 503 "
+          + "unless the server has a SPIFFE certificate that the mesh trusts",
+        hint: "for other servers write tls.mode DISABLE, SIMPLE, or MUTUAL with certificates")
+      return [problem]
     }
-    return Array(reached.prefix(1))
+    return []
   }
 
-  func problems(of entry: ServiceEntry) -> [References.Problem] {
-    guard entry.mayLeadOutside else { return [] }
-    return entry.hosts.enumerated().compactMap { position, host in
-      let rules = index.definitions(ofHost: host.lowercased()).compactMap { key -> (key: ObjectKey, rule: DestinationRule)? in
-        guard case .destinationRule(let rule)? = index[key]?.object.spec, HostName.covers(rule.host, host) else { return nil }
-        return (key, rule)
-      }
-      guard let nearest = rules.min(by: { HostName.isMoreSpecific($0.rule.host, $1.rule.host) }), nearest.rule.demandsMutualTLS
-      else { return nil }
-      return problem(
-        host: host, of: entry, at: (.spec / "hosts")[position], "\(nearest.key) demands ISTIO_MUTUAL of its endpoints")
-    }
-  }
-
-  /// Outside the mesh, Istio demands the same. Inside, it would find a sidecar at the endpoint's own port.
-  private func problem(host: String, of entry: ServiceEntry, at path: FieldPath, _ demand: String) -> References.Problem {
-    References.Problem(
-      severity: .warning, code: entry.location == .meshInternal ? Finding.Code.differentProxy : Finding.Code.schemaWarning,
-      path: path,
-      reason: "\(demand): calls to \(host.prefix(253)) get 503 unless the server has a SPIFFE certificate that the mesh trusts",
-      hint: "for other servers write tls.mode DISABLE, SIMPLE, or MUTUAL with certificates")
+  private func hasNearerRule(for host: String, than pattern: String) -> Bool {
+    let nearer = ([host] + HostName.wildcards(covering: host)).filter { $0 != pattern && HostName.covers(pattern, $0) }
+    return nearer.contains { index.definitions(of: .host($0)).contains { $0.kind == .destinationRule } }
   }
 }
 
@@ -46,7 +35,7 @@ extension DestinationRule {
 }
 
 extension ServiceEntry {
-  /// A selector finds workloads, and a service account or `subjectAltNames` say that the server has an identity.
+  /// Whether the endpoints may lack a mesh identity: no selector, service account or `subjectAltNames` implies one.
   fileprivate var mayLeadOutside: Bool {
     workloadSelector == nil && subjectAltNames.isEmpty
       && (endpoints.isEmpty || endpoints.contains { $0.serviceAccount.isEmpty })

@@ -1,6 +1,6 @@
 import Primitives
 
-/// What applying a change set would do to the configuration in force, and every reason not to.
+/// The effect that a change set would have on the current configuration, with all validation findings.
 public struct Plan: Sendable {
   public enum Action: String, Sendable, Hashable, Codable {
     case created, updated, unchanged, deleted
@@ -14,7 +14,7 @@ public struct Plan: Sendable {
     public let difference: [String]
   }
 
-  /// In the order of keys.
+  /// The changes, sorted by object key.
   public let changes: [Change]
   /// Findings of the change set and of the state it leads to.
   public let findings: [Finding]
@@ -31,7 +31,7 @@ public struct Plan: Sendable {
     var problems: [Finding] = []
     changes = changeSet.objects.sorted { $0.key < $1.key }.map { object in
       if object.isSealed {
-        // An export that is applied again: the values in force stay.
+        // A redacted export is being applied again, so keep the stored values.
         if let old = state[object.key]?.object {
           return Change(action: .unchanged, key: object.key, object: old, difference: [])
         }
@@ -52,13 +52,13 @@ public struct Plan: Sendable {
     let excess = state.excess(of: changeSet)
     let copied = CopiedLabels(settings.gatewaySites, before: state)
     let replaced = changeSet.objects.compactMap { state[$0.key] }
-    let broken = BrokenRoutes(excess.isEmpty ? planned : [], before: state, settings)
+    let broken = BrokenReferences(excess.isEmpty ? planned : [], before: state, settings)
     var gaps: [GuardGap] = []
     let ofChange: [Finding] = state.trying(changeSet.objects) { next in
       let own =
         GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
         + GuardAdmission.adopted(by: planned, in: next)
-      // Rules between objects do work for each pair of their items, too.
+      // Stop if the change exceeds the budget: cross-object rules do work for each pair of items.
       guard excess.isEmpty else { return GuardAdmission.findings(own, of: planned) + problems + excess }
       let found =
         GuardAdmission.findings(own, of: planned) + problems + ReferenceRules.check(changeSet, in: next, settings: settings)
@@ -90,55 +90,34 @@ public struct Plan: Sendable {
       }
       return Change(action: .deleted, key: key, object: object, difference: LineDifference.lines(object.yaml, ""))
     }
-    let gone = Set(keys)
-    let concerned = changes.reduce(into: Set<ObjectKey>()) { $0.formUnion(state.concerned(by: $1.object)) }
-    let rest = concerned.subtracting(gone).sorted()
-    let before = Set(ReferenceRules.problems(of: rest, in: state, settings))
-    let broken = BrokenRoutes(changes, before: state, settings)
+    let broken = BrokenReferences(changes, before: state, settings)
     var gaps: [GuardGap] = []
-    findings += state.trying([], without: gone.sorted()) { next -> [Finding] in
+    findings += state.trying([], without: changes.map(\.key)) { next -> [Finding] in
       gaps = GuardCoverage.gaps(ofGuardsBeside: keys, in: next, settings)
-      let checked = Set(rest.map(\.description))
-      return ReferenceRules.problems(of: rest, in: next, settings).filter { !before.contains($0) }
-        + broken.findings(after: next).filter { !checked.contains($0.object) }
+      return broken.findings(after: next)
     }
     self.findings = findings + GuardCoverage(state, settings: settings).findings(ofNew: gaps)
   }
 }
 
-/// A line diff by longest common subsequence, for texts of some hundred lines.
+/// A line diff for texts of some hundred lines.
 public enum LineDifference {
-  /// Above this product of line counts the texts are shown whole: removed, then added.
-  private static let cellsMax = 4_000_000
+  /// Above this many lines the texts are shown whole: removed, then added.
+  private static let linesMax: Int = 2_000
 
   public static func lines(_ old: String, _ new: String) -> [String] {
     let a = old.utf8.split(separator: ASCII.newline).map { String(Substring($0)) }
     let b = new.utf8.split(separator: ASCII.newline).map { String(Substring($0)) }
-    guard !a.isEmpty, !b.isEmpty, a.count * b.count <= cellsMax else { return a.map { "-\($0)" } + b.map { "+\($0)" } }
-    let width = b.count + 1
-    var lengths = [Int32](repeating: 0, count: (a.count + 1) * width)
-    for i in a.indices.reversed() {
-      for j in b.indices.reversed() {
-        let skip = max(lengths[(i + 1) * width + j], lengths[i * width + j + 1])
-        lengths[i * width + j] = a[i] == b[j] ? lengths[(i + 1) * width + j + 1] + 1 : skip
-      }
-    }
-    var result: [String] = []
-    var i = 0
-    var j = 0
-    while i < a.count || j < b.count {
-      if i < a.count, j < b.count, a[i] == b[j] {
-        result.append(" \(a[i])")
-        i += 1
-        j += 1
-      } else if j == b.count || i < a.count && lengths[(i + 1) * width + j] >= lengths[i * width + j + 1] {
-        result.append("-\(a[i])")
-        i += 1
-      } else {
-        result.append("+\(b[j])")
-        j += 1
-      }
-    }
-    return result
+    guard !a.isEmpty, !b.isEmpty, max(a.count, b.count) <= linesMax else { return a.map { "-\($0)" } + b.map { "+\($0)" } }
+    let difference = b.difference(from: a)
+    var before = a.map { " \($0)" }[...]
+    var after = b.map { " \($0)" }
+    for case .remove(let offset, let line, _) in difference { before[offset] = "-\(line)" }
+    for case .insert(let offset, let line, _) in difference { after[offset] = "+\(line)" }
+    return after.flatMap { line in
+      let removed = before.prefix { $0.utf8.first != ASCII.space }
+      before = before.dropFirst(removed.count + (line.utf8.first == ASCII.space ? 1 : 0))
+      return removed + [line]
+    } + before
   }
 }

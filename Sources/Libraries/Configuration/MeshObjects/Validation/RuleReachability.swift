@@ -1,4 +1,4 @@
-/// Rules of a VirtualService that no request reaches, and matches that an earlier one takes everything from (Istio, IST0130, IST0131).
+/// Finds unreachable VirtualService rules, and matches that an earlier match shadows (Istio, IST0130, IST0131).
 enum RuleReachability {
   static func check(_ service: VirtualService, into report: inout Report) {
     checkHTTP(service.http, into: &report)
@@ -9,7 +9,7 @@ enum RuleReachability {
   private static func checkHTTP(_ routes: [VirtualService.HTTPRoute], into report: inout Report) {
     var catchAll: Int?
     var seen: Set<VirtualService.HTTPMatch> = []
-    /// Matches on a prefix, with where they stand.
+    /// The prefix matches seen so far, with their field paths.
     var prefixes: [(match: VirtualService.HTTPMatch, place: FieldPath)] = []
     for (index, route) in routes.enumerated() {
       let path = (FieldPath.spec / "http")[index]
@@ -39,10 +39,10 @@ enum RuleReachability {
     }
   }
 
-  /// Prefixes that each later match is compared with.
+  /// The maximum number of earlier prefix matches that each match is compared with.
   private static let comparedMax = 256
 
-  /// Rules of connections, by their matches.
+  /// Checks the reachability of TCP or TLS rules, given their matches.
   private static func check<Match: Hashable>(_ rules: [[Match]], at path: FieldPath, into report: inout Report) {
     var catchAll: Int?
     var seen: Set<Match> = []
@@ -79,7 +79,7 @@ extension VirtualService.HTTPRoute {
 }
 
 extension VirtualService.HTTPMatch {
-  /// The match as far as it decides.
+  /// The match without its name, which does not affect matching.
   fileprivate var unnamed: Self {
     var match = self
     match.name = ""
@@ -93,8 +93,8 @@ extension VirtualService.HTTPMatch {
       && queryParams.isEmpty && port == nil && sourceLabels.isEmpty && sourceNamespace.isEmpty && gateways.isEmpty
   }
 
-  /// Whether this takes every request that `later` matches, as far as Istio sees it: both begin with prefixes, the longer one
-  /// comes later and asks for the same authority, port, headers and parameters; of the rest it may ask for more.
+  /// Whether this match shadows `later`, by Istio's rules: both match a prefix, and `later` has the longer one and the same
+  /// authority, port, headers and parameters. Its other conditions may be stricter.
   fileprivate func covers(_ later: Self) -> Bool {
     guard case .prefix(let own)? = uri, case .prefix(let other)? = later.uri, ignoreURICase == later.ignoreURICase,
       own != other, other.utf8.starts(with: own.utf8)

@@ -18,7 +18,7 @@ enum ServiceEntryRules {
     }
   }
 
-  /// A WorkloadEntry of its own: whether names or addresses are meant is known only with a ServiceEntry.
+  /// Checks a standalone WorkloadEntry. Only a ServiceEntry determines whether its address may be a host name.
   static func check(_ entry: WorkloadEntry, into report: inout Report) {
     let address = entry.address
     if address.isEmpty {
@@ -87,8 +87,9 @@ enum ServiceEntryRules {
       }
       if isTCP && !port.protocol.isEmpty && entry.addresses.isEmpty {
         report.warning(
-          path[index], "a \(port.protocol) port without addresses is reached by its port alone",
-          code: Finding.Code.serviceEntryAddresses)
+          path[index],
+          "without addresses, this \(port.protocol) port is for calls by name only, not for those to an IP address",
+          code: Finding.Code.addressesRequired)
       }
       if entry.resolution == .dynamicDNS && isTCP {
         report.error(path[index] / "protocol", "DYNAMIC_DNS needs an HTTP, HTTP2, GRPC, HTTPS or TLS port")

@@ -1,7 +1,7 @@
 import SnapshotModel
 
-/// Whose a host is, where namespaces belong to tenants that do not trust each other: who writes an object in one of them must not
-/// direct what others send to another's hosts (ISTIO-SECURITY-2026-002). The root namespace is the mesh's own and may.
+/// Host ownership between tenants that do not trust each other: an object in one namespace must not redirect others' traffic to
+/// another namespace's hosts (ISTIO-SECURITY-2026-002). The root namespace is exempt.
 struct TenantRules {
   struct ForeignHost {
     let host: String
@@ -10,12 +10,12 @@ struct TenantRules {
   }
 
   private let domain: String
-  /// The names of services end in these. Until anything is shared, a name below `clusterset.local` is one outside the mesh.
+  /// The domain suffixes of services. Names under `clusterset.local` count as external until a service is exported.
   private let zones: [String]
   private let rootNamespace: String
-  /// Their ServiceEntries hold for themselves alone, and so claim no host.
+  /// Team namespaces. Their ServiceEntries apply only within the namespace, and so claim no host.
   private let teams: Set<String>
-  /// Who sees what says nothing of it itself; empty: everyone.
+  /// The default `exportTo` for objects that set none; empty means everyone.
   private let serviceExports: [String]
   private let ruleExports: [String]
 
@@ -29,20 +29,20 @@ struct TenantRules {
     ruleExports = mesh?.virtualServiceExportTo ?? []
   }
 
-  /// Hosts of other namespaces that an object directs for others than its own namespace's clients.
+  /// The hosts of other namespaces that an object routes for clients outside its own namespace.
   func foreignHosts(of object: MeshObject, in index: ConfigurationIndex) -> [ForeignHost] {
     let namespace = object.key.namespace
     guard namespace != rootNamespace else { return [] }
     switch object.spec {
     case .virtualService(let rule):
-      // Gateways route what comes from outside, by hosts that are nobody's service.
+      // Gateways route external traffic, by hosts that are not service names.
       let gateways = rule.gateways.map { GatewayName.resolve($0, namespace: namespace) }
       guard gateways.isEmpty || gateways.contains(GatewayName.mesh) else { return [] }
       guard reachesOthers(rule.exportTo.isEmpty ? ruleExports : rule.exportTo, namespace) else { return [] }
       return foreign(rule.hosts, namespace, index)
     case .serviceEntry(let entry):
       guard reachesOthers(entry.exportTo.isEmpty ? serviceExports : entry.exportTo, namespace) else { return [] }
-      // Of two entries for a host outside the mesh the older one counts for others: only names of services are at stake.
+      // For an external host, the older of two entries wins for other namespaces, so only service names can be hijacked.
       return foreign(entry.hosts, namespace, index).filter { service(in: $0.host) != nil }
     default: return []
     }
@@ -60,7 +60,7 @@ struct TenantRules {
     }
   }
 
-  /// The namespace, other than this one, that a host, or one that a wildcard covers, belongs to.
+  /// Returns another namespace that owns the host or, for a wildcard, any host that it covers.
   private func owner(of host: String, besides namespace: String, _ index: ConfigurationIndex) -> String? {
     if let found = service(in: host) { return found == namespace ? nil : found }
     if host.hasPrefix("*"), zones.contains(where: { HostName.covers(host, "a.a\($0)") }) { return "every namespace" }
@@ -73,7 +73,7 @@ struct TenantRules {
     return all.contains(namespace) && !host.hasPrefix("*") ? nil : all.subtracting([namespace]).min()
   }
 
-  /// The namespace in `name.namespace.svc.domain`, and in a wildcard for names of one namespace.
+  /// Extracts the namespace from `name.namespace.svc.domain` or `*.namespace.svc.domain`.
   private func service(in host: String) -> String? {
     guard let suffix = zones.first(where: host.hasSuffix) else { return nil }
     return host.dropLast(suffix.count).split(separator: ".").last.map(String.init).flatMap { $0 == "*" ? nil : $0 }

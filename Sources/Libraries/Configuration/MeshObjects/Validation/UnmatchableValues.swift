@@ -2,7 +2,7 @@ import Primitives
 
 /// Finds the values of an AuthorizationPolicy that no call can have. Istio accepts them, and a DENY rule with one denies nobody.
 enum UnmatchableValues {
-  /// Why a value never matches, and what to write.
+  /// The reason why a value never matches, and a suggested fix.
   private typealias Mistake = (reason: String, hint: String)
 
   static func check(_ policy: AuthorizationPolicy, namespace: String, into report: inout Report) {
@@ -41,7 +41,7 @@ enum UnmatchableValues {
       return value == value.uppercased() ? nil : ("methods are in upper case", write(value.uppercased()))
     case .path, .target: return path(value, hasQuery: attribute == .target)
     case .text: return value == "*/*" ? nil : bothEnds(value)
-    // Which ports exist is known only beside the workloads: `ServicePortValues`.
+    // Checking ports needs the workloads; `ServicePortValues` does that.
     case .port: return nil
     }
   }
@@ -64,7 +64,7 @@ enum UnmatchableValues {
     PathTemplate.wildcardProblem(value) == nil ? nil : (starReason, hint)
   }
 
-  /// For values in which a `*` may occur.
+  /// Reports a value with `*` at both ends, for attributes whose values may contain a literal `*`.
   private static func bothEnds(_ value: String) -> Mistake? {
     value.hasPrefix("*") && value.hasSuffix("*") ? wildcard(value) : nil
   }
@@ -89,7 +89,7 @@ enum UnmatchableValues {
       return ("principals are written without spiffe://", write(rest))
     }
     let parts: [String] = value.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
-    // A wildcard for the trust domain is replaced by the mesh's own names.
+    // A wildcard trust domain is expanded to the mesh's trust domain and its aliases.
     let hasWideDomain: Bool = parts.count > 1 && parts[0].hasPrefix("*") && parts[0] != "*"
     let checked: String = hasWideDomain ? String(value.dropFirst()) : value
     let others: String = "write one '*', at the start or the end, or use namespaces or serviceAccounts"
@@ -109,7 +109,7 @@ enum UnmatchableValues {
     }
     if isPrefix && parts.count <= 2 { return nil }
     if parts.count == 1 { return form(nil, namespace, value) }
-    // Other trust domains, and the nodes of this one, have identities with other paths.
+    // Identities in other trust domains, and node identities in this one, use other SPIFFE path formats.
     if parts[0] == "cluster.local" {
       return parts[1] == "node"
         ? nil : form(nil, parts.count > 2 && parts[1] != "sa" ? parts[1] : namespace, parts[parts.count - 1])
@@ -174,6 +174,6 @@ enum UnmatchableValues {
 }
 
 extension ConfigLimits {
-  /// Named for one policy: a generated one repeats the same mistake in each of its values.
+  /// The most values reported for one policy, since a generated policy repeats the same mistake in each value.
   static let unmatchableValuesMax: Int = 16
 }

@@ -4,10 +4,10 @@ import Primitives
 struct WrittenURL {
   /// In lower case; empty without one.
   let scheme: String
-  /// The part before an `@` has characters that no user or password has. Earlier versions accepted that.
+  /// Whether the userinfo before `@` has invalid characters, which earlier releases accepted.
   private(set) var hasInvalidUser = false
 
-  /// nil for what is no URL.
+  /// Fails if the text is not a URL.
   init?(_ text: String) {
     guard !text.isEmpty, text.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete }) else { return nil }
     guard let (scheme, rest) = Self.split(text) else { return nil }
@@ -29,7 +29,7 @@ struct WrittenURL {
     hasInvalidUser = !user.allSatisfy(isPart) || !PercentEscape.areWhole(in: user)
   }
 
-  /// nil when there is a colon and no name before it.
+  /// Splits off the URL scheme. Returns nil if the text has a colon with no scheme before it.
   private static func split(_ text: String) -> (scheme: String, rest: Substring.UTF8View)? {
     let bytes = text[...].utf8
     let isPart: (UInt8) -> Bool = {
@@ -42,7 +42,7 @@ struct WrittenURL {
     return (String(decoding: name.map(ASCII.lowercased), as: UTF8.self), bytes[bytes.index(after: name.endIndex)...])
   }
 
-  /// A name or address with the port that may follow.
+  /// Whether the text is a valid host name or IP address, with an optional port.
   private static func isHost(_ host: Substring.UTF8View) -> Bool {
     var name = host
     var port = host[host.endIndex...]

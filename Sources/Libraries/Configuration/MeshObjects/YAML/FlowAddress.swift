@@ -1,11 +1,11 @@
 import Primitives
 
-/// IPv6 prefixes such as `2001:db8::` at the end of an item of a flow list.
+/// Repairs unquoted IPv6 prefixes such as `2001:db8::` in YAML flow sequences, so that they parse as strings.
 ///
 /// libyaml reads `[2001:db8::]` as a key without value and refuses it; the reader of Kubernetes and Istio takes it as a
 /// string. So on a line that libyaml refuses, such words are quoted and the source is read again.
 enum FlowAddress {
-  /// Lines repaired in one source.
+  /// The maximum number of lines repaired in one source.
   static let repairsMax = 8
 
   /// Quotes bare words of hexadecimal digits and colons that end in `::` before `,` or `]`; false when the line has none.

@@ -1,9 +1,9 @@
 import Primitives
 
-/// Sources that are JSON, read by JSON's own grammar, as kubectl reads them: libyaml knows neither `\ud83d\ude00` nor every character
-/// that JSON lets stand for itself.
+/// Parses JSON input with a JSON parser, as kubectl does. libyaml rejects surrogate pairs such as `\ud83d\ude00`, and some
+/// characters that JSON allows unescaped.
 enum JSONSource {
-  /// Whether a source may be JSON: a YAML flow collection begins alike.
+  /// Whether the input starts like JSON. It may still be a YAML flow collection.
   static func isLikely(_ text: [UInt8]) -> Bool {
     let first = text.first { $0 != ASCII.space && $0 != ASCII.newline && $0 != ASCII.tab }
     return first == ASCII.leftBrace || first == ASCII.leftBracket
@@ -26,7 +26,7 @@ enum JSONSource {
     return builder.documents
   }
 
-  /// The next value of a reader as a tree without places.
+  /// Reads the next value as a tree without source positions.
   static func value(_ reader: inout JSONReader) throws -> YAMLNode? {
     var builder = YAMLTreeBuilder()
     let start = SourcePosition(line: 1, column: 1)
@@ -57,7 +57,7 @@ enum JSONSource {
     }
   }
 
-  /// Line and column of an offset that only grows.
+  /// Tracks the line and column of an offset that only moves forward.
   private struct Place {
     private var offset = 0
     private var line = 1

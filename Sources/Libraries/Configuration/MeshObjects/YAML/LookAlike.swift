@@ -1,5 +1,5 @@
-/// A character that looks like one that YAML gives a meaning, or like a plain space: web pages, word processors and input methods
-/// put them in, and nobody sees them.
+/// A Unicode character that resembles YAML syntax or a plain space. Web pages, word processors and input methods insert these
+/// unnoticed.
 struct LookAlike {
   enum Kind { case space, quote, dash, punctuation }
 
@@ -46,7 +46,7 @@ struct LookAlike {
     }
   }
 
-  /// `a no-break space (U+00A0) stands here: use a plain space`
+  /// The error message, such as `a no-break space (U+00A0) stands here: use a plain space`.
   var words: String {
     let code = String(scalar.value, radix: 16, uppercase: true)
     return "\(name) (U+\(String(repeating: "0", count: max(0, 4 - code.count)))\(code)) stands here: use \(meant)"
@@ -54,13 +54,13 @@ struct LookAlike {
 
   // MARK: In scalars without quotes
 
-  /// What is wrong with a key that is written without quotes: none begins or ends with such a character on purpose.
+  /// Reports a look-alike character at either end of an unquoted key, where it is never intended.
   static func problem(ofKey text: String) -> String? {
     guard isSuspect(text) else { return nil }
     return [text.unicodeScalars.first, text.unicodeScalars.last].lazy.compactMap { $0.flatMap(LookAlike.init) }.first?.words
   }
 
-  /// What is wrong with a value that is written without quotes: blanks around it, or quotes that are none.
+  /// Reports look-alike spaces or quotes around an unquoted value.
   static func problem(ofValue text: String) -> String? {
     guard isSuspect(text), let first = text.unicodeScalars.first, let last = text.unicodeScalars.last else { return nil }
     let opening = LookAlike(first)
@@ -70,7 +70,7 @@ struct LookAlike {
     return opening.words + ", or put the whole in plain quotes where these belong to the text"
   }
 
-  /// What to say of a text where a list or a mapping is expected, when such a character kept it from being one.
+  /// A hint for when a look-alike character made an expected list or mapping parse as a string.
   static func hint(in node: YAMLNode) -> String? {
     guard case .string(let text) = node.value else { return nil }
     return text.unicodeScalars.lazy.compactMap(LookAlike.init).first { $0.kind != .quote }?.words

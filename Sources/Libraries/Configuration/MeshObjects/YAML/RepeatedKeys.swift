@@ -1,11 +1,11 @@
-/// The keys of one document that stand twice in a mapping. kubectl and Helm take the last value, and charts rely on that. It is taken
-/// here, too, unless the first value would have configured the mesh.
+/// The duplicate mapping keys in a document. kubectl and Helm take the last value, and charts rely on that. So does this parser,
+/// unless the first value would have configured the mesh.
 struct RepeatedKeys {
   private var count = 0
-  /// The first key that has lost a value.
+  /// The error for the first key whose value a duplicate has overwritten.
   private var loss: YAMLError?
 
-  /// Each is looked for among all keys of its mapping.
+  /// Duplicates are limited, because each costs a search through all keys of its mapping.
   private static let countMax = 256
 
   /// - Parameter path: the keys that lead to the mapping; nil for an item of a list.

@@ -11,7 +11,7 @@ enum ScalarResolution {
       if let integer = integer(text) { return .int(integer) }
       return number(text).map { .double($0) } ?? .string(text)
     case ASCII.tilde: return text == "~" ? .null : .string(text)
-    // What `word` knows begins with one of FNOTY and has at most five letters; most texts do not.
+    // Every keyword in `word` starts with F, N, O, T or Y and has at most five letters, which rules out most strings.
     case ASCII.upperF, UInt8(ascii: "N"), UInt8(ascii: "O"), UInt8(ascii: "T"), UInt8(ascii: "Y"), ASCII.lowerF,
       UInt8(ascii: "n"), UInt8(ascii: "o"), UInt8(ascii: "t"), UInt8(ascii: "y"):
       return text.utf8.count > 5 ? .string(text) : word(text) ?? .string(text)
@@ -50,7 +50,7 @@ enum ScalarResolution {
     return negative ? -Int64(magnitude) : Int64(magnitude)
   }
 
-  /// `0x` and `0o` forms after their zero.
+  /// Parses a `0x` or `0o` integer from the text after the leading zero.
   private static func prefixed(_ rest: Substring.UTF8View.SubSequence, negative: Bool) -> Int64? {
     let radix: UInt64
     switch rest.first {

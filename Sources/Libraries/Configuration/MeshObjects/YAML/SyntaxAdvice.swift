@@ -1,6 +1,6 @@
 import Primitives
 
-/// Names the character that is to blame for what libyaml refuses, where there is one: its own words tell only what it looked for.
+/// Identifies the character that caused a libyaml error, if any. libyaml's message says only what it expected.
 ///
 /// Problems are told apart by these words: libyaml gives no number but for the stage that has met them.
 enum SyntaxAdvice {
@@ -8,7 +8,7 @@ enum SyntaxAdvice {
   ///   - error: in libyaml's words.
   ///   - first: the line where what it was reading began.
   static func explain(_ error: YAMLError, since first: Int, in text: [UInt8]) -> YAMLError {
-    // A comment above everything is read as text until the first ':', however far below.
+    // A leading non-YAML comment parses as a scalar up to the first ':', so the error may be reported far below it.
     let blanks = text.prefix { $0 == ASCII.space || $0 == ASCII.newline }
     let top = blanks.count { $0 == ASCII.newline } + 1
     if text.dropFirst(blanks.count).first == ASCII.slash,
@@ -16,7 +16,7 @@ enum SyntaxAdvice {
     {
       return YAMLError(at: SourcePosition(line: top, column: column + 1), words)
     }
-    // A scalar without quotes goes on in the next line, where it is refused: the line before is looked at, too.
+    // An unquoted scalar continues on the next line, where the error is reported, so check the previous line too.
     let lines = lines(max(1, min(first, error.position.line - 1))...error.position.line, of: text)
     let rest = (lines.last ?? []).dropFirst(error.position.column - 1)
     if error.reason.hasPrefix("found character that cannot start any token"), let character = rest.first {
@@ -43,7 +43,7 @@ enum SyntaxAdvice {
     return error
   }
 
-  /// A ':' that makes a key where there can be none.
+  /// Returns advice for a ':' that starts a mapping where none is allowed.
   private static func colon(at position: SourcePosition, _ lines: [[Unicode.Scalar]]) -> YAMLError {
     let own = String(String.UnicodeScalarView((lines.last ?? []).prefix(position.column - 1)))
     if own.contains(": ") { return YAMLError(at: position, "a value with ': ' in it has to be put in quotes") }
@@ -55,7 +55,7 @@ enum SyntaxAdvice {
       at: position, "this line does not fit the one above: does that one lack a ':', or is this one indented too far?")
   }
 
-  /// A character that no YAML text may hold.
+  /// Returns the error for a character that YAML forbids.
   static func forbidden(_ value: Int32, after text: ArraySlice<UInt8>) -> YAMLError {
     let line = text.count { $0 == ASCII.newline } + 1
     let start = text.lastIndex(of: ASCII.newline).map { $0 + 1 } ?? text.startIndex
@@ -72,7 +72,7 @@ enum SyntaxAdvice {
     return "a value cannot begin with '\(character)': put it in quotes"
   }
 
-  /// After `\u` in a double-quoted text.
+  /// Advice for a surrogate escape, given the text after `\u` in a double-quoted string.
   private static func surrogate(_ rest: ArraySlice<Unicode.Scalar>) -> String {
     let code = String(String.UnicodeScalarView(rest.prefix(4)))
     let isPair = rest.dropFirst(4).starts(with: "\\ud".unicodeScalars) || rest.dropFirst(4).starts(with: "\\uD".unicodeScalars)
@@ -81,7 +81,7 @@ enum SyntaxAdvice {
       : "'\\u\(code)' is half of a character: its other half (\\ud83d\\ude00 is 😀) is missing"
   }
 
-  /// A comment as programming languages have them, which people write into JSON.
+  /// Finds a C-style comment in the line, a common mistake in JSON.
   private static func comment(in line: [Unicode.Scalar]) -> (column: Int, words: String)? {
     for (index, scalar) in line.enumerated().dropLast()
     where scalar == "/" && (line[index + 1] == "/" || line[index + 1] == "*") {
@@ -91,7 +91,7 @@ enum SyntaxAdvice {
     return nil
   }
 
-  /// The first look-alike where YAML's own character would have a meaning: in the text of a sentence it is none's fault.
+  /// Finds the first look-alike in a position where YAML syntax could stand. Look-alikes within prose are ignored.
   private static func culprit(in line: [Unicode.Scalar]) -> (column: Int, words: String)? {
     for (index, scalar) in line.enumerated() {
       guard scalar.value >= 0x80, let found = LookAlike(scalar) else { continue }

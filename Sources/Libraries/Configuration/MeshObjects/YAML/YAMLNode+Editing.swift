@@ -1,8 +1,8 @@
 import Primitives
 
-/// Edits of a document. A path names keys only, and leads through every item of the lists on its way.
+/// Document editing. A path consists of mapping keys only, and applies to every item of any list that it crosses.
 extension YAMLNode {
-  /// This mapping with another value under a key, which comes last where it is new. nil removes the key.
+  /// Returns this mapping with `key` set to `new`. A new key is appended, and nil removes the key.
   func setting(_ key: String, to new: YAMLNode?) -> YAMLNode {
     guard case .mapping(var entries) = value else { return self }
     let index: Int? = entries.firstIndex { $0.key == key }
@@ -11,7 +11,7 @@ extension YAMLNode {
     return YAMLNode(.mapping(entries), at: position)
   }
 
-  /// Sets a value below mappings, which it makes where they lack, and removes where they become empty.
+  /// Sets a value at a path, creating missing mappings and removing those that become empty.
   func putting(_ new: YAMLNode?, at path: ArraySlice<String>) -> YAMLNode {
     guard let key = path.first else { return self }
     let inner: YAMLNode? = path.count == 1 ? new : (self[key] ?? .map([])).putting(new, at: path.dropFirst())
@@ -19,7 +19,7 @@ extension YAMLNode {
     return setting(key, to: tree.text == nil && tree.entries.isEmpty && tree.items.isEmpty ? nil : inner)
   }
 
-  /// Leaves the document as it is where the path ends early.
+  /// Transforms the value at a path. The document is unchanged if the path does not exist.
   func changing(_ path: ArraySlice<String>, by change: (YAMLNode) -> YAMLNode) -> YAMLNode {
     if case .sequence(let items) = value { return .list(items.map { $0.changing(path, by: change) }) }
     guard let key = path.first else { return change(self) }

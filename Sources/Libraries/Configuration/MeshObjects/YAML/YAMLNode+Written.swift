@@ -1,4 +1,4 @@
-/// Nodes of what the mesh itself writes, as status: they come from no source.
+/// Builds nodes that the mesh generates itself, such as status, which have no source position.
 extension YAMLNode {
   private static let start = SourcePosition(line: 1, column: 1)
 

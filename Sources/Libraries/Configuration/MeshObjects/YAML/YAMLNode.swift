@@ -37,7 +37,7 @@ public struct YAMLNode: Sendable {
     return entries.first { $0.key == key }?.value
   }
 
-  /// What this node is, in words for a finding.
+  /// The node's type, as named in error messages.
   var kind: String {
     switch value {
     case .null: "null"

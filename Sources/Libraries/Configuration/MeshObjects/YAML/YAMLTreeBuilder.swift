@@ -10,18 +10,18 @@ enum YAMLEvent {
 
 /// Builds trees from events on an explicit stack.
 struct YAMLTreeBuilder {
-  /// A class, since each look at a struct in the stack would copy all of it.
+  /// A collection still being parsed. It is a class because each access to a struct on the stack would copy it.
   private final class Open {
     let position: SourcePosition
     let isMapping: Bool
     let anchor: String?
-    /// The size of all trees when this opened, to know that of the finished node.
+    /// The total size when this collection was opened, used to compute the size of the finished node.
     let before: Size
     /// Levels of mappings and sequences below it.
     var height = 0
     var items: [YAMLNode] = []
     var entries: [YAMLEntry] = []
-    /// Keys beyond the first few, which are compared one by one: a set costs more than most mappings.
+    /// The mapping's keys except the first few, for which a linear search is cheaper than a set.
     var keys: Set<String> = []
     var hasMerge = false
     var pendingKey: (text: String, position: SourcePosition)?
@@ -37,7 +37,7 @@ struct YAMLTreeBuilder {
   private struct Size {
     var nodes = 0
     var textBytes = 0
-    /// About the bytes of its JSON.
+    /// The approximate size as JSON, in bytes.
     var bytes: Int { 4 * nodes + textBytes }
   }
   private struct Anchor {
@@ -52,7 +52,7 @@ struct YAMLTreeBuilder {
   private var anchors: [String: Anchor] = [:]
   private var size = Size()
   private var repeatedKeys = RepeatedKeys()
-  /// Bytes that aliases may still stand for.
+  /// The remaining byte budget for alias expansion.
   private var aliasRoom: Int
 
   /// - Parameter sourceBytes: of a source that may have aliases.

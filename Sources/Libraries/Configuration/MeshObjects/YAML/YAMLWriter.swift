@@ -1,19 +1,19 @@
 import Primitives
 
-/// Writes what a reader of JSON tells as block-style YAML that parses back to the same tree.
+/// Writes a JSON reader's events as block-style YAML that parses back to the same tree.
 struct YAMLWriter {
   typealias Event = JSONReader.Event
 
-  /// An open object or list that has something in it.
+  /// A non-empty object or list that is being written.
   private struct Level {
     let isObject: Bool
-    /// Where its keys or dashes stand.
+    /// The indentation of this level's keys or dashes.
     let column: Int
   }
 
   private var text: [UInt8] = []
   private var levels: [Level] = []
-  /// An object or list that may yet be empty.
+  /// The start event of an object or list, held back until it is known whether the collection is empty.
   private var opened: Event?
   /// Members of the outermost object, each with where it begins.
   private var members: [(name: String, start: Int)] = []
@@ -78,12 +78,12 @@ struct YAMLWriter {
     text.append(Self.newline)
   }
 
-  /// Plain where a reader takes it for the same string, else double-quoted with JSON's escapes.
+  /// Writes a string unquoted if it parses back unchanged, and otherwise double-quoted with JSON escapes.
   private mutating func scalar(_ string: String) {
     if Self.isPlain(string) { text += string.utf8 } else { JSONText.append(string, to: &text, isForPeople: true) }
   }
 
-  /// What was written, `apiVersion`, `kind`, `metadata` and `spec` first, as people write them.
+  /// Returns the output, with `apiVersion`, `kind`, `metadata` and `spec` first, as is conventional.
   consuming func finished() -> [UInt8] {
     guard !members.isEmpty else { return Array(text.drop { $0 == Self.newline || $0 == Self.blank }) }
     let ends = members.dropFirst().map(\.start) + [text.count]
@@ -118,7 +118,7 @@ struct YAMLWriter {
     if case .string = ScalarResolution.plain(text) { true } else { false }
   }
 
-  /// Whether numbers, dates and times have such characters.
+  /// Whether the byte can occur in a number, date or time.
   private static func isOfNumbers(_ byte: UInt8) -> Bool {
     switch byte {
     case ASCII.zero...ASCII.nine, ASCII.plus, ASCII.hyphen, ASCII.dot, ASCII.colon, UInt8(ascii: "E"), UInt8(ascii: "T"),

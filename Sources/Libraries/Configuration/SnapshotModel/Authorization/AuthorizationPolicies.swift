@@ -2,34 +2,34 @@ import Primitives
 
 /// Who may call a workload, or pass a gateway's listener.
 public struct AccessPolicies: Sendable, Hashable {
-  public var mutualTLS = MutualTLSDemand()
-  /// Of requests.
+  public var mutualTLS = MutualTLSRequirement()
+  /// The JWT rules for requests.
   public var tokens: [TokenRule] = []
   public var requests = AuthorizationPolicies()
-  /// Of opaque connections.
+  /// The authorization policies for opaque TCP connections.
   public var connections = AuthorizationPolicies()
-  /// Only at gateways.
+  /// The login policies, which only gateways have.
   public var logins: GatewayLogins?
 
   public init() {}
 
-  /// Stands for all services without policies of their own, where policies are listed by service.
+  /// The key for all services without policies of their own, in tables keyed by service.
   public static let otherServices = -1
 
   public var isEmpty: Bool {
-    mutualTLS == MutualTLSDemand() && tokens.isEmpty && requests.isEmpty && connections.isEmpty && !leavesTrace
+    mutualTLS == MutualTLSRequirement() && tokens.isEmpty && requests.isEmpty && connections.isEmpty && !leavesTrace
       && logins == nil
   }
   public var leavesTrace: Bool { requests.leavesTrace || connections.leavesTrace }
 }
 
-/// The authorization policies in force, for one kind of traffic (Istio, AuthorizationPolicy). They are asked in the order in which
-/// they stand here.
+/// The authorization policies in force for one kind of traffic (Istio, AuthorizationPolicy). They are evaluated in the order of
+/// these properties.
 public struct AuthorizationPolicies: Sendable, Hashable {
-  /// CUSTOM: whom to ask, and for which calls. In the order of the oldest policy of each provider.
+  /// CUSTOM: the external authorizers and the calls they check, ordered by each provider's oldest policy.
   public var external: [ExternalAuthorization] = []
-  /// CUSTOM rules whose authorizer speaks HTTP. They close the opaque connections to a workload's ports that are declared as HTTP,
-  /// and to those without a declaration.
+  /// CUSTOM rules with an HTTP authorizer, which cannot check opaque TCP. Matching TCP connections are closed on workload ports
+  /// that are declared as HTTP or are undeclared.
   public var closedAtHTTPPorts: AuthorizationRules?
   public var closedAtUndeclaredPorts: AuthorizationRules?
   public var deny: AuthorizationRules?
@@ -39,30 +39,30 @@ public struct AuthorizationPolicies: Sendable, Hashable {
   public var allowAtServices: [AuthorizationRules] = []
   /// AUDIT: what matches is written into the audit log.
   public var audit: AuthorizationRules?
-  /// Asked beside the others, and without a say.
+  /// Dry-run policies, which are evaluated but do not affect the decision.
   public var dryRun: [DryRunPolicy] = []
 
   public init() {}
 
-  /// Whether nothing here decides.
+  /// Whether no policy here can affect the decision.
   public var isEmpty: Bool { external.isEmpty && deny == nil && allow == nil && allowAtServices.isEmpty }
   public func decide(like other: AuthorizationPolicies) -> Bool {
     external == other.external && deny == other.deny && allow == other.allow && allowAtServices == other.allowAtServices
   }
-  /// Whether rules that decide look at header fields.
+  /// Whether any enforced rule matches on headers.
   public var looksAtHeaders: Bool {
     let lists = [deny, allow].compactMap(\.self) + allowAtServices + external.map(\.rules)
     return lists.contains { $0.looksAtHeaders }
   }
-  /// Whether they ask for more than a decision.
+  /// Whether there are audit or dry-run results to record.
   public var leavesTrace: Bool { audit != nil || !dryRun.isEmpty }
 }
 
-/// Calls that an authorizer outside the proxy decides.
+/// The rules of CUSTOM policies, and the external authorizer that checks matching requests.
 public struct ExternalAuthorization: Sendable, Hashable {
   /// Name of the extension provider.
   public var provider: String
-  /// nil: the mesh has no provider of this name that can judge this traffic, and what matches is denied.
+  /// nil if no provider of this name can authorize this traffic; matching calls are then denied.
   public var authorizer: ExternalAuthorizer?
   public var rules: AuthorizationRules
 
@@ -76,7 +76,7 @@ public struct ExternalAuthorization: Sendable, Hashable {
 /// Rules of policies with one action. A call matches when any of them does.
 public final class AuthorizationRules: Sendable, Hashable {
   public let rules: [AuthorizationRule]
-  /// Of each rule: reading it there would copy the rule.
+  /// The origin of each rule, stored separately because reading it from the rule would copy the rule.
   public let origins: [AuthorizationRule.Origin]
   /// Finds the few rules that can match a call among many.
   public let index: AuthorizationRuleIndex?
@@ -113,7 +113,7 @@ public struct AuthorizationRule: Sendable, Hashable {
       self.policy = policy
       self.rule = rule
     }
-    /// As Istio names the rule to Envoy, and Envoy to its access log.
+    /// The rule's name in Istio's format, as it appears in Envoy's access log.
     public var description: String { "ns[\(namespace)]-policy[\(policy)]-rule[\(rule)]" }
   }
 
@@ -128,9 +128,9 @@ public struct AuthorizationRule: Sendable, Hashable {
 /// An attribute of a call, and the values that it must have and must not have.
 public struct AttributeTest: Sendable, Hashable {
   public var attribute: CallAttribute
-  /// One of them must match; empty: nothing is asked for. An attribute that the call does not have matches none.
+  /// The attribute must match one of these values, unless the list is empty. A missing attribute matches no value.
   public var any: [ValueMatch]
-  /// None of them may match.
+  /// The attribute must not match any of these values.
   public var none: [ValueMatch]
 
   public init(_ attribute: CallAttribute, any: [ValueMatch], none: [ValueMatch] = []) {
@@ -140,7 +140,7 @@ public struct AttributeTest: Sendable, Hashable {
   }
 }
 
-/// What policies look at.
+/// An attribute of a call that policies can match on.
 public enum CallAttribute: Sendable, Hashable {
   /// The peer's verified identity without its scheme: `trust.domain/ns/namespace/sa/account`.
   case principal
@@ -153,11 +153,11 @@ public enum CallAttribute: Sendable, Hashable {
   case remoteAddress
   case destinationAddress
   case destinationPort
-  /// Of the TLS handshake.
+  /// The SNI of the TLS handshake.
   case serverName
   case host
   case method
-  /// Without query.
+  /// The path without the query string.
   case path
   /// Path and query.
   case target
@@ -167,10 +167,10 @@ public enum CallAttribute: Sendable, Hashable {
   case requestPrincipal
   case audiences
   case presenter
-  /// A claim, from the outside in.
+  /// The path to a nested claim, outermost name first.
   case claim([String])
 
-  /// Whether only requests have it, not connections.
+  /// Whether the attribute exists only for HTTP requests, not for TCP connections.
   public var isOfRequests: Bool {
     switch self {
     case .principal, .trustDomain, .namespace, .serviceAccount, .sourceAddress, .remoteAddress, .destinationAddress,
@@ -187,7 +187,7 @@ public enum ValueMatch: Sendable, Hashable {
   case suffix([UInt8])
   /// Any value, empty included.
   case present
-  /// Parts with any text between them; the first stands at the start, the last at the end.
+  /// A glob, as the literal parts between its wildcards. The first part is a prefix and the last a suffix.
   case parts([[UInt8]])
   case template(PathTemplate)
   case block(AddressBlock)

@@ -1,5 +1,5 @@
-/// Which of many rules can match a call, by the attributes that most rules ask for: the cost of a call does not grow with the
-/// rules that are for others.
+/// Indexes rules by the most commonly matched attributes, so that the cost of a call does not grow with the number of rules that
+/// cannot match it.
 ///
 /// What it says is a superset: a rule that it leaves out cannot match, the others are looked at.
 public final class AuthorizationRuleIndex: Sendable {
@@ -7,16 +7,16 @@ public final class AuthorizationRuleIndex: Sendable {
   private let namespaces: RuleTrie
   private let paths: RuleTrie
   private let methods: RuleTrie
-  /// By rule: it matches whenever it is selected.
+  /// For each rule, whether being selected by the index already proves that it matches.
   private let isConclusive: [Bool]
 
-  /// Bytes of the sets of one index, which has a bit for each rule and value: 10,000 rules with five values each fit.
+  /// The size limit of an index's bit sets, at one bit per rule and value. It fits 10,000 rules with five values each.
   private static let setBytesMax = 64 << 20
 
-  /// nil when the rules ask for nothing by which they can be found, or for too much: then each rule is looked at.
+  /// Fails if the rules have no indexable values, or too many. Every rule is then evaluated in turn.
   init?(_ rules: [AuthorizationRule]) {
     let attributes: [CallAttribute] = [.principal, .namespace, .path, .method]
-    // Equal values share a set.
+    // Count distinct values only, because equal values share a bit set.
     let values = attributes.reduce(0) { sum, attribute in
       sum + Set(rules.lazy.flatMap { $0.demanded(attribute) ?? [] }).count
     }
@@ -49,7 +49,7 @@ public final class AuthorizationRuleIndex: Sendable {
     return RuleTrie(entries, always: always, missing: missing, ruleCount: rules.count)
   }
 
-  /// The rules that can match one call: a set of each trie. It begins as that of a call without any of the attributes.
+  /// The candidate rules for one call: one set from each trie. Initially, those for a call with none of the attributes.
   public struct Selection {
     fileprivate var principals = RuleTrie.missing
     fileprivate var namespaces = RuleTrie.missing
@@ -93,7 +93,8 @@ public final class AuthorizationRuleIndex: Sendable {
 }
 
 extension AuthorizationRule {
-  /// It asks only for exact values or prefixes of indexed attributes, once for each, and has no alternatives that would be mixed up.
+  /// Whether the rule tests only exact values or prefixes of indexed attributes, each once, with no alternatives that the index
+  /// would conflate.
   fileprivate var isFullyIndexed: Bool {
     guard sources.count <= 1, operations.count <= 1 else { return false }
     var unasked: [CallAttribute] = [.principal, .namespace, .path, .method]
@@ -106,7 +107,7 @@ extension AuthorizationRule {
     return true
   }
 
-  /// All values of which a call must have one to match; nil when it can match whatever the value is.
+  /// The attribute values, one of which a request needs to match this rule; nil if the rule accepts any value.
   fileprivate func demanded(_ attribute: CallAttribute) -> [ValueMatch]? {
     func values(_ tests: [AttributeTest]) -> [ValueMatch]? {
       tests.first { $0.attribute == attribute && !$0.any.isEmpty }?.any
@@ -132,7 +133,7 @@ extension ValueMatch {
     }
   }
 
-  /// The text that every value it matches is or begins with; nil when there is none to go by.
+  /// The exact text or prefix that every matching value has; nil if there is none to index.
   fileprivate var start: (text: [UInt8], isPrefix: Bool)? {
     switch self {
     case .exact(let text): return (text, false)

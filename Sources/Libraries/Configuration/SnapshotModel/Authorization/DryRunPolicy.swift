@@ -1,4 +1,4 @@
-/// An authorization policy that is asked without being obeyed (Istio, `istio.io/dry-run`).
+/// An authorization policy that is evaluated but not enforced (Istio, `istio.io/dry-run`).
 public struct DryRunPolicy: Sendable, Hashable {
   public enum Action: String, Sendable, Hashable, CaseIterable {
     case allow, deny

@@ -1,6 +1,6 @@
 /// A service that the proxy itself calls, as the mesh's settings name it.
 public struct CalledService: Sendable, Hashable, CustomStringConvertible {
-  /// nil: whichever has a service of this host.
+  /// nil means any namespace that has a service with this host.
   public var namespace: String?
   public var host: String
   public var port: UInt16
@@ -14,35 +14,35 @@ public struct CalledService: Sendable, Hashable, CustomStringConvertible {
   public var description: String { "\(namespace.map { $0 + "/" } ?? "")\(host):\(port)" }
 }
 
-/// Who decides about calls from outside the proxy (Istio, `envoyExtAuthzHttp` and `envoyExtAuthzGrpc`).
+/// An external authorization service (Istio, `envoyExtAuthzHttp` and `envoyExtAuthzGrpc`).
 public struct ExternalAuthorizer: Sendable, Hashable {
   public var service: CalledService
   public var form: Form
   public var timeout: Duration = .seconds(600)
-  /// What it cannot decide passes.
+  /// Whether requests are allowed when the authorizer fails.
   public var failsOpen = false
   public var statusOnError: UInt16 = 403
   /// A gateway routes a request again that the authorizer has changed (Envoy, `clear_route_cache`).
   public var clearsRoute = false
-  /// Fields of requests that it is told by gRPC, by lower-case name; empty: all.
+  /// The request headers sent to a gRPC authorizer, by lower-case name; empty means all.
   public var told: [ValueMatch] = []
-  /// nil: it is told of requests without their bodies.
+  /// nil if request bodies are not sent to the authorizer.
   public var body: Body?
-  /// It is told these by gRPC (Envoy, `context_extensions`).
+  /// Extra context sent to a gRPC authorizer (Envoy, `context_extensions`).
   public var context: [String: String] = [:]
 
   public enum Form: Sendable, Hashable {
     /// `envoy.service.auth.v3.Authorization`
     case grpc
-    /// A request like the one that it decides about.
+    /// The check is an HTTP request modelled on the original request.
     case http(HTTPForm)
   }
 
   public struct Body: Sendable, Hashable {
     public var bytesMax: Int
-    /// Of a longer one the beginning is enough.
+    /// Whether a body over the limit may be sent truncated.
     public var allowsPart: Bool
-    /// It need not be text.
+    /// Whether the body is sent as raw bytes rather than as text.
     public var isPackedAsBytes: Bool
     public init(bytesMax: Int, allowsPart: Bool = false, isPackedAsBytes: Bool = false) {
       self.bytesMax = bytesMax
@@ -51,16 +51,16 @@ public struct ExternalAuthorizer: Sendable, Hashable {
     }
   }
 
-  /// Which fields pass between the request and its check. Names are in lower case.
+  /// Which headers are copied between the request and its authorization check. Names are in lower case.
   public struct HTTPForm: Sendable, Hashable {
-    /// Before the request's own path.
+    /// The prefix that is prepended to the original path in the check request.
     public var pathPrefix: [UInt8] = []
     public var told: [ValueMatch] = []
     public var added: [HeaderOperations.Field] = []
-    /// Of the answer that allows a request: what the application gets, and what the client gets.
+    /// The headers of an allow response that are forwarded to the application, and to the client.
     public var toApplication: [ValueMatch] = []
     public var toClient: [ValueMatch] = []
-    /// Of one that denies it; empty: all.
+    /// The headers of a deny response that are forwarded to the client; empty means all.
     public var toDeniedClient: [ValueMatch] = []
     public init() {}
   }

@@ -2,13 +2,13 @@ import Primitives
 
 /// A service of the mesh that publishes a JWKS or an OpenID configuration, as this node reaches it.
 public struct KeyServer: Sendable, Hashable {
-  /// The URL that led to it. Only scheme, host and port matter.
+  /// The configured URL that resolved to this service. Only its scheme, host and port are used.
   public var url: HTTPURL
   /// Workloads of this node that verify tokens with these keys, one for each identity. A fetch is made in their name.
   public var callers: [Requester]
 
   public struct Requester: Sendable, Hashable {
-    /// By `WorkloadFacts.key`.
+    /// The workload's `WorkloadFacts.key`.
     public var workload: String
     public var cluster: ClusterIndex
     public var clusterName: String

@@ -3,27 +3,27 @@
 /// Each node knows all rules that match any text reaching it, so the deepest node has the answer.
 struct RuleTrie: Sendable {
   private struct Node: Sendable {
-    /// What leads here from the parent.
+    /// The bytes on the edge from the parent node.
     var edge: [UInt8]
     /// First bytes of the children's edges.
     var firstBytes: [UInt8] = []
     var children: [Int] = []
-    /// Number of the set of rules with a prefix that ends here or above.
+    /// The index of the bit set of rules whose prefix ends at this node or an ancestor.
     var prefixes = 0
-    /// Number of the set of rules that match a text ending here.
+    /// The index of the bit set of rules that match a value ending at this node.
     var exact = 0
   }
 
   private var nodes = [Node(edge: [])]
-  /// Sets of rules, one after the other, a bit for each rule.
+  /// All bit sets, concatenated. Each has one bit per rule.
   private var sets: [UInt64] = []
-  /// Of each set, the words outside which it is empty.
+  /// For each bit set, the range of words outside which all bits are zero.
   private var extents: [Range<Int>] = []
-  /// Words of a set.
+  /// The number of 64-bit words in each set.
   private let width: Int
-  /// Number of the set of rules that match a call without any text.
+  /// The index of the set of rules that match a call without this attribute.
   static let missing = 0
-  /// No rule asks for the attribute in a way by which it can be found.
+  /// Whether no rule has an indexable condition on the attribute.
   let isEmpty: Bool
 
   struct Entry {
@@ -87,7 +87,7 @@ struct RuleTrie: Sendable {
       let edge = nodes[child].edge
       let common = zip(edge, rest).prefix { $0 == $1 }.count
       if common < edge.count {
-        // The edge is parted: its first half leads to a new node above the child.
+        // Split the edge by inserting a node for the common prefix above the child.
         nodes.append(Node(edge: Array(edge[..<common]), firstBytes: [edge[common]], children: [child]))
         nodes[child].edge.removeFirst(common)
         nodes[node].children[position] = nodes.count - 1
@@ -100,7 +100,7 @@ struct RuleTrie: Sendable {
     return node
   }
 
-  /// Number of the set of rules that can match `text`.
+  /// Returns the index of the bit set of rules that can match `text`.
   @inline(__always) func set(for text: Span<UInt8>) -> Int {
     var node = 0
     var position = 0

@@ -2,15 +2,15 @@
 public struct TokenRule: Sendable, Hashable {
   /// nil: any.
   public var issuer: String?
-  /// One of them must be among the token's; empty: not asked for.
+  /// The token must have one of these audiences. If the list is empty, the audience is not checked.
   public var audiences: [String]
   public var keys: KeySource
-  /// How long one attempt to fetch them may take; nil: as long as is usual.
+  /// The timeout for one attempt to fetch the keys; nil means the default.
   public var fetchTime: Duration?
   public var locations: [Location]
   /// The token goes on to the application.
   public var forwardsToken: Bool
-  /// Name of the field that gets the token's payload.
+  /// The name of the header that receives the token's payload.
   public var payloadField: [UInt8]?
   public var claimFields: [ClaimField]
   /// Requests without a token are refused.
@@ -21,11 +21,11 @@ public struct TokenRule: Sendable, Hashable {
   public var origin: AuthorizationRule.Origin?
 
   public enum KeySource: Sendable, Hashable {
-    /// The set itself.
+    /// The JWKS, given inline.
     case inline([UInt8])
     /// - Parameter namespace: of the policy, for a team, and for a host without a dot, which each namespace may have.
     case url(String, namespace: String? = nil)
-    /// What the issuer's OpenID configuration names.
+    /// The JWKS that the issuer's OpenID configuration points to.
     case discovery(issuer: String, namespace: String? = nil)
 
     public var namespace: String? {
@@ -37,7 +37,7 @@ public struct TokenRule: Sendable, Hashable {
   }
 
   public enum Location: Sendable, Hashable {
-    /// With the text that stands before the token; the name is in lower case.
+    /// A header with a lower-case name, and the prefix that precedes the token in its value.
     case header(name: [UInt8], prefix: [UInt8])
     case query([UInt8])
     case cookie([UInt8])
@@ -45,7 +45,7 @@ public struct TokenRule: Sendable, Hashable {
 
   public struct ClaimField: Sendable, Hashable {
     public var name: [UInt8]
-    /// From the outside in.
+    /// The path to a nested claim, outermost name first.
     public var claim: [String]
     public init(name: [UInt8], claim: [String]) {
       self.name = name
@@ -72,7 +72,7 @@ public struct TokenRule: Sendable, Hashable {
     self.origin = origin
   }
 
-  /// Where tokens are looked for when a rule names no place.
+  /// The token locations used when a rule specifies none.
   public static let defaultLocations: [Location] = [
     .header(name: Array("authorization".utf8), prefix: Array("Bearer ".utf8)), .query(Array("access_token".utf8)),
   ]

@@ -14,15 +14,15 @@ public struct ExtensionFilter: Sendable, Hashable {
 
   /// `WasmPlugin default/auth`; unique in the mesh.
   public var name = ""
-  /// Of the object that defines it.
+  /// The namespace of the object that defines the filter.
   public var namespace: String = ""
   public var code: Code
   public var failStrategy: FailStrategy
-  /// It filters opaque connections instead of requests.
+  /// Whether this is a network filter for TCP connections, rather than an HTTP filter.
   public var isNetwork = false
   /// For `os.getenv` of a script: `environmentVariables` of the ProxyConfigs of its workload.
   public var environment: [String: String] = [:]
-  /// Why it is not run; then its streams go as after a failure.
+  /// Why the filter is not allowed to run. Its streams are then handled as if it had failed.
   public var withholding: String?
 
   public init(_ code: Code, failStrategy: FailStrategy) {
@@ -33,7 +33,7 @@ public struct ExtensionFilter: Sendable, Hashable {
   public var module: ModuleSource? { if case .wasm(let plugin) = code { plugin.module } else { nil } }
 }
 
-/// A filter's place among the proxy's own steps.
+/// A filter's position relative to the proxy's built-in authentication and authorization steps.
 public enum FilterPhase: UInt8, CaseIterable, Sendable {
   /// Before the authorizers of CUSTOM policies. Only EnvoyFilters put filters there.
   case first
@@ -47,7 +47,7 @@ public enum FilterPhase: UInt8, CaseIterable, Sendable {
 
 /// A filter of one workload, and the traffic that it applies to.
 public struct FilterBinding: Sendable, Hashable {
-  /// Gateways are clients.
+  /// The side of a call on which a filter runs. Gateways count as the client side.
   public enum Side: Sendable { case client, server }
 
   public struct Match: Sendable, Hashable {
@@ -64,13 +64,14 @@ public struct FilterBinding: Sendable, Hashable {
 
   public var filter: ExtensionFilter
   public var phase: FilterPhase
-  /// Any of them; empty: all traffic.
+  /// The filter applies to traffic that satisfies any match, or to all traffic if there are none.
   public var matches: [Match]
   /// The Gateways (`namespace/name`) that `targetRefs` name; nil without references.
   public var gateways: Set<String>?
-  /// The workload's services that `targetRefs` leave out, as indices into `MeshSnapshot.services`; nil: they name none of them.
+  /// The workload's services that `targetRefs` do not select, as indices into `MeshSnapshot.services`; nil if they select none of
+  /// its services.
   public var exemptServices: Set<Int>? = []
-  /// `WorkloadPatches` says where and when it runs; the other properties only say where it may.
+  /// For a filter from a patch, `WorkloadPatches` decides where and when it runs; the other properties only limit that.
   public var isOfPatch = false
 
   public init(_ filter: ExtensionFilter, phase: FilterPhase, matches: [Match]) {

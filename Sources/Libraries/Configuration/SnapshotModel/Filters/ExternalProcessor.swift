@@ -1,6 +1,6 @@
 /// A gRPC service that reads and changes requests and responses (Envoy, `ext_proc`).
 public struct ExternalProcessor: Sendable, Hashable {
-  /// In the order of their protobuf numbers.
+  /// The body modes, in the order of their protobuf enum values.
   public enum BodyMode: String, CaseIterable, Sendable {
     case skipped = "NONE"
     case streamed = "STREAMED"
@@ -22,12 +22,12 @@ public struct ExternalProcessor: Sendable, Hashable {
   public var request = Mode()
   public var response = Mode()
   public var messageTimeout: Duration = .milliseconds(200)
-  /// The longest time that the service may ask for instead.
+  /// The longest message timeout that the service may request as an override.
   public var messageTimeoutMax: Duration = .zero
   public var allowsModeOverride = false
-  /// It may change `:authority`, `:method` and `host`.
+  /// Whether the processor may change `:authority`, `:method` and `host`.
   public var allowsRoutingChanges = false
-  /// It may change `x-envoy-…`.
+  /// Whether the processor may change `x-envoy-…` headers.
   public var allowsEnvoyHeaders = false
 
   public init(cluster: String) { self.cluster = cluster }

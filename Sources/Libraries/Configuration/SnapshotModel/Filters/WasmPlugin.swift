@@ -18,7 +18,7 @@ public struct WasmPlugin: Sendable, Hashable {
 /// The origin of a module. Equal sources are fetched once.
 public struct ModuleSource: Sendable, Hashable {
   public var url: String
-  /// Of the module; for an image, of its manifest.
+  /// The digest of the module or, for an image, of its manifest.
   public var sha256: String?
   /// The `.dockerconfigjson` of the pull Secret.
   public var credentials: [UInt8] = []
@@ -28,7 +28,7 @@ public struct ModuleSource: Sendable, Hashable {
   public var isForWorkerNodes = false
   /// Differs for each version of the object where the pull policy is `Always`; otherwise empty.
   public var version: [UInt8] = []
-  /// The namespace of its object, where that is a team's: it is fetched with the team's rights.
+  /// The plug-in's namespace, if it belongs to a team. The module is then fetched with that team's permissions.
   public var team: String?
 
   public init(url: String, sha256: String?) {

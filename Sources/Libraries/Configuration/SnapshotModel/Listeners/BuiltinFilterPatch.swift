@@ -3,11 +3,11 @@ public enum BuiltinFilterPatch: PatchSettings {
   case compressor(Compressor, isEnabled: Bool)
   case compressorOnRoute(removesAcceptEncoding: Bool?)
   case bodyLimit(UInt64)
-  /// A limit that counts a body without a length as it passes, where Envoy's filter would hold it.
+  /// A size limit that is checked while a body of unknown length streams through. Envoy's filter would buffer it.
   case countedBodyLimit(UInt64)
 }
 
-/// The built-in filters that patches have inserted, as they are on one route.
+/// The effective settings, for one route, of the built-in filters that EnvoyFilter patches insert.
 public struct RouteFilters: Sendable {
   public private(set) var compressors: [Compressor] = []
   public private(set) var bodyLimit: UInt64?

@@ -16,7 +16,7 @@ public enum ClusterSetting: Sendable, Hashable {
   case maxRetries(Int)
   case retryBudget(ConnectionPoolPolicy.RetryBudget)
 
-  /// An application is called in the protocol that its port declares.
+  /// Whether the setting applies to inbound clusters, whose protocol is always the one that the port declares.
   public var bearsOnApplications: Bool {
     switch self {
     case .http2, .algorithm, .proxyProtocol: false
@@ -27,7 +27,7 @@ public enum ClusterSetting: Sendable, Hashable {
 
 public struct ClusterPatch: PatchSettings {
   public let settings: [ClusterSetting]
-  /// The case of header names is a matter of the listener.
+  /// The case of header names, which this proxy configures on the listener.
   public let spelling: ListenerSetting?
 
   public init(_ settings: [ClusterSetting], spelling: ListenerSetting?) {

@@ -18,15 +18,15 @@ public struct Compressor: Sendable, Hashable {
   public var library: Library
   /// Lower case, without parameters.
   public var contentTypes = Self.defaultContentTypes
-  /// A body that is known to be shorter stays as it is.
+  /// Bodies known to be shorter than this are not compressed.
   public var minimumBytes: UInt64 = 30
   public var sparesResponsesWithETag = false
   public var sparedStatuses: [Int] = []
   /// The upstream does not learn which codings the client accepts.
   public var removesAcceptEncoding = false
-  /// Among codings that the client weighs alike, the highest wins.
+  /// Breaks ties between encodings with equal q-values in `accept-encoding`. The highest wins.
   public var precedence: Int
-  /// A response that does not say what it is stays as it is.
+  /// Whether a response without a content type is left uncompressed.
   public var needsContentType = false
 
   public init(_ library: Library, isPreferred: Bool = false) {
@@ -34,7 +34,7 @@ public struct Compressor: Sendable, Hashable {
     precedence = isPreferred ? 1 : 0
   }
 
-  /// Envoy's list.
+  /// Envoy's default list of compressible content types.
   public static let defaultContentTypes: Set<String> = [
     "text/html", "text/plain", "text/css", "text/xml", "text/javascript", "text/x-javascript", "text/ecmascript", "text/js",
     "text/jscript", "text/x-js", "application/javascript", "application/x-javascript", "application/ecmascript",

@@ -1,10 +1,10 @@
-/// One setting of Envoy's listener, connection manager or built-in filters. Of two for the same subject the later one holds.
+/// A setting of Envoy's listener, connection manager or built-in filters. If it is set twice, the later value wins.
 public enum ListenerSetting: Sendable, Hashable {
   public enum ServerHeader: Sendable { case appendIfAbsent, passThrough }
   public enum EscapedSlashes: Sendable { case keep, reject, redirect, unescape }
   public enum HostPort: Sendable { case any, matching }
 
-  // The head of a request
+  // Request header settings
   case headBytes(Int)
   case headerCount(Int)
   case underscores(HeadersWithUnderscores)
@@ -12,13 +12,13 @@ public enum ListenerSetting: Sendable, Hashable {
   case mergesSlashes
   case escapedSlashes(EscapedSlashes)
   case stripsHostPort(HostPort)
-  /// Of HTTP/1.0 requests without `Host`.
+  /// The host for HTTP/1.0 requests that have no `Host` header.
   case defaultHost(String)
 
   // Headers that the proxy writes
   case preservesCase
   case capitalisesResponses
-  /// Towards the clusters that the conditions select.
+  /// Capitalises header names in requests to the matching clusters.
   indirect case capitalisesRequests(to: PatchMatch)
   case serverName(String)
   case serverHeader(ServerHeader)
@@ -35,7 +35,7 @@ public enum ListenerSetting: Sendable, Hashable {
   case tellsCertificate
   case tellsCertificateChain
 
-  // Time; zero switches a limit off.
+  // Timeouts, where zero disables the timeout.
   case idleTimeout(Duration)
   case streamIdleTimeout(Duration)
   case headTimeout(Duration)
@@ -54,7 +54,7 @@ public enum ListenerSetting: Sendable, Hashable {
   indirect case keepAlive(TCPKeepAlive)
   indirect case tls(TLSParameters)
 
-  // These add up.
+  // Settings of these kinds accumulate instead of replacing each other.
   indirect case accessLog(RequestLog, ResponseCondition?)
   indirect case replyMapper(LocalReplyMapper)
   indirect case replyFormat(ReplyFormat)
@@ -63,7 +63,7 @@ public enum ListenerSetting: Sendable, Hashable {
   case runsBuiltinFilters
 }
 
-/// The largest requests that some listener of the mesh takes. The hop between two nodes has to carry them, too.
+/// The largest request limits of any listener in the mesh, which node-to-node connections must also allow.
 public struct MeshHopSettings: Sendable, Hashable {
   public var headBytes = 0
   public var headerCount = 0
@@ -90,7 +90,7 @@ public struct ListenerPatch: PatchSettings {
   public init(_ settings: [ListenerSetting]) { self.settings = settings }
 }
 
-/// The same with the listeners that they are for.
+/// A patch's settings, with the match that selects their listeners.
 public struct MatchedSettings: Sendable, Hashable {
   public let settings: [ListenerSetting]
   public let match: PatchMatch
@@ -100,7 +100,7 @@ public struct MatchedSettings: Sendable, Hashable {
     self.match = match
   }
 
-  /// The ports that the conditions name, also as the end of a name such as `0.0.0.0_9080` or `inbound|9080||`.
+  /// The ports in the match conditions, including those in names such as `0.0.0.0_9080` or `inbound|9080||`.
   public var namedPorts: [UInt16] {
     let names = [match.listener.name, match.listener.chain, match.routes.name].compactMap { $0?.split { !$0.isNumber }.last }
     return (match.listener.ports + [match.routes.port ?? 0] + names.map { Int($0) ?? 0 }).compactMap(UInt16.init(exactly:))

@@ -4,7 +4,7 @@ import Telemetry
 public indirect enum ResponseCondition: Sendable, Hashable {
   case status(ClosedRange<Int>)
   case milliseconds(ClosedRange<Int>)
-  /// Any of the response flags with these bits.
+  /// Matches if any response flag in this bit mask is set.
   case flags(UInt32)
   case header(RateLimitCondition)
   case expression(AttributeExpression)
@@ -26,7 +26,7 @@ public struct LocalReplyMapper: Sendable, Hashable {
 
 /// How the body of one of the proxy's own responses is made (Envoy, `SubstitutionFormatString`).
 public struct ReplyFormat: Sendable, Hashable {
-  /// Text with operators. The reply's own body (`%LOCAL_REPLY_BODY%`) stands between each two formats.
+  /// A format string, split at each `%LOCAL_REPLY_BODY%`. The original body is inserted between the parts.
   public typealias Text = [CommandFormat]
 
   public indirect enum Value: Sendable, Hashable {

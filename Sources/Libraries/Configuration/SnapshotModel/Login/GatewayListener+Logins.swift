@@ -6,10 +6,17 @@ extension GatewayListener {
     access.logins = logins
     for index in accessByGateway.indices { accessByGateway[index].logins = logins }
   }
+
+  /// `accessByGateway` without the copies of `access.logins`, whose comparison would grow with the square of the Gateways.
+  var accessWithoutLogins: [AccessPolicies] {
+    var all = accessByGateway
+    for index in all.indices { all[index].logins = nil }
+    return all
+  }
 }
 
 extension RouteTable {
-  /// Lets routes answer 500, for a proxy that cannot ask for their login.
+  /// Makes routes respond with 500, for a proxy that cannot enforce their login.
   ///
   /// - Parameter isClosed: gets a route and the domain of its virtual host.
   public mutating func close(because reason: String, where isClosed: @escaping @Sendable (Route, String) -> Bool) {

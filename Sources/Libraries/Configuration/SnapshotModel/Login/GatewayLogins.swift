@@ -20,7 +20,7 @@ public struct GatewayLogins: Sendable, Hashable {
   public struct Site: Sendable, Hashable {
     /// A name, `*.suffix` or `*`.
     public let host: String
-    /// The route objects that name its Gateway.
+    /// The route objects that are attached to the Gateway.
     public let routes: Set<Target>
     public let login: Int?
     /// In the Gateway API a host belongs only to the listeners that name it most precisely. Istio merges the routes of all.
@@ -36,15 +36,15 @@ public struct GatewayLogins: Sendable, Hashable {
     fileprivate var precision: Int { host.hasPrefix("*") ? host.utf8.count : .max }
   }
 
-  /// Requests that an object would guard which a safe start leaves out.
+  /// Requests that are denied because the node started in safe mode without the object that protects them.
   public struct ClosedPlace: Sendable, Hashable {
     /// A name, `*.suffix` or `*`.
     public let host: String
-    /// The beginnings of the paths, in lower case.
+    /// The path prefixes, in lower case.
     public let prefixes: [[UInt8]]
-    /// The policy that guards all of it, and still may where its route or Gateway is served.
+    /// The policy that protects all these requests, and can still do so where its route or Gateway is served.
     public let policy: String?
-    /// Set for a team, whose objects close only its own routes.
+    /// If the omitted object belongs to a team, its namespace. Only that team's routes are then blocked.
     public let namespace: String?
 
     public init(host: String, prefixes: [[UInt8]], policy: String?, namespace: String?) {
@@ -57,26 +57,27 @@ public struct GatewayLogins: Sendable, Hashable {
     public func covers(host name: String) -> Bool { GatewayLogins.covers(host, name) }
   }
 
-  /// A header that logins set, and the routes on which no client may send it although they have no such login.
+  /// An identity header that logins set, and the other routes on which clients must not be able to spoof it.
   public struct ReservedHeader: Sendable, Hashable {
     public let name: [UInt8]
-    /// The hosts of the services behind those logins.
+    /// The hosts of the services protected by logins that set this header.
     public var services: Set<String> = []
-    /// Of the teams that have such a login at this listener.
+    /// The team namespaces that have a login at this listener which sets this header.
     public var namespaces: Set<String> = []
-    /// It is reserved on all routes of this listener.
+    /// Whether the header is reserved on all routes of this listener.
     public var isEverywhere: Bool = false
 
     public init(name: [UInt8]) { self.name = name }
   }
 
-  /// All of the mesh. The other fields have indices into it.
+  /// All logins of the mesh. The other properties hold indices into this array.
   public var all: [Login] = []
   public var targets: [Target: Int] = [:]
   public var sites: [Site] = []
-  /// Those that a request at this listener can meet, in ascending order.
+  /// The logins that can apply to a request at this listener, in ascending order.
   public var used: [Int] = []
-  /// Those of teams and tenants at another's gateway. They guard their routes, and have no say in the gateway's own policies.
+  /// The logins of teams and tenants at a gateway they do not own. They protect their routes, but do not affect the gateway's
+  /// policies.
   public var guests: Set<Int> = []
   public var teams: Set<String> = []
   public var reservedHeaders: [ReservedHeader] = []
@@ -84,10 +85,10 @@ public struct GatewayLogins: Sendable, Hashable {
 
   public init() {}
 
-  /// False for a listener that only keeps the cookies and headers of other listeners' logins from its applications.
+  /// Whether any route is protected. If not, the listener only strips the cookies and headers of other listeners' logins.
   public var guardsRoutes: Bool { !used.isEmpty || !closedPlaces.isEmpty }
 
-  /// These two indices stand for logins that nobody can pass.
+  /// These two sentinel indices represent logins that reject every request.
   public static let conflicting: Int = -1
   public static let closed: Int = -2
 
@@ -107,7 +108,7 @@ public struct GatewayLogins: Sendable, Hashable {
     pattern.hasPrefix("*") ? name.hasSuffix(pattern.dropFirst()) : pattern == name
   }
 
-  /// The policy on a rule or its route, which may be one that opens it.
+  /// The policy attached to a rule or its route. It may be one that exempts the route from login.
   public func policy(on origin: RouteOrigin) -> Int? {
     targets[Target(kind: origin.kind, namespace: origin.namespace, name: origin.name, rule: origin.rule)]
       ?? targets[Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)]
@@ -122,7 +123,7 @@ public struct GatewayLogins: Sendable, Hashable {
     guard let origin else { return login(ofSitesAt: host, boundTo: nil) }
     let route = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)
     if let own = policy(on: origin) {
-      // The team's root could hand itself the tokens of another's login, by a header of the response.
+      // A team's root VirtualService could steal the tokens of another namespace's login through a response header.
       if let root = origin.root, root.namespace != origin.namespace, teams.contains(root.namespace) { return Self.conflicting }
       return all[own].isOpen ? nil : own
     }
@@ -133,7 +134,7 @@ public struct GatewayLogins: Sendable, Hashable {
     return login(ofSitesAt: host, boundTo: root)
   }
 
-  /// A route that belongs to several Gateways is guarded if one of them is, by the one that names the host most precisely.
+  /// Returns the Gateway-level login for a route. Among several Gateways with one, the most specific host match wins.
   private func login(ofSitesAt host: String, boundTo route: Target?) -> Int? {
     var covering: [Site] = sites.filter { Self.covers($0.host, host) }
     if let best = covering.lazy.filter(\.isIsolated).map(\.precision).max() {

@@ -22,14 +22,14 @@ public struct Login: Sendable, Hashable {
   }
 
   public var namespace: String { String(policy.prefix { $0 != "/" }) }
-  /// A policy without a method opens a route of a Gateway that has a login.
+  /// Whether the policy has no authentication method, which exempts its route from the Gateway's login.
   public var isOpen: Bool { oidc == nil && passwords == nil && apiKeys == nil && problem == nil }
 
   public func admitsTheSame(as other: Login) -> Bool {
     oidc == other.oidc && passwords == other.passwords && apiKeys == other.apiKeys && problem == other.problem
   }
 
-  /// The headers in which the gateway names the client to the application.
+  /// The headers in which the gateway passes the client's identity to the application.
   public var identityHeaders: [String] {
     let named: [String] = [oidc?.idTokenHeader, passwords?.userHeader, apiKeys?.clientHeader].compactMap(\.self)
     let own: [String] = (named + (oidc?.claimHeaders.map(\.header) ?? [])).filter { $0 != "authorization" }
@@ -56,19 +56,19 @@ public struct OpenIDLogin: Sendable, Hashable {
   }
 
   public var issuer: String = ""
-  /// By host, the CA certificates in PEM that verify it in place of the system's.
+  /// PEM CA certificates by host, which replace the system trust store for that host.
   public var authorities: [String: [UInt8]] = [:]
   public var claimHeaders: [ClaimHeader] = []
-  /// These three replace what the provider's OpenID configuration says.
+  /// These three endpoints override the provider's OpenID configuration.
   public var authorizationEndpoint: HTTPURL?
   public var tokenEndpoint: HTTPURL?
   public var endSessionEndpoint: HTTPURL?
   public var clientID: String = ""
   public var clientSecret: String = ""
-  /// With `openid`.
+  /// The requested scopes, including `openid`.
   public var scopes: [String] = []
   public var resources: [String] = []
-  /// Of the redirect URL; nil: the request's own.
+  /// The scheme of the redirect URL; nil uses the request's own.
   public var callbackScheme: String?
   public var callbackAuthority: String?
   public var callbackPath: String = "/oauth2/callback"
@@ -76,18 +76,18 @@ public struct OpenIDLogin: Sendable, Hashable {
   public var cookieDomain: String?
   public var sameSite: SameSite = .lax
   public var refreshes: Bool = true
-  /// For a provider that does not say when its access token expires.
+  /// The access token lifetime to assume if the provider does not state one.
   public var tokenSeconds: UInt64?
   public var refreshSeconds: UInt64 = 7 * 86_400
-  /// From the redirect to the provider until the callback.
+  /// The time allowed between the redirect to the provider and the callback.
   public var attemptSeconds: UInt64 = 600
   public var forwardsAccessToken: Bool = false
   public var idTokenHeader: String?
   /// A token that a RequestAuthentication has verified replaces the login.
   public var passesVerifiedTokens: Bool = false
-  /// Whose tokens do, besides the provider's.
+  /// The issuers, besides the provider, whose verified tokens replace the login.
   public var otherIssuers: [String] = []
-  /// Requests with one of these get 401 instead of a redirect.
+  /// Requests that satisfy one of these header matches get 401 instead of a redirect to the provider.
   public var unredirected: [FieldMatch] = []
 
   public init() {}
@@ -100,7 +100,7 @@ public struct OpenIDLogin: Sendable, Hashable {
     passesVerifiedTokens && ([issuer] + otherIssuers).contains { Self.isSameIssuer($0, other) }
   }
 
-  /// People write an issuer with and without its last slash.
+  /// Compares two issuers, ignoring a trailing slash.
   public static func isSameIssuer(_ one: String, _ other: String) -> Bool {
     func bare(_ text: String) -> Substring { text.hasSuffix("/") ? text.dropLast() : text[...] }
     return bare(one) == bare(other)
@@ -109,7 +109,7 @@ public struct OpenIDLogin: Sendable, Hashable {
 
 /// Basic authentication (RFC 7617).
 public struct PasswordLogin: Sendable, Hashable {
-  /// By user, as `htpasswd` writes them.
+  /// The password hashes by user, in `htpasswd` format.
   public var hashes: [String: String] = [:]
   public var userHeader: String?
 
@@ -117,9 +117,9 @@ public struct PasswordLogin: Sendable, Hashable {
 }
 
 public struct APIKeyLogin: Sendable, Hashable {
-  /// By client.
+  /// The API keys, by client.
   public var keys: [String: [UInt8]] = [:]
-  /// The first place that has a key counts.
+  /// Where to look for the API key; the first location that has one is used.
   public var places: [TokenRule.Location] = []
   public var clientHeader: String?
   public var removesKey: Bool = false

@@ -7,14 +7,15 @@ public struct InsertedRoute: PatchSettings {
     case forward(cluster: String, prefix: [UInt8]?, authority: [UInt8]?)
   }
 
-  /// Beside the first route that the patch's `match` names.
+  /// Where to insert the route. `before` and `after` are relative to the first route that the patch matches.
   public enum Place: Hashable, Sendable { case first, before, after, last }
 
   public var name: String
   public var match: RouteMatch
   public var action: Action
   public var place: Place
-  /// Workloads share their route tables, so they answer in the place of the route that a request has. Gateways get a real route.
+  /// Whether the route applies at workloads. They share route tables, so its response overrides the matched route instead of
+  /// adding a route, as at gateways.
   public var isForWorkloads = false
 
   public init(_ name: String, _ match: RouteMatch, _ action: Action, at place: Place) {
@@ -24,7 +25,7 @@ public struct InsertedRoute: PatchSettings {
     self.place = place
   }
 
-  /// The `RouteOrigin.kind` of such routes.
+  /// The `RouteOrigin.kind` of inserted routes.
   public static let kind = "EnvoyFilter"
 }
 
@@ -49,7 +50,8 @@ public struct InsertedResponse: Sendable {
 }
 
 extension WorkloadPatches {
-  /// In the order of their insertion. Those of isolated tenants come first, so that none stands before one of the root namespace.
+  /// The route insertion patches in order. Isolated tenants' patches apply first, so that their routes never precede those of the
+  /// root namespace.
   public var insertedRoutes: [RoutePatch] {
     let all = routes.filter { $0.effects[InsertedRoute.self] != nil }
     return all.filter { $0.scope.sparedNamespace != nil } + all.filter { $0.scope.sparedNamespace == nil }

@@ -1,4 +1,4 @@
-/// The conditions of a patch of an EnvoyFilter, but for those on the proxy. A condition that is nil holds everywhere.
+/// The match conditions of an EnvoyFilter patch, except those on the proxy. A nil condition matches everything.
 public struct PatchMatch: Hashable, Sendable {
   public enum Context: String, CaseIterable, Sendable {
     case any = "ANY"
@@ -16,7 +16,7 @@ public struct PatchMatch: Hashable, Sendable {
     public var serverName: String?
     public var transportProtocol: String?
     public var applicationProtocols: [String] = []
-    /// The network filter is the connection manager, or else the TCP proxy.
+    /// True matches the HTTP connection manager, and false matches the TCP proxy.
     public var isHTTP: Bool?
     public init() {}
   }
@@ -52,7 +52,7 @@ public struct PatchMatch: Hashable, Sendable {
 
   public func holds(in context: Context) -> Bool { self.context == .any || self.context == context }
 
-  /// Whether these conditions hold at all HTTP listeners where the other ones do.
+  /// Whether this match selects every HTTP listener that `other` selects.
   public func includes(_ other: PatchMatch) -> Bool {
     holds(in: other.context) && listener.includes(other.listener) && (routes == Routes() || routes == other.routes)
   }
@@ -77,7 +77,7 @@ public struct PatchMatch: Hashable, Sendable {
     guard holds(in: context) else { return false }
     if let wanted = cluster.name { return wanted == name }
     guard let parts = ClusterName(name) else { return cluster == Cluster() }
-    // Inbound clusters have no host in their name, and Istio lets the condition on it pass.
+    // Inbound cluster names have no host, so, as in Istio, the host condition always matches them.
     return cluster.port.admits(Int(parts.port)) && cluster.subset.admits(parts.subset)
       && (context == .inbound || cluster.service.admits(parts.host))
   }

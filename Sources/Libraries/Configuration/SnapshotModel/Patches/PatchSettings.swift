@@ -1,4 +1,4 @@
-/// The result of translating a patch of an EnvoyFilter. Each translation has a type of its own, by which its users find it.
+/// The translated settings of an EnvoyFilter patch. Each translation has its own type, which is its lookup key.
 public protocol PatchSettings: Hashable, Sendable {}
 
 extension PatchSettings {
@@ -41,7 +41,7 @@ public struct FilterOverride: PatchSettings {
   }
 }
 
-/// The result of reading a filter's own form of `disabled: true` for a route.
+/// Marks a filter as disabled for a route by the filter's own per-route `disabled: true` setting.
 public struct DisabledFilter: PatchSettings {
   public init() {}
 }

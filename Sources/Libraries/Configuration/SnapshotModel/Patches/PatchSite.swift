@@ -3,10 +3,10 @@ public struct PatchSite: Hashable, Sendable {
   public var context: PatchMatch.Context
   /// The port of the gateway or the application; outbound, the port that is called.
   public var port: UInt16
-  /// The ports of Services in front of that port.
+  /// The Service ports that target `port`.
   public var servicePorts: [UInt16] = []
   public var isTLS = false
-  /// Its connections have Envoy's connection manager, not its TCP proxy.
+  /// Whether the filter chain uses Envoy's HTTP connection manager rather than its TCP proxy.
   public var isHTTP = true
   private var bind: String?
   private var serverNames: [String] = []
@@ -74,7 +74,7 @@ public struct RouteNames: Hashable, Sendable {
   let domains: [String]
   let route: String
   let action: Action
-  /// Tells routes of one name apart, and stays the same while other objects change.
+  /// Distinguishes routes with the same name, and is stable when other objects change.
   public let identity: String
   /// The `RoutePatch.id` of an inserted route.
   private(set) var patch: String?
@@ -108,7 +108,7 @@ public struct RouteNames: Hashable, Sendable {
     }
   }
 
-  /// Istio names a virtual host after the port of the Service, and this proxy after the port that is open.
+  /// Matches a virtual host name. Istio's names use the Service port, whereas this proxy's use the listening port.
   func hasVirtualHost(named name: String, at site: PatchSite) -> Bool {
     guard name != virtualHost else { return true }
     let stem = virtualHost.dropLast("\(site.port)".count)

@@ -1,13 +1,13 @@
 /// The filters and settings of one route after all patches, as Envoy would have them.
 public struct PatchedRoute: Sendable {
-  /// The place of a request in a workload's proxy.
+  /// Identifies where in a workload's proxy a request is handled.
   public struct Place: Sendable {
     public var site: PatchSite
     /// nil where no route matches.
     public var names: RouteNames?
-    /// The Gateways that it passes, `namespace/name`.
+    /// The Gateways that the request passes through, as `namespace/name`.
     public var gateways: [String] = []
-    /// The service that it names at a workload, an index into `MeshSnapshot.services`.
+    /// The service that an inbound request is addressed to, as an index into `MeshSnapshot.services`.
     public var service: Int?
 
     public init(_ site: PatchSite, _ names: RouteNames?) {
@@ -21,7 +21,7 @@ public struct PatchedRoute: Sendable {
   }
 
   public struct Filter: Sendable {
-    /// The patch or plug-in that has inserted it.
+    /// The ID of the patch or plug-in that inserted the filter.
     public let id: String
     public let name: String
     public let phase: FilterPhase
@@ -38,24 +38,24 @@ public struct PatchedRoute: Sendable {
 
   public struct Override: Sendable {
     public let patch: String
-    /// The route, virtual host or route configuration that has it. In Envoy each has a copy, and so counts for itself.
+    /// The route, virtual host or route configuration with this override. In Envoy each has its own copy and counters.
     public let owner: String
     public let effects: PatchEffects
   }
 
   public let site: PatchSite
-  /// In the order in which requests pass them, with those that the route switches off.
+  /// The filters in request order, including those that the route disables.
   public private(set) var filters: [Filter] = []
-  /// Of route, virtual host and route configuration.
+  /// The header changes of the route, virtual host and route configuration.
   public private(set) var headers = HeaderChanges()
   public private(set) var timeout: Duration?
-  /// At a workload: the first that matches takes the place of this route.
+  /// The responses of inserted routes at a workload. The first that matches replaces this route.
   public private(set) var responses: [InsertedResponse] = []
   private var routeRetries: [RetryPatch] = []
   private var hostRetries: [RetryPatch] = []
   private var routeDescriptors: [RouteDescriptors] = []
   private var hostDescriptors: [RouteDescriptors] = []
-  /// The rules that a tenant gives a route do not take the place of those that the root namespace gives its host.
+  /// Whether the root namespace's rate limit rules for the host still apply beside a tenant's rules for the route.
   private var keepsHostDescriptors = false
   private(set) var routeMetadata: [ScriptMetadata] = []
   private(set) var hostMetadata: [ScriptMetadata] = []
@@ -106,11 +106,11 @@ public struct PatchedRoute: Sendable {
     }
   }
 
-  /// A later patch replaces an earlier one's entry, and the most specific entry says whether the filter runs.
+  /// Applies a filter's per-route configuration. Later patches win; the most specific entry enables or disables it.
   private mutating func configure(_ index: Int, by levels: [[RoutePatch]], at place: Place) {
     let filter = filters[index]
     let all = levels.map { $0.flatMap { patch in patch.overrides.filter { $0.filter == filter.name }.map { (patch, $0) } } }
-    // A tenant may set up a filter of the root namespace that would otherwise do nothing here.
+    // A tenant may configure a root namespace filter only if the filter would otherwise do nothing on this route.
     let isIdle =
       (!filter.isEnabled || filter.effects[UnconfiguredFilter.self] != nil)
       && all.joined().allSatisfy { $0.0.scope.spares(filter.id) }
@@ -125,7 +125,7 @@ public struct PatchedRoute: Sendable {
 
   public var changesRetries: Bool { !routeRetries.isEmpty || !hostRetries.isEmpty }
 
-  /// The policy of a virtual host is for the routes that have none.
+  /// Returns the patched retry policy. A virtual host's policy applies only to routes without their own.
   public func retry(over written: RetryPolicy?) -> RetryPolicy? {
     let patches = written == nil && routeRetries.isEmpty ? hostRetries : routeRetries
     return patches.reduce(written) { $1.merged(into: $0) }
@@ -157,7 +157,7 @@ public struct PatchedRoute: Sendable {
     return inserted
   }
 
-  /// With the patch and the owner of its buckets.
+  /// The filter's effective local rate limit, with its patch and the owner of its buckets.
   public func localLimit(of filter: Filter) -> (limit: LocalRateLimit, patch: String, owner: String)? {
     if let override = filter.overrides.first, let limit = override.effects[LocalRateLimit.self] {
       return (limit, override.patch, override.owner)
@@ -169,7 +169,7 @@ public struct PatchedRoute: Sendable {
     limit.descriptors.isEmpty ? [] : limit.rules.isEmpty ? descriptors(stage: limit.stage, limit.hostRules) : limit.rules
   }
 
-  /// With the rules of this route; nil where it has none.
+  /// The filter's global rate limit with this route's descriptor rules; nil if there are none.
   public func globalLimit(of filter: Filter) -> RateLimitPolicy? {
     guard var policy = filter.effects[RateLimitPolicy.self] else { return nil }
     let own = filter.override(RouteRateLimit.self) ?? RouteRateLimit()
@@ -183,7 +183,7 @@ public struct PatchedRoute: Sendable {
 
   public var globalLimits: [RateLimitPolicy] { filters.filter(\.isEnabled).compactMap(globalLimit) }
 
-  /// Those of the filter itself, then those of the route's entries.
+  /// The filter's own header mutations, followed by those of its per-route overrides.
   public func mutations(of filter: Filter) -> HeaderChanges {
     var mutations = filter.effects[HeaderChanges.self] ?? HeaderChanges()
     let own = filter.overrides.compactMap { $0.effects[HeaderChanges.self] }
@@ -195,7 +195,7 @@ public struct PatchedRoute: Sendable {
 extension RoutePatch {
   fileprivate func holds(at place: PatchedRoute.Place) -> Bool {
     guard let names = place.names, scope.covers(place) else { return false }
-    // Istio merges before it inserts.
+    // Istio applies MERGE patches before it inserts routes, so they do not affect inserted routes.
     if level == .route, names.patch != nil || effects[InsertedRoute.self] != nil { return names.patch == id }
     return switch level {
     case .route: scope.match.holds(for: names, at: place.site)
@@ -205,12 +205,12 @@ extension RoutePatch {
   }
 }
 
-/// Istio's list of HTTP filters while patches change it.
+/// A model of Istio's HTTP filter chain, to which the patches are applied.
 private struct FilterList {
   private struct Item {
     let name: String
     let phase: FilterPhase
-    /// nil for one of Istio's own.
+    /// The inserted filter; nil for one of Istio's built-in filters.
     var filter: PatchedRoute.Filter?
   }
 
@@ -232,8 +232,8 @@ private struct FilterList {
 
   var inserted: [PatchedRoute.Filter] { items.compactMap(\.filter) }
 
-  /// A patch whose neighbour is not in the list changes nothing, unless its filter may be a guard: that stands last, where it
-  /// cannot change what the policies see. Istio's own filters stay, since the proxy's steps do.
+  /// A patch whose anchor filter is missing changes nothing, unless its filter may restrict access: that goes last, where it
+  /// cannot alter what policies see. Istio's own filters are never removed, since the proxy always runs those steps.
   mutating func apply(_ patch: FilterPatch) {
     let name = patch.placement.neighbour
     let found = items.firstIndex { $0.name == name && $0.filter != nil } ?? items.firstIndex { $0.name == name }

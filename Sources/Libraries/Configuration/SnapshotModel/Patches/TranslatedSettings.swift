@@ -20,7 +20,7 @@ public struct GRPCWebTranslation: PatchSettings {
 
 /// The scripts of Envoy's `lua` filter.
 public struct LuaScripts: PatchSettings {
-  /// For routes that name no other.
+  /// The default script, for routes that name no other.
   public var usual: ExtensionFilter?
   public var named: [String: ExtensionFilter]
 
@@ -29,7 +29,7 @@ public struct LuaScripts: PatchSettings {
     self.named = named
   }
 
-  /// The choice of a route.
+  /// The script that a route selects.
   public struct Choice: PatchSettings {
     public let name: String
     public init(_ name: String) { self.name = name }
@@ -39,7 +39,7 @@ public struct LuaScripts: PatchSettings {
 /// Envoy's `ext_authz` filter.
 public struct InsertedAuthorizer: PatchSettings {
   public var authorizer: ExternalAuthorizer
-  /// The name by which a patch may add the service.
+  /// The name of the authorizer's cluster, which another patch may add.
   public var cluster: String
 
   public init(_ authorizer: ExternalAuthorizer, cluster: String) {
@@ -47,7 +47,7 @@ public struct InsertedAuthorizer: PatchSettings {
     self.cluster = cluster
   }
 
-  /// The settings of a route.
+  /// The per-route `ext_authz` settings.
   public struct Check: PatchSettings {
     public var context: [String: String] = [:]
     public var omitsBody = false
@@ -74,7 +74,7 @@ public struct HeaderChange: Hashable, Sendable {
 public struct HeaderChanges: PatchSettings {
   public var request: [HeaderChange] = []
   public var response: [HeaderChange] = []
-  /// Routes have the last word instead of the route configuration.
+  /// Whether a route's header changes override those of the route configuration, rather than the reverse.
   public var mostSpecificWins = false
 
   public init() {}
@@ -126,19 +126,19 @@ public struct RouteDescriptors: PatchSettings {
 /// The settings of a route for the filter `ratelimit`.
 public struct RouteRateLimit: PatchSettings {
   public var hostRules = HostRules.override
-  /// In place of those of route and virtual host.
+  /// Descriptor rules that replace those of the route and the virtual host.
   public var rules: [RateLimitDescriptorRule] = []
 
   public init() {}
 }
 
 extension PatchEffects {
-  /// Whether the filter may turn callers away, so that it has to run also where its neighbour is absent.
+  /// Whether the filter may reject callers, and so must run even if the filter it is inserted next to is absent.
   public var mayGuard: Bool {
     all.contains { $0 is InsertedAuthorizer || $0 is LuaScripts || $0 is ExtensionFilter || $0 is DiscoveredFilter }
   }
 
-  /// Of an authorizer or a rate limit.
+  /// The service that an authorizer or rate limit filter calls.
   public var askedService: CalledService? {
     self[InsertedAuthorizer.self]?.authorizer.service ?? self[RateLimitPolicy.self]?.service
   }
@@ -155,7 +155,7 @@ extension PatchEffects {
     }
   }
 
-  /// With names for the code that are unique in the mesh.
+  /// Returns a copy in which each script or plug-in has a mesh-wide unique name based on the patch.
   public func namingCode(after patch: String) -> PatchEffects {
     replacingCode { filter, place in
       var filter = filter

@@ -19,7 +19,7 @@ public struct WorkloadPatches: Hashable, Sendable {
   /// Authorizers and rate-limit services.
   public var askedServices: [CalledService] { filters.compactMap(\.effects.askedService) }
 
-  /// The filters that ask the service keep their place, and do nothing.
+  /// Turns the filters that call this service into no-ops, keeping their position in the list.
   public mutating func stopAsking(_ service: CalledService) {
     for index in filters.indices where filters[index].effects.askedService == service {
       filters[index].effects = PatchEffects()
@@ -36,10 +36,10 @@ public struct WorkloadPatches: Hashable, Sendable {
 /// The traffic of a selected workload that a patch is for.
 public struct PatchScope: Hashable, Sendable {
   public var match: PatchMatch
-  /// As in `FilterBinding`.
+  /// The Gateways (`namespace/name`) that `targetRefs` select; nil without references.
   public var gateways: Set<String>?
   public var exemptServices: Set<Int>? = []
-  /// Set for the patches of isolated tenants: the root namespace, whose filters they leave as they are.
+  /// For an isolated tenant's patch, the root namespace, whose filters the patch must not change.
   public var sparedNamespace: String?
 
   public init(_ match: PatchMatch = PatchMatch()) { self.match = match }
@@ -55,7 +55,7 @@ public struct PatchScope: Hashable, Sendable {
 
 /// A change of the list of HTTP filters.
 public struct FilterPatch: Hashable, Sendable {
-  /// The names are those of filters in the list.
+  /// Where the patch changes the filter chain. The associated names refer to existing filters.
   public enum Placement: Hashable, Sendable {
     case first
     case before(String)
@@ -80,7 +80,7 @@ public struct FilterPatch: Hashable, Sendable {
   public var scope: PatchScope
   /// It runs only on routes that have settings for it.
   public var isDisabled = false
-  /// Empty for a filter that is not translated: others may still stand before or after it.
+  /// Empty for an unsupported filter, which stays in the chain as an anchor for other patches.
   public var effects: PatchEffects
 
   public init(id: String, name: String, _ placement: Placement, in scope: PatchScope = PatchScope(), _ effects: PatchEffects) {
@@ -117,7 +117,7 @@ public enum IstioFilters {
   public static let rbac = "envoy.filters.http.rbac"
   static let router = "envoy.filters.http.router"
 
-  /// Each with the phase of the filters that stand before it.
+  /// Istio's filters, each with the phase in which a filter inserted before it runs.
   static let all: [(name: String, phase: FilterPhase)] =
     [
       ("istio.metadata_exchange", .first), ("envoy.filters.http.ext_authz", .first),

@@ -4,7 +4,7 @@ public enum RateLimitAction: Sendable, Hashable {
   case destinationCluster
   case requestHeader(name: [UInt8], key: [UInt8], skipIfAbsent: Bool)
   case remoteAddress
-  /// Clients of one network count together.
+  /// The client address masked to a prefix, so that clients in one subnet share a limit.
   case maskedRemoteAddress(ipv4Bits: Int, ipv6Bits: Int)
   case genericKey(key: [UInt8], value: [UInt8])
   /// - Parameter expected: whether the conditions have to hold, or to fail.

@@ -20,10 +20,10 @@ public struct RateLimitDomain: Sendable, Hashable {
     }
     public struct Wildcard: Sendable, Hashable {
       public var key: [UInt8]
-      /// What stands between the asterisks.
+      /// The literal parts between the asterisks.
       public var parts: [[UInt8]]
       public var rule: Rule
-      /// All values that it covers have one budget.
+      /// Whether all values that match the wildcard share one counter.
       public var isShared: Bool
       public init(key: [UInt8], parts: [[UInt8]], rule: Rule, isShared: Bool) {
         self.key = key
@@ -34,9 +34,9 @@ public struct RateLimitDomain: Sendable, Hashable {
     }
 
     public var exact: [Entry: Rule] = [:]
-    /// In the order in which they are written: the first one counts.
+    /// The wildcard rules in configuration order. The first match wins.
     public var wildcards: [Wildcard] = []
-    /// For all other values of a key.
+    /// The fallback rule of each descriptor key, for values that match no other rule.
     public var others: [[UInt8]: Rule] = [:]
 
     public init() {}
@@ -71,10 +71,10 @@ public struct RateLimit: Sendable, Hashable {
   /// Nil: unlimited.
   public var requests: UInt32?
   public var unit: Unit
-  /// By which others say that they replace it.
+  /// The name by which other limits can replace this one.
   public var name: String
   public var replaces: [String]
-  /// Counted, and never a reason to refuse.
+  /// Shadow mode: requests are counted but never rejected.
   public var isShadow: Bool
 
   public init(

@@ -1,17 +1,17 @@
-/// How the `ratelimit` filter of a workload is set, and who keeps its limits.
+/// The settings of a workload's global `ratelimit` filter.
 public struct RateLimitFilter: Sendable, Hashable {
   public var domain: String
   public var stage = 0
-  /// Of one answer by whoever keeps the limits (Envoy's default).
+  /// The timeout for one rate limit decision (Envoy's default).
   public var timeout: Duration = .milliseconds(20)
-  /// Requests are refused, not let through, while nobody can say how many there were.
+  /// Whether to fail closed, rejecting requests when no rate limit decision is available.
   public var deniesOnFailure = false
   public var status: UInt16 = 429
   public var failureStatus: UInt16 = 500
-  /// On refusals.
+  /// Headers added to rate-limited responses.
   public var responseHeaders: [HeaderOperations.Field] = []
   /// Adds `x-ratelimit-limit`, `-remaining` and `-reset` to answers.
-  public var addsStanding = false
+  public var addsRateLimitHeaders = false
   /// Adds `x-envoy-ratelimited` to refusals.
   public var marksRefusals = true
   /// gRPC callers get RESOURCE_EXHAUSTED, not UNAVAILABLE.

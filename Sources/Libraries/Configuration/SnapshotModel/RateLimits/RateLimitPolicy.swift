@@ -1,11 +1,11 @@
-/// The limits that requests to a workload, or through a gateway, meet for the whole mesh (Envoy, the `ratelimit` filter).
+/// The global rate limits on requests to a workload or through a gateway (Envoy, the `ratelimit` filter).
 public struct RateLimitPolicy: Sendable, Hashable {
   public var filter: RateLimitFilter
-  /// The filter's own; where it has none, `PatchedRoute` fills in those of a route.
+  /// The filter's own descriptor rules; if it has none, `PatchedRoute` fills in the route's.
   public var rules: [RateLimitDescriptorRule]
-  /// The service that keeps the limits, as long as it has instances; nil: the mesh does.
+  /// The external rate limit service, used while it has instances; nil if the mesh enforces the limits itself.
   public var service: CalledService?
-  /// The name by which a patch may add that service.
+  /// The name of that service's cluster, which another patch may add.
   public var cluster = ""
   /// The limits that the mesh itself keeps; nil: no ConfigMap has them.
   public var limits: RateLimitDomain?
@@ -20,10 +20,10 @@ public struct RateLimitPolicy: Sendable, Hashable {
   }
 }
 
-/// Makes one descriptor of a request; without an entry from each action there is none.
+/// Builds one rate limit descriptor from a request, provided that every action yields an entry.
 public struct RateLimitDescriptorRule: Sendable, Hashable {
   public var actions: [RateLimitAction]
-  /// Only a filter of the same stage looks at it.
+  /// The rule applies only to rate limit filters with the same stage.
   public var stage: Int
   public init(actions: [RateLimitAction], stage: Int = 0) {
     self.actions = actions
@@ -33,7 +33,7 @@ public struct RateLimitDescriptorRule: Sendable, Hashable {
 
 /// Whether the rules of a virtual host count beside those of its route (Envoy, `vh_rate_limits`).
 public enum HostRules: String, CaseIterable, Sendable {
-  /// Only where the route has none.
+  /// The virtual host's rules apply only if the route has none.
   case override = "OVERRIDE"
   case include = "INCLUDE"
   case ignore = "IGNORE"

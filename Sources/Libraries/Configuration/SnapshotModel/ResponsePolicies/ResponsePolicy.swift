@@ -4,10 +4,10 @@ import Telemetry
 public struct ResponsePolicy: Sendable, Hashable {
   /// `namespace/name`
   public var name: String
-  /// Nil where it says nothing of them.
+  /// Nil if the policy does not configure compression.
   public var compressors: [Compressor]?
   public var overrides: [ResponseOverride]?
-  /// What it says nothing of is taken from the policy of its Gateway (`mergeType`).
+  /// Whether unset fields are inherited from the Gateway's policy (`mergeType`).
   public var inherits: Bool
 
   public init(name: String, compressors: [Compressor]?, overrides: [ResponseOverride]?, inherits: Bool) {
@@ -28,14 +28,14 @@ public struct ResponseOverride: Sendable, Hashable {
 
   public enum Action: Sendable, Hashable {
     case page(ErrorPage)
-    /// The gateway routes a GET for this place, and answers with what it gets. The client is not redirected.
+    /// An internal redirect: the gateway routes a GET to this location and returns its response to the client.
     case redirect(host: String?, port: UInt16?, path: String?, status: UInt16)
   }
 
   /// The policy that it is written in, `namespace/name`.
   public var policy = ""
   public var source: Source
-  /// One of them has to hold the status; empty: any status.
+  /// The status must be in one of these ranges; empty matches any status.
   public var statuses: [ClosedRange<Int>]
   /// All of them have to match.
   public var headers: [FieldMatch]
@@ -49,7 +49,7 @@ public struct ResponseOverride: Sendable, Hashable {
   }
 }
 
-/// Whose guard has refused a request at a gateway.
+/// The owner of the access control that rejected a request at a gateway.
 public enum Refuser: Sendable, Hashable {
   /// A policy, limit, authorizer or filter of the gateway.
   case gateway
@@ -57,10 +57,10 @@ public enum Refuser: Sendable, Hashable {
 }
 
 public struct ErrorPage: Sendable, Hashable {
-  /// Of a page as it is written and as it is filled. It is queued whole for each client, like the body of a `directResponse`.
+  /// The maximum size of a page, before and after substitution. It is queued whole for each client, like a `directResponse` body.
   public static let bytesMax: Int = 1 << 20
 
-  /// Nil: that of the response.
+  /// Nil keeps the original response's status.
   public var status: UInt16?
   public var contentType: String?
   public var body: [CommandFormat.Part] = []

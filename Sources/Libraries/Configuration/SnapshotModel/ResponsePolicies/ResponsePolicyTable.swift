@@ -34,13 +34,13 @@ public final class ResponsePolicyTable: Sendable {
   private let routes: [RouteKey: ResponsePolicy]
   /// The most specific hosts first.
   private let sections: [Section]
-  /// For hosts that no section has.
+  /// The policy for hosts that match no entry of `sections`.
   private let fallback: ResponsePolicy?
-  /// Teams whose routes are at another's Gateway here.
+  /// The teams that have routes here on a Gateway they do not own.
   private let guests: Set<String>
-  /// Requests have to be kept as they came.
+  /// Whether any policy redirects, which requires keeping the original request.
   public let hasRedirects: Bool
-  /// Each once, by name.
+  /// The distinct policies, sorted by name.
   public let policies: [ResponsePolicy]
 
   public init(routes: [RouteKey: ResponsePolicy], sections: [Section], fallback: ResponsePolicy?, guests: Set<String>) {

@@ -1,8 +1,8 @@
 import Primitives
 
-/// A service as one site tells it to another. It holds no address.
+/// A service as one site advertises it to another. It contains no addresses.
 public struct ExportedService: Sendable, Hashable {
-  /// Below it stand the names that span sites (Kubernetes, KEP-1645).
+  /// The domain of cross-site service names (Kubernetes, KEP-1645).
   public static let domain: String = "clusterset.local"
   public static let suffix: String = ".svc.\(domain)"
 
@@ -19,7 +19,7 @@ public struct ExportedService: Sendable, Hashable {
     public var locality: String
     public var weight: UInt32
     public var health: EndpointHealth
-    /// Its own port for each port of the service; 0 where it has none.
+    /// The workload's target port for each port of the service, or 0 if it has none.
     public var ports: [UInt16]
 
     public init(
@@ -47,7 +47,7 @@ public struct ExportedService: Sendable, Hashable {
   /// `reviews.shop.svc.clusterset.local`
   public static func host(_ name: String, in namespace: String) -> String { "\(name).\(namespace)\(suffix)" }
 
-  /// `reviews.shop.svc.clusterset.local` for `east.reviews.shop.svc.clusterset.local`; nil for a host that is no site's part.
+  /// Strips the site label from a host such as `east.reviews.shop.svc.clusterset.local`; nil if it has none.
   public static func wholeHost(of host: String) -> String? {
     guard host.hasSuffix(suffix), !host.hasPrefix("*"), host.dropLast(suffix.count).count(where: { $0 == "." }) == 2 else {
       return nil
@@ -55,7 +55,7 @@ public struct ExportedService: Sendable, Hashable {
     return String(host.drop { $0 != "." }.dropFirst())
   }
 
-  /// The name that the service of a shared host has in a site's own domain; nil for any other host.
+  /// Converts a `clusterset.local` host to the service's host in the local domain; nil for any other host.
   public static func ownHost(of host: String, domain: String) -> String? {
     host.hasSuffix(suffix) ? host.dropLast(Self.domain.count) + domain : nil
   }

@@ -1,12 +1,12 @@
-/// What a PROXY header at the mesh port asks for, in its authority. Anybody can write it, so no case grants anything.
+/// The purpose of a mesh port connection, from its PROXY header's authority. It is unauthenticated and grants nothing.
 public enum MeshPortPurpose: Sendable, Hashable {
   /// A gateway passes a client's TLS on to the port with this server name.
   case workload(serverName: [UInt8])
-  /// A border does, for a client that has to be of this trust domain.
+  /// A border node forwards TLS from a client in another site, which must belong to this trust domain.
   case workloadForSite(serverName: [UInt8], trustDomain: [UInt8])
-  /// A node of this site calls the border.
+  /// A node of this site connects to a border node, which relays traffic to other sites.
   case border
-  /// A host that is about to join asks from which address it comes.
+  /// A joining host asks for its own source address as this node sees it.
   case reflection
 
   private static let slash: UInt8 = 0x2F

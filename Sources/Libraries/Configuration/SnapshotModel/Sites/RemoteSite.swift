@@ -1,21 +1,21 @@
 import Primitives
 
-/// Another site, as far as calls to it depend on it.
+/// The properties of another site that affect routing to it.
 public struct RemoteSite: Sendable, Hashable {
   /// Istio's label for the cluster of an endpoint.
   public static let label: String = "topology.istio.io/cluster"
 
-  /// What the other site is to this one.
+  /// The remote site's relationship to the local site.
   public enum Relation: UInt8, Sendable, Hashable {
     case peer, guest
-    /// This site is its guest.
+    /// The remote site is the host, and the local site is its guest.
     case host
   }
 
   public var name: DNSLabel
   public var trustDomain: String
   public var relation: Relation
-  /// Failover goes to the sites with the least.
+  /// Failover prefers the sites with the smallest distance.
   public var distance: Int
   public var isReachable: Bool
 
@@ -42,14 +42,14 @@ public struct ImportedService: Sendable, Hashable {
   }
 }
 
-/// The way to a port of a workload of another site. A class, so that all other endpoints pay one word for it.
+/// The route to a workload's port in another site. It is a class, so it costs other endpoints only one pointer.
 public final class SiteRoute: Sendable, Hashable {
-  /// Stands where an address is needed. Nothing connects to it (RFC 7600).
+  /// A placeholder for where an address is required. Nothing connects to it (RFC 7600).
   public static let dummyAddress: String = "192.0.0.8"
 
   public let site: DNSLabel
   public let node: NodeName
-  /// Selects the workload and its port at that node.
+  /// The SNI name that selects the workload and port on the remote node.
   public let serverName: String
 
   public init(site: DNSLabel, node: NodeName, serverName: String) {

@@ -2,9 +2,9 @@ import Telemetry
 
 /// What is measured, logged and traced of a workload's calls (Istio, Telemetry API), by the side on which they are seen.
 public struct WorkloadTelemetry: Sendable, Hashable {
-  /// Of calls that it makes; of a gateway, of those that pass through it.
+  /// The settings for outbound calls or, at a gateway, for the calls that pass through it.
   public var client = TelemetrySettings()
-  /// Of calls that it gets.
+  /// The settings for inbound calls.
   public var server = TelemetrySettings()
 
   public init() {}
@@ -23,7 +23,7 @@ public struct WorkloadTelemetry: Sendable, Hashable {
 public struct TelemetrySettings: Sendable, Hashable {
   /// nil: no request is traced, and trace headers pass as they are.
   public var tracing: TracingPolicy?
-  /// nil: as the mesh logs (`SnapshotSettings.accessLog`).
+  /// The access logs; nil uses the mesh-wide `SnapshotSettings.accessLog`.
   public var logs: [RequestLog]?
   /// nil: Istio's standard metrics as they are.
   public var metrics: MetricOverrides?
@@ -33,7 +33,7 @@ public struct TelemetrySettings: Sendable, Hashable {
   public init() {}
 }
 
-/// Where one log of requests goes, and which of them are in it.
+/// An access log's destination and filter.
 public struct RequestLog: Sendable, Hashable {
   public enum Output: Sendable, Hashable {
     case file(String)
@@ -51,7 +51,7 @@ public struct RequestLog: Sendable, Hashable {
   }
 }
 
-/// How a workload's calls are counted otherwise than by Istio's standard.
+/// A workload's overrides of Istio's standard metrics.
 public struct MetricOverrides: Sendable, Hashable {
   public var disabled: Set<StandardMetric> = []
   /// Labels that are left out, or have another value, by metric and label.

@@ -5,15 +5,15 @@ import Telemetry
 public struct TracingPolicy: Sendable, Hashable {
   /// nil: no spans are sent, and the context passes on.
   public var receiver: TelemetryReceiver?
-  /// Of requests that nobody has decided about, 0 to 100.
+  /// The percentage (0 to 100) sampled among requests that carry no sampling decision yet.
   public var samplingPercentage = 1.0
   /// Which headers carry the context; none: it is not passed on.
   public var propagation: Propagation = .w3c
-  /// The decision stands in `x-request-id`, too.
+  /// Whether the sampling decision is also encoded in `x-request-id`.
   public var decidesByRequestID = true
   public var hasIstioTags = true
   public var tags: [Tag] = []
-  /// Of `http.url`, in bytes.
+  /// The maximum length of the `http.url` tag, in bytes.
   public var urlBytesMax = 256
 
   public struct Propagation: OptionSet, Sendable, Hashable {
@@ -27,7 +27,7 @@ public struct TracingPolicy: Sendable, Hashable {
     public enum Source: Sendable, Hashable {
       case constant(String)
       case header(String, ifMissing: String)
-      /// Envoy's operators.
+      /// A format string with Envoy's `%…%` command operators.
       case format(String)
     }
     public var name: String
@@ -58,10 +58,11 @@ public struct TelemetryReceiver: Sendable, Hashable {
   /// Header fields, or metadata of gRPC, with every message.
   public var headers: [Header] = []
   public var timeout: Duration = .seconds(5)
-  /// The log's name, for those that are told one.
+  /// The log's name, for receivers whose protocol takes one.
   public var logName = ""
   public var loggedFields = LoggedFields()
-  /// Lines of JSON whose members are the attributes of a log record (OpenTelemetry); the record's body is the log's own format.
+  /// A JSON format whose members become the attributes of an OpenTelemetry log record. The record's body uses the log's own
+  /// format.
   public var labels: AccessLogFormat?
   /// `key=value,…` for the resource of spans; nil unless the provider detects it in the environment.
   public var detectedResource: String?
@@ -70,7 +71,7 @@ public struct TelemetryReceiver: Sendable, Hashable {
     if detectedResource != nil, let written = environment["OTEL_RESOURCE_ATTRIBUTES"] { detectedResource = written }
   }
 
-  /// A resource with the detected attributes, which win. As in Envoy, an item without exactly one `=` is left out.
+  /// Merges the detected resource attributes over `own`. As in Envoy, items without exactly one `=` are skipped.
   public func resource(over own: [(name: String, value: String)]) -> [(name: String, value: String)] {
     var all = own
     for item in (detectedResource ?? "").split(separator: ",") {
@@ -94,7 +95,7 @@ public struct TelemetryReceiver: Sendable, Hashable {
     }
   }
 
-  /// Header fields whose values a record has besides those that it always has; names in lower case.
+  /// Additional headers to include in log records, by lower-case name.
   public struct LoggedFields: Sendable, Hashable {
     public var request: [String] = []
     public var response: [String] = []

@@ -15,11 +15,11 @@ public struct AdoptionPlan: Encodable, Sendable {
     /// Also the name of its service account.
     public let service: String
     public let ports: [Port]
-    /// Of `mesh-node`.
+    /// The arguments for `mesh-node`.
     public let arguments: [String]
-    /// What would break, and why.
+    /// Warnings about what adopting the program would break.
     public let warnings: [String]
-    /// Where the restarted service may listen before it serves.
+    /// The addresses that may serve HTTP, where the restarted service could be listening before it is ready.
     public let possibleHTTPPorts: [SocketAddress]
     /// Whether the command has run and the workload is healthy.
     public var done = false
@@ -37,13 +37,13 @@ public struct AdoptionPlan: Encodable, Sendable {
   public var skipped: [Skipped] = []
   /// Addresses that this host has, or may get, besides its node's.
   public var floatingAddresses: [String] = []
-  /// About the whole host.
+  /// Warnings that apply to the whole host.
   public var warnings: [String] = []
 }
 
-/// What the operator has said about an adoption. Programs are named as `attach` names them, a service with or without `.service`.
-public struct AdoptionWishes: Sendable {
-  /// These and no others, also where the planner would skip them; empty: the planner chooses.
+/// The operator's options for adopting a host's programs. Program names are those of `attach`; the `.service` suffix is optional.
+public struct AdoptionOptions: Sendable {
+  /// Adopt only these programs, even if the planner would skip them; if empty, the planner chooses.
   public var only: [String] = []
   public var except: [String] = []
   /// Service names, by program.

@@ -7,13 +7,13 @@ public struct AdoptionPlanner {
   private typealias Program = HostSurvey.Program
 
   private let survey: HostSurvey
-  private let wishes: AdoptionWishes
+  private let wishes: AdoptionOptions
   private let lookUp: (String) -> [IPAddress]
-  /// Tries ports of this host from elsewhere.
+  /// Probes whether this host's ports are reachable from other hosts.
   public var probe: ([SocketAddress]) -> [PortExposure] = { _ in [] }
 
   /// - Parameter lookUp: the addresses of a name for a program of the host that is not captured.
-  public init(_ survey: HostSurvey, _ wishes: AdoptionWishes, lookUp: @escaping (String) -> [IPAddress]) {
+  public init(_ survey: HostSurvey, _ wishes: AdoptionOptions, lookUp: @escaping (String) -> [IPAddress]) {
     self.survey = survey
     self.wishes = wishes
     self.lookUp = lookUp
@@ -78,7 +78,7 @@ public struct AdoptionPlanner {
 
   // MARK: Choosing
 
-  /// False for the many units that no operator would look for in the plan.
+  /// Whether to list the program in the plan. Most system units are irrelevant to operators and are omitted.
   private func isConsidered(_ program: Program) -> Bool {
     if !wishes.only.isEmpty { return isNamed(program) }
     let software = KnownSoftware(program)
@@ -137,7 +137,7 @@ public struct AdoptionPlanner {
     }
   }
 
-  /// The running service of a socket has its clients, and is restarted for it.
+  /// Merges a socket unit with its running service, which has the socket's clients and is the unit to be restarted.
   private func withItsService(_ program: Program) -> Program {
     guard program.kind == .socket, let service = survey.programs.first(where: { $0.id == program.starts }) else {
       return program
@@ -167,14 +167,14 @@ public struct AdoptionPlanner {
     }
     var ports = Ports()
     let open = numbers { !$0.isLoopback }
-    // The first of those that have the most ports.
+    // Choose the address at which the most ports are reachable; the first wins a tie.
     let bound = program.listeners.compactMap(\.ip) + survey.ownAddresses.filter { !$0.isV6 }.sorted { "\($0)" < "\($1)" }
     let candidates = [survey.nodeAddress] + bound.filter { !$0.isLoopback && !$0.isUnspecified }
     let best = candidates.max { reachable(at: $0).count < reachable(at: $1).count } ?? survey.nodeAddress
     var offered = reachable(at: best)
     ports.address = best == survey.nodeAddress ? nil : best
     ports.onLoopback = numbers(\.isLoopback).subtracting(open).sorted()
-    // A port in this range is taken as chosen by the kernel, unless the program has no other.
+    // Treat ports in the ephemeral range as assigned by the kernel, unless the program has no other port.
     let drawn = offered.filter(survey.ephemeralPorts.contains)
     if drawn.count < offered.count, program.kind != .socket { offered.subtract(drawn) }
     ports.offered = offered.sorted()
@@ -183,7 +183,8 @@ public struct AdoptionPlanner {
 
   // MARK: Names
 
-  /// A service hides the site's name, so the planner takes no name that leads elsewhere today, or to all ports of the host.
+  /// Chooses a service name. It would shadow the existing DNS name, so avoid names that now resolve to another host or give
+  /// access to all ports of this one.
   private func name(of program: Program, among chosen: [Program], taken: Set<String>) -> (text: String, warnings: [String]) {
     let wished = wishes.names.first { program.isCalled($0.key) }?.value
     var name = wished ?? program.defaultName
@@ -232,13 +233,13 @@ public struct AdoptionPlanner {
     let software = KnownSoftware(program)
     let found = ports(of: program)
     let ports = found.offered.map { AdoptionPlan.Port(number: $0, protocol: software.protocolName(of: $0) ?? "auto") }
-    // `attach` of a socket unit would offer its ports on loopback.
+    // Attach the service instead of its socket unit, which would expose the unit's loopback ports to the mesh.
     let service = ports.isEmpty && !found.onLoopback.isEmpty ? program.starts : nil
     let named = (program.kind == .container ? ["--container"] : []) + [service ?? program.attachName]
     var arguments = ["attach"] + (program.selector?.arguments ?? named)
     arguments += ["--service", name, "--service-account", name]
     for port in ports {
-      // A further port without a name speaks what the first speaks. One that is not known gets the default, as a first one does.
+      // An unnamed further port inherits the first port's protocol. An unknown protocol gets the default, as for a first port.
       let portName =
         port.protocol == ports[0].protocol ? "" : "\(port.protocol == "auto" ? "http" : port.protocol)-\(port.number)="
       arguments += ["--port", "\(portName)\(port.number)"]
@@ -265,7 +266,7 @@ public struct AdoptionPlanner {
       possibleHTTPPorts: probed.map { .ip(found.address ?? survey.nodeAddress, port: $0.number) })
   }
 
-  /// Of all ports to which the mesh would lead, declared or not.
+  /// The current exposure of every port that the mesh would make reachable, declared or not.
   private func exposures(of program: Program, at own: IPAddress?) -> [(UInt16, PortExposure)] {
     var found: [(UInt16, PortExposure)] = []
     for address in [survey.nodeAddress, own].compactMap(\.self) {
@@ -273,7 +274,9 @@ public struct AdoptionPlanner {
       let ports = Set(open.compactMap(\.port)).subtracting(found.map(\.0)).sorted()
       found += zip(ports, probe(ports.map { .ip(address, port: $0) }))
     }
-    for index in found.indices.dropFirst(PortExposure.labelsMax) { found[index].1.isClosedToAllNodes = false }
+    for index in found.indices.filter({ found[$0].1.isClosedToAllNodes }).dropFirst(PortExposure.labelsMax) {
+      found[index].1.isClosedToAllNodes = false
+    }
     return found
   }
 
@@ -311,17 +314,14 @@ public struct AdoptionPlanner {
     return warnings
   }
 
-  /// Databases and brokers, other servers, web servers, then programs that only call.
+  /// The adoption order: databases and brokers, other servers, web servers, and finally client-only programs.
   private static func rank(_ step: AdoptionPlan.Step) -> Int {
     if step.ports.isEmpty { return 3 }
     if step.ports.contains(where: { KnownSoftware.publicPorts.contains($0.number) }) { return 2 }
     return step.ports[0].protocol == "tcp" ? 0 : 1
   }
 
-  static func list(_ items: [String]) -> String {
-    let shown = 6
-    return items.prefix(shown).joined(separator: ", ") + (items.count > shown ? " and \(items.count - shown) more" : "")
-  }
+  static func list(_ items: [String]) -> String { items.listed(atMost: 6) }
 }
 
 extension HostSurvey.Program {
@@ -332,7 +332,7 @@ extension HostSurvey.Program {
     word == id || word == attachName || word == project || selector != nil && word == alias
   }
 
-  /// Also the instances of a template.
+  /// Whether this unit starts the other program, which may be an instance of a template.
   fileprivate func starts(_ other: HostSurvey.Program) -> Bool {
     guard let starts, other.kind == .service else { return false }
     return starts == other.id || starts.hasSuffix("@.service") && other.id.hasPrefix(starts.dropLast(".service".count))

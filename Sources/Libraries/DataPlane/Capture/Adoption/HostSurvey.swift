@@ -19,21 +19,21 @@ public struct HostSurvey: Sendable {
     public var selector: ContainerSelector?
     /// The service that a socket or timer starts.
     public var starts: String?
-    /// Its unit file is the operator's, not a package's.
+    /// Whether the unit file was written by the operator rather than installed by a package.
     public var isLocal = false
     public var isAttached = false
     /// Why `attach` would refuse it.
     public var obstacle: String?
-    /// What capture changes about the settings of its unit.
+    /// Warnings about unit settings whose behaviour changes when traffic is captured.
     public var warnings: [String] = []
     /// Running services that systemd restarts with it.
     public var dependents: [String] = []
-    /// TCP.
+    /// The addresses of the program's listening TCP sockets.
     public var listeners: [SocketAddress] = []
-    /// Those of a container that the host passes on to it.
+    /// The container's ports that are published on the host.
     public var publishedPorts: Set<UInt16> = []
     public var datagramPorts: Set<UInt16> = []
-    /// The other ends of its open connections: those that it has accepted, and those that it has made.
+    /// The remote addresses of the program's open connections, inbound and outbound.
     public var clients: [IPAddress] = []
     public var servers: [SocketAddress] = []
 
@@ -44,7 +44,7 @@ public struct HostSurvey: Sendable {
 
     /// Sorts its sockets into listeners, clients and servers.
     public mutating func add(tcp: [KernelSocket], udp: [KernelSocket]) {
-      // Docker's name server listens inside each container.
+      // Ignore Docker's embedded DNS server, which listens inside each container.
       listeners += tcp.filter { $0.state == .listening && $0.local.ip != .v4(0x7F00_000B) }.map(\.local)
       let ports = Set(listeners.map(\.port))
       for socket in tcp where socket.state == .established {
@@ -74,10 +74,10 @@ public struct HostSurvey: Sendable {
   public let node: String
   public let nodeAddress: IPAddress
   public var programs: [Program] = []
-  /// Of this host's interfaces, and of all nodes.
+  /// The addresses of this host's interfaces, and those of all nodes.
   public var ownAddresses: Set<IPAddress> = []
   public var meshAddresses: Set<IPAddress> = []
-  /// Further addresses of the node's interface, and those of keepalived, that no allowed range covers.
+  /// Secondary addresses of the node's interface, and keepalived's VIPs, that are in no allowed floating IP range.
   public var floatingAddresses: Set<IPAddress> = []
   /// The ports that the kernel chooses from for a program that names none.
   public var ephemeralPorts: ClosedRange<UInt16> = 32_768...60_999
@@ -86,7 +86,7 @@ public struct HostSurvey: Sendable {
   public var otherNodes: [String: Set<String>] = [:]
   /// STRICT PeerAuthentications and AuthorizationPolicies that are in force, as `kind/name`.
   public var guards: [String] = []
-  /// What could not be looked at.
+  /// The parts of the host that the survey could not inspect.
   public var gaps: [String] = []
 
   public init(hostname: String, node: String, nodeAddress: IPAddress) {

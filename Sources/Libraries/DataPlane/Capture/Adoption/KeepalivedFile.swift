@@ -1,6 +1,6 @@
 import Networking
 
-/// keepalived.conf(5)
+/// Parses keepalived.conf(5).
 public enum KeepalivedFile {
   /// The addresses that keepalived moves between hosts, also those that another host has now.
   public static func virtualAddresses(in text: String) -> Set<IPAddress> {

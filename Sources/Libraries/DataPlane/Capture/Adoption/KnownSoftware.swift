@@ -10,14 +10,14 @@ struct KnownSoftware {
 
   init(containerNamed name: String) { stem = name }
 
-  /// A word stands for itself, also with a version or with more words behind it: `tomcat10`, `redis-server`.
+  /// Whether the name is one of the words, optionally followed by a version or more words: `tomcat10`, `redis-server`.
   private func isOne(of words: String) -> Bool {
     words.split(whereSeparator: \.isWhitespace).contains { word in
       stem.hasPrefix(word) && stem.dropFirst(word.count).first?.isLetter != true
     }
   }
 
-  /// The host needs these to be reached, mended and named, also while the mesh is down.
+  /// Software that the host needs for remote access, repair and name resolution, even while the mesh is down.
   var belongsToHost: Bool {
     isOne(
       of: """
@@ -30,20 +30,20 @@ struct KnownSoftware {
 
   var belongsToMesh: Bool { isOne(of: "mesh-node mesh-workload mesh-persistent mesh-withdraw mesh-container") }
 
-  /// These run other people's code, which calls out now and then.
+  /// Software that runs user-supplied code, which may make occasional outbound calls.
   var runsJobs: Bool { isOne(of: "cron crond atd anacron php uwsgi fcgiwrap supervisor supervisord celery sidekiq") }
 
-  /// These call nobody, unless they are replicas.
+  /// Data stores, which make no outbound calls unless they are replicas.
   var isDataStore: Bool { isOne(of: "postgresql postgres mariadb mysql mysqld mongod mongodb") || keepsDataInMemory }
 
-  /// Their clients have a list of members, and try the next one when a connection fails. They take a proxy's 503 for an answer.
+  /// Software whose clients try the next member when a connection fails, but would take a proxy's 503 as a real response.
   var isClustered: Bool {
     isOne(of: "etcd patroni consul vault nomad zookeeper elasticsearch opensearch cassandra cockroach minio clickhouse")
   }
 
   var keepsDataInMemory: Bool { isOne(of: "redis valkey memcached") && !stem.contains("exporter") }
 
-  /// These serve as soon as they listen, and may pass a probe on to their servers as a call of their own.
+  /// Proxies are ready as soon as they listen, and may forward a health probe to their backends as their own call.
   var isProxy: Bool { isOne(of: "nginx haproxy varnish envoy traefik caddy squid trafficserver stunnel") }
 
   var isPatroni: Bool { stem == "patroni" }
@@ -73,6 +73,6 @@ struct KnownSoftware {
     26_379, 27_017, 61_613, 61_616,
   ]
   private static let tlsPorts: Set<UInt16> = [443, 465, 636, 993, 995, 5671, 8443, 8883]
-  /// Where browsers call.
+  /// The ports that browsers connect to.
   static let publicPorts: Set<UInt16> = [80, 443]
 }

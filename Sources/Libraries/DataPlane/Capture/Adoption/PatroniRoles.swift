@@ -1,6 +1,6 @@
-/// The names that follow Patroni's primary and its replicas, by the checks of its REST API.
+/// The service names for Patroni's primary and replicas, whose endpoints follow health checks of its REST API.
 struct PatroniRoles {
-  /// The service of all members.
+  /// The name of the service that contains all members of the Patroni cluster.
   static let members: String = "pg"
   private static let usualPort: UInt16 = 8008
 

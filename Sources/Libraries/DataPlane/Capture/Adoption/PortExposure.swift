@@ -1,12 +1,12 @@
-/// Who reaches a port of the host today. Calls of the mesh come by the mesh port, and so pass the firewall by.
-public struct PortExposure: Sendable {
-  /// See `PrivatePortLabel`.
-  static let label: String = "private.mesh-node.io/"
-  /// Half of those that a workload can have. Further ports are only named.
-  static let labelsMax: Int = 32
-  static let argumentsForContainers: [String] = ["--label", "\(label)unpublished=host"]
+import Primitives
 
-  /// Every other node has tried it in vain, or it is on a bridge of this host.
+/// Who can reach a host port before adoption. Mesh calls arrive on the mesh port, and so bypass the firewall.
+public struct PortExposure: Sendable {
+  /// The most ports recorded in labels: half of a workload's label limit. Further ports are only reported.
+  static let labelsMax: Int = 32
+  static let argumentsForContainers: [String] = ["--label", "\(PrivatePortLabel.prefix)unpublished=host"]
+
+  /// Whether every other node failed to connect to the port, or it is on a bridge of this host.
   public var isClosedToAllNodes: Bool = false
   public var isOpenToAllNodes: Bool = false
   public var closedToNodes: [String] = []
@@ -16,10 +16,10 @@ public struct PortExposure: Sendable {
   public init() {}
 
   func arguments(for port: UInt16) -> [String] {
-    isClosedToAllNodes ? ["--label", "\(Self.label)\(port)=\(isOpenToContainers ? "containers" : "host")"] : []
+    isClosedToAllNodes ? ["--label", "\(PrivatePortLabel.prefix)\(port)=\(isOpenToContainers ? "containers" : "host")"] : []
   }
 
-  /// Each continues "port 80".
+  /// Each warning completes a sentence that begins like "port 80".
   var warnings: [String] {
     var warnings: [String] = []
     if isClosedToAllNodes {

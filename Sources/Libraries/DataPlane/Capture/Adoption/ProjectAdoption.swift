@@ -5,9 +5,9 @@ struct ProjectAdoption {
   typealias Program = HostSurvey.Program
 
   let survey: HostSurvey
-  let wishes: AdoptionWishes
+  let wishes: AdoptionOptions
 
-  /// A container that the operator names is attached by itself.
+  /// Whether a container is attached with its Compose project. One that the operator names is attached separately.
   func isAttachedWithProject(_ program: Program) -> Bool {
     program.project != nil && !wishes.only.contains(program.id) && wishes.names[program.id] == nil
   }

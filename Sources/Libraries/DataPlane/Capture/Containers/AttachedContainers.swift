@@ -1,4 +1,4 @@
-/// Containers that are workloads, and the files of the unit that follows them.
+/// A set of containers attached as workloads, and the files of the systemd unit that watches them.
 public struct AttachedContainers: Hashable, Sendable {
   private static let optionsDirectory = "/etc/mesh/containers"
 
@@ -6,18 +6,18 @@ public struct AttachedContainers: Hashable, Sendable {
 
   public init(_ selector: ContainerSelector) { self.selector = selector }
 
-  /// Those of this host.
+  /// All container attachments of this host.
   public static var all: [AttachedContainers] {
     OptionsFile.names(in: optionsDirectory).compactMap { try? AttachedContainers(ContainerSelector(instance: $0)) }
   }
 
   public var unit: String { "mesh-container@\(selector.instance).service" }
   public var optionsFile: OptionsFile { OptionsFile(named: selector.instance, in: Self.optionsDirectory) }
-  /// Of `mesh-node attach --foreground`.
+  /// The arguments of `mesh-node attach --foreground`.
   public var arguments: [String] { optionsFile.arguments(in: "ATTACH_OPTIONS") }
   public var dropInPath: String { "\(AttachedUnit.unitsDirectory)/\(unit).d/mesh.conf" }
 
-  /// Contents by path.
+  /// The contents of the files to write, by path.
   ///
   /// - Parameters:
   ///   - arguments: of `mesh-node attach --foreground`.

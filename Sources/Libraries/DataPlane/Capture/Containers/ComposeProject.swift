@@ -1,13 +1,13 @@
 import Primitives
 
-/// The labels of containers that say what they are in a project.
+/// The container labels that describe a container's role in a Compose project.
 public enum ComposeLabel {
   public static let project: String = "com.docker.compose.project"
   public static let service: String = "com.docker.compose.service"
   /// `True` for a container of `docker compose run`.
   static let oneOff: String = "com.docker.compose.oneoff"
   static let version: String = "mesh-node.io/version"
-  /// Between commas, each as `--port` takes it. They replace the ports that the engine knows.
+  /// A comma-separated list of `--port` values, which replace the ports that the engine reports.
   public static let ports: String = "mesh-node.io/ports"
   /// Host names between commas, for `mesh-node expose`.
   public static let expose: String = "mesh-node.io/expose"
@@ -15,14 +15,14 @@ public enum ComposeLabel {
 
 /// Makes workloads of a Compose project's containers. The project is a namespace, and each service has its own account.
 public struct ComposeProject: Sendable {
-  /// As many as a workload can have.
+  /// The maximum number of ports that a workload can have.
   public let portsMax: Int
   /// Services that stay outside the mesh.
   public var except: Set<String> = []
   /// By service, ports besides those that its containers declare.
   public var furtherPorts: [String: Set<UInt16>] = [:]
 
-  /// As for every name in the DNS.
+  /// The maximum length of an alias, as for any DNS name.
   private static let aliasBytesMax: Int = 253
 
   public init(portsMax: Int) { self.portsMax = portsMax }
@@ -51,12 +51,12 @@ public struct ComposeProject: Sendable {
 
   private static func items(_ label: String) -> [String] { label.split { $0 == "," || $0.isWhitespace }.map(String.init) }
 
-  /// The host names under which the gateways are to serve it.
+  /// The host names at which gateways should expose the container.
   public static func exposedHosts(of container: EngineContainer) -> [String] {
     isOneOff(container) ? [] : items(container.labels[ComposeLabel.expose] ?? "").sorted()
   }
 
-  /// It says the protocol, where that is known.
+  /// The port's name, which encodes its protocol if that is known.
   public static func name(ofPort port: UInt16, of service: String) -> String {
     "\(KnownSoftware(containerNamed: service).protocolName(of: port) ?? "port")-\(port)"
   }
@@ -69,8 +69,8 @@ public struct ComposeProject: Sendable {
     return container.extras.hasRivalService ? ServiceName.distinct(of: written) : ServiceName.made(of: written)
   }
 
-  /// The further names under which the project's containers know its service. The name that Compose makes for a replica, and its id,
-  /// mean that one container.
+  /// The service's additional DNS names within the project. A replica's generated name and its ID are excluded, because they
+  /// identify a single container.
   public static func aliases(of container: EngineContainer) -> [String] {
     guard !isOneOff(container) else { return [] }
     let written = service(of: container)
@@ -83,10 +83,10 @@ public struct ComposeProject: Sendable {
     return Array(names.subtracting([meshService(of: container)]).sorted().prefix(CaptureLimits.aliasesMax))
   }
 
-  /// Of `attach --pid`, without the namespace.
+  /// The arguments of `attach --pid`, without the namespace.
   public func arguments(for container: EngineContainer) -> [String] {
     let service = Self.meshService(of: container)
-    // Images have a label `version`, too, with any text.
+    // Containers also inherit a free-form `version` label from their image, so accept only values such as `v1`.
     let usual = container.labels["version"].flatMap { $0.first == "v" && ServiceName.made(of: $0) == $0 ? $0 : nil }
     let version = container.labels[ComposeLabel.version] ?? usual ?? "v1"
     return ["--service=\(service)", "--service-account=\(service)", "--version=\(version)"]

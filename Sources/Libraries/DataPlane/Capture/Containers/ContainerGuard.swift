@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// The rules of `--fail-closed` for containers. They have no owner, and so hold while no process of the mesh runs.
+/// The `--fail-closed` nftables rules for containers. No process owns them, so they persist while the mesh is down.
 ///
 /// An engine opens a container's ports before anybody can enter its network. So a gate on the host holds connections to every veth
 /// interface that it does not know, until each selected container has a seal in its own network. Both drop the SYN instead of
@@ -24,7 +24,7 @@ public struct ContainerGuard: Sendable {
     "mesh_closed_" + selector.instance.replacing(":", with: "/")
   }
 
-  /// On bridges, it sees published ports, the host's own programs and neighbouring containers alike.
+  /// A table that filters on bridges, and so covers published ports, host programs and neighbouring containers alike.
   ///
   /// - Parameter interfaces: their indexes, which unlike names and addresses are not reused.
   func gate(admitting interfaces: Set<UInt32>) -> PacketTable {
@@ -33,7 +33,7 @@ public struct ContainerGuard: Sendable {
     return PacketTable(family: .bridge, name: tableName, isOwned: false, chains: [Chain("gate", .bridgePorts, rules)])
   }
 
-  /// Lets pass only the connections that the rules of capture have led to the node.
+  /// The table that allows only connections which the capture rules have redirected to the node.
   var seal: PacketTable {
     let scope = sealsOtherPorts ? InboundScope(listenersOf: nil, exclusions) : InboundScope(ports: ports, exclusions)
     let inbound = scope?.uncaptured("drop") ?? []
@@ -58,7 +58,7 @@ public struct ContainerGuard: Sendable {
 
   public func loadSeal(in network: NetworkNamespace) throws(CaptureError) { try network.nftables().run(seal.replacement) }
 
-  /// Removes the gate and all seals. Returns whether there was a gate.
+  /// Removes the bridge table (`gate`) and all `seal` tables. Returns whether the bridge table existed.
   @discardableResult
   public static func lift(_ selector: ContainerSelector) -> Bool {
     let name = tableName(selector)

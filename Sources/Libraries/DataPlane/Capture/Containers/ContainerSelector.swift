@@ -1,9 +1,9 @@
 import Primitives
 
-/// Names the containers of one attachment, also those that are yet to be made.
+/// Selects the containers that one `attach` covers, including those created later.
 public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
   case name(String)
-  /// All of them, sorted by key.
+  /// Selects the containers that have all these labels, which are sorted by key.
   case labels([Label])
   /// The containers of a Compose project.
   case project(String)
@@ -74,7 +74,7 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// For names of units and files. No container has a colon in its name.
+  /// The selector encoded for use in unit and file names. Container names cannot contain a colon.
   var instance: String {
     switch self {
     case .name(let name): name
@@ -92,7 +92,7 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// As `attach` and `detach` take it.
+  /// The selector as command-line arguments for `attach` and `detach`.
   public var arguments: [String] {
     switch self {
     case .name(let name): ["--container=\(name)"]
@@ -114,7 +114,7 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// It names a Compose service, which any project may have.
+  /// Whether the selector names a Compose service without a project, and so may match containers of any project.
   public var spansProjects: Bool {
     guard case .labels(let labels) = self else { return false }
     return labels.contains { $0.key == ComposeLabel.service } && !labels.contains { $0.key == ComposeLabel.project }

@@ -1,10 +1,10 @@
 import Primitives
 
-/// Docker's `daemon.json`, as far as the mesh's runtime concerns it. All other settings are kept.
+/// Edits the mesh's container runtime entry in Docker's `daemon.json`, keeping all other settings.
 public struct DockerDaemonFile: Sendable {
   public static let path: String = "/etc/docker/daemon.json"
   public static let runtime: String = "mesh"
-  private static let limits: JSONValue.Limits = .init(bytes: 1 << 20, depth: 32, values: 1 << 16)
+  private static let limits = JSONValue.Limits(bytes: 1 << 20, depth: 32, values: 1 << 16)
 
   private var settings: [String: JSONValue]
 
@@ -39,7 +39,7 @@ public struct DockerDaemonFile: Sendable {
 
   /// - Parameter isInUse: a container has the runtime, and could not start without it.
   public mutating func remove(isInUse: Bool) {
-    // A reload keeps the default runtime unless the file names one.
+    // Set the default runtime explicitly: if the file names none, Docker keeps the old one on reload.
     if settings["default-runtime"]?.string == Self.runtime { settings["default-runtime"] = .string("runc") }
     if !isInUse { runtimes[Self.runtime] = nil }
   }

@@ -80,15 +80,15 @@ public struct EngineContainer: Sendable, Codable {
     var aliases: [String] { sorted.flatMap { $0.aliases ?? [] } }
   }
 
-  /// The facts that a hook of an earlier version does not send.
+  /// Additional properties that the runtime hook of earlier releases does not send.
   public struct Extras: Sendable, Codable, Equatable {
     public var addresses: [String] = []
     var aliases: [String] = []
-    /// It is about to start: Compose makes a successor before it stops a container.
+    /// Whether the container is about to start. Compose creates a replacement before it stops the old container.
     public var isPending: Bool = false
-    /// Docker also calls a container starting after its own restart, and unhealthy after a pause.
+    /// Whether a health probe failed. Docker's status is also "starting" after a daemon restart, and "unhealthy" after a pause.
     public var hasFailedProbe: Bool = false
-    /// Whether its name, and that of its service, would be another's in the mesh.
+    /// Whether the container's name, or its service's name, would collide with another in the mesh.
     public var hasRivalName: Bool = false
     public var hasRivalService: Bool = false
   }
@@ -99,7 +99,7 @@ public struct EngineContainer: Sendable, Codable {
     let test: [String]?
   }
 
-  /// What the engine knows that keeps requests from a running container.
+  /// A state reported by the engine in which a running container should get no requests.
   public enum Condition: String, Sendable, Codable { case starting, unhealthy, paused }
 
   /// The fields of `Config`, `HostConfig` and `NetworkSettings`. Ports have keys like `80/tcp`.
@@ -119,11 +119,11 @@ public struct EngineContainer: Sendable, Codable {
     let environment: [String]?
     let exposed: [String: [String: String]?]?
     let bindings: [String: [[String: String]]?]?
-    /// While it runs, with the host ports that the engine has chosen.
+    /// The port bindings of the running container, including the host ports that the engine chose.
     let actual: [String: [[String: String]]?]?
   }
 
-  /// A port of the container that the host passes on to it.
+  /// A container port that is published on the host.
   struct Binding {
     let address: String
     let outer: UInt16?
@@ -134,7 +134,7 @@ public struct EngineContainer: Sendable, Codable {
   public let labels: [String: String]
   /// nil while it is stopped.
   public private(set) var process: pid_t?
-  /// Nil: it is ready.
+  /// Why the container should get no requests; nil if it is ready.
   public private(set) var condition: Condition?
   /// Such as `host` or `container:ID`.
   public let networkMode: String
@@ -143,7 +143,7 @@ public struct EngineContainer: Sendable, Codable {
   private let stopSignal: String?
   /// Its published TCP ports, then those that it only exposes.
   public let ports: [UInt16]
-  /// The container's port, by the host's. Ports that only one address of the host has are left out.
+  /// Maps host ports to container ports, omitting ports that are published on only one host address.
   public let published: [UInt16: UInt16]
   private var storedExtras: Extras?
 
@@ -195,7 +195,7 @@ public struct EngineContainer: Sendable, Codable {
     extras.hasFailedProbe = details.state.health?.failingStreak ?? 0 > 0
   }
 
-  /// From Docker's files, for a container whose process waits to be started. Meanwhile the engine answers no question about it.
+  /// Reads Docker's files for a container that waits to be started, since the engine answers no queries about it then.
   public init(starting process: pid_t, _ stored: Details, hostConfig: Settings) {
     var details = stored
     details.hostConfig = hostConfig
@@ -214,14 +214,14 @@ public struct EngineContainer: Sendable, Codable {
     return Array(first...last)
   }
 
-  /// Other signals, such as nginx's SIGHUP, are no reason to take it out of service.
+  /// Whether the signal stops the container. Others, such as SIGHUP for nginx, leave it in service.
   public func isStopped(by signal: Int32) -> Bool {
     let named = ["HUP": SIGHUP, "INT": SIGINT, "QUIT": SIGQUIT, "USR1": SIGUSR1, "USR2": SIGUSR2, "WINCH": SIGWINCH]
     let own = stopSignal.flatMap { Int32($0) ?? named[String($0.uppercased().trimmingPrefix("SIG"))] }
     return [own, SIGTERM, SIGKILL].contains(signal)
   }
 
-  /// It has joined the network of another container.
+  /// Whether the container shares the network namespace of another container.
   public var isGuestInNetwork: Bool { networkMode.hasPrefix("container:") }
 
   /// - Parameter wasHealthy: the same process has passed the engine's check before, and then counts until a probe fails.
@@ -234,7 +234,7 @@ public struct EngineContainer: Sendable, Codable {
     extras.hasRivalName || ServiceName.isCut(name) ? ServiceName.distinct(of: name) : ServiceName.made(of: name)
   }
 
-  /// The same container, knowing whether others would get its names.
+  /// Returns a copy that records whether its names collide with those of the other containers.
   public func among(_ others: [EngineContainer]) -> EngineContainer {
     var container = self
     container.extras.hasRivalName = ServiceName.hasRival(name, among: others.map(\.name))
@@ -253,12 +253,12 @@ public struct EngineContainer: Sendable, Codable {
 }
 
 extension [EngineContainer] {
-  /// By name, and those that have joined another's network last.
+  /// The containers sorted by name, with those that share another container's network namespace last.
   public var ownersFirst: [EngineContainer] {
     sorted { ($0.isGuestInNetwork ? 1 : 0, $0.name) < ($1.isGuestInNetwork ? 1 : 0, $1.name) }
   }
 
-  /// The running ones that become workloads: of those that share a network, its owner or else the first.
+  /// One running container per network namespace, to become its workload: the namespace's owner, or else the first.
   public var oneForEachNetwork: [EngineContainer] {
     var seen: Set<NetworkNamespace> = []
     return ownersFirst.filter { $0.network.map { seen.insert($0).inserted } == true }

@@ -31,7 +31,7 @@ public struct NetworkNamespace: Sendable, Hashable {
     return users >= 0 && ioctl(users, getOwner, &owner) == 0 && owner != 0
   }
 
-  /// Each one that has a process, except that of the calling thread.
+  /// All network namespaces that contain a process, except the calling thread's.
   static var others: [NetworkNamespace] {
     var seen: Set<ino_t> = []
     return SystemFile.names(in: "/proc").compactMap { pid_t($0).flatMap(NetworkNamespace.init) }
@@ -45,7 +45,7 @@ public struct NetworkNamespace: Sendable, Hashable {
     return Set(sequence(first: list) { $0 + 1 }.lazy.map(\.pointee.if_index).prefix { $0 != 0 })
   }
 
-  /// A session with its packet filter.
+  /// Opens an nftables session in this namespace.
   func nftables() throws(CaptureError) -> Nftables { try inside { () throws(CaptureError) in try Nftables() } }
 
   /// The calling thread enters the namespace for `body`, and returns.

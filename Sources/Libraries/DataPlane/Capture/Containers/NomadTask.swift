@@ -1,7 +1,7 @@
 import Primitives
 
-/// Finds the task of a container that Nomad has made. Its name and its only label change with each allocation, so the mesh derives
-/// a lasting label from its environment.
+/// Finds the task of a Nomad container. Its name and only label change with each allocation, so the mesh derives a stable label
+/// from its environment.
 public enum NomadTask {
   /// `NAMESPACE/JOB/GROUP/TASK`
   public static let label: String = "mesh-node.io/nomad-task"
@@ -11,7 +11,7 @@ public enum NomadTask {
 
   static func adding(to labels: [String: String], variable: (String) -> String?) -> [String: String] {
     guard isOfNomad(labels) else { return labels }
-    // Each run of a periodic job is a job of its own.
+    // Prefer the parent job's ID, because each run of a periodic job has its own ID.
     let parent = variable("NOMAD_JOB_PARENT_ID").flatMap { $0.isEmpty ? nil : $0 }
     guard let job = parent ?? variable("NOMAD_JOB_ID") ?? variable("NOMAD_JOB_NAME"), let group = variable("NOMAD_GROUP_NAME"),
       let task = variable("NOMAD_TASK_NAME")

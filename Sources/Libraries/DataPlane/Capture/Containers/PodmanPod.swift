@@ -1,5 +1,5 @@
-/// Finds the pod of the container that holds its network. That is named after the pod's id, which changes when the pod is made anew,
-/// so the mesh derives a lasting label from its host name. By default that is the pod's name.
+/// Finds the pod of an infra container. That container is named after the pod's id, which changes when the pod is recreated, so
+/// the mesh derives a stable label from its host name, by default the pod's name.
 public enum PodmanPod {
   public static let label: String = "mesh-node.io/pod"
 

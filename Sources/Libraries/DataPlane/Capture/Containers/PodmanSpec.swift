@@ -24,7 +24,7 @@ public struct PodmanSpec: Decodable {
   private let env: [String: String]?
   private let netns: Network?
   private let portmappings: [Mapping]?
-  /// Protocols between commas, by port.
+  /// The comma-separated protocols of each exposed port.
   private let expose: [String: String]?
 
   private static func hasTCP(_ protocols: String?) -> Bool {

@@ -1,27 +1,27 @@
 import Glibc
 import Primitives
 
-/// Knows which services are in the replacement of a container: from its stop signal until its successor has had time to start.
+/// Tracks the services whose container is being replaced, from its stop signal until its successor has had time to start.
 public struct Replacements: Sendable {
   private struct Predecessor {
     let service: String
     let name: String
     let addresses: [String]
-    /// Nil while it stops.
+    /// When the container exited; nil while it is still stopping.
     var ended: Instant?
     /// False for a container that has ended by itself, as in a crash loop.
     var wasStopped: Bool = false
   }
 
-  /// As long as calls wait for an endpoint.
+  /// The timeout if a replacement container exists, which equals the time that requests wait for an endpoint.
   private static let withSuccessor: Duration = .seconds(30)
-  /// `docker restart` shows its purpose only with the start that follows the stop.
+  /// The timeout without a replacement container: `docker restart` looks like a plain stop until the start follows.
   private static let withoutSuccessor: Duration = .seconds(3)
 
-  /// The engine may report a stop signal after the end that it has caused.
+  /// How long to wait for a stop signal event, which the engine may report after the container has exited.
   private static let withoutSignal: Duration = .milliseconds(500)
 
-  /// By the container's process.
+  /// The containers being replaced, by process ID.
   private var predecessors: [pid_t: Predecessor] = [:]
 
   public init() {}
@@ -36,10 +36,10 @@ public struct Replacements: Sendable {
     predecessors[process] = predecessor
   }
 
-  /// The container has ignored its stop signal.
+  /// Cancels the replacement of a container that ignored its stop signal.
   public mutating func cancel(_ process: pid_t) { if predecessors[process]?.ended == nil { predecessors[process] = nil } }
 
-  /// Forgets those whose time is over.
+  /// Forgets the replacements that have timed out.
   ///
   /// - Parameter successors: the services that have a container which runs and does not stop, or is about to start.
   public mutating func expire(at now: Instant, successors: Set<String>) {
@@ -52,7 +52,7 @@ public struct Replacements: Sendable {
 
   public func has(_ process: pid_t) -> Bool { predecessors[process] != nil }
 
-  /// The addresses of the service's containers that go; nil where it has none.
+  /// The addresses of the service's containers that are being replaced; nil if there are none.
   ///
   /// - Parameter used: the addresses of the engine's running containers by name, since it gives a free address out again at once.
   public func formerAddresses(of service: String, used: [String: [String]]) -> [String]? {

@@ -2,21 +2,21 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// An application of this node whose address somebody names as one outside the mesh: a client, a ServiceEntry or a name server. A call to
-/// it enters its workload like every other.
+/// A local application whose address a client, ServiceEntry or DNS server presents as external. Calls to it still pass its
+/// workload's admission.
 struct AddressedApplication {
   let target: InboundTarget
-  /// The address is the one that its workload was registered with. Elsewhere another program may have the same port.
+  /// Whether the address is the workload's registered one. At other addresses, another program may own the port.
   let isRegistered: Bool
 }
 
-/// How such a call goes on once its workload has admitted it.
+/// How a call to an `AddressedApplication` proceeds once its workload has admitted it.
 final class AddressedCall {
-  /// The key of the endpoint that turned out to be the application; nil: a client has named the address.
+  /// The key of the endpoint that resolved to the application; nil if the client specified the address itself.
   let endpoint: UInt64?
   let place: EndpointAddress
   let address: SocketAddress
-  /// The call goes on like all others to the application: in plaintext, to the workload's registered address.
+  /// Whether the call is forwarded like normal inbound traffic: in plaintext, to the workload's registered address.
   let isUsual: Bool
 
   init(_ application: AddressedApplication, _ endpoint: UInt64?, _ place: EndpointAddress, to address: SocketAddress) {
@@ -27,11 +27,11 @@ final class AddressedCall {
   }
 }
 
-/// Whether addresses are some of this host, as the kernel has said lately. A list of the interfaces' addresses would not do: routes make
-/// whole networks local, too.
+/// Caches the kernel's view of which addresses are local. Listing interface addresses is not enough, since routes can make whole
+/// networks local.
 struct HostAddresses {
   private var known: [IPAddress: (isOwn: Bool, until: Instant)] = [:]
-  /// By whether it is of IPv6.
+  /// The cached source address for calls to virtual addresses, keyed by whether it is IPv6.
   private var virtualSources: [Bool: (address: IPAddress?, until: Instant)] = [:]
 
   /// The address from which the kernel calls virtual addresses, unless the caller binds another.
@@ -46,7 +46,7 @@ struct HostAddresses {
   mutating func application(at address: SocketAddress, in state: ServingState, now: Instant) -> AddressedApplication? {
     guard let found = application(at: address, among: state.inboundTargets, now: now) else { return nil }
     if found.isRegistered || !state.otherPorts.isOfOtherServer(address, thanLocal: found.target.localWorkload) { return found }
-    // That server may be a workload too, which has not declared the port.
+    // The listener at this address may belong to a workload that has not declared the port.
     guard let owner = state.otherPorts.owner(at: address).workload.flatMap({ state.localWorkload(key: $0) }) else { return nil }
     return state.inboundTargets.otherPort(found.target.port, ofLocal: owner).map {
       AddressedApplication(target: $0, isRegistered: false)
@@ -82,7 +82,7 @@ public struct LocalApplications {
     /// An index into the snapshot's local workloads.
     public let localWorkload: Int
     public let number: UInt16
-    /// The service whose policies hold; nil: those of all that stand before the port.
+    /// The service whose policies apply; nil applies the policies of all services in front of the port.
     public let service: Int?
     public let declared: PortProtocol
   }

@@ -4,7 +4,7 @@ import Traffic
 
 enum StepResult {
   case passed
-  /// Indirect, so that a step that passes hands on no response.
+  /// Indirect, so that the result of a passing step does not carry the space for a response.
   indirect case refused(Admission.Refusal)
   /// The pipeline pauses until a service outside the proxy has answered.
   indirect case asks(PendingCheck.Question)
@@ -22,7 +22,7 @@ final class AdmissionPipeline {
   struct Cursor {
     /// The step that runs, and those after it.
     var steps = AdmissionSteps()
-    /// The authorizers of that step before this one have allowed the call.
+    /// The index of the current authorizer in this step. All earlier ones have allowed the call.
     var authorizer = 0
 
     mutating func advance() {
@@ -31,11 +31,11 @@ final class AdmissionPipeline {
     }
   }
 
-  /// The results of a point that routing, filters, logs and reauthorization read later.
+  /// The results of an enforcement point, which routing, filters, logs and reauthorization read later.
   struct Findings {
     var claims: VerifiedClaims?
     var trace: DecisionTrace?
-    var login: LoginPassage?
+    var login: LoginProgress?
   }
 
   private(set) var point: EnforcementPoint
@@ -47,7 +47,7 @@ final class AdmissionPipeline {
   var workload = Findings()
   var egress = Findings()
 
-  /// The findings of the present point.
+  /// The findings of the current enforcement point.
   var findings: Findings {
     get {
       switch point.kind {
@@ -67,7 +67,7 @@ final class AdmissionPipeline {
 
   init(at point: EnforcementPoint) { self.point = point }
 
-  /// Before the subject's next request.
+  /// Resets the pipeline for the subject's next request.
   func reset() {
     cursor = Cursor()
     gateway = Findings()
@@ -77,7 +77,7 @@ final class AdmissionPipeline {
 
   // MARK: Running
 
-  /// True when all steps have passed at once. Otherwise the subject is told: `refused`, or later `admitted`.
+  /// Returns true if all steps passed synchronously. Otherwise the subject gets `refused` or, later, `admitted`.
   static func admit(
     _ subject: some AdmissionSubject, at point: consuming EnforcementPoint, through steps: AdmissionSteps,
     of policies: InboundPolicies? = nil, filters: SelectedFilters? = nil
@@ -155,13 +155,13 @@ final class AdmissionPipeline {
     resume(subject)
   }
 
-  /// The subject has ended, or its attempt has.
+  /// Cancels admission because the request, the connection or the current attempt has ended.
   func cancel() {
     pending?.cancel()
     pending = nil
   }
 
-  /// Steps of a gateway, of the calling workload or of the route have not passed the request yet.
+  /// Whether the request is still waiting in a step of its gateway, calling workload or route.
   var isPausedBeforeUpstream: Bool { !cursor.steps.isEmpty && point.kind.isBeforeUpstream }
 
   // MARK: Records
@@ -172,8 +172,8 @@ final class AdmissionPipeline {
     subject.refused(by: refusal, at: point.kind)
   }
 
-  /// Every refusal ends here: that of a step, a filter's own reply, and the end of an open stream. The counts of refusals, the record
-  /// of calls and the workload's metrics learn of it.
+  /// Records every rejection, whether by a step, by a filter's local reply or by ending an open stream. It updates the rejection
+  /// counters, the call records and the workload's metrics.
   ///
   /// - Parameter point: nil for a network filter, which runs after all steps.
   static func record(_ refusal: Admission.Refusal, of subject: some AdmissionSubject, at point: EnforcementPoint.Kind?) {
@@ -188,14 +188,14 @@ final class AdmissionPipeline {
     case .workload: subject.inboundAdmission?.refuse(with: refusal)
     case .outbound, .route, .egress, nil: break
     }
-    // A connection that may turn out to carry requests is counted when it ends without any.
+    // A denied connection that may still turn out to be HTTP is counted later, if it closes without a request.
     guard !refusal.mayAdmitRequests, !subject.mayGetRequestAfterDenial,
       let reason = RefusedCall.Reason(ofAdmission: refusal.answer)
     else { return }
     subject.worker.refusals.count(reason, refusal.answer.details, ends, in: subject.state)
   }
 
-  /// Keeps a decision of authorization policies, where the audit log or a policy wants that.
+  /// Records an authorization decision if the audit log or a policy requires it.
   ///
   /// - Parameter refusal: nil for a call that they allow.
   func trace(_ refusal: Admission.Refusal?, of subject: some AdmissionSubject) {
@@ -206,7 +206,7 @@ final class AdmissionPipeline {
     findings.trace = trace
   }
 
-  /// The call as the policies of the present point see it. `body` must not keep it.
+  /// Passes `body` the call's attributes at the current enforcement point. `body` must not retain them.
   @inline(__always) func withCall<Result>(
     of subject: some AdmissionSubject, _ body: (InboundCall<InboundRequest>) -> Result
   ) -> Result {

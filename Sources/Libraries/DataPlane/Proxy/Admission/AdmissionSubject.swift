@@ -5,13 +5,13 @@ import Traffic
 /// A request or connection that an `AdmissionPipeline` decides about. Types conform through `RequestSubject` or `ConnectionSubject`.
 protocol AdmissionSubject: AnyObject {
   var worker: Worker { get }
-  /// The state that it began with.
+  /// The serving state with which the request or connection began.
   var state: ServingState { get }
-  /// Nil where the mesh itself calls in the name of a workload.
+  /// The client connection; nil if the proxy itself makes the call on a workload's behalf.
   var downstream: DownstreamConnectionInfo? { get }
   /// The calling workload where it runs on this node, an index into the state's local workloads.
   var sourceLocal: Int? { get }
-  /// From a ClientHello that passes through.
+  /// The SNI from the ClientHello of a TLS passthrough connection.
   var serverName: [UInt8]? { get }
   var ends: CallEnds { get }
   /// Nil for connections, and for the mesh's own calls, which pass no gateway and take no route.
@@ -27,14 +27,14 @@ protocol AdmissionSubject: AnyObject {
   /// Sends the check as soon as enough of the body is there.
   func send(_ check: PendingCheck)
   func apply(_ changes: CheckResponse.Changes, at point: EnforcementPoint.Kind)
-  /// Ends with `AdmissionPipeline.filtersEnded`, unless a filter answers the client.
+  /// Runs the filters and then calls `AdmissionPipeline.filtersEnded`, unless a filter responds to the client.
   func run(_ filters: [StreamFilter], in pipeline: AdmissionPipeline)
   func recordCall(atGateway gateway: Int, isRefused: Bool)
 
-  /// The last step has passed after a pause.
+  /// Called when the last step passes after the pipeline had paused.
   func admitted(at point: EnforcementPoint.Kind)
   func refused(by refusal: Admission.Refusal, at point: EnforcementPoint.Kind)
-  /// Writes out the response that the answer to a check has led to.
+  /// Flushes any response that the result of an external check produced.
   func flush()
 }
 
@@ -44,7 +44,7 @@ protocol RequestSubject: AdmissionSubject {
 
 protocol ConnectionSubject: AdmissionSubject {}
 
-// The two tables of steps. Neither has a default: a new step does not compile until it says what it does to both kinds of subject.
+// The step dispatch for requests and for connections. Neither switch has a default, so a new step must handle both to compile.
 
 extension RequestSubject {
   func run(_ step: AdmissionStep, in pipeline: AdmissionPipeline) -> StepResult {
@@ -63,7 +63,7 @@ extension RequestSubject {
     case .callRecord: recordAdmittedCall(at: pipeline.point.kind)
     case .otherFilters: FilterStep.run(.admitted, self, pipeline)
     case .loginRoute: LoginStep.runForFinalRoute(self, pipeline)
-    case .pathReadings: PathReadingStep.run(self)
+    case .pathVariants: PathVariantStep.run(self)
     case .routeAuthorization: ExternalAuthorizationStep.runForRoute(self, pipeline)
     }
   }
@@ -90,7 +90,7 @@ extension ConnectionSubject {
     case .callRecord: recordAdmittedCall(at: pipeline.point.kind)
     // Network filters see the bytes once both ends are connected: `ConnectionFilters`.
     case .firstFilters, .authenticationFilters, .authorizationFilters, .otherFilters: .passed
-    case .loginFields, .login, .claimRouting, .loginRoute, .pathReadings, .routeAuthorization: .passed
+    case .loginFields, .login, .claimRouting, .loginRoute, .pathVariants, .routeAuthorization: .passed
     }
   }
 
@@ -101,10 +101,10 @@ extension ConnectionSubject {
   func flush() {}
 }
 
-// The ways into the pipeline. Each returns true when the subject may go on at once.
+// The entry points of the pipeline. Each returns true if the subject may proceed immediately.
 
 extension AdmissionSubject {
-  /// The call would reach a sidecar by mutual TLS.
+  /// Whether the caller has a mesh identity, so that in Istio the call would use mutual TLS.
   var hasIdentity: Bool { sourceLocal != nil || downstream?.peer != nil }
 
   /// - Parameter policies: of the Gateway whose route is taken.
@@ -137,7 +137,7 @@ extension AdmissionSubject {
         self, at: EnforcementPoint(.workload(target), in: own), through: steps, of: policies, filters: filters)
   }
 
-  /// Gives back everything that the subject holds at a workload of this node.
+  /// Releases the limits and counters that the request or connection holds at a local workload.
   @inline(__always) func endInboundAdmission() {
     inboundAdmission?.end()
     inboundAdmission = nil
@@ -151,8 +151,8 @@ extension AdmissionSubject {
 }
 
 extension RequestSubject {
-  /// The one way of a request into a workload of this node, by whichever port or hop it came: after its rewrites and the choice of the
-  /// endpoint. `endInboundAdmission` has to follow, also after a refusal.
+  /// The only entry point for requests into a local workload, from any port or hop. It runs after rewrites and endpoint
+  /// selection. Always call `endInboundAdmission` afterwards, even after a refusal.
   func admit(to target: InboundTarget, by addressed: AddressedCall?) -> Bool {
     let own = target.isNew ? worker.state : state
     ForwardedClientCert.tell(of: downstream, sourceLocal, to: target, in: &head, worker, state)
@@ -165,14 +165,14 @@ extension RequestSubject {
       filters: own.filters == nil ? nil : SelectedFilters(forRequestTo: target, isTLS: hasIdentity, in: own, on: worker))
   }
 
-  /// For an admitted request that has given up its share of the application's limits while it waited for a connection.
+  /// Reacquires the application's limits for an admitted request that released them while waiting for a connection.
   func admitAgain() -> Bool {
     guard let point = inboundAdmission?.point(in: state), inboundAdmission?.limits != nil else { return true }
     return AdmissionPipeline.admit(self, at: point, through: AdmissionSteps(.applicationLimits))
   }
 
-  /// The port that a local endpoint is; nil when its workload has left. The choice of a service never weakens the policies of another
-  /// one that the request's host names.
+  /// The workload port behind a local endpoint; nil if the workload has left. Choosing one service never weakens the policies of
+  /// another that the request's host names.
   @inline(__always) func inboundTarget(of endpoint: Endpoint, for service: Int?) -> InboundTarget? {
     guard var target = state.target(of: endpoint, for: service, latest: worker.state) else { return nil }
     if state.hasSharedServices, state.namesAnotherService(head, than: target) { target.isAmbiguous = true }
@@ -181,7 +181,8 @@ extension RequestSubject {
 }
 
 extension ConnectionSubject {
-  /// The one way of an opaque connection into a workload of this node. `endInboundAdmission` has to follow, also after a refusal.
+  /// The only entry point for opaque connections into a local workload. Always call `endInboundAdmission` afterwards, even after
+  /// a refusal.
   func admit(to target: InboundTarget, by addressed: AddressedCall?) -> Bool {
     let own = target.isNew ? worker.state : state
     inboundAdmission = InboundAdmission(target, addressed, in: own)

@@ -9,7 +9,7 @@ final class EgressAdmission {
   let port: UInt16
   var hasPassed = false
 
-  /// Nil where the service has no policies, and for addresses that clients name themselves.
+  /// Returns nil if the service has no policies, or if the client specified an address rather than a service.
   init?(to service: Int?, at host: String, _ port: UInt16, in state: ServingState) {
     guard let service, let policies = state.egressPolicies?.policies(forService: service) else { return nil }
     self.service = service

@@ -24,7 +24,7 @@ struct EnforcementPoint {
   }
 
   let kind: Kind
-  /// The state that the indices of `kind` belong to. For a workload that came after the call began, it is newer than the subject's.
+  /// The serving state that `kind` indexes into. It is newer than the call's if the workload registered after the call began.
   let state: ServingState
 
   init(_ kind: Kind, in state: ServingState) {
@@ -41,7 +41,7 @@ struct EnforcementPoint {
     }
   }
 
-  /// The call as policies see it here.
+  /// Builds the call's attributes for the policies of this enforcement point.
   func call(
     _ request: InboundRequest?, of subject: some AdmissionSubject, claims: VerifiedClaims?
   ) -> InboundCall<InboundRequest> {

@@ -28,13 +28,13 @@ enum ForwardedClientCert {
     }
   }
 
-  /// Puts back what there was before.
+  /// Restores the header's previous value.
   static func restore(_ before: [UInt8], in head: inout RequestHead) {
     head.headers.remove(.forwardedClientCert)
     if !before.isEmpty { head.headers.set(Names.forwardedClientCert, before) }
   }
 
-  /// The same for all requests of a client to one workload, so it is made once in a state.
+  /// The element is the same for all of a client's requests to one workload, so it is built once for each serving state.
   private static func element(
     of caller: DownstreamConnectionInfo?, _ source: Int?, for target: InboundTarget, _ worker: Worker, _ state: ServingState
   ) -> HeaderLine? {

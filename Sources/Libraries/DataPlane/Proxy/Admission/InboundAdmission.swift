@@ -2,8 +2,8 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// One call at a workload of this node, from its admission to its end. Only this type knows the application's address, so no call gets
-/// there past the pipeline.
+/// Tracks an inbound call to a local workload, from admission to completion. Only this type knows the application's address, so
+/// no call can bypass the admission pipeline.
 struct InboundAdmission {
   enum Share { case request, connection }
 
@@ -12,9 +12,9 @@ struct InboundAdmission {
   let limits: ApplicationLimits?
   /// Set where the application was called by an address outside the mesh.
   let addressed: AddressedCall?
-  /// A workload that leaves is waited for until its calls have ended.
+  /// Counts the workload's active calls, so that a draining workload can wait for them to finish.
   private let activity: WorkloadActivity
-  /// Set where the workload came after the call had begun: the call's own state does not know it.
+  /// A newer serving state, set if the workload registered after the call began and is missing from the call's state.
   private let newer: ServingState?
   /// The flags of the workload's refusal.
   private(set) var refusal: ResponseFlags = []
@@ -22,9 +22,9 @@ struct InboundAdmission {
   private(set) var isDenied = false
   /// Set for a sampled request.
   var span: TraceSpan?
-  /// Every step has passed the request. Only then may another attempt skip them.
+  /// Whether the request has passed every step. Only then may another attempt skip them.
   var hasPassed = false
-  /// The call's present share of the limits.
+  /// The capacity that the call currently holds in the application's limits.
   private var share: Share?
 
   init(_ target: InboundTarget, _ addressed: AddressedCall?, in state: ServingState) {
@@ -45,14 +45,8 @@ struct InboundAdmission {
     let workload = snapshot.localWorkloads[target.localWorkload]
     guard target.isUndeclared else { return (workload.address, target.port) }
     let address = (newer ?? state).otherPorts.address(ofPort: target.port, of: workload, at: target.localWorkload)
-    // The connector refuses port 0 as the kernel does a closed port.
+    // Without an address, return port 0, which the connector reports as a refused connection.
     return address.map { ($0, target.port) } ?? (workload.address, 0)
-  }
-
-  /// The pool's key for connections to the application. With limits it is the same for all ways in. Otherwise it has the address:
-  /// a container that is made anew keeps its endpoint, and the connections into its old network end without a word.
-  func poolKey(of endpoint: UInt64) -> UInt64 {
-    limits == nil || addressed?.isUsual == false ? endpoint &* 31 &+ target.endpoint : target.endpoint
   }
 
   /// The workload in another state, an index into its local workloads; nil when it is gone.
@@ -80,7 +74,7 @@ struct InboundAdmission {
     return refusal
   }
 
-  /// Gives the share back for as long as the call waits for a connection.
+  /// Releases the call's capacity in the application's limits while it waits for a connection.
   mutating func releaseShare() {
     switch share {
     case nil: return

@@ -8,19 +8,19 @@ struct InboundTarget: Sendable, Hashable {
   /// Index into `MeshSnapshot.localWorkloads`.
   var localWorkload: Int
   var port: UInt16
-  /// The service it stands behind, an index into `MeshSnapshot.services`; nil when no service names it.
+  /// The service that targets this port, as an index into `MeshSnapshot.services`; nil if there is none.
   var service: Int?
   /// How the application is called.
   var `protocol`: PortProtocol
-  /// The protocol inside opaque connections to it; `auto` where their first bytes have to tell.
+  /// The port's declared protocol for TCP connections; `auto` if it must be detected from the first bytes.
   var declared: PortProtocol
-  /// The application, as the key of a connection pool names it.
+  /// The key that identifies the application in the connection pool.
   var endpoint: UInt64
-  /// Where it is and within which limits it is called, an index into `MeshSnapshot.inbound`; nil: as it was registered.
+  /// The index of the `MeshSnapshot.inbound` cluster with the port's address and limits; nil uses the registration.
   var cluster: Int?
-  /// Its workload came after the call had begun: the indices are those of the worker's latest state.
+  /// The workload registered after the call began, so the indices refer to the worker's latest state.
   var isNew = false
-  /// Other services stand before the port, too, and the call has not said beyond doubt which it is for.
+  /// Several services share the port, and the call does not identify one of them unambiguously.
   var isAmbiguous = false
   /// The workload has the label of `LegacyHTTP`.
   var isLegacyHTTP = false
@@ -41,23 +41,24 @@ struct InboundTarget: Sendable, Hashable {
   }
 }
 
-/// The ports of this node's workloads by all that calls name them by.
+/// The ports of this node's workloads, indexed by every name or address that a call can use for them.
 struct InboundTargets: Sendable {
   /// By index into the snapshot's `localWorkloads`.
-  private var byWorkload: [[InboundTarget]] = []
+  private(set) var byWorkload: [[InboundTarget]] = []
   private var byAddress: [SocketAddress: InboundTarget] = [:]
-  /// The ports of applications that were registered with an address of their host. Loopback addresses may stand for hosts of their own.
+  /// Targets by port, for applications registered with a host address. Loopback is excluded, as its addresses may act as separate
+  /// hosts.
   private(set) var byPort: [UInt16: InboundTarget] = [:]
   var isEmpty: Bool { byAddress.isEmpty }
-  /// By server name and by index, the pattern for the undeclared ports of each workload that has them guarded.
+  /// The template target for each workload's guarded undeclared ports, by server name and by workload index.
   private var othersByName: [[UInt8]: InboundTarget] = [:]
   private var othersByWorkload: [Int: InboundTarget] = [:]
-  /// The indexes of those, by their registered addresses.
+  /// The indices of the workloads with guarded undeclared ports, by registered address.
   private var othersByAddress: [IPAddress: Int] = [:]
   private var byName: ByteTable<InboundTarget> = ByteTable([])
-  /// The ports that take datagrams, by server names of their own.
+  /// The UDP ports, by their dedicated SNI names.
   private(set) var udp: [[UInt8]: InboundTarget] = [:]
-  /// Server names on the mesh port, and the local workload that each is of.
+  /// Maps each SNI name on the mesh port to the index of its local workload.
   private(set) var names: [(key: [UInt8], value: Int)] = []
 
   init(_ snapshot: MeshSnapshot) {
@@ -102,7 +103,7 @@ struct InboundTargets: Sendable {
   private mutating func addOtherPorts(
     _ kind: OtherPorts, of workload: LocalWorkload, _ facts: WorkloadFacts, at index: Int
   ) {
-    // Units share their address, and one must not get a connection that was made to another.
+    // Units share an address, so the pool key includes the workload: one must not reuse a connection made to another.
     var target = InboundTarget(
       localWorkload: index, port: OtherPorts.number, service: workload.ownService, protocol: .auto,
       declared: OtherPorts.declaration(in: facts.labels),
@@ -115,7 +116,7 @@ struct InboundTargets: Sendable {
     if kind != .guarded { othersByName[Self.serverName(OtherPorts.number, facts)] = target }
   }
 
-  /// Nil unless the workload has its undeclared ports guarded.
+  /// The target for an undeclared port; nil unless the node captures the workload's undeclared ports.
   func otherPort(_ port: UInt16, ofLocal index: Int) -> InboundTarget? {
     guard var target = othersByWorkload[index] else { return nil }
     target.port = port
@@ -138,12 +139,12 @@ struct InboundTargets: Sendable {
     return othersByName[name].flatMap { otherPort(port, ofLocal: $0.localWorkload) }
   }
 
-  /// The port whose application listens there.
+  /// The target whose application listens at this address.
   func at(_ address: SocketAddress) -> InboundTarget? {
     byAddress.isEmpty ? nil : byAddress[Self.normal(address)]
   }
 
-  /// Whether all applications listen where others have an application, too.
+  /// Whether every application address here is also an application address in `other`.
   func isWithin(_ other: InboundTargets) -> Bool { byAddress.keys.allSatisfy { other.byAddress[$0] != nil } }
 
   private static func normal(_ address: SocketAddress) -> SocketAddress {
@@ -153,7 +154,7 @@ struct InboundTargets: Sendable {
 
   func isLegacyHTTP(ofLocal index: Int) -> Bool { byWorkload[index].first?.isLegacyHTTP ?? false }
 
-  /// A port that the workload was not registered with is one of its ports all the same.
+  /// Returns the target for a workload's port, even if the workload did not declare that port.
   func port(_ port: UInt16, ofLocal index: Int, at address: String) -> InboundTarget {
     for target in byWorkload[index] where target.port == port { return target }
     return otherPort(port, ofLocal: index)

@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// A question to a service outside the proxy whether a call may go on, from the moment a step raises it until the answer.
+/// A pending check with a service outside the proxy of whether a call may proceed.
 final class PendingCheck {
   enum Question {
     /// - Parameters:
@@ -40,7 +40,7 @@ final class PendingCheck {
     }
   }
 
-  /// The bytes of the request's body that have to be there first, if that many come.
+  /// How many body bytes must be buffered before the check is sent, unless the body is shorter.
   var bodyBytesWanted: Int { bodyTerms.map { $0.bytesMax + ($0.allowsPart ? 0 : 1) } ?? 0 }
 
   /// - Parameter head: nil for a connection.
@@ -74,7 +74,7 @@ final class PendingCheck {
 
   // MARK: Rate limits
 
-  /// Asks the service that keeps the limits, or else the mesh.
+  /// Queries the external rate limit service, or else the mesh's own rate limiter.
   private func ask(_ question: RateLimitQuestion, for local: Int, _ span: TraceSpan?, _ depth: CallDepth, _ worker: Worker) {
     let limiter = worker.rateLimiter
     call = limiter.ask(question, for: local, in: point.state, span, depth) { [self] response in
@@ -102,8 +102,7 @@ final class PendingCheck {
     }
     if call != nil { return }
     let asking = point.state.snapshot.localWorkloads[local]
-    let isAway =
-      cluster != nil || asking.calledServices[authorizer.service] != nil || asking.absentServices.contains(authorizer.service)
+    let isAway = cluster != nil || asking.calledServices[authorizer.service] != nil
     let verdict = isAway ? AuthorizerVerdict(nil, of: authorizer) : .nobody(authorizer)
     worker.loop.schedule(after: .zero) { [self] in complete(with: verdict) }
   }

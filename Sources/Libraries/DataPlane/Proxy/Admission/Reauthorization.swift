@@ -10,17 +10,17 @@ protocol OpenStream: AdmissionSubject {
   var requestAtGateway: RequestHead? { get }
   /// False until the steps of its gateway have let it pass.
   var hasPassedGateway: Bool { get }
-  /// The address outside the mesh that it leads to.
+  /// The stream's destination, if it is outside the mesh.
   var egressAddress: (service: Int, host: String, port: UInt16)? { get }
-  /// False for a request that is about to be answered: a new external authorizer is asked about the next one.
+  /// False for a request that will finish soon. A newly added external authorizer then checks only later requests.
   var isLongLived: Bool { get }
-  /// The policies of its own state.
+  /// The gateway's policies in the serving state with which the stream began.
   func policies(atGateway index: Int) -> InboundPolicies?
 }
 
-/// Judges open streams again when policies have changed. Those that would be refused now end, and the others notice nothing.
+/// Re-evaluates open streams after a policy change. Streams that would now be denied end; the rest are unaffected.
 enum Reauthorization {
-  /// A point that the stream has passed, in the new state.
+  /// An enforcement point that the stream has passed, as it is in the new state.
   private struct Passage {
     var point: EnforcementPoint
     var policies: InboundPolicies
@@ -36,7 +36,7 @@ enum Reauthorization {
       ?? LoginStep.refusal(of: stream, in: new)
   }
 
-  /// No policy could reach a stream whose server or route is gone, so it ends.
+  /// Ends a stream whose gateway server or route was removed, because no policy could apply to it any more.
   private static func refusal(ofWithdrawn stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
     guard let caller = stream.downstream, caller.port.isGateway, stream.hasPassedGateway, stream.isLongLived,
       let before = caller.gateway(in: stream.state)
@@ -44,10 +44,10 @@ enum Reauthorization {
     if let gateway = caller.gateway(in: new) {
       guard let request = stream.requestAtGateway,
         new.snapshot.gateways[gateway].hasWithdrawnRoute(
-          of: request, since: stream.state.snapshot.gateways[before], isHTTPS: caller.isTLS, stream.pipeline?.gateway.claims)
+          of: request, since: stream.state.snapshot.gateways[before], isHTTPS: request.isHTTPS, stream.pipeline?.gateway.claims)
       else { return nil }
     } else if !new.snapshot.gateways.contains(where: { $0.place == caller.port.listener.gatewayPlace }) {
-      // The worker drains the connections of a whole port that closes.
+      // If the whole port was closed, the worker drains its connections instead.
       return nil
     }
     let refusal = Admission.Refusal(.noRoute)
@@ -78,7 +78,8 @@ enum Reauthorization {
     else { return nil }
     let request = stream.requestAtGateway
     if let request {
-      guard let own = policies.policies(for: request, on: nil, at: new.snapshot.gateways[index], isHTTPS: caller.isTLS) else {
+      guard let own = policies.policies(for: request, on: nil, at: new.snapshot.gateways[index], isHTTPS: request.isHTTPS)
+      else {
         return nil
       }
       policies = own

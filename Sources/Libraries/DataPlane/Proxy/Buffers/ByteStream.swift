@@ -4,7 +4,7 @@ import Networking
 import Primitives
 import Traffic
 
-/// The bytes of one connection, with or without TLS. Closing is explicit; what is forgotten closes at the end of the value.
+/// The byte stream of one connection, with or without TLS. Close it explicitly; otherwise it closes when destroyed.
 struct ByteStream: ~Copyable {
   enum Handshake {
     case done
@@ -44,7 +44,7 @@ struct ByteStream: ~Copyable {
 
   deinit { if isOpen { Glibc.close(descriptor) } }
 
-  /// Moves the connection into a value of another owner; this one is closed afterwards.
+  /// Transfers the connection to a new `ByteStream`, leaving this one closed.
   mutating func handOver() -> ByteStream {
     isOpen = false
     var next = ByteStream(descriptor, session, isHandshaking: isHandshaking)
@@ -63,7 +63,7 @@ struct ByteStream: ~Copyable {
 
   /// The client's verified identity, after the handshake on the mesh port.
   var meshPeer: MeshPeer? {
-    // Nodes have certificates of the same authorities: they are no workloads, and speak for none.
+    // Node certificates come from the same CAs, but a node is not a workload and cannot act as one.
     guard let session, let identity = try? session.peerIdentity(), identity.node == nil else { return nil }
     return MeshPeer(
       identity: identity, serverName: serverName, certificateHash: hexString(session.peerChain.first?.fingerprint ?? []),
@@ -75,7 +75,7 @@ struct ByteStream: ~Copyable {
 
   /// The application protocol agreed on (ALPN); empty without TLS or agreement.
   var applicationProtocol: String { session?.applicationProtocol ?? "" }
-  /// Of a client whose certificate was verified.
+  /// The client's certificate, if it was verified.
   var clientCertificate: Certificate? {
     switch session?.verification {
     case .trusted, .member: session?.peerChain.first
@@ -83,7 +83,7 @@ struct ByteStream: ~Copyable {
     }
   }
 
-  /// The issuers in the client's chain, nearest first. Empty after resumption, which shows nothing.
+  /// The issuers in the client's chain, nearest first. Empty after session resumption, which sends no certificates.
   var clientIssuers: [Certificate] { clientCertificate == nil ? [] : Array(session?.peerChain.dropFirst() ?? []) }
 
   /// The host name that a TLS client asked for; empty when there is none.
@@ -98,7 +98,7 @@ struct ByteStream: ~Copyable {
     switch session.handshake() {
     case .done:
       isHandshaking = false
-      // Many a program closes without TLS's goodbye. Whether bytes are missing then, its own protocol tells (Envoy).
+      // Many programs close without close_notify. Leave it to the application protocol to detect truncation (Envoy).
       session.acceptSilentEnd()
       return .done
     case .wantRead, .wantWrite: return .wouldBlock
@@ -106,7 +106,7 @@ struct ByteStream: ~Copyable {
     }
   }
 
-  /// Ends connecting. Nil when the connection is there and has taken the preface, which goes before TLS and before all else.
+  /// Completes the connect. Returns nil once connected and the preface, which precedes even TLS, has been sent.
   borrowing func finishConnect(sending preface: [UInt8]) -> ProxyError.ConnectFailure? {
     let socket = Socket(adopting: descriptor)
     let code = socket.pendingError
@@ -124,7 +124,7 @@ struct ByteStream: ~Copyable {
     session?.write(buffer) ?? Socket.write(descriptor, buffer)
   }
 
-  /// Writes two parts with one call, past TLS. Returns the bytes that the socket took, 0 on any failure.
+  /// Writes two buffers in one system call, bypassing TLS. Returns the bytes written, or 0 on any failure.
   borrowing func writePlain(_ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer) -> Int {
     isOpen ? max(0, cl_send_both(descriptor, first.baseAddress, first.count, second.baseAddress, second.count)) : 0
   }
@@ -135,13 +135,13 @@ struct ByteStream: ~Copyable {
     _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_CORK, &value, socklen_t(MemoryLayout<Int32>.size))
   }
 
-  /// Says that nothing more comes from here.
+  /// Half-closes the connection for writing.
   borrowing func shutdownWrite() {
     session?.shutdown()
     Glibc.shutdown(descriptor, Int32(SHUT_WR))
   }
 
-  /// As above, once close_notify is on its way; false while the socket is full.
+  /// Half-closes the connection once close_notify has been sent; returns false while the socket is full.
   borrowing func endWriting() -> Bool {
     guard session?.shutdown() ?? true else { return false }
     Glibc.shutdown(descriptor, Int32(SHUT_WR))
@@ -151,7 +151,7 @@ struct ByteStream: ~Copyable {
   /// Makes closing look like a failure to the peer.
   borrowing func resetOnClose() { _ = cl_set_reset_on_close(descriptor) }
 
-  /// Makes every end but an orderly `close` look like a failure. TLS shows a cut by itself.
+  /// Makes any end other than an orderly `close` reset the connection. TLS detects truncation by itself.
   mutating func resetOnCrash() {
     guard isOpen, !resetsOnCrash, session == nil else { return }
     resetsOnCrash = true
@@ -178,7 +178,7 @@ extension ProxyError.ConnectFailure {
     case ETIMEDOUT: self = .timedOut
     case EMFILE, ENFILE: self = .outOfFiles
     case EADDRINUSE: self = .noLocalPort
-    // Without an IPv6 address of its own, a host gets the same code.
+    // For IPv6, this error can also mean that the host has no IPv6 address.
     case EADDRNOTAVAIL where !isIPv6: self = .noLocalPort
     default: self = .unreachable
     }

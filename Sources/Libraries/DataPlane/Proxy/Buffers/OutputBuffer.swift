@@ -44,7 +44,7 @@ struct OutputBuffer {
     if bytes.capacity > ProxyLimits.outputKeptBytes { bytes = [] } else { bytes.removeAll(keepingCapacity: true) }
   }
 
-  /// Gives memory back that was needed for more than a head; nothing is pending.
+  /// Frees the buffer if it has grown beyond the size of a head. Nothing may be pending.
   mutating func rest() { if bytes.capacity > ProxyLimits.idleOutputBytes { bytes = [] } }
 
   /// Takes out the pending bytes: the caller writes them from now on.
@@ -56,7 +56,7 @@ struct OutputBuffer {
   /// Writes what it can. `.bytes` when all is out, `.wouldBlock` when some is left, else the failure.
   mutating func flush(to stream: borrowing ByteStream) -> IOResult {
     if bytes.isEmpty { return .bytes(0) }
-    // OpenSSL writes each record by itself.
+    // Cork the socket, because OpenSSL writes each TLS record separately.
     let corks = pending >= ProxyLimits.corkedRecordsBytes && stream.isTLS
     if corks { stream.cork(true) }
     defer { if corks { stream.cork(false) } }
@@ -65,7 +65,7 @@ struct OutputBuffer {
         stream.write(UnsafeRawBufferPointer(rebasing: raw[sent...]))
       }
       guard case .bytes(let count) = result else {
-        // Any earlier, a long body would be moved again for each part of it that is sent.
+        // Compacting any earlier would move a long body again for each part that is sent.
         if sent > ProxyLimits.outputHighWater, sent >= pending { compact() }
         isBlocked = true
         return result

@@ -25,7 +25,7 @@ final class ReadBuffer {
     UnsafeBufferPointer(start: (memory + start).assumingMemoryBound(to: UInt8.self), count: end - start)
   }
 
-  /// Whether the last read has emptied the socket. An edge tells of further bytes then (epoll(7)), and no read has to fail first.
+  /// Whether the last read drained the socket. If so, edge-triggered epoll(7) reports new data without a failed read first.
   func hasDrained(_ stream: borrowing ByteStream) -> Bool { stream.tls?.hasDrainedSocket ?? (end < capacity) }
 
   func consume(_ count: Int) {
@@ -55,7 +55,7 @@ final class ReadBuffer {
     return true
   }
 
-  /// The same for a head that may be longer than that.
+  /// Like `makeRoom()`, but can grow beyond the usual maximum to fit a long head.
   func makeRoom(forHeadOf bytes: Int) { if !makeRoom(), capacity <= bytes { grow() } }
 
   private func grow() {

@@ -5,7 +5,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// A challenge of an ACME authority that gateways answer.
+/// An ACME challenge that gateways respond to.
 public struct GatewayChallenge: Hashable, Sendable {
   let isTLS: Bool
   let name: String
@@ -22,10 +22,10 @@ public struct GatewayChallenge: Hashable, Sendable {
     self.namespace = namespace
   }
 
-  /// Of HTTP-01.
+  /// The request path for an HTTP-01 challenge.
   public var path: String { "/.well-known/acme-challenge/\(proof.prefix { $0 != "." })" }
 
-  /// An address is asked for by its reverse name (RFC 8738 6).
+  /// For an IP address, the SNI is its reverse DNS name (RFC 8738, section 6).
   fileprivate var serverName: [UInt8] {
     guard let address = AddressForm.parse(name)?.reversed() else { return Array(name.utf8) }
     let labels =
@@ -34,7 +34,7 @@ public struct GatewayChallenge: Hashable, Sendable {
   }
 }
 
-/// Answers the challenges that are under way, before routes, policies and client certificates. It exists only while there are some.
+/// Responds to pending ACME challenges, ahead of routes, policies and client certificates. It exists only while any are pending.
 final class ChallengeAnswers: Sendable {
   static let tlsProtocol: String = "acme-tls/1"
 
@@ -63,7 +63,7 @@ final class ChallengeAnswers: Sendable {
 
   var needsClientHello: Bool { !contexts.isEmpty }
 
-  /// Nil for every other request, also below the same path: it may be for an application's own client.
+  /// Nil for any other request, even under the same path, since it may be for an application's own ACME client.
   func reply(to head: borrowing RequestHead, at port: ListeningPort, in snapshot: MeshSnapshot) -> ProxyReply? {
     guard head.method == .get, let challenge = first(of: byPath[head.headers.copy(head.path)], at: port, in: snapshot) else {
       return nil

@@ -5,7 +5,7 @@ import SnapshotModel
 /// The settings by which a listener serves HTTP (Envoy, `HttpConnectionManager`): those of the node and the mesh, with the patches
 /// of EnvoyFilters on top.
 final class ConnectionManager: Sendable {
-  /// The settings that only patches have. `ManagedRequest` carries them out.
+  /// The settings that only EnvoyFilter patches can set. `ManagedRequest` applies them.
   struct Patches: Sendable {
     var headBytes: Int?
     var headerCount: Int?
@@ -37,7 +37,7 @@ final class ConnectionManager: Sendable {
   }
 
   let defaults: ProxyDefaults
-  /// Of the parser.
+  /// The limits of the HTTP parser.
   let limits: MessageLimits
   let idleTimeout: Duration
   let streamIdleTimeout: Duration?
@@ -45,9 +45,9 @@ final class ConnectionManager: Sendable {
   /// A gateway passes on the `x-request-id` of its client.
   let keepsRequestID: Bool
   let skipsForwardedFor: Bool
-  /// Entries of `x-forwarded-for` that stand behind the client's address; nil where no proxy is trusted.
+  /// The number of `x-forwarded-for` entries after the client's address; nil if no proxy is trusted.
   let forwardedHops: Int?
-  /// The gateway's entry among those may be missing.
+  /// Whether the gateway's own entry may be missing from `x-forwarded-for`.
   let mayLackGatewayEntry: Bool
   let patches: Patches
   let isPatched: Bool
@@ -96,7 +96,7 @@ final class ConnectionManager: Sendable {
     mayLackGatewayEntry = parsed?.gatewaySkipsForwardedFor == true
   }
 
-  /// A connection on which nothing has been sent yet is idle, too.
+  /// The timeout for a connection's first bytes. On a patched listener, the idle timeout also applies.
   var firstBytesTimeout: Duration { isPatched ? min(headTimeout, idleTimeout) : headTimeout }
 
   /// A connection between nodes keeps its own windows and number of streams.

@@ -6,7 +6,7 @@ import Traffic
 /// A patched connection manager's checks and changes of a parsed request head. They run before any policy sees the request.
 struct HeadRules {
   let manager: ConnectionManager
-  /// Another listener has taken the head before, so only limits that a patch sets count.
+  /// Whether another listener has already accepted the request, so that only explicitly patched limits apply.
   let isSecondHop: Bool
 
   /// Returns the response for a request that is refused.
@@ -55,7 +55,7 @@ struct HeadRules {
     if path != written, !head.setTarget(path: path, query: head.query.map(head.headers.copy)) { return refusal }
     guard hasEscapedSlash, action == .redirect else { return nil }
     var redirect = ProxyReply(LocalReply(status: 307, body: "", flags: [], details: "path_normalization_failed"))
-    // `//host` would lead to another site.
+    // Collapse leading slashes, because redirecting to `//host` would be an open redirect.
     let location = [UInt8(ascii: "/")] + head.headers.copy(head.target).drop { $0 == UInt8(ascii: "/") }
     redirect.fields.append((Names.location, location))
     return redirect

@@ -2,14 +2,15 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
-/// One request at listeners that EnvoyFilters have patched. Other requests have none.
+/// The state of a request at listeners that EnvoyFilters have patched. Other requests do not allocate it.
 ///
 /// A call between two workloads of this node passes two managers: that of the exchange, and that of the workload that it enters.
 final class ManagedRequest: TimerHandler {
   unowned let exchange: Exchange
-  /// The manager of the workload that the present attempt has entered.
+  /// The connection manager of the local destination workload of the current attempt.
   var callee: (manager: ConnectionManager, target: InboundTarget, filters: RouteFilters)?
   let accepted: AcceptEncoding
   var compression: CompressionFilter?
@@ -20,7 +21,7 @@ final class ManagedRequest: TimerHandler {
   private var requestTimer = TimerToken.none
   private var streamTimer = TimerToken.none
   /// The callee's manager has refused the request.
-  private(set) var isRefusedByCallee = false
+  private var isRefusedByCallee = false
 
   init(_ exchange: Exchange) {
     self.exchange = exchange
@@ -29,13 +30,13 @@ final class ManagedRequest: TimerHandler {
     accepted = AcceptEncoding(Names.acceptEncoding.map { exchange.head.headers.joined($0) } ?? [])
   }
 
-  /// In the order in which the response passes them.
+  /// The connection managers that the request has passed, in the order in which the response passes them.
   var passed: [(manager: ConnectionManager, target: InboundTarget?)] {
     (callee.map { [($0.manager, $0.target)] } ?? []) + [(exchange.manager, exchange.peers.inbound)]
   }
 
-  /// Those of the exchange's manager, on the route that the request has now.
-  var ownFilters: RouteFilters {
+  /// The built-in filters of the exchange's own connection manager, for the request's current route.
+  private var ownFilters: RouteFilters {
     let worker = exchange.worker
     let state = exchange.state
     let isTLS = exchange.caller.isTLS
@@ -45,7 +46,7 @@ final class ManagedRequest: TimerHandler {
     return worker.servedRoutes.route(to: target, isTLS: isTLS, in: state)?.builtins ?? RouteFilters()
   }
 
-  /// The longest body that the listeners' buffers or the `buffer` filter let a filter hold; 0 where nothing is written.
+  /// The most body bytes that a filter may buffer, from the listeners' limits or the `buffer` filter; 0 if unset.
   func bufferBytes(_ direction: FilterDirection) -> Int {
     let ofListeners = passed.compactMap(\.manager.patches.bufferBytes)
     let ofFilters = direction == .request ? [callee?.filters.bodyLimit, ownFilters.bodyLimit] : []
@@ -54,33 +55,10 @@ final class ManagedRequest: TimerHandler {
 
   // MARK: The request
 
-  /// Chooses the manager of an identified request and applies it. False when the request has been answered.
-  static func begin(_ exchange: Exchange, by table: ManagerTable) -> Bool {
-    if let target = exchange.peers.inbound {
-      exchange.manager = table.manager(at: target, isTLS: exchange.caller.isTLS)
-    } else if !exchange.isGateway, let local = exchange.peers.sourceLocal {
-      let port = exchange.routeContext.port
-      exchange.manager = table.manager(from: local, toPort: port)
-      if exchange.caller.destination == nil, exchange.caller.lastCalledPort != port {
-        exchange.caller.lastCalledPort = port
-        exchange.client?.takeTimeouts(of: exchange.manager)
-      }
-    }
-    let manager = exchange.manager
-    if manager.isPatched { exchange.managed = ManagedRequest(exchange) }
-    let rules = HeadRules(manager: manager, isSecondHop: exchange.caller.port.isMeshInbound)
-    if let refusal = rules.apply(to: &exchange.head, isGRPC: exchange.isGRPC) {
-      exchange.reply(refusal)
-      return false
-    }
-    exchange.managed?.begin(by: rules)
-    return true
-  }
-
-  private func begin(by rules: HeadRules) {
+  func begin(by rules: HeadRules) {
     let manager = rules.manager
     if exchange.head.authority.isEmpty, let host = manager.patches.defaultHost { exchange.head.setAuthority(host) }
-    // At an outbound port, the authority's port chooses the route: it goes when the route is known.
+    // On an outbound port the authority's port selects the route, so there it is stripped only after routing.
     if let port = exchange.peers.inbound?.port ?? (exchange.isGateway ? exchange.caller.localAddress.port : nil) {
       rules.stripPort(from: &exchange.head, at: port)
     }
@@ -105,32 +83,29 @@ final class ManagedRequest: TimerHandler {
       upTo: filters.bodyLimit, then: filters.holdsBody ? { [unowned exchange] in exchange.beginAttempt() } : nil)
   }
 
-  /// Applies the manager of a workload that a caller of this node has reached. False when the request has been answered, or waits.
-  static func enter(_ target: InboundTarget, _ exchange: Exchange, by addressed: AddressedCall?) -> Bool {
-    let state = target.isNew ? exchange.worker.state : exchange.state
-    let manager = state.manager(at: target)
-    guard manager.isPatched else { return true }
+  /// Applies the callee's manager. False when the request has been answered, or waits.
+  func enter(_ target: InboundTarget, under manager: ConnectionManager, in state: ServingState, by addressed: AddressedCall?)
+    -> Bool
+  {
+    let exchange = exchange
     let filters = exchange.worker.servedRoutes.route(to: target, isTLS: true, in: state)?.builtins ?? RouteFilters()
-    let request = exchange.managed ?? ManagedRequest(exchange)
-    exchange.managed = request
-    request.callee = (manager, target, filters)
-    request.hasBegunAttempt = true
-    request.isRefusedByCallee = true
+    callee = (manager, target, filters)
+    hasBegunAttempt = true
+    isRefusedByCallee = true
     let rules = HeadRules(manager: manager, isSecondHop: true)
-    if exchange.original.head == nil { exchange.original.head = Exchange.KeptHead(exchange.head) }
     if let refusal = rules.apply(to: &exchange.head, isGRPC: exchange.isGRPC) {
       exchange.reply(refusal)
       return false
     }
     rules.stripPort(from: &exchange.head, at: target.port)
-    request.tellClient(exchange.peers.sourceLocal.map { exchange.snapshot.localWorkloads[$0].address }, by: manager)
-    request.hideAcceptEncoding(for: filters)
-    request.armTimers(of: manager)
+    tellClient(exchange.peers.sourceLocal.map { exchange.snapshot.localWorkloads[$0].address }, by: manager)
+    hideAcceptEncoding(for: filters)
+    armTimers(of: manager)
     let goOn = { [unowned exchange] in if exchange.admit(to: target, by: addressed) { exchange.admitted(at: .workload(target)) }
     }
-    // The indices of a new workload hold only until the worker's next state.
-    let isAdmitted = request.buffer.admit(upTo: filters.bodyLimit, then: target.isNew ? nil : goOn)
-    request.isRefusedByCallee = false
+    // A request to a newly registered workload cannot pause: its indices are valid only until the next state update.
+    let isAdmitted = buffer.admit(upTo: filters.bodyLimit, then: target.isNew ? nil : goOn)
+    isRefusedByCallee = false
     return isAdmitted
   }
 
@@ -150,7 +125,7 @@ final class ManagedRequest: TimerHandler {
     }
   }
 
-  /// `use_remote_address` at a workload: it stands at the edge, as a gateway does.
+  /// Applies `use_remote_address` at a workload, which then reports the client's address as an edge gateway does.
   private func tellClient(_ address: String?, by manager: ConnectionManager) {
     guard manager.patches.usesRemoteAddress, let address else { return }
     if !manager.skipsForwardedFor { exchange.head.headers.append(element: Array(address.utf8), to: Names.forwardedFor) }
@@ -195,7 +170,7 @@ final class ManagedRequest: TimerHandler {
     exchange.client?.flush()
   }
 
-  /// Makes this request the last of a connection that has served long enough.
+  /// Closes the connection after this request if it has reached its connection manager's limits.
   private func limitConnection(by manager: ConnectionManager) {
     let duration = manager.patches.connectionDuration
     let requests = manager.patches.requestsPerConnection
@@ -219,11 +194,111 @@ final class ManagedRequest: TimerHandler {
   }
 }
 
-/// How long a connection has served, where its manager limits that.
+/// Tracks a connection's usage, if its connection manager limits it.
 final class ConnectionUse {
-  /// Its first request.
+  /// When the connection's first request began.
   let since: Instant
   var requests = 0
 
   init(since: Instant) { self.since = since }
+}
+
+// The response and the log lines of a request at patched listeners.
+extension ManagedRequest {
+  /// The last changes of a final response's head. Returns the page that replaces its body, and chooses `compression`.
+  func prepareResponse(_ response: inout ResponseHead) -> PageFilter? {
+    for (manager, target) in passed {
+      nameServer(in: &response.headers, by: manager, isCallee: target != nil && exchange.peers.inbound == nil)
+      if let via = manager.patches.via { response.headers.append(element: via, to: Names.via) }
+      if manager.patches.returnsRequestID { exchange.tellRequestID(&response.headers) }
+    }
+    let page = gatewayResponse?.replace(&response)
+    let offered = (callee?.filters.compressors ?? []) + ownFilters.compressors + (gatewayResponse?.compressors ?? [])
+    if !offered.isEmpty {
+      compression = CompressionFilter(
+        for: &response, among: offered, accepted: accepted, answering: exchange.head.method,
+        budget: exchange.worker.overload.encoders, counts: &exchange.worker.responseCounts)
+    }
+    if exchange.manager.patches.capitalisesResponses, !exchange.caller.isHTTP2 { response.headers.capitaliseNames() }
+    return page
+  }
+
+  private func nameServer(in headers: inout HeaderBlock, by manager: ConnectionManager, isCallee: Bool) {
+    let name = Array((manager.defaults.headers.server ?? "istio-envoy").utf8)
+    // Remove the `server` header that the upstream node added, since the patch is meant to suppress it.
+    if manager.patches.serverHeader != nil, exchange.attempt.isMesh, headers.text(.server) == "istio-envoy" {
+      headers.remove(.server)
+    }
+    switch manager.patches.serverHeader {
+    case .passThrough: break
+    case .appendIfAbsent: if !headers.contains(.server) { headers.set(Names.server, name) }
+    case nil:
+      guard isCallee, manager.patches.serverName != nil, exchange.manager.defaults.headers.keepsServer else { return }
+      headers.set(Names.server, name)
+    }
+  }
+
+  // MARK: Local replies
+
+  /// Applies `local_reply_config`. The client-side configuration does not apply to a server-side rejection.
+  func map(_ reply: inout ProxyReply) {
+    let admission = exchange.inboundAdmission
+    let isCallees = isRefusedByCallee || exchange.peers.inbound == nil && admission?.isDenied == true
+    let candidates = isCallees ? [callee?.manager] : [exchange.manager, callee?.manager]
+    guard reply.answer.details != "cors_preflight",
+      let manager = candidates.compactMap({ $0 }).first(where: {
+        !$0.patches.replyMappers.isEmpty || $0.patches.replyFormat != nil
+      })
+    else { return }
+    let call = ExchangeAttributes(exchange)
+    let mapper = manager.patches.replyMappers.first { $0.condition.holds(for: exchange.head, call) }
+    let original = reply.body ?? Array(reply.answer.body.utf8)
+    var body = mapper?.body ?? original
+    mapper?.headers.filled(in: exchange).apply(to: &reply)
+    if let status = mapper?.status {
+      reply.answer.status = status
+      exchange.info.status = status
+    }
+    let format = mapper?.format ?? manager.patches.replyFormat
+    if let format { body = format.render(body: body, sentAs: sentType(of: format, in: reply), call) }
+    // For gRPC the body becomes the `grpc-message` header, so drop a trailing newline.
+    if exchange.isGRPC, body.last == ASCII.newline { body.removeLast() }
+    reply.body = body
+    guard !body.isEmpty, format != nil || body != original else { return }
+    reply.removeHeader(named: Names.contentType.bytes)
+    reply.fields.append((Names.contentType, format.map { Array($0.contentType.utf8) } ?? Names.plainText))
+  }
+
+  private func sentType(of format: ReplyFormat, in reply: ProxyReply) -> String {
+    var headers = HeaderBlock()
+    headers.add(Names.contentType, Array(format.contentType.utf8))
+    if reply.takesRouteChanges { exchange.applyResponseChanges(&headers) }
+    return headers.contains(.contentType) ? String(decoding: headers.joined(.contentType), as: UTF8.self) : "text/plain"
+  }
+
+  // MARK: Logs
+
+  /// Writes to the logs of `access_log`, to each of them once.
+  func log(_ record: AccessLogRecord, by logs: ScopedLogs) {
+    let call = ExchangeAttributes(exchange)
+    var done: [Int] = []
+    // Skip workloads that registered after the request began, because their logs belong to a newer serving state.
+    for (manager, target) in passed where target?.isNew != true {
+      for (index, entry) in zip(manager.firstLog..., manager.patches.logs) where logs.added.indices.contains(index) {
+        let output = logs.added[index].output
+        guard !done.contains(output), entry.condition?.holds(for: exchange.head, call) ?? true else { continue }
+        done.append(output)
+        let local = exchange.peers.sourceLocal ?? exchange.peers.inbound?.localWorkload ?? exchange.caller.port.localWorkload
+        exchange.worker.accessLogs.write(record, exchange, to: output, of: logs, for: local, in: exchange.state)
+      }
+    }
+  }
+}
+
+extension ProxyReply: HeaderFields {
+  mutating func removeHeader(named name: [UInt8]) { fields.removeAll { $0.name.bytes == name } }
+
+  mutating func addHeader(named name: [UInt8], value: [UInt8]) {
+    if let name = HeaderName(bytes: name), !name.known.isFraming { fields.append((name, value)) }
+  }
 }

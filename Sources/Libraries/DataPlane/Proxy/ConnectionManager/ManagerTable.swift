@@ -6,7 +6,7 @@ final class ManagerTable: Sendable {
   private struct Ports {
     let others: ConnectionManager
     var named: [UInt16: ConnectionManager] = [:]
-    /// Of a connection whose requests name their own ports.
+    /// The manager for a connection on which each request names its own destination port.
     var shared: ConnectionManager
 
     subscript(port: UInt16) -> ConnectionManager { named[port] ?? others }
@@ -52,7 +52,7 @@ final class ManagerTable: Sendable {
   /// The logs of all managers; `ConnectionManager.firstLog` is an index.
   let logs: [RequestLog]
 
-  /// Nil where no patch bears on this node.
+  /// Returns nil if no EnvoyFilter patch affects this node's listeners.
   init?(_ snapshot: MeshSnapshot, _ options: ProxyOptions) {
     let hop = snapshot.settings.meshHop
     guard
@@ -77,7 +77,7 @@ final class ManagerTable: Sendable {
 
   func manager(from local: Int, toPort port: UInt16) -> ConnectionManager { workloads[local].outbound[port] }
 
-  /// A connection whose requests name their own ports has the timeouts of the last one.
+  /// The manager of the latest request, whose timeouts apply to a connection that serves several destination ports.
   func manager(ofLastCallBy caller: DownstreamConnectionInfo) -> ConnectionManager? {
     guard let port = caller.lastCalledPort, workloads.indices.contains(caller.port.localWorkload) else { return nil }
     return manager(from: caller.port.localWorkload, toPort: port)

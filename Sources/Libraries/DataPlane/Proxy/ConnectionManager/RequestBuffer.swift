@@ -42,9 +42,7 @@ final class RequestBuffer {
     continuation = next
     if exchange.head.expectsContinue, exchange.head.headers.contains(.expect) {
       exchange.head.headers.remove(.expect)
-      var interim = ResponseHead()
-      interim.begin(status: 100, framing: .none)
-      exchange.client?.interim(interim)
+      exchange.client?.sendContinue()
     }
     // An earlier pause may have stopped the reading.
     exchange.worker.loop.schedule(after: .zero) { [weak self] in
@@ -56,7 +54,7 @@ final class RequestBuffer {
     return false
   }
 
-  /// Lets a request go on whose body is whole, or too long to hold.
+  /// Resumes the request once its body is complete or too large to buffer.
   func bodyMoved() {
     guard isHolding, exchange.body.hasEnded || !exchange.holdBody() else { return }
     if exchange.body.hasEnded { announceLength() }

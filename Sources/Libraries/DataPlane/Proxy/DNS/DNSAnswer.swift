@@ -4,12 +4,12 @@ import Networking
 struct DNSAnswer: Sendable {
   /// In the order to try them.
   var addresses: [IPAddress] = []
-  /// How long it holds by the name servers' word: the shortest life of an address, or of a name on the way to it; of an answer
-  /// without addresses as they say it. Nil for names of the hosts file, for failures, and for servers that do not say.
+  /// The TTL: the lowest among the addresses and the CNAMEs leading to them, or the negative TTL of an empty response. Nil for
+  /// hosts file entries, for failures, and if the server gives none.
   var life: Duration?
-  /// The servers have answered that there are none. Otherwise an empty answer is a failure.
+  /// Whether the servers confirmed that the name has no addresses. Otherwise an empty result is a failure.
   var isNegative = false
 
-  /// Whether it says anything of the name.
+  /// Whether the lookup gave a definite result, positive or negative.
   var isAnswered: Bool { isNegative || !addresses.isEmpty }
 }

@@ -3,18 +3,18 @@ import Glibc
 import Networking
 import Primitives
 
-/// c-ares on an event loop: A and AAAA together, the hosts file first, servers as resolv.conf named them when it was made. On
-/// its loop only.
+/// A c-ares channel, confined to one event loop. It checks the hosts file, then queries A and AAAA records together from the
+/// servers that resolv.conf listed at its creation.
 final class DNSChannel: EventHandler {
   private let loop: EventLoop
   private var channel: OpaquePointer?
   private var watched: [Int32: Registration] = [:]
   private var pending = 0
-  /// No lookup is under way.
+  /// Whether no lookup is in flight.
   var isIdle: Bool { pending == 0 }
   private var isTicking = false
 
-  /// How often c-ares looks at its clock while lookups are under way.
+  /// How often c-ares checks its timeouts while lookups are in flight.
   private static let tick: Duration = .milliseconds(50)
 
   init(loop: EventLoop, _ source: DNSServers) throws(SystemError) {
@@ -51,7 +51,7 @@ final class DNSChannel: EventHandler {
     let channel: DNSChannel
     let name: String
     let answer: (DNSAnswer) -> Void
-    /// Of an answer without addresses: the families that the servers were asked for once more, and what they said.
+    /// After an empty result: the address families that were queried again, and their outcome.
     var confirmed = 0
     var isDenied = true
     var life: Duration?
@@ -91,8 +91,8 @@ final class DNSChannel: EventHandler {
 
   // MARK: No addresses
 
-  /// c-ares says that there are none also where one family has none and no server has answered for the other, and it does not say
-  /// for how long. So the servers are asked for each family by itself.
+  /// c-ares reports no addresses even if one family is empty and the other went unanswered, and it gives no negative TTL. So
+  /// query each family separately.
   private func confirm(_ query: Query) {
     for isV6 in [Int32(0), 1] {
       cares_query(
@@ -119,7 +119,7 @@ final class DNSChannel: EventHandler {
     if !isWanted {
       if let registration = watched.removeValue(forKey: descriptor) { loop.deregister(registration) }
     } else if watched[descriptor] == nil {
-      // A descriptor that cannot be watched is served by the clock's ticks.
+      // A descriptor that cannot be registered is polled on each timer tick instead.
       watched[descriptor] = try? loop.register(descriptor, self)
     }
   }
@@ -158,7 +158,7 @@ final class DNSChannel: EventHandler {
       }
       next = node.pointee.ai_next
     }
-    // Where a name leads to another, it may lead elsewhere long before that one has other addresses.
+    // A CNAME may expire long before the addresses of its target do.
     var alias = life == nil ? nil : result.pointee.cnames
     while let name = alias {
       life = life.map { min($0, name.pointee.ttl) }
@@ -175,7 +175,7 @@ final class DNSChannel: EventHandler {
     return IPAddress(String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self))
   }
 
-  /// Families in turn, beginning with the one that the system prefers (RFC 8305, section 4).
+  /// Alternates between address families, starting with the one that the system prefers (RFC 8305, section 4).
   static func interleaved(_ addresses: [IPAddress]) -> [IPAddress] {
     guard let first = addresses.first else { return [] }
     let preferred = addresses.filter { $0.isV6 == first.isV6 }

@@ -1,31 +1,31 @@
 import Networking
 import Primitives
 
-/// Where name servers are known from.
+/// The source of the list of name servers.
 enum DNSServers: Sendable {
   /// `address:port,…`
   case listed(String)
-  /// A file as resolv.conf(5) says; its servers listen on one port.
+  /// A file in resolv.conf(5) format, and the port of all its servers.
   case file(String, port: UInt16 = 53)
 
   static let ofThisHost = DNSServers.file("/etc/resolv.conf")
 }
 
-/// Asks the name servers that the host has now. On its loop only.
+/// Queries the host's current name servers. Use it only on its own event loop.
 ///
 /// c-ares reads resolv.conf when a channel is made. A node may start before its host has a network, and hosts change theirs: when the
 /// file is another one, so is the channel.
 final class DNSClient {
   private let loop: EventLoop
   private let servers: DNSServers
-  /// For a file, made by the first lookup: it takes 74 kB, and many nodes look nothing up.
+  /// With a resolv.conf file, the first lookup creates the channel: it takes 74 kB, and many nodes resolve nothing.
   private var channel: DNSChannel?
-  /// Former channels whose lookups are still under way.
+  /// Replaced channels that still have lookups in flight.
   private var former: [DNSChannel] = []
   private var stamp: FileStamp?
   private var lookAgainAt = Instant.zero
 
-  /// The file is looked at no more often, however many names are asked for.
+  /// The minimum interval between checks of the file, however many lookups there are.
   private static let pause: Duration = .seconds(1)
 
   init(loop: EventLoop, _ servers: DNSServers) throws(SystemError) {
@@ -51,7 +51,7 @@ final class DNSClient {
     lookAgainAt = loop.now + Self.pause
     former.removeAll(where: \.isIdle)
     let present = FileStamp(path: known.path)
-    // A file that cannot be used now is tried again once it is another one.
+    // An unusable file is tried again only after it has changed.
     guard present != known else { return }
     stamp = present
     guard let next = try? DNSChannel(loop: loop, servers) else { return }

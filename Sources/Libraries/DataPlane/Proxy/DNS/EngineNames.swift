@@ -3,19 +3,19 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Asks Docker's name server whether its answer for a name has to stand, although the mesh has a service of that name.
+/// Decides whether Docker's DNS record wins when a container looks up a name that is also a mesh service.
 ///
 /// It does where it means another container, as nearly every Compose project has a `db`. It also does where it means the container
 /// that asks: a server binds to its name, and a health check calls that name before the service has an endpoint.
 struct EngineNames {
-  /// The engine answers for its containers at once. For other names it may wait for the host's servers.
+  /// The query timeout. Docker answers at once for its containers, but may wait for upstream servers for other names.
   private static let timeout: Duration = .seconds(1)
 
   private let network: PrivateNetwork
   private let server: SocketAddress
   private let worker: Worker
 
-  /// Nil where the mesh's answer holds without asking.
+  /// Nil if the mesh's record applies without querying the engine.
   init?(about name: String, in network: PrivateNetwork?, _ worker: Worker, askedOf server: () -> SocketAddress?) {
     guard let network, !name.contains("."), let server = server(), server.ip?.isLoopback == true,
       server.port == NameForwarder.port
@@ -31,7 +31,7 @@ struct EngineNames {
   ///   - then: gets the engine's server where that has to answer.
   func decide(_ question: DNSQuestion, meaning service: String, for workload: String, then: @escaping (SocketAddress?) -> Void)
   {
-    // Whatever was asked for: the mesh's IPv6 address must not stand beside another container's IPv4 address.
+    // Ignore the query's type: the mesh's IPv6 address must not be returned beside another container's IPv4 address.
     let kind: DNSRecord.Kind = network.application.isV6 ? .aaaa : .a
     let query = question.query(for: question.name, kind)
     worker.nameForwarder.forward(query, isDatagram: true, to: server, from: network, within: Self.timeout, worker) {
@@ -41,7 +41,7 @@ struct EngineNames {
       }
       let neighbours = addresses.filter { network.container?.isOnLink($0) == true }
       let isOwn = neighbours.contains { network.container?.own.contains($0) == true }
-      // An alias holds only on some networks. On the others, its name may be one of the site's.
+      // A container alias exists only on some Docker networks. On others, the name may resolve through ordinary DNS.
       let meant = question.name == service ? neighbours : addresses
       let isOther = !meant.isEmpty && !meant.contains { isEndpoint($0, of: service, seenBy: workload) }
       then(isOwn || isOther ? server : nil)

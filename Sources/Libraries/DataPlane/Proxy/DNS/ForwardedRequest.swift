@@ -10,15 +10,15 @@ final class ForwardedRequest: TimerHandler {
   fileprivate let request: [UInt8]
   fileprivate let isDatagram: Bool
   fileprivate let worker: Worker
-  /// Of a container, from which it leaves; nil: from the host.
+  /// The container network from which the query is sent; nil sends it from the host.
   fileprivate let network: PrivateNetwork?
   private let kind: DNSRecord.Kind?
   private var then: NameResponder.Send?
   private var unasked: ArraySlice<SocketAddress> = []
   private var attempts: [ServerAttempt] = []
-  /// The last response of a server that would not answer.
+  /// The most recent error response from a server that declined to answer the query.
   private var declined: [UInt8]?
-  /// A zone transfer has begun, and has as many messages as its server likes.
+  /// Whether a zone transfer is in progress, whose response may span any number of messages.
   private var isTransferring = false
   private var deadline = TimerToken.none
   private var nextServer = TimerToken.none
@@ -36,7 +36,7 @@ final class ForwardedRequest: TimerHandler {
 
   func start(at chosen: SocketAddress?, others: [SocketAddress], within limit: Duration) {
     deadline = worker.loop.schedule(after: limit, self)
-    // An UPDATE is for one server.
+    // A DNS UPDATE is addressed to one specific server, so it never fails over to the others.
     if chosen == nil || kind != nil { unasked = others[...] }
     if let chosen { ask(chosen, isChosen: true) } else { askNext() }
   }
@@ -91,8 +91,7 @@ final class ForwardedRequest: TimerHandler {
   }
 
   private func cancel(_ timer: inout TimerToken) {
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
+    timer.cancel(on: worker.loop)
   }
 }
 
@@ -158,8 +157,7 @@ private final class ServerAttempt: EventHandler {
   }
 
   func close() {
-    if let registration { owner.worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { owner.worker.loop.deregister(registration) }
     socket = nil
   }
 }

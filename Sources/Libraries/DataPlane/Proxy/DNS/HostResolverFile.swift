@@ -13,7 +13,7 @@ final class HostResolverFile: Sendable {
 
   var content: NameForwarder.Host { known.withLock { $0.content } }
 
-  /// On that loop.
+  /// Starts watching the file. Call it on the resolver's event loop.
   func follow(on loop: EventLoop) {
     loop.schedule(after: Self.interval) { [self] in
       read()
@@ -28,7 +28,7 @@ final class HostResolverFile: Sendable {
     let hostname = KernelText.read("/proc/sys/kernel/hostname", isShort: true) { $0.line(after: "") }
     let file = ResolverConfiguration(lines.joined(separator: "\n"), hostname: hostname ?? "")
     let addresses = file.servers.compactMap { IPAddress($0) }
-    // Without any the host itself is asked (resolv.conf(5)).
+    // If no name server is listed, the local host is queried (resolv.conf(5)).
     let servers = (addresses.isEmpty ? [.loopback] : addresses).map { SocketAddress.ip($0, port: NameForwarder.port) }
     // A file that could not be opened is tried again.
     known.withLock {

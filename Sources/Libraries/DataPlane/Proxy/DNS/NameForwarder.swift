@@ -12,7 +12,7 @@ final class NameForwarder {
   static let port: UInt16 = 53
 
   let conntrack = ConntrackTable()
-  /// By their numbers, which rise.
+  /// The requests in flight, by increasing sequence number.
   private var pending: [UInt64: ForwardedRequest] = [:]
   private var oldest: UInt64 = 0
   private var next: UInt64 = 0

@@ -28,9 +28,9 @@ struct NameResponder {
     let host = worker.nameForwarder.host(worker)
     func forward(_ request: [UInt8], then: @escaping Send) {
       let chosen = server()
-      // A container that calls the node's port itself would get the host's name servers.
+      // Reject a container's query sent directly to the node's port, which would let it use the host's name servers.
       if network != nil, let chosen, chosen.port != NameForwarder.port { return then(DNSQuestion.failure(of: request), true) }
-      // Port 53 must be no way round the limits on calls out of the mesh. An engine's server lies on the container's host.
+      // Apply egress limits to the name server, so that DNS cannot bypass them. The container engine's server is local.
       let asked = chosen.flatMap {
         worker.state.admitsAnyServer(table: table) || host.servers.contains($0) || network != nil && $0.ip?.inwardKind != nil
           ? $0 : nil
@@ -40,13 +40,13 @@ struct NameResponder {
     }
     guard let question = DNSQuestion(message) else { return forward(message, then: send) }
     var name = question.name
-    // Only the engine knows aliases. Its own queries to the site's servers are captured too.
+    // Ask the container engine about aliases, which only it knows. Its own upstream queries are captured too.
     if let service = local?.service(aliased: name, in: snapshot, worker.state.workloadAddresses.value),
       let asked = server()?.ip, asked.isLoopback || network?.container?.isOnLink(asked) == true
     {
       name = service
     }
-    // A container asks for a short name as it is, so a name in the site's domain means the site's server.
+    // Ignore search domains for containers: they query short names unqualified, so a qualified name is not a service.
     let searchDomains = network == nil ? host.searchDomains : []
     switch MeshZone(table: table, in: snapshot).answer(to: name, question.kind, searchDomains: searchDomains) {
     case .records(let records):
@@ -62,7 +62,7 @@ struct NameResponder {
     case .unknown: send(question.reply(table == nil ? .serverFailure : .nameError, isDatagram: isDatagram), true)
     case .loop: send(question.reply(.serverFailure, isDatagram: isDatagram), true)
     case .elsewhere: forward(message, then: send)
-    // The resolvers of programs do not follow a CNAME themselves.
+    // Resolve the alias target as well, because stub resolvers do not follow CNAMEs.
     case .alias(let aliases, let target):
       forward(question.query(for: target)) { response, isLast in
         guard isLast else { return }
@@ -74,7 +74,7 @@ struct NameResponder {
   }
 }
 
-/// A worker's name tables, each made when a captured workload first needs it in a state.
+/// A worker thread's DNS tables for the current serving state, each built when a captured workload first needs it.
 struct NameTables {
   private var generation = UInt64.max
   /// By index into the snapshot's `tcp`.

@@ -8,11 +8,11 @@ final class NameServer: EventHandler, TimerHandler {
   private let responder: NameResponder
   private let datagrams: DatagramSocket
   private var registration: Registration?
-  /// Only in a private network. On the host, DNS over TCP arrives with the workload's other connections.
+  /// The TCP listener, used only in private networks. On the host, DNS over TCP is captured like other connections.
   private var acceptor: Acceptor?
   private var buffer = [UInt8](repeating: 0, count: 4096)
   private var isYielding = false
-  /// Of a container's network, from its first query on.
+  /// The conntrack table of a container's network, opened at its first query.
   private var conntrack: ConntrackTable?
 
   init(for key: String, at address: SocketAddress, _ worker: Worker) throws(SystemError) {
@@ -34,8 +34,7 @@ final class NameServer: EventHandler, TimerHandler {
   }
 
   func close() {
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     acceptor?.stop()
   }
 
@@ -50,7 +49,7 @@ final class NameServer: EventHandler, TimerHandler {
         reply.withUnsafeBytes { _ = self?.datagrams.send($0, to: sender) }
       }
     }
-    // More may wait, and no edge will come for those.
+    // More queries may be waiting, and edge-triggered epoll will not report them again.
     isYielding = true
     _ = worker.loop.schedule(after: .zero, self)
   }
@@ -71,7 +70,7 @@ final class NameServer: EventHandler, TimerHandler {
   }
 }
 
-/// A connection with questions, each behind its length (RFC 1035, 4.2.2): some clients send several at once.
+/// A DNS-over-TCP connection with length-prefixed queries (RFC 1035, 4.2.2), which some clients pipeline.
 final class NameConnection: EventHandler, TimerHandler {
   private let socket: Socket
   private let responder: NameResponder
@@ -137,7 +136,7 @@ final class NameConnection: EventHandler, TimerHandler {
         if isLast { unanswered -= 1 }
         if !reply.isEmpty { output += reply.behindLength }
         flush()
-        // It asks on and reads no answers.
+        // Close a client that keeps sending queries without reading the responses.
         if output.count > ProxyLimits.nameOutputMax { close() }
       }
     }

@@ -2,11 +2,11 @@ import Networking
 import Primitives
 import Synchronization
 
-/// Keeps the addresses of names known that endpoints are made of: asks again when the life of an answer is over, and tells when a name
-/// has others, or none (Envoy's STRICT_DNS). While no server answers, the last answer holds.
+/// Keeps the host names of endpoints resolved: queries again when the TTL expires, and reports changed addresses (Envoy's
+/// STRICT_DNS). While no server responds, the last result stays.
 final class NameWatch: Sendable {
   private struct State {
-    /// Names that are asked for, each with a number that tells it from an earlier wish for the same name.
+    /// The watched names, each with a number that distinguishes this watch from an earlier one of the same name.
     var wanted: [String: UInt64] = [:]
     var known: [String: [IPAddress]] = [:]
     var nextNumber: UInt64 = 0
@@ -21,7 +21,7 @@ final class NameWatch: Sendable {
   /// Addresses by name, as far as they are known.
   var addresses: [String: [IPAddress]] { state.withLock { $0.known } }
 
-  /// Makes these all the names that are kept known. `changed` is called on the resolver's thread when one has other addresses.
+  /// Replaces the set of watched names. `changed` is called on the resolver's thread when a name's addresses change.
   func watch(_ names: [String], changed: @escaping @Sendable () -> Void) {
     let new = state.withLock { state -> [(String, UInt64)] in
       state.changed = changed

@@ -10,9 +10,9 @@ final class Resolver: Sendable {
   typealias Answer = @Sendable ([IPAddress]) -> Void
 
   private struct Entry {
-    /// The last that there were.
+    /// The last addresses that the name resolved to.
     var addresses: [IPAddress] = []
-    /// By now it has none.
+    /// Whether the name no longer has any address.
     var isGone = false
     var expires = Instant.zero
     var isAsking = false
@@ -22,11 +22,11 @@ final class Resolver: Sendable {
   }
 
   private let entries = Mutex<[String: Entry]>([:])
-  /// Seconds that an answer is good for that does not say it itself (Istio, `dnsRefreshRate`).
+  /// Seconds to cache a response that has no TTL of its own (Istio, `dnsRefreshRate`).
   private let refreshSeconds = Atomic<Int64>(60)
   private let loop: EventLoop
   private let channel: LoopBound<DNSClient>
-  let hostFile: HostResolverFile = .init()
+  let hostFile = HostResolverFile()
 
   init(_ servers: DNSServers = .ofThisHost) throws(SystemError) {
     loop = try EventLoop(name: "mesh-resolver")
@@ -79,7 +79,7 @@ final class Resolver: Sendable {
     loop.post { loop.schedule(after: time, body) }
   }
 
-  /// Drops a quarter of the names: those that expire first, but for lookups under way.
+  /// Evicts the quarter of the names that expire first, except those with a lookup in flight.
   private static func makeRoom(_ entries: inout [String: Entry]) {
     let idle = entries.filter { !$0.value.isAsking }.sorted { ($0.value.expires, $0.key) < ($1.value.expires, $1.key) }
     for (name, _) in idle.prefix(max(1, ProxyLimits.resolvedNames / 4)) { entries[name] = nil }
@@ -105,7 +105,7 @@ final class Resolver: Sendable {
     guard answer.isAnswered else { return ProxyLimits.unresolvedFor }
     let refresh = Duration.seconds(refreshSeconds.load(ordering: .relaxed))
     let life = max(answer.life ?? refresh, ProxyLimits.resolvedForMin)
-    // A name that comes back is wanted soon, while zones let their negative answers live for hours.
+    // Cap the negative TTL: zones set it to hours, but a name that reappears should resolve soon.
     return min(life, answer.isNegative ? refresh : ProxyLimits.resolvedForMax)
   }
 }

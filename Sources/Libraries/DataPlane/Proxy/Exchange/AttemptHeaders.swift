@@ -1,6 +1,6 @@
 import HTTPCodec
 
-/// Request headers that the proxy writes for each attempt, and so after a route has removed them.
+/// Request headers that the proxy adds for each attempt, which happens after a route's header removals have run.
 struct AttemptHeaders: OptionSet {
   let rawValue: UInt8
 

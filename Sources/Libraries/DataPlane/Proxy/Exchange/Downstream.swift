@@ -2,14 +2,14 @@ import HTTP2
 import HTTPCodec
 import Primitives
 
-/// The client's side of one request, whatever it speaks: an HTTP/1 connection between two heads, or a stream of an HTTP/2
-/// connection. The exchange pulls the request's body from it, as far as it has room, and hands it the answer.
+/// The client's side of one request: an HTTP/1 connection for the length of that request, or an HTTP/2 stream. The exchange pulls
+/// the request body from it as buffer space allows, and hands it the response.
 ///
 /// All calls come on the worker's thread. Only long parts of a body are on the wire before `flush`, and nothing needs to be after it.
 protocol Downstream: AnyObject {
   /// The next event of the request's body. Data is handed to `Exchange.requestBody` before this returns.
   func nextBodyEvent() throws(MessageError) -> BodyEvent
-  /// After `end`: what followed the body.
+  /// The request's trailers, available after the `end` event.
   var requestTrailers: HeaderBlock? { get }
   /// Every byte of the request was taken.
   var requestIsComplete: Bool { get }
@@ -26,24 +26,30 @@ protocol Downstream: AnyObject {
   /// Bytes the client has not taken; `Exchange.clientCanTakeMore` tells when there is room again.
   var pendingOutput: Int { get }
   func flush()
-  /// After the head of a response that switches protocols: what comes and goes now is the body of a tunnel.
+  /// Switches to tunnelling bytes in both directions, after a response that switches protocols.
   func beginTunnel()
-  /// Gives up the whole connection, which after a CONNECT carries nothing else; nil where it carries other requests.
+  /// Hands over the socket after a CONNECT. Returns nil if the connection also carries other requests.
   func giveSocket() -> SocketEnd?
 
-  /// Something moved: the stream idle timeout starts anew.
+  /// Records activity, which restarts the stream idle timeout.
   func touch()
-  /// The request has called another port than the one before it.
+  /// Adopts this manager's timeouts, because the request targets a different port from the previous one.
   func takeTimeouts(of manager: ConnectionManager)
-  /// The exchange is over and its answer whole. `keepAlive` is false when the connection cannot serve another.
+  /// Called once the response is complete. `keepAlive` is false if the connection cannot serve another request.
   func exchangeEnded(keepAlive: Bool)
-  /// Ends an answer under way: what was written of it goes out, and it is seen as cut, never as complete.
-  /// An HTTP/2 client is told the code.
+  /// Aborts a response in flight. Bytes already written are sent, but the client always sees it as truncated. An HTTP/2 client
+  /// gets the error code.
   func abort(_ code: HTTP2Code)
 }
 
 extension Downstream {
   func abort() { abort(.internalError) }
+
+  func sendContinue() {
+    var head = ResponseHead()
+    head.begin(status: 100, framing: .none)
+    interim(head)
+  }
 }
 
 /// A step in the body of a message.
@@ -57,19 +63,20 @@ enum BodyEvent {
 /// A client's connection as its worker and its port see it.
 protocol ClientConnection: AnyObject {
   var caller: DownstreamConnectionInfo { get }
-  /// Does what there is to do; for connections that gave way to others in an earlier turn.
+  /// Resumes the pending work of a connection that yielded in an earlier event loop iteration.
   func process()
-  /// Lets go of an old state: a connection that waits must not keep it alive.
+  /// Switches to a new serving state, so that an idle connection does not keep the old one alive.
   func adopt(_ state: ServingState)
-  /// Since when nothing of worth has gone on: no request is under way, or one comes too slowly. Nil when it is busy.
+  /// Since when the connection has been idle or receiving a request too slowly; nil if it is busy.
   var evictableSince: Instant? { get }
-  /// Requests that have begun and are not answered whole.
+  /// The number of requests in flight.
   var requestsUnderWay: Int { get }
-  var exchanges: [Exchange] { get }
+  /// The connection does the filtering, so that a sweep allocates nothing for the exchanges that it passes over.
+  func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange]
   var backlogs: [Backlog] { get }
-  /// It carries datagrams.
+  /// Whether this is a UDP flow.
   var isFlow: Bool { get }
-  /// The listener goes: what is under way is finished, and the client told to connect elsewhere.
+  /// Called when the listener closes: finishes requests in flight, and tells the client to connect elsewhere.
   func drain()
   func close()
 }

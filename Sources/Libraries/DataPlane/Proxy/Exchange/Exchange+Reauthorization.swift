@@ -7,16 +7,16 @@ extension Exchange: OpenStream {
   /// Ends the request if the new state's policies would refuse it.
   func reauthorize(in new: ServingState) {
     let mayHaveLostRoute = isGateway && new.snapshot.revision != snapshot.revision
-    guard new.policyNumber != state.policyNumber || mayHaveLostRoute, phase != .idle, tunnel == nil, client != nil else {
+    guard new.policyNumber != state.policyNumber || mayHaveLostRoute, !phase.isIdle, tunnel == nil, client != nil else {
       return
     }
-    // A request that waits for a step has not been admitted yet. The worker comes back to it.
+    // Skip a request that is still paused in admission. The worker reauthorizes it later.
     guard pipeline?.pending == nil, filters?.holdsRequest != true, let refusal = Reauthorization.refusal(of: self, in: new)
     else {
       return
     }
     if makeWayForReply() {
-      // The reply may wait for a filter or an error page, and no pause may end in an attempt meanwhile.
+      // Cancel the timers so that none starts a new attempt while the reply waits for a filter or an error page.
       cancelTimers(keepingTotal: true)
       managed?.gatewayResponse?.note(refusal, at: nil)
       return reply(ProxyReply(refusal))
@@ -24,7 +24,7 @@ extension Exchange: OpenStream {
     dropUpstream()
     info.flags.formUnion(refusal.answer.flags)
     info.details = refusal.answer.details
-    if isGRPC, phase == .responding, grpc?.responseMessages.isBetweenMessages != false {
+    if isGRPC, phase.isResponding, grpc?.responseMessages.isBetweenMessages != false {
       // Trailers tell a gRPC client why its stream ends.
       var trailers = HeaderBlock()
       trailers.set(Names.grpcStatus, number: UInt64(LocalReply.grpcStatus(forHTTP: refusal.answer.status)))
@@ -35,17 +35,17 @@ extension Exchange: OpenStream {
   }
 
   var openRequest: RequestHead? { head }
-  var hasPassedGateway: Bool { phase != .deciding || routing.cluster != nil }
+  var hasPassedGateway: Bool { !phase.isDeciding || routing.cluster != nil }
   var isLongLived: Bool {
-    phase == .responding || phase == .tunnel || timers.isWaitingForEndpoint || now - info.began >= ProxyLimits.answerSoon
+    phase.hasResponse || lease.isWaiting || now - info.began >= ProxyLimits.answerSoon
   }
 
   var egressAddress: (service: Int, host: String, port: UInt16)? {
-    guard phase != .deciding, attempt.endpoint?.mesh == nil, let cluster = routing.cluster,
+    guard !phase.isDeciding, lease.endpoint?.mesh == nil, let cluster = routing.cluster,
       snapshot.clusters.indices.contains(cluster),
       let service = snapshot.clusters[cluster].service
     else { return nil }
-    return attempt.endpoint.map { (service, $0.address, $0.port) } ?? (service, head.headers.text(head.host), head.port ?? 80)
+    return lease.endpoint.map { (service, $0.address, $0.port) } ?? (service, head.headers.text(head.host), head.port ?? 80)
   }
 
   var requestAtGateway: RequestHead? {
@@ -57,13 +57,5 @@ extension Exchange: OpenStream {
     }
     if let authority = original.authority { head.setAuthority(head.headers.copy(authority)) }
     return head
-  }
-
-  /// Keeps the head for later policies, before the route or a filter changes fields that they may look at.
-  func keepForGateway() {
-    guard isGateway, original.atGateway == nil, let gateway = caller.gateway(in: state),
-      state.gatewayPolicies[gateway]?.looksAtHeaders ?? false
-    else { return }
-    original.atGateway = requestAtGateway.map(KeptHead.init)
   }
 }

@@ -6,55 +6,10 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-// The last phase of a request: counted on each side that is ours, and logged, exactly once.
+// What metrics and logs say about a request.
 extension Exchange {
-  /// Ends the exchange. The connection is told separately whether it may go on.
-  func finish() {
-    guard phase != .idle else { return }
-    phase = .idle
-    cancelTimers()
-    stopWaiting()
-    uncount()
-    if let filters = filters.take() { filters.close() }
-    record()
-    if managed != nil { managed.take()?.end() }
-    if inboundAdmission != nil {
-      inboundAdmission?.end()
-      inboundAdmission = nil
-    }
-    // Its connection may lie idle for long.
-    if body.place != nil {
-      body.replay = []
-      body.place = nil
-    }
-  }
-
-  private func record() {
-    var finished = FinishedRequest(
-      status: info.status, isGRPC: isGRPC, grpcStatus: grpc?.status, flags: info.flags, duration: now - info.began, ended: now,
-      requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes,
-      responseBytes: info.responseHeadBytes + info.responseBodyBytes,
-      requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: grpc?.responseMessages.count ?? 0,
-      traceID: tracing.traceID, cause: info.cause)
-    if info.status == 0 || now.nanoseconds &- info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds {
-      explainTime(of: &finished)
-    }
-    if peers.sourceLocal != nil {
-      let flow = worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) }
-      RequestEntry(exchange: self).count(flow, finished.result, nanoseconds: finished.waitNanoseconds)
-    }
-    // The workload's side, where no other node counts it.
-    if let target = inboundAdmission?.target ?? peers.inbound {
-      countAtWorkload(target, finished)
-    }
-    if head.query != nil, trace != nil || state.isLogging { LoggedCredentials.mask(in: self) }
-    if let trace { tracing.endTrace(trace, finished) }
-    if state.isLogging { writeLog() }
-    pastRequests.keepIfTelling(isTraced: finished.traceID != nil)
-  }
-
-  /// Says where a long or unanswered request has spent its time, unless that was at the server.
-  @inline(never) private func explainTime(of finished: inout FinishedRequest) {
+  /// Records where a slow or unanswered request spent its time, unless it was waiting for the server.
+  @inline(never) func explainTime(of finished: inout FinishedRequest) {
     let isStream = !info.hasLength && finished.duration >= .seconds(CallOutcome.unansweredAfterSeconds)
     if isStream || info.status == 101 || info.hasWaitedOnPurpose { finished.headMilliseconds = info.serviceMilliseconds }
     guard finished.cause == nil else { return }
@@ -86,13 +41,13 @@ extension Exchange {
       host: head.authority)
   }
 
-  /// The client's side.
+  /// The client-side view of the call, for metrics.
   var sourceHop: Hop {
-    let isSecure = attempt.endpoint.map { $0.isLocal || $0.mesh != nil } ?? false
+    let isSecure = lease.endpoint.map { $0.isLocal || $0.mesh != nil } ?? false
     func hop(to service: Int?, _ host: String? = nil, _ name: String = Hop.passthrough) -> Hop {
       Hop(
         reporter: .source, localWorkload: peers.sourceLocal, isSecure: isSecure, source: peers.source,
-        destination: attempt.endpoint?.workload, service: service,
+        destination: lease.endpoint?.workload, service: service,
         unregisteredHost: host, unregisteredName: name)
     }
     switch routing.plan.outcome {
@@ -116,7 +71,7 @@ extension Exchange {
       ofVirtualHost: table.ports[route.port].virtualHosts[route.virtualHost].name, in: state)
   }
 
-  private func writeLog() {
+  func writeLog() {
     let record = AccessLogRecord(
       startMilliseconds: info.startMilliseconds, loggedProtocol: clientProtocol, responseCode: info.status,
       flags: info.flags,
@@ -146,7 +101,7 @@ extension Exchange {
     }
   }
 
-  /// The route's name, and after a dot that of the alternative that matched, where it has one (Istio, HTTPMatchRequest).
+  /// The route's name, followed by a dot and the name of the match if that has one (Istio, HTTPMatchRequest).
   private var matchedName: String {
     guard let route else { return "" }
     guard let match = routing.plan.route?.match, route.matches.indices.contains(match), let name = route.matches[match].name
@@ -169,6 +124,78 @@ extension Exchange {
       destinations.indices.contains(index)
     else { return clusterName }
     return destinations[index].clusterName
+  }
+
+  /// Counts the request at the workload that it was for, and records the call.
+  func countAtWorkload(_ target: InboundTarget, _ finished: FinishedRequest) {
+    let hop = target.hop(from: peers.source, caller, in: state)
+    let flow = worker.telemetry.record(hop, state, finished) { ExchangeAttributes(self) }
+    if let span = inboundAdmission?.span { tracing.endServerSpan(span, at: target, finished) }
+    guard let isRefused = inboundAdmission?.isDenied else { return }
+    note(
+      CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http), from: hop.isSecure ? .zero : caller.plainSource,
+      isRefused: isRefused)
+  }
+
+  /// The server-side metrics for an attempt that is retried; nil if the workload was gone.
+  func finished(_ outcome: AttemptOutcome, _ refusal: ResponseFlags) -> FinishedRequest? {
+    let (status, flags): (UInt16, ResponseFlags)
+    var grpcStatus: UInt8?
+    switch outcome {
+    case .notProcessed: return nil
+    case .connectFailed:
+      status = 503
+      flags = .upstreamConnectionFailure
+    case .reset, .nodeLost:
+      status = 503
+      flags = .upstreamConnectionTermination
+    case .perTryTimeout:
+      status = 0
+      flags = .downstreamConnectionTermination
+    case .response(let response):
+      status = response.status
+      flags = refusal
+      grpcStatus = response.grpcStatus
+    }
+    return FinishedRequest(
+      status: status, isGRPC: isGRPC, grpcStatus: grpcStatus, flags: flags, duration: now - attempt.began, ended: now,
+      requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes, responseBytes: 0,
+      requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: 0)
+  }
+
+  var ends: CallEnds {
+    var ends = CallEnds(downstream: caller, source: peers.source, target: inboundAdmission?.target ?? peers.inbound)
+    if let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) {
+      ends.service = snapshot.clusters[cluster].service
+    }
+    ends.host = head.headers.copy(head.host)
+    return ends
+  }
+
+  /// Counts a local reply that routing or parsing has decided on. `AdmissionPipeline.record` counts those of admission.
+  /// Returns false for one that is no refusal.
+  func countRefusal(_ answer: LocalReply) -> Bool {
+    if answer.flags.contains(.downstreamProtocolError) {
+      // A client that falls silent or leaves has not been refused.
+      guard answer.status != 408, !answer.details.hasSuffix(MessageError.Reason.endedEarly.rawValue) else { return false }
+      if head.methodName.isEmpty {
+        worker.refusals.count(.protocolError, answer.details, from: caller, in: state)
+      } else {
+        worker.refusals.count(.protocolError, answer.details, ends, in: state)
+      }
+    } else if answer.flags.contains(.noRouteFound) {
+      worker.refusals.count(.noRoute, requestLine, ends, in: state)
+    } else if case .blackHole = routing.plan.outcome, answer.status == 502 {
+      worker.refusals.count(.registryOnly, requestLine, ends, in: state)
+    } else {
+      return false
+    }
+    return true
+  }
+
+  /// Without the query, which may hold secrets.
+  private var requestLine: String {
+    "\(head.headers.text(head.methodName)) \(head.headers.text(head.authority))\(head.headers.text(head.path))"
   }
 }
 

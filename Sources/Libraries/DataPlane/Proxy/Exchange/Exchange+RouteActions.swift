@@ -3,42 +3,8 @@ import Networking
 import SnapshotModel
 import Traffic
 
-// A matched route's changes of a request, and its own responses.
+// The headers that the route and the mesh add to a response, and the responses of the route itself.
 extension Exchange {
-  var chosenDestination: WeightedDestination? {
-    guard case .forward(_, let index) = routing.plan.outcome, case .forward(let destinations)? = route?.action,
-      destinations.indices.contains(index)
-    else { return nil }
-    return destinations[index]
-  }
-
-  /// Rewrites and header operations, once, before the first try.
-  func applyRequestChanges() {
-    guard routing.facts.changesRequest, let route, case .forward(_, let index) = routing.plan.outcome else { return }
-    if let path = PathRewriting.path(of: head, route, match: routing.plan.route?.match) {
-      original.target = head.target
-      let original = head.headers.copy(head.target)
-      let query = head.query.map { head.headers.copy($0) }
-      if head.setTarget(path: path, query: query) { head.headers.set(Names.originalPath, original) }
-    }
-    if let authority = route.authority(destination: index) {
-      tellHost(before: authority)
-      original.authority = head.authority
-      head.setAuthority(authority)
-    }
-    if !route.requestHeaders.isEmpty || chosenDestination?.requestHeaders.isEmpty == false { keepForGateway() }
-    if !route.requestHeaders.isEmpty { changeRequest(by: route.requestHeaders) }
-    if let operations = chosenDestination?.requestHeaders, !operations.isEmpty { changeRequest(by: operations) }
-    applyPatchesToRequest()
-  }
-
-  private func changeRequest(by written: HeaderOperations) {
-    let operations = written.filled(in: self)
-    written.removeReplacedFields(from: &head.headers, inAllSpellings: isGateway)
-    operations.apply(to: &head.headers)
-    for name in operations.remove { routing.omitted.insert(named: name) }
-  }
-
   /// Whether the route or its patches take `x-request-id` out of responses.
   var hidesRequestID: Bool {
     guard routing.facts.changesResponse else { return false }
@@ -81,7 +47,7 @@ extension Exchange {
     case .redirect:
       guard let route, case .redirect(let redirect) = route.action else { return reply(.noRoute) }
       var location: [UInt8] = []
-      let context = RequestContext(port: caller.port.address.port ?? 80, isHTTPS: caller.isTLS)
+      let context = RequestContext(port: caller.port.address.port ?? 80, isHTTPS: isHTTPS)
       PathRewriting.appendLocation(
         of: head, context, route, redirect, match: routing.plan.route?.match, to: &location)
       self.redirect(status: redirect.status, to: location)
@@ -107,6 +73,35 @@ extension Exchange {
     var answer = ProxyReply(LocalReply(status: status, body: "", flags: [], details: "direct_response"))
     answer.fields.append((Names.location, location))
     reply(answer)
+  }
+
+  func apply(_ patches: ServedRoute?, toResponse headers: inout HeaderBlock) {
+    guard let mutations = patches?.responseHeaders, !mutations.isEmpty else { return }
+    let values = ExchangeValues(exchange: self, response: headers)
+    headers.apply(mutations, values)
+  }
+
+  private func addAuthorizersFields(to headers: inout HeaderBlock) {
+    guard let additions = original.additions else { return }
+    for field in additions.atWorkload + additions.atGateway { field.apply(to: &headers) }
+  }
+
+  /// Adds the id by which `mesh-node explain` finds a failed request.
+  func tellRequestID(_ response: inout HeaderBlock) {
+    guard !response.contains(.requestID), let id = head.headers.value(.requestID) else { return }
+    response.add(Names.requestID, head.headers.copy(id))
+  }
+
+  /// Sets `server`, or leaves the application's.
+  func nameServer(_ headers: inout HeaderBlock) {
+    if manager.defaults.headers.keepsServer { return }
+    if let name = manager.defaults.headers.server {
+      headers.set(Names.server, Array(name.utf8))
+    } else if peers.inbound != nil || isGateway {
+      headers.set(Names.serverIstioEnvoy)
+    } else {
+      headers.set(Names.serverEnvoy)
+    }
   }
 }
 

@@ -4,11 +4,38 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// Routing, and the policies and filters that the route selects.
+// The route of a request, and the policies and filters that it selects.
 extension Exchange {
+  /// The route of the plan, when one matched.
+  var route: Route? {
+    guard let reference = routing.plan.route, let table = routeTable else { return nil }
+    return table[reference]
+  }
+
+  var routeTable: RouteTable? {
+    if isGateway { return caller.gateway(in: state).map { snapshot.gateways[$0].table } }
+    guard let index = tableIndex else { return nil }
+    return snapshot.outbound.indices.contains(index) ? snapshot.outbound[index] : nil
+  }
+
+  /// The index of the calling workload's route tables.
+  @inline(__always) var tableIndex: Int? {
+    guard let sourceLocal = peers.sourceLocal else { return nil }
+    return (caller.port.isOwn ? ownListener?.table : nil) ?? snapshot.localWorkloads[sourceLocal].outbound
+  }
+
+  /// The Sidecar listener on which the request arrived, as defined in the request's serving state.
+  var ownListener: WorkloadListener? {
+    guard caller.port.isOwn, case .sidecar(_, let bind, let port) = caller.port.listener.kind,
+      let sourceLocal = peers.sourceLocal,
+      snapshot.localWorkloads.indices.contains(sourceLocal)
+    else { return nil }
+    return snapshot.localWorkloads[sourceLocal].listeners.first { $0.bind == bind && $0.port == port }
+  }
+
   /// The context that a workload's connection gives to its request.
   var routeContext: RequestContext {
-    let isHTTPS = head.form == .absolute && head.scheme.count == 5
+    let isHTTPS = head.form == .absolute && head.isHTTPS
     var context = RequestContext(port: head.port ?? (isHTTPS ? 443 : 80), isHTTPS: isHTTPS)
     if let destination = caller.destination {
       context.port = destination.port
@@ -19,64 +46,8 @@ extension Exchange {
     return context
   }
 
-  func route(at gateway: Int, claims: VerifiedClaims?) {
-    let gateways = snapshot.gateways
-    let isHTTPS = caller.isTLS
-    routing.plan = lend(&head) {
-      Router.route($0, in: gateways, at: gateway, isHTTPS: isHTTPS, claims, random: &worker.random, facts: &routing.facts)
-    }
-  }
-
-  @inline(__always) func route(in table: RouteTable) {
-    if caller.callsWorkload { return routeToWorkload() }
-    let context = routeContext
-    routing.plan = lend(&head) { Router.route($0, context, in: table, random: &worker.random, facts: &routing.facts) }
-  }
-
-  private func routeToWorkload() {
-    routing.facts = .none
-    routing.plan = RoutePlan(route: nil, outcome: .notFound)
-    guard let local = peers.sourceLocal, let destination = caller.destination,
-      let cluster = state.ownCluster(of: destination.host, port: destination.port, seenBy: local)
-    else { return }
-    routing.plan.outcome = .forward(cluster: cluster, destination: 0)
-  }
-
-  func routeAgain() {
-    if isGateway {
-      if let gateway = caller.gateway(in: state) { route(at: gateway, claims: pipeline?.gateway.claims) }
-    } else if let table = routeTable {
-      route(in: table)
-    }
-    guard let additions = original.additions else { return }
-    routing.facts.changesResponse = true
-    if additions.clientRoute != nil { adoptPatches() }
-  }
-
-  /// Routes a request that no rule matches to the service behind a forwarded port; false when it is for no such port.
-  func goesBehindForwardedPort() -> Bool {
-    // Most strangers are asked for by name.
-    guard !isGateway, let table = routeTable, !head.host.isEmpty, case let first = head.headers.bytes[head.host.lowerBound],
-      ASCII.isDigit(first) || first == UInt8(ascii: "["),
-      let address = IPAddress(AddressForm.unbracketed(head.headers.text(head.host))),
-      let target = worker.forwardTarget(at: address.unmapped, port: head.port ?? 80)
-    else { return false }
-    var context = RequestContext(port: target.port)
-    context.host = target.host
-    routing.plan = Router.route(head, context, in: table, random: &worker.random, facts: &routing.facts)
-    return true
-  }
-
-  /// Answers a request without a route that is for a name below `clusterset.local`; false for any other.
-  @inline(never) func refusesUnexportedService() -> Bool {
-    let called = caller.destination.map { UnexportedService($0.host, port: $0.port, snapshot) }
-    guard let missing = called ?? UnexportedService(head.headers.bytes[head.host], port: head.port ?? 80, snapshot) else {
-      return false
-    }
-    routing.plan.outcome = .notFound
-    reply(ProxyReply(missing.reply))
-    return true
-  }
+  /// At a gateway, a trusted proxy may have ended the client's TLS.
+  var isHTTPS: Bool { isGateway ? head.isHTTPS : caller.isTLS }
 
   /// The policies of the Gateway whose route the request takes.
   func policies(atGateway index: Int) -> InboundPolicies? { policies(at: index, on: routing.plan.route) }
@@ -84,36 +55,16 @@ extension Exchange {
   /// - Parameter route: nil: the one that fits the request now.
   func policies(at gateway: Int, on route: RouteReference?) -> InboundPolicies? {
     guard let all = state.gatewayPolicies[gateway] else { return nil }
-    return all.areForAll ? all : all.policies(for: head, on: route, at: snapshot.gateways[gateway], isHTTPS: caller.isTLS)
+    return all.areForAll ? all : all.policies(for: head, on: route, at: snapshot.gateways[gateway], isHTTPS: head.isHTTPS)
   }
 
-  /// Finds the filters of the calling workload or gateway; nil where none applies. Otherwise the request has a route afterwards.
-  func selectClientFilters() -> SelectedFilters? {
-    guard let local = peers.sourceLocal, let table = state.filters else { return nil }
-    let isPatched = table.isPatched[local].asClient
-    guard isPatched || !table.byWorkload[local].isEmpty else { return nil }
-    // The route tells which Gateway of a shared port is passed, and whether the body has to be translated first.
-    if isGateway { GatewayRouting.routeForFilters(self) } else if isPatched { routeAgain() }
-    let selected = adoptPatches().map(SelectedFilters.init) ?? clientFilters
-    if let patches = selected.patches {
-      if !patches.mayRunCode { return selected }
-    } else {
-      if selected.entries.isEmpty { return nil }
-      if !isGateway { routeAgain() }
-    }
-    // No body has been read yet, so none can be malformed.
-    if case .forward = routing.plan.outcome { _ = selectBuiltinFilters() }
-    filters = ExchangeFilters(self)
-    return selected
-  }
-
-  /// Without those of patches.
+  /// The caller's or gateway's filters, excluding those that patches insert.
   var clientFilters: SelectedFilters {
     guard let local = peers.sourceLocal else { return SelectedFilters() }
     guard isGateway, let index = caller.gateway(in: state) else {
       return SelectedFilters(from: local, port: routeContext.port, passing: [], in: state)
     }
-    // A copy of the listener would count references to all of its parts.
+    // Read only this property: copying the whole listener would retain each of its members.
     var passed = snapshot.gateways[index].gateways
     if passed.count > 1 {
       passed = snapshot.gateways[index].gateways(
@@ -121,4 +72,36 @@ extension Exchange {
     }
     return SelectedFilters(from: local, port: snapshot.gateways[index].port, passing: passed, in: state)
   }
+
+  var routeRetry: RetryPolicy? {
+    guard let patches = original.additions?.clientRoute else { return route?.retry }
+    return patches.route.retry(over: route?.retry)
+  }
+
+  var chosenDestination: WeightedDestination? {
+    guard case .forward(_, let index) = routing.plan.outcome, case .forward(let destinations)? = route?.action,
+      destinations.indices.contains(index)
+    else { return nil }
+    return destinations[index]
+  }
+
+  /// The authority of an HTTP/1.0 request without `Host`: the address that its client has called (RFC 9112 3.3). Nil at an
+  /// outbound port, whose address names no destination.
+  var impliedAuthority: [UInt8]? {
+    if let called = caller.destination {
+      return Self.authority(String(decoding: called.host, as: UTF8.self), called.port)
+    }
+    guard let port = peers.inbound?.port ?? (isGateway ? caller.localAddress.port : nil) else { return nil }
+    let serverName = isGateway ? caller.tls?.serverName : nil
+    return Self.authority(serverName ?? caller.localAddress.ip?.unmapped.description ?? "localhost", port)
+  }
+
+  private static func authority(_ host: String, _ port: UInt16) -> [UInt8] {
+    let name = AddressForm.unbracketed(host)
+    return (name.contains(":") ? "[\(name)]:\(port)" : "\(name):\(port)").utf8.map(ASCII.lowercased)
+  }
+}
+
+extension RequestHead {
+  @inline(__always) var isHTTPS: Bool { scheme.count == 5 }
 }

@@ -6,7 +6,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-// The state of an exchange for one request, by subject. Each value begins anew with every request, as a whole.
+// The per-request state of an exchange, grouped by topic. Each group is reset as a whole for every request.
 extension Exchange {
   /// The two ends of the call.
   struct Peers {
@@ -24,29 +24,26 @@ extension Exchange {
     var facts = RouteFacts.none
     /// The authorizers of its route have allowed the request.
     var isAuthorized = false
-    /// The request was whole before it was admitted: its copies go out afterwards.
+    /// The request was complete before admission, so its mirror copies are sent once it is admitted.
     var areMirrorsDue = false
-    /// Those that a route or a patch has removed.
+    /// The per-attempt headers that a route or a patch has removed.
     var omitted: AttemptHeaders = []
     /// The caller's own settings (`x-envoy-…`), where it sends some.
     var overrides: RequestOverrides?
-    /// The address of the request's host, where a ServiceEntry has taken the request for that address.
+    /// The resolved address of the request's host, if a ServiceEntry matched the request by that address.
     var address: IPAddress?
     var cluster: ClusterIndex?
-    var clusterState: ClusterState?
-    /// The field by which the balancer, or the session, finds this client again; for the response.
+    /// The affinity header to add to the response, by which the load balancer or session recognises this client.
     var stickyField: [UInt8]?
     /// Nil where the route selects no built-in filter.
     var builtins: BuiltinFilterChain?
   }
 
-  /// One try to have the request answered (Envoy, "upstream request").
+  /// One attempt to get a response from an upstream (Envoy, "upstream request").
   struct Attempt {
     var began = Instant.zero
-    var endpoint: Endpoint?
-    var ticket: HostTicket?
     var upstream: (any Upstream)?
-    /// The upstream takes the request.
+    /// Whether the upstream connection is ready to accept the request.
     var isReady = false
     /// The attempt goes to another node, by mTLS.
     var isMesh = false
@@ -54,60 +51,35 @@ extension Exchange {
     var isLegacyHTTP = false
     /// The PROXY header of a new connection.
     var preface: [UInt8] = []
-    /// The attempt is counted in the cluster's load, and as a retry.
-    var isCounted = false
-    var isRetryCounted = false
-    /// During a release, the status of a response that is being passed on; else 0.
-    var uncountedStatus: UInt16 = 0
-    /// Set where it leaves the mesh for a service that has policies.
+    /// The egress admission, if the attempt leaves the mesh for a service that has policies.
     var egress: EgressAdmission?
-    /// Where it waits for a connection.
-    var queue: ConnectionQueue?
-    /// The request waits no longer: it tries at the end of this turn.
-    var isWoken = false
   }
 
   struct RetryState {
-    /// Tries that have begun.
+    /// The number of attempts started.
     var attempts = 0
     /// The attempts that count against the policy.
     var count = 0
     var repicks = 0
-    /// The endpoints of those tries.
-    var tried: [UInt64] = []
     /// The earlier attempts; nil where none has failed.
     var failures: FailedAttempts?
-    /// A kept connection failed this request; the next one is new.
+    /// A reused connection failed this request, so the next attempt must open a new one.
     var mustOpenNew = false
-
-    init() {}
-
-    /// With the storage that the last request had.
-    init(reusing tried: inout [UInt64]) {
-      swap(&self.tried, &tried)
-      // There is nearly always one, and `removeAll` costs as much as four.
-      while self.tried.popLast() != nil {}
-    }
-
-    mutating func forgetAttempt() {
-      _ = tried.popLast()
-      attempts -= 1
-    }
   }
 
-  /// The request's body, as far as another try may need it again.
+  /// The request body, buffered as far as a retry may need it.
   struct RequestBody {
     var replay: [UInt8] = []
     var isReplayable = true
     var hasEnded = false
     /// When the last part was taken from the client.
     var movedAt: Instant = .zero
-    /// Set for a body that is longer than most.
-    var place: BodyPlace?
+    /// The memory reservation for an unusually long body.
+    var place: BufferReservation?
 
     init() {}
 
-    /// With the storage that the last request had.
+    /// Reuses the previous request's storage.
     init(reusing replay: inout [UInt8]) {
       swap(&self.replay, &replay)
       if self.replay.isEmpty { return }
@@ -119,35 +91,32 @@ extension Exchange {
     var total = TimerToken.none
     var perTry = TimerToken.none
     var pause = TimerToken.none
-    var afterPause = Pause.none
-
-    var isWaitingForEndpoint: Bool { pause != .none && afterPause == .endpoint }
-    /// How long an answer may take, counted from the end of the request; nil: as long as it likes.
+    var afterPause = Pause.retry
+    /// The response timeout, counted from the end of the request; nil means no limit.
     var timeLimit: Duration?
-    /// When that is over; known once the request has ended.
+    /// When the response timeout expires; known once the request has ended.
     var deadline = Instant.distantFuture
   }
 
   /// The step that follows a pause.
-  enum Pause { case none, fault, retry, endpoint }
+  enum Pause { case fault, retry, endpoint }
 
-  /// Only of calls that are gRPC.
+  /// The state that only gRPC calls have.
   struct GRPCCall {
     var status: UInt8?
     var requestMessages = GRPCMessageCounter()
     var responseMessages = GRPCMessageCounter()
-    /// The endpoint is judged by the trailers.
+    /// Whether the endpoint's success or failure is determined later, from the trailers.
     var isJudgedLater = false
     /// The time limit is the caller's own (`grpc-timeout`).
     var isCallersDeadline = false
-
   }
 
-  /// Fields of the client that the proxy has changed, as they were.
+  /// The original values of the client's headers that the proxy has changed.
   struct OriginalFields {
     var target: Range<Int>?
     var authority: Range<Int>?
-    /// The whole head as the gateway's policies saw it, where its route changes fields that they may look at.
+    /// The whole head as the gateway's policies saw it, kept if the route changes headers that they may match on.
     var atGateway: KeptHead?
     /// The whole head, as it was before a workload of this node verified its token.
     var head: KeptHead?
@@ -155,19 +124,19 @@ extension Exchange {
     var clientCertificate: [UInt8]?
     /// The headers that authorizers and patches add to the response.
     var additions: ResponseAdditions?
-    /// Names as the client wrote them, where the mesh keeps their case and the caller is a node that told them.
+    /// The client's original header name case, if the mesh preserves case and the calling node has sent it.
     var spellings: [UInt8]?
-    /// A login has paused or answered the request. One that passes at once gets no cookie.
+    /// Whether the response may set a login cookie, which happens only if a login paused or answered the request.
     var maySetLoginCookie = false
   }
 
-  /// Apart from the exchange, since few requests have one.
+  /// A saved request head, allocated separately from the exchange because few requests need one.
   final class KeptHead {
     let head: RequestHead
     init(_ head: RequestHead) { self.head = head }
   }
 
-  /// Apart from the exchange, since few responses have some.
+  /// Extra response headers, allocated separately from the exchange because few responses have any.
   final class ResponseAdditions {
     var atGateway: [CheckResponse.Field] = []
     var atWorkload: [CheckResponse.Field] = []
@@ -179,21 +148,23 @@ extension Exchange {
   /// The values for metrics, logs and operators (Envoy, `StreamInfo`).
   struct StreamInfo {
     var began = Instant.zero
-    /// Only where requests are logged.
+    /// The wall-clock start time, set only if access logging is enabled.
     var startMilliseconds: UInt64 = 0
     var requestEnded = Instant.zero
     var status: UInt16 = 0
+    /// During a canary release, the status of a forwarded response that has not been counted yet; otherwise 0.
+    var uncountedStatus: UInt16 = 0
     var flags: ResponseFlags = []
     var details = ""
     var transportFailure = ""
     var tlsFault: TLSFault?
     /// Why the current attempt, or the request, has failed, where that is more than the flags say.
     var cause: CallCause?
-    /// The request has waited for a client that reads slowly, or for an endpoint of a service that asks for that.
+    /// Whether the request's delay was intended: it waited for a slow client, or for a service with `EndpointWait`.
     var hasWaitedOnPurpose: Bool = false
     /// The request has ended while it waited for a connection of its pool.
     var hasLeftQueue: Bool = false
-    /// Of the latest attempt that failed.
+    /// Details of the most recent failed attempt.
     var isNodeLost: Bool = false
     var lacksExtendedConnect: Bool = false
     var upstreamCause: HTTP2Cause?
@@ -207,11 +178,11 @@ extension Exchange {
     /// When the last part of the response was passed on, and whether it has a length.
     var responseMoved: Instant = .zero
     var hasLength: Bool = false
-    /// The client has given up on a server that had fallen silent in the middle of such a response.
+    /// Whether the client disconnected after the server stalled in the middle of a response of known length.
     var isStalled: Bool = false
     /// The response's head told the client that the connection ends after it.
     var closesAfter = false
-    /// Kept for the log, where it asks for more than the rest of this.
+    /// Extra values for the access log, kept only if its format needs them.
     var notes: LogNotes?
   }
 }

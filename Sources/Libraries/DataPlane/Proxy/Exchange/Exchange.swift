@@ -1,68 +1,60 @@
+import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// One request from its head to its log line. A client's connection or stream owns one and uses it for request after request.
 ///
-/// `Exchange+Request.swift` has the request's way, in order, and `Exchange+Response.swift` that of the response.
-final class Exchange {
-  enum Phase {
-    case idle
-    /// A decision, a delay or a name is awaited; nothing was sent upstream.
-    case deciding
-    /// A connection is being made for the current try.
-    case connecting
-    /// The request goes out; no response yet.
-    case sending
-    /// The response head was passed on.
-    case responding
-    case tunnel
-  }
-
+/// Only this file can change where a request goes and how far it has come; its sections follow the request's path. Features read the
+/// exchange and return decisions. As in Envoy, they may edit `head` and note what happened in `info`.
+final class Exchange: UpstreamObserver, TimerHandler {
   let worker: Worker
   let caller: DownstreamConnectionInfo
-  /// Held while the client's side lives; it clears it at its end, so the two do not keep each other.
+  /// The client's side, which clears this reference when it ends, to break the retain cycle.
   var client: (any Downstream)?
-  var phase = Phase.idle
-  /// Counts the requests it has served: what waits for one of them does not meet another.
+  private(set) var phase = RequestPhase()
+  /// Counts the requests served, so that a callback for an earlier request is not applied to a later one.
   private(set) var serial: UInt64 = 0
   /// The state this request began with; it keeps it to its end.
-  var state: ServingState
-  /// Parsed into before the request begins.
+  private(set) var state: ServingState
+  /// The parser fills this in before the request begins.
   var head = RequestHead()
 
-  var peers = Peers()
-  var routing = Routing()
-  var attempt = Attempt()
-  var retries = RetryState()
-  var body = RequestBody()
-  var timers = Timers()
+  private(set) var peers = Peers()
+  private(set) var routing = Routing()
+  private(set) var attempt = Attempt()
+  private(set) var lease = EndpointLease()
+  var queuePosition = ConnectionQueue.Position()
+  private(set) var retries = RetryState()
+  private(set) var body = RequestBody()
+  private(set) var timers = Timers()
   /// Nil where the request is no gRPC.
-  var grpc: GRPCCall?
-  var original = OriginalFields()
+  private(set) var grpc: GRPCCall?
+  private(set) var original = OriginalFields()
   var info = StreamInfo()
 
-  /// Set while the request is at a workload of this node: for one attempt, or to its end where it came for that workload.
+  /// The admission at a local workload. It lasts for one attempt, or for the whole of an inbound request.
   var inboundAdmission: InboundAdmission?
   /// Made when a request first meets an admission step, and kept for further requests of the same state.
   var pipeline: AdmissionPipeline?
-  /// Only where plug-ins, scripts or external processors apply, until the request has ended.
-  var filters: ExchangeFilters?
+  /// The extension filters of the current request; nil unless plug-ins, scripts or external processors apply.
+  private(set) var filters: ExchangeFilters?
   /// The settings of the listener.
-  var manager: ConnectionManager
-  /// Only where an EnvoyFilter patches a listener that the request passes, until it has ended.
-  var managed: ManagedRequest?
-  /// Only where the request is sampled, until it has been recorded.
-  var trace: RequestTrace?
+  private(set) var manager: ConnectionManager
+  /// The state for patched listeners; nil unless the current request passes a listener that an EnvoyFilter patches.
+  private(set) var managed: ManagedRequest?
+  /// The trace of a sampled request, kept until the request is recorded.
+  private(set) var trace: RequestTrace?
 
   /// The request was a CONNECT, and what follows it is forwarded as it is.
-  var tunnel: TunnelEnd?
+  private(set) var tunnel: TunnelEnd?
 
-  // These belong to the running call of the pump, not to a request: the next request may begin before it returns.
-  var isPumping = false
-  var mustPumpAgain = false
+  // Re-entrancy flags of `pumpRequestBody`. They are not per request, as the next one may begin before it returns.
+  private var isPumping = false
+  private var mustPumpAgain = false
 
   init(for caller: DownstreamConnectionInfo, worker: Worker) {
     self.worker = worker
@@ -73,13 +65,15 @@ final class Exchange {
 
   /// Makes ready for another request; storage is kept.
   func reset(at began: Instant) {
+    phase.begin()
     serial &+= 1
     if state !== worker.state { use(worker.state) }
     lend(&pipeline) { $0?.reset() }
     peers = Peers()
     routing = Routing()
     attempt = Attempt()
-    retries = RetryState(reusing: &retries.tried)
+    lease.reset()
+    retries = RetryState()
     body = RequestBody(reusing: &body.replay)
     timers = Timers()
     grpc = nil
@@ -91,10 +85,11 @@ final class Exchange {
   }
 
   func adoptIfIdle(_ new: ServingState) {
-    guard phase == .idle else { return reauthorize(in: new) }
+    guard phase.isIdle else { return reauthorize(in: new) }
     use(new)
     routing = Routing()
     attempt = Attempt()
+    lease.reset()
   }
 
   private func use(_ new: ServingState) {
@@ -104,10 +99,10 @@ final class Exchange {
   }
 
   /// The filters that bodies pass: none after a switch of protocols.
-  @inline(__always) var bodyFilters: ExchangeFilters? { filters == nil || phase == .tunnel ? nil : filters }
+  @inline(__always) private var bodyFilters: ExchangeFilters? { filters == nil || phase.isTunnel ? nil : filters }
 
   var tracing: RequestTracing { RequestTracing(exchange: self) }
-  var pastRequests: PastRequestRecorder { PastRequestRecorder(exchange: self) }
+  private var pastRequests: PastRequestRecorder { PastRequestRecorder(exchange: self) }
   var session: StatefulSession { StatefulSession(exchange: self) }
   var headerCase: HeaderCase { HeaderCase(exchange: self) }
 
@@ -115,73 +110,1562 @@ final class Exchange {
   var now: Instant { worker.loop.now }
   var snapshot: MeshSnapshot { state.snapshot }
 
-  /// The route of the plan, when one matched.
-  var route: Route? {
-    guard let reference = routing.plan.route, let table = routeTable else { return nil }
-    return table[reference]
-  }
-
-  var routeTable: RouteTable? {
-    if isGateway { return caller.gateway(in: state).map { snapshot.gateways[$0].table } }
-    guard let index = tableIndex else { return nil }
-    return snapshot.outbound.indices.contains(index) ? snapshot.outbound[index] : nil
-  }
-
-  /// Of the tables that a workload's calls go by.
-  @inline(__always) var tableIndex: Int? {
-    guard let sourceLocal = peers.sourceLocal else { return nil }
-    return (caller.port.isOwn ? ownListener?.table : nil) ?? snapshot.localWorkloads[sourceLocal].outbound
-  }
-
   var isGateway: Bool { caller.port.isGateway }
 
-  /// The port of the workload's Sidecar that the request came to, as this state has it.
-  var ownListener: WorkloadListener? {
-    guard caller.port.isOwn, case .sidecar(_, let bind, let port) = caller.port.listener.kind,
-      let sourceLocal = peers.sourceLocal,
-      snapshot.localWorkloads.indices.contains(sourceLocal)
-    else { return nil }
-    return snapshot.localWorkloads[sourceLocal].listeners.first { $0.bind == bind && $0.port == port }
+  // MARK: Begin
+
+  /// The head is parsed and canonical; from here on every decision reads those same bytes.
+  func begin(at firstByte: Instant) {
+    reset(at: firstByte)
+    worker.counters.requests += 1
+    guard worker.overload.level < .overloaded else { return reply(.overloaded) }
+    guard identify() else { return }
+    if head.method == .connect { return ConnectRequest(exchange: self).open() }
+    if let managers = state.managers, !applyManager(from: managers) { return }
+    if head.authority.isEmpty, !head.setAuthority(impliedAuthority ?? []) {
+      return reply(ProxyReply(MessageError(.missingHost)))
+    }
+    let certificateField = isGateway ? GatewayCertificateField(exchange: self).sent : nil
+    guard normalise() else { return reply(ProxyReply(ForwardingLoop.reply)) }
+    let ownID = addRequestID()
+    if isGateway { GatewayCertificateField(exchange: self).forward(sent: certificateField) }
+    if state.traces, let sampled = tracing.beginTrace(ownID: ownID) { trace = sampled }
+    decide()
+  }
+
+  // MARK: Identify
+
+  /// Identifies the caller from the connection, never from request headers.
+  private func identify() -> Bool {
+    if callsGRPC { grpc = GRPCCall() }
+    if caller.port.isMeshInbound {
+      if caller.peer?.isForeign == true { return identifyForeign() }
+      if head.method == .connect, let peer = caller.peer, peer.serverName.isEmpty {
+        peers.source = meshSource(of: peer)
+        return true
+      }
+      guard let peer = caller.peer, let target = lend(&state, to: peer.target) else {
+        if let peer = caller.peer, let port = state.inboundTargets.udp[peer.serverName] {
+          ConnectUDP.accept(self, to: port, from: meshSource(of: peer))
+        } else {
+          reply(.notProcessed)
+        }
+        return false
+      }
+      peers.inbound = state.hasSharedServices ? state.target(target, for: head) : target
+      peers.destination = snapshot.localWorkloads[target.localWorkload].workload
+      peers.source = meshSource(of: peer)
+    } else {
+      let local = caller.port.localWorkload
+      guard snapshot.localWorkloads.indices.contains(local) else {
+        if caller.port.isCapturedInbound, let target = state.capturedTarget(of: caller) {
+          peers.inbound = target
+          peers.destination = snapshot.localWorkloads[target.localWorkload].workload
+          return true
+        }
+        reply(ProxyReply(LocalReply(status: 503, body: "", flags: .noClusterFound, details: "workload_not_registered")))
+        return false
+      }
+      peers.sourceLocal = local
+      peers.source = snapshot.localWorkloads[local].workload
+      if caller.port.isOwn { return identifyOwn(local) }
+    }
+    return true
+  }
+
+  /// A caller from another trust domain is not trusted to name the called service or to forward earlier certificates.
+  private func identifyForeign() -> Bool {
+    head.headers.remove(.meshService)
+    head.headers.remove(.forwardedClientCert)
+    peers.inbound = caller.peer?.target(in: state)
+    peers.destination = peers.inbound.map { snapshot.localWorkloads[$0.localWorkload].workload }
+    if let refusal = ForeignAdmission.refusal(of: caller, in: state) {
+      reply(ProxyReply(refusal.reply))
+      return false
+    }
+    if peers.inbound == nil { reply(.notProcessed) }
+    return peers.inbound != nil
+  }
+
+  /// Identifies the caller on a Sidecar listener: the workload itself for egress, or any client for ingress.
+  private func identifyOwn(_ local: Int) -> Bool {
+    guard let listener = ownListener else {
+      reply(.notProcessed)
+      return false
+    }
+    guard case .inbound = listener.role else { return true }
+    peers.sourceLocal = nil
+    peers.source = nil
+    peers.inbound = state.ownTarget(of: listener, localWorkload: local)
+    peers.destination = snapshot.localWorkloads[local].workload
+    return true
+  }
+
+  /// The workload that the peer claims to be, trusted only as far as its certificate allows.
+  private func meshSource(of peer: MeshPeer) -> WorkloadIndex? {
+    if caller.isInner { return caller.sourceKey.flatMap { snapshot.workloads.index(ofKey: $0) } }
+    guard let value = lend(&head.headers, to: { $0.value(.meshSource) }) else { return nil }
+    let generation = state.generation
+    if let known = lend(&head.headers, to: { caller.cache.source(named: value, in: $0.bytes, of: generation) }) { return known }
+    guard let index = snapshot.workloads.index(ofKey: head.headers.copy(value)),
+      snapshot.workloads[index].principal == peer.identity.description || isRenamed(snapshot.workloads[index], peer)
+    else {
+      return nil
+    }
+    caller.cache.lastSource = (state.generation, head.headers.copy(value), index)
+    return index
+  }
+
+  /// Whether the peer is this workload under the cluster's former trust domain, as open connections keep their certificate.
+  private func isRenamed(_ workload: WorkloadFacts, _ peer: MeshPeer) -> Bool {
+    workload.site == nil && peer.identity.path == ["ns", workload.namespace, "sa", workload.serviceAccount]
+      && caller.tls?.peerChain.first.flatMap(NodeMark.init(of:)) != nil
+  }
+
+  private var callsGRPC: Bool {
+    guard let value = head.headers.value(.contentType) else { return false }
+    let bytes = head.headers.bytes
+    let type = bytes.span.extracting(value)
+    let name = Names.grpc
+    return Bytes.hasPrefix(type, name.span)
+      && (type.count == name.count || type[name.count] == ASCII.plus || type[name.count] == ASCII.semicolon)
+  }
+
+  // MARK: Normalise
+
+  /// Strips the headers that clients may not set, then adds the mesh's. Hop-by-hop headers go first, so that a client's
+  /// `Connection` header cannot remove ours (RFC 9112). Returns false for a forwarding loop.
+  private func normalise() -> Bool {
+    head.headers.removeHopByHop(keepingUpgrade: head.wantsUpgrade)
+    if head.wantsUpgrade { head.headers.add(Names.connection, Names.upgradeValue) }
+    if head.wantsUpgrade, caller.isHTTP2 { WebSocket.completeRequest(&head, random: &worker.random) }
+    if headerCase.isKept || peers.inbound?.isLegacyHTTP == true { original.spellings = headerCase.spellingsOfCaller }
+    head.headers.remove(tracing.keepsOperation ? Names.neverFromNodes : Names.neverFromClients)
+    if isGateway {
+      guard writeGatewayHeaders() else { return false }
+    } else if peers.inbound == nil || caller.peer == nil {
+      head.headers.remove(.forwardedClientCert)
+    }
+    if !hasField(.forwardedProto) { head.headers.add(Names.forwardedHTTP) }
+    return true
+  }
+
+  @inline(__always) private func hasField(_ name: KnownHeader) -> Bool { lend(&head.headers) { $0.contains(name) } }
+
+  /// Nil where the request has an id already, or is to have none.
+  private func addRequestID() -> RequestID? {
+    guard !hasField(.requestID), !manager.defaults.headers.leavesOutRequestID else { return nil }
+    let id = RequestID(using: &worker.random)
+    head.headers.generate(Names.requestID, atMost: RequestID.byteCount) { id.write(to: &$0) }
+    return id
+  }
+
+  // MARK: Route
+
+  private func decide() {
+    if !isGateway, head.headers.mayContain(anyOf: Names.overrides) {
+      routing.overrides = RequestOverrides.take(from: &head.headers, of: caller)
+    }
+    if peers.inbound != nil {
+      return selectBuiltinFilters() ? beginAttempt() : ()
+    }
+    let selected = state.filters == nil ? nil : selectClientFilters()
+    if isGateway {
+      if let answer = state.challenges?.reply(to: head, at: caller.port, in: snapshot) { return reply(answer) }
+      guard let gateway = caller.gateway(in: state) else { return reply(.noRoute) }
+      if !caller.server.isEmpty, caller.isMisdirected(head, gateway, in: state) { return reply(ProxyReply.misdirected) }
+      let policies = GatewayRouting.begin(self, at: gateway, isRouted: selected != nil)
+      guard admit(atGateway: gateway, by: policies, filters: selected) else { return }
+    } else {
+      guard let table = routeTable else { return reply(.noRoute) }
+      if let selected {
+        guard admit(byFiltersOfClient: selected) else { return }
+      } else {
+        route(in: table)
+      }
+    }
+    follow()
+  }
+
+  /// - Parameter isFinal: nothing else can be meant by the request's host.
+  func follow(isFinal: Bool = false) {
+    switch routing.plan.outcome {
+    case .forward(let drawn, _):
+      let cluster = routing.facts.hasSession ? routeToSession() ?? drawn : drawn
+      if routing.facts.isGuarded, !admitByRoute() { return }
+      routing.cluster = cluster
+      lease.bind(to: cluster, of: state, on: worker)
+      guard selectBuiltinFilters() else { return }
+      guard let delay = routing.plan.fault.delay else { return afterDelay() }
+      info.flags.insert(.delayInjected)
+      pause(delay, then: .fault)
+    case .passthrough(let cluster):
+      if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
+      if !isFinal, followServiceEntry() { return }
+      if refusesUnexportedService() { return }
+      routing.cluster = cluster
+      if routing.facts.changesRequest { applyPatchesToRequest() }
+      beginAttempt()
+    case .noCluster(_, let isGatewayAPI): reply(.noCluster(isGatewayAPI: isGatewayAPI))
+    // The workload has left the mesh. The client's next connection reaches the program directly, or is refused.
+    case .notFound where caller.callsWorkload: reply(ProxyReply(.noHealthyUpstream, closes: true))
+    case .notFound, .blackHole:
+      if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
+      if !isFinal, routing.plan.outcome == .blackHole, followServiceEntry() { return }
+      if routing.plan.outcome == .blackHole, refusesUnexportedService() { return }
+      reply(routing.plan.outcome == .blackHole ? .blackHole : .noRoute)
+    case .redirect where routing.facts.isGuarded && !admitByRoute(): return
+    case .redirect, .redirectToHTTPS, .directResponse, .preflight: replyByRoute()
+    }
+  }
+
+  /// Continues after any fault injection delay, starting with the injected abort.
+  private func afterDelay() {
+    if let abort = routing.plan.fault.abort { return reply(.faultAbort(abort)) }
+    limitTime()
+    applyRequestChanges()
+    if routing.areMirrorsDue, body.hasEnded { sendMirrors(body.replay) }
+    beginAttempt()
+  }
+
+  func route(at gateway: Int, claims: VerifiedClaims?) {
+    let gateways = snapshot.gateways
+    let isHTTPS = head.isHTTPS
+    routing.plan = lend(&head) {
+      Router.route($0, in: gateways, at: gateway, isHTTPS: isHTTPS, claims, random: &worker.random, facts: &routing.facts)
+    }
+  }
+
+  @inline(__always) func route(in table: RouteTable) {
+    if caller.callsWorkload { return routeToWorkload() }
+    let context = routeContext
+    routing.plan = lend(&head) { Router.route($0, context, in: table, random: &worker.random, facts: &routing.facts) }
+  }
+
+  private func routeToWorkload() {
+    routing.facts = .none
+    routing.plan = RoutePlan(route: nil, outcome: .notFound)
+    guard let local = peers.sourceLocal, let destination = caller.destination,
+      let cluster = state.ownCluster(of: destination.host, port: destination.port, seenBy: local)
+    else { return }
+    routing.plan.outcome = .forward(cluster: cluster, destination: 0)
+  }
+
+  func routeAgain() {
+    if isGateway {
+      if let gateway = caller.gateway(in: state) { route(at: gateway, claims: pipeline?.gateway.claims) }
+    } else if let table = routeTable {
+      route(in: table)
+    }
+    guard let additions = original.additions else { return }
+    routing.facts.changesResponse = true
+    if additions.clientRoute != nil { adoptPatches() }
+  }
+
+  @inline(never) private func routeToSession() -> ClusterIndex? {
+    guard let (cluster, index) = session.destination else { return nil }
+    routing.plan.outcome = .forward(cluster: cluster, destination: index)
+    if let table = routeTable { routing.facts = table.facts(of: routing.plan) }
+    return cluster
+  }
+
+  /// Routes to a ServiceEntry, possibly after a DNS lookup of the host. Returns false if no entry can match.
+  @inline(never) private func followServiceEntry() -> Bool {
+    guard let entry = EntryRequest(self) else { return false }
+    guard EntryLookup.needsAddresses(entry.request, in: entry.table) else {
+      guard let route = entry.route(at: nil) else { return false }
+      (routing.plan, routing.facts) = route
+      follow(isFinal: true)
+      return true
+    }
+    EntryResolver(worker: worker, table: entry.table).resolve(entry.request) { [self, request = serial] address in
+      // The client may have gone, or another request have begun, while the name was looked up.
+      guard serial == request, phase.isDeciding else { return }
+      if let address, let route = entry.route(at: address) {
+        (routing.plan, routing.facts) = route
+        routing.address = address
+      }
+      follow(isFinal: true)
+    } resumed: { [self] in
+      client?.flush()
+    }
+    return true
+  }
+
+  /// Routes a request that no rule matches to the service behind a forwarded port; false when it is for no such port.
+  private func goesBehindForwardedPort() -> Bool {
+    // Most unknown hosts are names, so check the first byte before parsing an IP address.
+    guard !isGateway, let table = routeTable, !head.host.isEmpty, case let first = head.headers.bytes[head.host.lowerBound],
+      ASCII.isDigit(first) || first == UInt8(ascii: "["),
+      let address = IPAddress(AddressForm.unbracketed(head.headers.text(head.host))),
+      let target = worker.forwardTarget(at: address.unmapped, port: head.port ?? 80)
+    else { return false }
+    var context = RequestContext(port: target.port)
+    context.host = target.host
+    routing.plan = Router.route(head, context, in: table, random: &worker.random, facts: &routing.facts)
+    return true
+  }
+
+  /// Answers a request without a route that is for a name below `clusterset.local`; false for any other.
+  @inline(never) private func refusesUnexportedService() -> Bool {
+    let called = caller.destination.map { UnexportedService($0.host, port: $0.port, snapshot) }
+    guard let missing = called ?? UnexportedService(head.headers.bytes[head.host], port: head.port ?? 80, snapshot) else {
+      return false
+    }
+    routing.plan.outcome = .notFound
+    reply(ProxyReply(missing.reply))
+    return true
+  }
+
+  /// Finds the filters of the calling workload or gateway; nil where none applies. Otherwise the request has a route afterwards.
+  private func selectClientFilters() -> SelectedFilters? {
+    guard let local = peers.sourceLocal, let table = state.filters else { return nil }
+    let isPatched = table.isPatched[local].asClient
+    guard isPatched || !table.byWorkload[local].isEmpty else { return nil }
+    // Route first: the route selects the Gateway on a shared port, and decides whether the body needs translating.
+    if isGateway { GatewayRouting.routeForFilters(self) } else if isPatched { routeAgain() }
+    let selected = adoptPatches().map(SelectedFilters.init) ?? clientFilters
+    if let patches = selected.patches {
+      if !patches.mayRunCode { return selected }
+    } else {
+      if selected.entries.isEmpty { return nil }
+      if !isGateway { routeAgain() }
+    }
+    // No body has been read yet, so none can be malformed.
+    if case .forward = routing.plan.outcome { _ = selectBuiltinFilters() }
+    filters = ExchangeFilters(self)
+    return selected
+  }
+
+  func openFilters() -> ExchangeFilters {
+    let filters = filters ?? ExchangeFilters(self)
+    self.filters = filters
+    return filters
+  }
+
+  // MARK: Rewrite
+
+  /// Rewrites and header operations, once, before the first try.
+  private func applyRequestChanges() {
+    guard routing.facts.changesRequest, let route, case .forward(_, let index) = routing.plan.outcome else { return }
+    if let path = PathRewriting.path(of: head, route, match: routing.plan.route?.match) {
+      original.target = head.target
+      let original = head.headers.copy(head.target)
+      let query = head.query.map { head.headers.copy($0) }
+      if head.setTarget(path: path, query: query) { head.headers.set(Names.originalPath, original) }
+    }
+    if let authority = route.authority(destination: index) {
+      tellHost(before: authority)
+      original.authority = head.authority
+      head.setAuthority(authority)
+    }
+    if !route.requestHeaders.isEmpty || chosenDestination?.requestHeaders.isEmpty == false { keepForGateway() }
+    if !route.requestHeaders.isEmpty { changeRequest(by: route.requestHeaders) }
+    if let operations = chosenDestination?.requestHeaders, !operations.isEmpty { changeRequest(by: operations) }
+    applyPatchesToRequest()
+  }
+
+  private func changeRequest(by written: HeaderOperations) {
+    let operations = written.filled(in: self)
+    written.removeReplacedFields(from: &head.headers, inAllSpellings: isGateway)
+    operations.apply(to: &head.headers)
+    for name in operations.remove { routing.omitted.insert(named: name) }
+  }
+
+  private func applyPatchesToRequest() {
+    guard let mutations = original.additions?.clientRoute?.route.headers.request, !mutations.isEmpty else { return }
+    keepForGateway()
+    mutate(by: mutations)
+  }
+
+  /// The values are read from the head while it changes, so the change is made to a copy.
+  func mutate(by mutations: [HeaderChange]) {
+    var headers = head.headers
+    headers.apply(mutations, ExchangeValues(exchange: self), isOfClient: true)
+    head.headers = headers
+    for change in mutations where change.action == .remove { routing.omitted.insert(named: change.field.name) }
+  }
+
+  /// Saves the head for reauthorization, before the route or a filter changes headers that policies may match on.
+  func keepForGateway() {
+    guard isGateway, original.atGateway == nil, let gateway = caller.gateway(in: state),
+      state.gatewayPolicies[gateway]?.looksAtHeaders ?? false
+    else { return }
+    original.atGateway = requestAtGateway.map(KeptHead.init)
+  }
+
+  // MARK: Patches of EnvoyFilters
+
+  /// The headers that are added to the response, made when they are first needed.
+  var additions: ResponseAdditions {
+    let additions = original.additions ?? ResponseAdditions()
+    original.additions = additions
+    routing.facts.changesResponse = true
+    return additions
+  }
+
+  /// Chooses the manager of an identified request and applies it. False when the request has been answered.
+  private func applyManager(from table: ManagerTable) -> Bool {
+    if let target = peers.inbound {
+      manager = table.manager(at: target, isTLS: caller.isTLS)
+    } else if !isGateway, let local = peers.sourceLocal {
+      let port = routeContext.port
+      manager = table.manager(from: local, toPort: port)
+      if caller.destination == nil, caller.lastCalledPort != port {
+        caller.lastCalledPort = port
+        client?.takeTimeouts(of: manager)
+      }
+    }
+    if manager.isPatched { managed = ManagedRequest(self) }
+    let rules = HeadRules(manager: manager, isSecondHop: caller.port.isMeshInbound)
+    if let refusal = rules.apply(to: &head, isGRPC: isGRPC) {
+      reply(refusal)
+      return false
+    }
+    managed?.begin(by: rules)
+    return true
+  }
+
+  /// Applies the manager of a workload that a caller of this node has reached. False when the request has been answered, or waits.
+  private func applyManager(at target: InboundTarget, by addressed: AddressedCall?) -> Bool {
+    let own = target.isNew ? worker.state : state
+    let callee = own.manager(at: target)
+    guard callee.isPatched else { return true }
+    let request = managed ?? ManagedRequest(self)
+    managed = request
+    if original.head == nil { original.head = KeptHead(head) }
+    return request.enter(target, under: callee, in: own, by: addressed)
+  }
+
+  /// Applies the gateway's or caller's patches for the request's current route.
+  @discardableResult private func adoptPatches() -> ServedRoute? {
+    guard let patches = worker.servedRoutes.route(of: self, on: routing.plan.route) else { return nil }
+    additions.clientRoute = patches
+    routing.facts.isGuarded = true
+    if !patches.route.headers.request.isEmpty { routing.facts.changesRequest = true }
+    if let timeout = patches.route.timeout { routing.facts.timeout = timeout }
+    if patches.route.changesRetries { routing.facts.perTryTimeout = routeRetry?.perTryTimeout }
+    return patches
+  }
+
+  /// Applies the patches of the workload that the request is about to enter. False if the request was refused.
+  private func adoptPatches(at target: InboundTarget, in own: ServingState) -> Bool {
+    guard let patches = worker.servedRoutes.route(to: target, isTLS: hasIdentity, in: own),
+      patches.translatesGRPCWeb || !patches.responseHeaders.isEmpty
+    else { return true }
+    additions.workloadRoute = patches
+    return !patches.translatesGRPCWeb || selectBuiltinFilters()
+  }
+
+  // MARK: Pick
+
+  /// Picks the endpoint for this attempt and obtains a connection to it.
+  func beginAttempt() {
+    if let managed, !managed.mayBeginAttempt() { return }
+    phase.beginAttempt()
+    attempt.isReady = false
+    attempt.began = now
+    if let trace { tracing.beginAttemptSpan(of: trace) }
+    retries.attempts += 1
+    if let inbound = peers.inbound { return enter(inbound) ? connectToApplication() : () }
+    guard let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) else {
+      return reply(.noCluster(isGatewayAPI: false))
+    }
+    if state !== worker.state, lease.cluster != nil { lease.bind(to: cluster, of: state, on: worker) }
+    // Read individual properties throughout: copying the whole cluster would retain each of its members.
+    if snapshot.clusters[cluster].discovery == .originalDestination {
+      armPerTryTimer()
+      return connectOriginal(snapshot.clusters[cluster])
+    }
+    guard lease.cluster != nil else { return reply(.noCluster(isGatewayAPI: false)) }
+    guard let chosen = pickEndpoint(in: cluster) else {
+      return waitForEndpoint { retries.attempts -= 1 }
+        ? () : reply(ProxyReply(.noHealthyUpstream, closes: caller.callsWorkload))
+    }
+    let share: EndpointLease.Share = retries.count > 0 ? .retry : .request
+    guard lease.acquire(share, within: snapshot.clusters[cluster].connectionPool, at: now) else { return reply(.overflow) }
+    lease.beginAttempt(at: chosen)
+    peers.destination = chosen.workload
+    guard enter(chosen, of: cluster) else { return }
+    armPerTryTimer()
+    connect(to: chosen, in: cluster)
+  }
+
+  /// With `maxConnections` open, a request waits for one of this worker's to be free; with `http1MaxPendingRequests` waiting
+  /// too, it is answered 503 UO.
+  private func waitForConnection(_ policy: ConnectionPoolPolicy?) {
+    undoAttempt(wakingOthers: false)
+    timers.perTry.cancel(on: worker.loop)
+    var policy = policy ?? ConnectionPoolPolicy()
+    var load = lease.cluster?.load
+    if let limits = inboundAdmission?.limits {
+      // Wait on the application's shared limits: any completed call to it frees a connection, however the call arrived.
+      load = limits.load
+      policy.maxPendingRequests = [policy.maxPendingRequests, limits.pool.maxPendingRequests].compactMap { $0 }.min()
+    }
+    guard let load, worker.connectionQueues.queue(of: load).add(self, policy) else { return reply(.overflow) }
+  }
+
+  /// Returns false if the request has to fail now.
+  ///
+  /// - Parameter leaveAttempt: gives up the attempt that has failed, if any.
+  @inline(never) private func waitForEndpoint(leaveAttempt: () -> Void) -> Bool {
+    guard peers.inbound == nil, caller.pinnedEndpoint == nil, body.isReplayable, let cluster = routing.cluster,
+      let wait = lease.beginWait(in: cluster, of: snapshot, on: worker, waited: now - info.began)
+    else { return false }
+    leaveAttempt()
+    lease.allowAllEndpoints()
+    phase.reconsider()
+    pause(wait, then: .endpoint)
+    return true
+  }
+
+  private func pickEndpoint(in cluster: ClusterIndex) -> Endpoint? {
+    var request = PickRequest(hash: lease.isSticky ? stickyHash(cluster) : nil)
+    let token = routing.facts.hasSession ? session.token : nil
+    request.preferred = token?.endpoint
+    filters?.overrideUpstream(&request, in: cluster)
+    // The request has waited for the application of a workload that has admitted it, and must not be admitted twice.
+    if queuePosition.isWoken, inboundAdmission?.limits != nil { request.preferred = lease.endpoint?.key }
+    if retries.attempts > 1 {
+      let policy = routeRetry
+      if policy?.avoidPreviousHosts ?? true { request.tried = lease.tried }
+      request.prefersRemote = policy?.remoteLocalities ?? false
+    }
+    if caller.pinnedEndpoint != nil {
+      guard caller.followReplacement(in: snapshot.clusters[cluster], of: snapshot, from: peers.sourceLocal, isRequest: true)
+      else { return nil }
+      if caller.pinnedEndpoint != nil { request = PickRequest(pinnedBy: caller) }
+    }
+    let endpoint = lend(&state) { state in
+      lease.pick(request, in: cluster, of: state.snapshot, on: worker) {
+        caller.pinnedEndpoint == nil || caller.accepts($0, of: state.snapshot.clusters[cluster])
+      }
+    }
+    guard let endpoint else { return nil }
+    if routing.facts.hasSession { routing.stickyField = session.field(after: token, at: endpoint.key) }
+    return endpoint.isForOtherPorts ? atCalledPort(endpoint) : endpoint
+  }
+
+  @inline(never) private func atCalledPort(_ endpoint: Endpoint) -> Endpoint? {
+    endpoint.at(routeContext.port, isTunnel: false)
+  }
+
+  private func stickyHash(_ cluster: ClusterIndex) -> UInt64? {
+    guard case .consistentHash(let key, _) = snapshot.clusters[cluster].loadBalancer.algorithm else { return nil }
+    let sticky = HashPolicy(
+      head, key, sourceAddress: (trustedClient ?? caller.address.ip)?.bytes ?? [], random: &worker.random)
+    if case .newCookie(_, let cookie) = sticky { routing.stickyField = cookie }
+    return sticky.hash
+  }
+
+  // MARK: Admit
+
+  /// Admits the request to an endpoint. Another node enforces the policies of its own workloads.
+  private func enter(_ endpoint: Endpoint, of cluster: ClusterIndex) -> Bool {
+    attempt.isLegacyHTTP = endpoint.place.mesh?.isLegacyHTTP ?? false
+    guard endpoint.isLocal else {
+      // A request that was queued for a local application returns to it once the address is resolved again.
+      if let call = inboundAdmission?.addressed, queuePosition.isWoken, call.endpoint == endpoint.key { return true }
+      if inboundAdmission != nil { leaveWorkload() }
+      return state.egressPolicies == nil || endpoint.mesh != nil
+        || admit(toEgress: endpoint.address, endpoint.port, of: cluster)
+    }
+    if let target = inboundTarget(of: endpoint, for: snapshot.clusters[cluster].service) { return enter(target) }
+    attemptFailed(UpstreamFailure(.notProcessed, isSent: false))
+    return false
+  }
+
+  /// False when the workload has refused the request, or a step has paused it.
+  private func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
+    attempt.isLegacyHTTP = target.isLegacyHTTP
+    // Skip admission if the request already passed it, and then waited for a connection or lost its connection.
+    if inboundAdmission?.hasPassed == true, inboundAdmission?.target == target { return admitAgain() }
+    leaveWorkload()
+    if state.filters != nil || target.isNew, !adoptPatches(at: target, in: target.isNew ? worker.state : state) { return false }
+    if peers.inbound == nil {
+      original.clientCertificate = head.headers.joined(.forwardedClientCert)
+      if (target.isNew ? worker.state : state).changesRequests(to: target) { original.head = KeptHead(head) }
+    }
+    if let trace {
+      tracing.tell(of: trace, isMesh: true)
+      // The workload's server span replaces the caller's span in the headers.
+      trace.isTold = false
+    }
+    if state.managers != nil || target.isNew, peers.inbound == nil, !applyManager(at: target, by: addressed) { return false }
+    guard admit(to: target, by: addressed) else { return false }
+    inboundAdmission?.hasPassed = true
+    return true
+  }
+
+  /// Undoes a local workload's changes to the request before it is retried on another endpoint.
+  ///
+  /// - Parameter outcome: nil where the attempt has none yet.
+  private func leaveWorkload(after outcome: AttemptOutcome? = nil) {
+    guard let target = inboundAdmission?.target else { return }
+    if let outcome, let finished = finished(outcome, inboundAdmission?.refusal ?? []) { countAtWorkload(target, finished) }
+    // Leave this application's connection queue, since the request no longer goes there.
+    if inboundAdmission?.limits != nil { stopWaiting() }
+    filters?.leaveWorkload()
+    managed?.callee = nil
+    endInboundAdmission()
+    original.additions?.atWorkload = []
+    original.additions?.workloadRoute = nil
+    if let before = original.head { head = before.head }
+    original.head = nil
+    guard let before = original.clientCertificate else { return }
+    original.clientCertificate = nil
+    ForwardedClientCert.restore(before, in: &head)
+  }
+
+  /// Enforces the policies of a service outside the mesh.
+  func admit(toEgress host: String, _ port: UInt16, of cluster: ClusterIndex?) -> Bool {
+    guard state.egressPolicies != nil, let cluster else { return true }
+    // The request has waited for a connection, or is tried at the same address again.
+    if let known = attempt.egress, known.hasPassed, queuePosition.isWoken || known.leads(to: host, port) { return true }
+    attempt.egress = EgressAdmission(to: snapshot.clusters[cluster].service, at: host, port, in: state)
+    guard let egress = attempt.egress else { return true }
+    if egress.policies.changesRequests {
+      // Another attempt begins with the head that the client has sent.
+      if let before = original.head { head = before.head } else { original.head = KeptHead(head) }
+      original.additions?.atWorkload = []
+    }
+    guard admit(to: egress) else { return false }
+    egress.hasPassed = true
+    return true
+  }
+
+  func admitted(at point: EnforcementPoint.Kind) {
+    switch point {
+    case .gateway, .outbound: follow()
+    case .route:
+      routing.isAuthorized = true
+      follow()
+    case .workload:
+      inboundAdmission?.hasPassed = true
+      guard peers.inbound == nil, let endpoint = lease.endpoint, endpoint.isLocal, let cluster = routing.cluster else {
+        return connectToApplication()
+      }
+      connect(to: endpoint, in: cluster)
+    case .egress(let egress):
+      egress.hasPassed = true
+      guard let cluster = routing.cluster else { return }
+      if let endpoint = lease.endpoint {
+        connect(to: endpoint, in: cluster)
+      } else {
+        connectOriginal(snapshot.clusters[cluster])
+      }
+    }
+  }
+
+  // MARK: Connect
+
+  func connect(to endpoint: Endpoint, in cluster: ClusterIndex) {
+    let declared = snapshot.clusters[cluster].protocol
+    let use = snapshot.clusters[cluster].connectionPool.http2
+    var key = lend(&state) { UpstreamKey(to: endpoint, in: cluster, from: peers.sourceLocal, $0) }
+    // Use HTTP/2 for gRPC if the port declares no protocol.
+    let http2 = key.speaksHTTP2(declared, use) || use == .likeClient && caller.isHTTP2 || isGRPC && declared == .auto
+    key.confine(toPool: lend(&lease) { $0.cluster?.poolHash }, inboundAdmission)
+    // Do not preserve the client address under `maxConnections`: each per-client pool could open one connection too many.
+    let keepsAddress = caller.ownAddress != nil && inboundAdmission?.limits?.pool.maxConnections == nil
+    if keepsAddress, let own = caller.ownAddress, endpoint.isLocal || !caller.port.isInContainer { key.keep(for: own) }
+    attempt.preface = []
+    if !key.isMesh, let version = snapshot.clusters[cluster].proxyProtocol {
+      attempt.preface = caller.proxyHeader(version)
+      key.keep(forProxyHeaderOf: caller)
+    }
+    if reuse(&key, http2: http2) { return }
+    var address = EndpointAddress(endpoint, in: cluster, source: peers.sourceLocal, inboundAdmission, state)
+    if keepsAddress { address.showClient(caller, to: inboundAdmission, state) }
+    connectAnew(key, address.host, address.port, snapshot.clusters[cluster], address.security, http2: http2)
+  }
+
+  /// Tries to get the connection that the request has waited for.
+  func endWaiting() {
+    let request = serial
+    beginAttempt()
+    // If the request is still marked as woken, it was not queued again, so remove it from the queue.
+    if serial == request, queuePosition.isWoken { queuePosition.queue?.remove(self, hasUsedTurn: true) }
+  }
+
+  /// Connects to the application of the workload that received the request, in its port's protocol.
+  private func connectToApplication() {
+    guard let target = inboundAdmission?.target else { return }
+    if let call = inboundAdmission?.addressed, !call.isUsual { return connect(as: call) }
+    if caller.port.isCapturedInbound { return connectTransparently() }
+    var key = UpstreamKey(toApplication: target.endpoint)
+    if !attempt.preface.isEmpty { key.keep(forProxyHeaderOf: caller) }
+    // Do not preserve the client address under `maxConnections`: each per-client pool could open one connection too many.
+    let isLimited = target.cluster != nil && inboundAdmission?.limits?.pool.maxConnections != nil
+    var client = lend(&state) { $0.clientAddresses.client(of: caller, at: target) }
+    if isLimited { client = client.map { TransparentProxy.standIn(isV6: $0.isV6) } }
+    if let client { key.keep(for: client) }
+    let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
+    guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }
+    connectAnew(key, place.host, place.port, nil, client.map { .transparent(client: $0) } ?? .plain, http2: http2)
+  }
+
+  /// Connects to the application, using the address of a client outside the mesh as the source.
+  private func connectTransparently() {
+    guard let inboundAdmission else { return }
+    var place = EndpointAddress(inboundAdmission, for: caller, in: state)
+    let http2 = place.speaksHTTP2 || inboundAdmission.target.declared == .auto && isGRPC
+    if !reuse(&place.key, http2: http2) { connectAnew(place.key, place.host, place.port, nil, place.security, http2: http2) }
+  }
+
+  /// Connects to the application with the settings of the external destination by which it was addressed.
+  private func connect(as call: AddressedCall) {
+    var key = call.place.key
+    if !attempt.preface.isEmpty { key.keep(forProxyHeaderOf: caller) }
+    let http2 = call.place.speaksHTTP2
+    if !reuse(&key, http2: http2) { open(key, call.address, nil, call.place.security, http2: http2) }
+  }
+
+  /// Connects to the request's original host and port (`PassthroughCluster`), in the client's protocol.
+  private func connectOriginal(_ cluster: Cluster) {
+    let asked = caller.destination
+    let isByAuthority = asked == nil || cluster.resolvesRequestedName
+    var host = isByAuthority ? head.headers.text(head.host) : String(decoding: asked?.host ?? [], as: UTF8.self)
+    if let address = routing.address { host = address.description }
+    if cluster.service == nil { host = state.outsideHost(host, seenBy: peers.sourceLocal) }
+    let called = OriginalDestination(host: host, port: asked?.port ?? head.port ?? 80, in: cluster, isAtGateway: isGateway)
+    guard !called.host.isEmpty else { return attemptFailed(UpstreamFailure(.connect(.dns), isSent: false)) }
+    let port = called.port
+    let name = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
+    guard admit(toEgress: name, port, of: routing.cluster) else { return }
+    let isNamed = caller.routesByAuthority || routing.address != nil
+    let security =
+      cluster.tls.isPlainOutside
+      ? .plain
+      : UpstreamSecurity(cluster.tls, host: isNamed ? head.headers.text(head.host) : name, source: peers.sourceLocal, state)
+    var key = UpstreamKey(toOutside: host, port, of: cluster.service, security, state)
+    key.confine(toPool: lease.cluster?.poolHash, nil)
+    if let network = caller.port.network { key.keep(for: network) }
+    if let own = caller.ownAddress { key.keep(for: own) }
+    // At a gateway, ignore the client's protocol: the client may be another node, and the server may not support it.
+    let http2 = isGateway ? cluster.protocol.isHTTP2 || isGRPC : caller.isHTTP2
+    if !reuse(&key, http2: http2) { connectAnew(key, name, port, cluster, security, http2: http2) }
+  }
+
+  /// Sends the request on a pooled connection, or queues it on one that is connecting; false if there is neither.
+  private func reuse(_ key: inout UpstreamKey, http2: Bool) -> Bool {
+    key.allowsReuse = http2 || !head.wantsUpgrade
+    attempt.isMesh = key.isMesh
+    if http2 {
+      if head.headers.bytes.count > ProxyLimits.sharedHeadBytes, !attempt.isMesh { key.isForLongHeads = true }
+      guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
+      attempt.upstream = place
+      if place.isReady { send(on: place) }
+      return true
+    }
+    guard key.allowsReuse, !retries.mustOpenNew,
+      let idle = worker.upstreams.take(key, now: now, mustBeFresh: !head.method.isIdempotent)
+    else { return false }
+    attempt.upstream = idle
+    send(on: idle)
+    return true
+  }
+
+  private func connectAnew(
+    _ key: UpstreamKey, _ host: String, _ port: UInt16, _ cluster: Cluster?, _ security: UpstreamSecurity, http2: Bool
+  ) {
+    if let address = SocketAddress(endpoint: host, port: port) { return open(key, address, cluster, security, http2: http2) }
+    resolve(host, cluster?.discovery) { exchange, address in
+      guard let address else {
+        return exchange.attemptFailed(UpstreamFailure(.connect(.dns), isSent: false))
+      }
+      exchange.open(key, .ip(address, port: port), cluster, security, http2: http2)
+    }
+  }
+
+  private func resolve(_ name: String, _ discovery: Cluster.Discovery?, then: @escaping (Exchange, IPAddress?) -> Void) {
+    let token = attempt.began
+    let bound = LoopBound((exchange: self, then: then), on: worker.loop)
+    let known = worker.resolver.addresses(of: name, now: now, keepingLast: discovery == .logicalDNS) { addresses in
+      bound.loop.post {
+        let (exchange, then) = bound.value
+        // The client may have gone, or another request have begun, while the name was looked up.
+        guard exchange.phase.isConnecting, exchange.attempt.began == token, exchange.attempt.upstream == nil else { return }
+        then(exchange, addresses.first)
+        exchange.client?.flush()
+      }
+    }
+    if let known {
+      then(self, known.isEmpty ? nil : discovery == .logicalDNS ? known[0] : known[max(0, retries.attempts - 1) % known.count])
+    }
+  }
+
+  private func open(
+    _ key: UpstreamKey, _ address: SocketAddress, _ cluster: Cluster?, _ security: UpstreamSecurity, http2: Bool
+  ) {
+    if cluster?.discovery == .originalDestination {
+      guard !worker.reachesNoServer(at: address, from: caller.port) else {
+        return attemptFailed(UpstreamFailure(.connect(.unreachable), isSent: false))
+      }
+    }
+    if cluster != nil, lease.endpoint?.isLocal != true {
+      if let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now) {
+        let place = EndpointAddress(at: address, security, http2: http2)
+        let call = AddressedCall(application, lease.endpoint?.key, place, to: address)
+        return enter(application.target, by: call) ? connectToApplication() : ()
+      }
+      if inboundAdmission != nil { leaveWorkload() }
+      if state.fence.refuses(address, of: cluster?.service, lease.endpoint) {
+        return attemptFailed(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
+      }
+    }
+    let policy = cluster?.connectionPool
+    let limits = inboundAdmission?.limits
+    let terms = UpstreamConnectionLimits(policy, lease.cluster?.load, limits, application: inboundAdmission?.target.endpoint)
+    var written = (policy ?? limits?.pool)?.connectTimeout ?? snapshot.settings.connectTimeout
+    // For a local caller, use the shorter of the caller's and the application's connect timeouts.
+    if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
+    let timeout = lease.endpoint?.connectTimeout(written) ?? written
+    let origin =
+      inboundAdmission == nil ? CallOrigin(of: caller, isPassedThrough: cluster?.discovery == .originalDestination) : .node
+    do throws(ProxyError.ConnectFailure) {
+      let opened = try worker.connector.openUpstream(
+        key, to: address, security, terms, state, http2: http2, within: timeout, preface: attempt.preface, from: origin,
+        for: self)
+      guard let opened else { return waitForConnection(policy) }
+      attempt.upstream = opened.upstream
+      if opened.isReady { send(on: opened.upstream) }
+    } catch {
+      attemptFailed(UpstreamFailure(.connect(error), isSent: false))
+    }
+  }
+
+  // MARK: Send the request
+
+  /// Starts the route's built-in filters. Returns false if they reject the body bytes received so far.
+  @inline(__always) private func selectBuiltinFilters() -> Bool {
+    guard routing.builtins == nil, !head.wantsUpgrade,
+      let chain = BuiltinFilterChain.select(for: &head, on: SelectedRoute(of: self))
+    else { return true }
+    return start(chain)
+  }
+
+  private func start(_ builtins: BuiltinFilterChain) -> Bool {
+    routing.builtins = builtins
+    if grpc == nil, callsGRPC { grpc = GRPCCall() }
+    // The body has been read meanwhile where an admission step has paused the request.
+    guard body.hasEnded || !body.replay.isEmpty else { return true }
+    let decoded = builtins.decode(body.replay, isLast: body.hasEnded)
+    if let failure = builtins.failure {
+      requestBodyFailed(ProxyReply(failure))
+      return false
+    }
+    body.replay = []
+    grpc?.requestMessages = GRPCMessageCounter()
+    decoded.withUnsafeBufferPointer { forwardBody($0) }
+    return true
+  }
+
+  /// Hands head and known body bytes to the upstream.
+  func send(on upstream: any Upstream) {
+    phase.beginSending()
+    attempt.isReady = true
+    info.upstreamAddress = upstream.addressText
+    if peers.inbound == nil, !manager.defaults.headers.leavesOutAttemptCount, !routing.omitted.contains(.attemptCount) {
+      head.headers.set(Names.attemptCount, number: UInt64(max(1, retries.attempts)))
+    }
+    if timers.timeLimit != nil || perTryTimeout != nil { announceTimeLimit() }
+    if attempt.isMesh {
+      if let sourceLocal = peers.sourceLocal, let line = state.sourceLines[sourceLocal] { head.headers.set(line) }
+      if state.hasSharedServices, let cluster = routing.cluster, let line = state.serviceLine(of: cluster) {
+        head.headers.set(line)
+      }
+    } else if retries.attempts > 1 {
+      head.headers.remove(Names.betweenNodes)
+    }
+    if let trace, inboundAdmission == nil { tracing.tell(of: trace, isMesh: attempt.isMesh) }
+    if headerCase.isKept { headerCase.spellRequest() }
+    managed?.prepareRequest()
+    info.notes?.sends(on: upstream, at: now, isWhole: body.hasEnded)
+    upstream.begin(&head, for: self)
+    if !body.replay.isEmpty { body.replay.withUnsafeBufferPointer { upstream.write($0) } }
+    if body.hasEnded {
+      upstream.end(trailers: requestTrailers)
+    } else {
+      if !body.isReplayable { body.replay = [] }
+      pumpRequestBody()
+    }
+    upstream.flush()
+  }
+
+  /// Moves request body bytes as far as the upstream, or the replay buffer, has room.
+  func pumpRequestBody() {
+    if let tunnel { return tunnel.moved() }
+    guard !isPumping else {
+      mustPumpAgain = true
+      return
+    }
+    isPumping = true
+    repeat {
+      mustPumpAgain = false
+      pumpUntilFull()
+    } while mustPumpAgain
+    isPumping = false
+    if let check = pipeline?.pending { sendWithBody(check) }
+    managed?.buffer.bodyMoved()
+  }
+
+  private func pumpUntilFull() {
+    // Bytes after an upgrade request belong to the new protocol, once that is agreed.
+    guard !phase.isIdle, !body.hasEnded, !head.wantsUpgrade || phase.isTunnel, let client else {
+      return
+    }
+    do throws(MessageError) {
+      while canTakeBody {
+        if bodyFilters?.takesRequestBody == false { return }
+        switch try client.nextBodyEvent() {
+        case .data:
+          if managed?.buffer.isOverLimit == true { return requestBodyFailed(RequestBuffer.refusal) }
+          if let failure = routing.builtins?.failure { throw failure }
+        case .needMore:
+          attempt.upstream?.flush()
+          return
+        case .end:
+          if let builtins = routing.builtins {
+            let last = builtins.decode([], isLast: true)
+            if let failure = builtins.failure { throw failure }
+            last.withUnsafeBufferPointer { takeBody($0) }
+          }
+          if let bodyFilters { return bodyFilters.requestEnded(trailers: client.requestTrailers) }
+          endRequest()
+          if routing.plan.mirrors != 0, body.isReplayable { sendMirrors(body.replay) }
+          attempt.upstream?.flush()
+          return
+        }
+      }
+    } catch {
+      requestBodyFailed(ProxyReply(error))
+      return
+    }
+    guard attempt.isReady, let upstream = attempt.upstream else { return }
+    upstream.waitForRoom()
+    upstream.flush()
+  }
+
+  func endRequest() {
+    body.hasEnded = true
+    info.requestEnded = now
+    awaitAnswer()
+    guard attempt.isReady else { return }
+    info.notes?.sendEnded = now
+    let trailers = requestTrailers
+    lend(&attempt.upstream) { $0?.end(trailers: trailers) }
+  }
+
+  private var requestTrailers: HeaderBlock? {
+    if let filters { filters.requestTrailers } else { lend(&client) { $0?.requestTrailers } }
+  }
+
+  /// Mirrors the request once it is complete and admitted. A request too long to buffer is not mirrored.
+  func sendMirrors(_ body: [UInt8]) {
+    routing.areMirrorsDue = pipeline?.isPausedBeforeUpstream == true
+    guard !routing.areMirrorsDue, let mirrors = route?.mirrors else { return }
+    for index in mirrors.indices.prefix(TrafficLimits.mirrorsMax) where routing.plan.mirrors & (1 << UInt32(index)) != 0 {
+      guard let cluster = mirrors[index].cluster else { continue }
+      Mirror.send(self, body, to: cluster)
+    }
+  }
+
+  private var canTakeBody: Bool {
+    if attempt.isReady, let pending = lend(&attempt.upstream, to: { $0?.pendingOutput }) {
+      return pending < ProxyLimits.outputHighWater
+    }
+    if managed?.buffer.isHolding == true { return holdBody() }
+    return body.replay.count < ProxyLimits.retryBodyBytes
+      || body.replay.count < pipeline?.pending?.bodyBytesWanted ?? 0 && holdBody()
+  }
+
+  /// Reserves memory for the buffered body and its next byte. Returns false if the node's budget is exhausted.
+  func holdBody() -> Bool {
+    if body.replay.count < ProxyLimits.longBodyBytes { return true }
+    if body.place?.budget !== worker.overload.heldBodies { body.place = BufferReservation(in: worker.overload.heldBodies) }
+    return body.place?.grow(to: body.replay.count + (body.hasEnded ? 0 : 1)) == true
+  }
+
+  /// Body bytes from the client.
+  func requestBody(_ bytes: UnsafeBufferPointer<UInt8>) {
+    if let tunnel { return tunnel.received(bytes) }
+    info.requestBodyBytes += UInt64(bytes.count)
+    body.movedAt = now
+    client?.touch()
+    // Stop forwarding an oversized body, so that the upstream cannot mistake it for a complete one.
+    if managed?.buffer.isOverLimit == true { return }
+    if let builtins = routing.builtins { return builtins.decode(bytes).withUnsafeBufferPointer { takeBody($0) } }
+    takeBody(bytes)
+  }
+
+  private func takeBody(_ bytes: UnsafeBufferPointer<UInt8>) {
+    if let bodyFilters { bodyFilters.requestBody(bytes) } else { forwardBody(bytes) }
+  }
+
+  func forwardBody(_ bytes: UnsafeBufferPointer<UInt8>) {
+    guard !bytes.isEmpty else { return }
+    grpc?.requestMessages.pass(bytes)
+    if attempt.isReady, body.isReplayable, body.replay.count + bytes.count > ProxyLimits.retryBodyBytes,
+      !hasPlace(forBodyOf: body.replay.count + bytes.count)
+    {
+      body.isReplayable = false
+      body.place = nil
+      body.replay = []
+    }
+    if body.isReplayable { body.replay.append(contentsOf: bytes) }
+    if attempt.isReady, let upstream = attempt.upstream { upstream.write(bytes) }
+  }
+
+  /// Returns the body that waits here to the filters, which forward it anew.
+  func takeBackBody() -> MessageParts {
+    let parts = MessageParts(body: body.replay, hasEnd: body.hasEnded || head.wantsUpgrade)
+    body.replay = []
+    body.hasEnded = false
+    grpc?.requestMessages = GRPCMessageCounter()
+    return parts
+  }
+
+  /// Rules out another attempt with this body.
+  func forbidReplay() { body.isReplayable = false }
+
+  /// Whether a long body may be buffered for retries. Memory is reserved only if the body may be needed again.
+  private func hasPlace(forBodyOf count: Int) -> Bool {
+    guard count <= manager.patches.bufferBytes ?? ProxyLimits.longBodyBytes else { return false }
+    if body.place?.bytes ?? 0 >= count { return true }
+    guard routing.plan.mirrors != 0 || retryPolicy.map({ $0.attempts > 0 }) ?? false else { return false }
+    return keepBody(of: count)
+  }
+
+  /// Reserves memory for an optional copy of the body. Returns false if the budget is exhausted or memory is short.
+  func keepBody(of count: Int) -> Bool {
+    guard worker.overload.level == .normal else { return false }
+    if body.place == nil { body.place = BufferReservation(in: worker.overload.keptBodies) }
+    return body.place?.grow(to: count) == true
+  }
+
+  /// A malformed body ends the request as an error, never as a shorter body (RFC 9112).
+  private func requestBodyFailed(_ answer: ProxyReply) {
+    dropUpstream()
+    if makeWayForReply() { return reply(answer) }
+    info.flags.insert(.downstreamProtocolError)
+    cutResponse()
+  }
+
+  func upstreamConnected(_ upstream: any Upstream) {
+    guard phase.isConnecting, attempt.upstream === upstream else { return }
+    send(on: upstream)
+  }
+
+  func upstreamInterim(_ interim: inout ResponseHead) {
+    guard phase.isSending else { return }
+    let told = headerCase.isKept ? headerCase.spellings(of: interim.headers) : nil
+    interim.headers.removeHopByHop()
+    interim.headers.remove(Names.neverToClients)
+    if headerCase.isKept { headerCase.spell(&interim.headers, as: told) }
+    client?.interim(interim)
+  }
+
+  func upstreamCanTakeMore() { pumpRequestBody() }
+
+  func flushClient() { client?.flush() }
+
+  var toleratesLegacyResponses: Bool { attempt.isLegacyHTTP }
+
+  // MARK: The response head
+
+  func upstreamResponded(_ response: inout ResponseHead) {
+    guard phase.isSending else { return }
+    info.serviceMilliseconds = milliseconds(now - attempt.began)
+    if response.status == 101 { return switchProtocols(&response) }
+    let isNotProcessed = attempt.isMesh && response.headers.contains(.notProcessed)
+    if isNotProcessed || response.status >= 400 || routing.overrides != nil || response.headers.contains(.grpcStatus) {
+      info.cause = attempt.isMesh ? CauseField.read(response.headers) : nil
+      if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response)), isSent: !isNotProcessed) {
+        return
+      }
+      managed?.gatewayResponse?.isAnsweredByMesh = isNotProcessed
+    }
+    passOn(&response)
+  }
+
+  /// Writes the upstream's head to the client, with what the mesh adds.
+  private func passOn(_ response: inout ResponseHead) {
+    guard client != nil, attempt.upstream != nil else { return }
+    phase.beginResponse()
+    cancelTimers(keepingTotal: true)
+    judge(response)
+    info.status = UInt16(clamping: response.status)
+    if lease.endpoint?.side != nil { info.uncountedStatus = info.status }
+    info.responseMoved = now
+    if case .length = response.framing { info.hasLength = true }
+    info.details = "via_upstream"
+    info.upstreamLocalAddress = !worker.state.isLogging ? "" : attempt.upstream?.localAddressText ?? ""
+    editResponse(&response)
+    if peers.inbound != nil, head.wantsUpgrade, (200..<300).contains(response.status), let name = ResponseFields.notSwitched {
+      response.headers.add(name, Names.yes)
+    }
+    info.closesAfter = mustCloseAfter
+    info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
+    if let managed, managed.gatewayResponse?.redirects(response, isLocal: false) == true { return dropResponse() }
+    if let filters { return filters.respond(response) }
+    send(&response, closing: info.closesAfter)
+  }
+
+  /// Tells the balancer how the endpoint did. A gRPC answer says so in its trailers.
+  private func judge(_ response: borrowing ResponseHead) {
+    guard isGRPC, response.status == 200 else { return settleAttempt(status: response.status) }
+    if let status = GRPCStatus.read(response.headers) {
+      settleAttempt(status: GRPCStatus.http(status))
+    } else {
+      grpc?.isJudgedLater = true
+    }
+  }
+
+  private func editResponse(_ response: inout ResponseHead) {
+    let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
+    let reasonPhrase = attempt.isLegacyHTTP ? headerCase.reasonPhrase(of: response) : nil
+    response.headers.removeHopByHop(keepingUpgrade: false)
+    response.headers.remove(Names.neverToClients)
+    if let reasonPhrase { headerCase.keep(reasonPhrase, in: &response) } else { nameServer(&response.headers) }
+    if let serviceMilliseconds = info.serviceMilliseconds, !manager.defaults.headers.leavesOutDebug {
+      response.headers.set(Names.serviceTime, number: serviceMilliseconds)
+    }
+    if let stickyField = routing.stickyField { session.addSticky(stickyField, to: &response.headers) }
+    worker.addDate(to: &response.headers)
+    if response.status >= 400 { tellRequestID(&response.headers) }
+    applyResponseChanges(&response.headers)
+    if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
+    grpc?.status = GRPCStatus.read(response.headers)
+  }
+
+  /// Whether an HTTP/1 connection must close after this request, because its next bytes are ambiguous: a client that expected
+  /// `100 Continue` may or may not send its body, and one refused an upgrade may already use the new protocol.
+  private var mustCloseAfter: Bool {
+    guard !caller.isHTTP2 else { return false }
+    return !head.keepsAlive || head.wantsUpgrade || caller.port.isDraining || worker.isDraining
+      || worker.overload.level > .normal
+      || head.expectsContinue && !body.hasEnded && info.requestBodyBytes == 0
+  }
+
+  // MARK: The response body
+
+  func upstreamBody(_ bytes: UnsafeBufferPointer<UInt8>) {
+    if let filters, phase.isResponding { filters.responseBody(bytes) } else { passOn(body: bytes) }
+  }
+
+  func passOn(body bytes: UnsafeBufferPointer<UInt8>) {
+    guard phase.hasResponse, client != nil else { return }
+    info.responseBodyBytes += UInt64(bytes.count)
+    grpc?.responseMessages.pass(bytes)
+    send(body: bytes)
+    lend(&client) { $0?.touch() }
+    info.responseMoved = now
+    if lend(&client, to: { $0?.pendingOutput }) ?? 0 >= ProxyLimits.outputHighWater {
+      info.responseMoved = .distantFuture
+      info.hasWaitedOnPurpose = true
+      attempt.upstream?.pause()
+    }
+  }
+
+  func clientCanTakeMore() {
+    if let tunnel { tunnel.moved() } else if filters?.takesResponseBody != false { attempt.upstream?.resume() }
+  }
+
+  func upstreamEnded(trailers: HeaderBlock?) {
+    guard let filters, phase.isResponding else { return endResponse(trailers: trailers) }
+    attempt.upstream = nil
+    filters.responseEnded(trailers: trailers)
+  }
+
+  func endResponse(trailers: HeaderBlock?) {
+    guard phase.hasResponse, let client else { return }
+    if let trailers, grpc?.status == nil { grpc?.status = GRPCStatus.read(trailers) }
+    if grpc?.isJudgedLater == true { settleAttempt(status: grpc?.status.map(GRPCStatus.http) ?? 200) }
+    info.notes?.ends(with: trailers, at: now)
+    sendEnd(trailers: trailers, to: client)
+    attempt.upstream = nil
+    // Keep the connection open if the response headers said so, since the client may already have sent its next request.
+    let keepAlive = !info.closesAfter && phase.isResponding
+    finish()
+    client.exchangeEnded(keepAlive: keepAlive)
+  }
+
+  // MARK: Upgrades
+
+  /// After a protocol switch, an unframed byte stream follows in both directions.
+  private func switchProtocols(_ response: inout ResponseHead) {
+    guard head.wantsUpgrade, head.headers.asksForUpgrade(of: response.headers), let client else {
+      dropUpstream()
+      return attemptFailed(UpstreamFailure(.malformed(MessageError(.malformedStatusLine, status: 502))))
+    }
+    cancelTimers()
+    countForRelease(status: 101)
+    phase.beginTunnel()
+    info.status = 101
+    info.details = "via_upstream"
+    let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
+    response.headers.removeHopByHop(keepingUpgrade: true)
+    response.headers.remove(Names.neverToClients)
+    if let stickyField = routing.stickyField { session.addSticky(stickyField, to: &response.headers) }
+    applyResponseChanges(&response.headers)
+    response.headers.add(Names.connection, Names.upgradeValue)
+    if !caller.isHTTP2 { WebSocket.completeResponse(&response, to: head) }
+    if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
+    info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
+    info.responseHeadBytes = UInt64(client.respond(response, closing: false))
+    body.isReplayable = false
+    client.beginTunnel()
+    client.touch()
+    pumpRequestBody()
+  }
+
+  /// Turns the stream of a CONNECT into one end of an opaque connection.
+  func beginTunnel(from client: any Downstream) -> TunnelEnd {
+    phase.beginTunnel()
+    let end = TunnelEnd(self, client)
+    tunnel = end
+    return end
+  }
+
+  /// Ends a CONNECT, which its `TCPForwarding` counts and logs.
+  func endUnrecorded() {
+    tunnel = nil
+    phase.end()
+  }
+
+  // MARK: Failures and other tries
+
+  func upstreamFailed(_ failure: UpstreamFailure) {
+    attempt.upstream = nil
+    attempt.isReady = false
+    if failure.isSilent { lease.report(.connectFailed, at: now) }
+    if phase.isAttempting {
+      if phase.isConnecting { worker.counters.upstreamConnectFailures += 1 }
+      attemptFailed(failure)
+    } else if phase.isResponding {
+      note(failure)
+      if failure.isNodeLost { info.cause = .nodeLost }
+      if makeWayForReply() { return reply(localReply(for: failure)) }
+      if managed?.gatewayResponse?.isReplaced == true { return endResponse(trailers: nil) }
+      if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
+      cutResponse(for: failure)
+    } else if phase.isTunnel {
+      note(failure)
+      cutResponse(with: failure.cause?.codeForClient ?? .internalError)
+    }
+  }
+
+  /// Called when the current attempt fails before any response.
+  private func attemptFailed(_ failure: UpstreamFailure) {
+    attempt.isReady = false
+    note(failure)
+    guard let outcome = failure.outcome else {
+      // Headers that HPACK cannot encode are the request's fault, so do not count a failure against the endpoint.
+      if failure.reason == .malformed(.unfitForHPACK), !failure.isSent { return reply(.headersTooLarge) }
+      settleAttempt(status: 0)
+      return reply(failure.error)
+    }
+    info.cause = failure.callCause(isToNode: attempt.isMesh)
+    var input = retryInput(after: outcome)
+    failure.describe(in: &input)
+    let decision = RetryDecision(input, random: &worker.random)
+    if case .connect(let why) = failure.reason {
+      if !why.isLocal {
+        lease.report(.connectFailed, at: now)
+        countForRelease(status: 0)
+      }
+      info.tlsFault = if case .tls(let fault, _) = why { fault } else { nil }
+    } else if outcome != .notProcessed, decision != .reconnect {
+      settleAttempt(status: 0)
+    }
+    if !isHopeless(failure), carryOut(decision, for: input) { return }
+    var answer = localReply(for: failure)
+    // The application has not seen the request, so the calling node can safely retry it on another endpoint.
+    if peers.inbound != nil, caller.peer != nil, !caller.isInner, !failure.isSent {
+      answer.fields.append((Names.notProcessed, Names.yes))
+    }
+    reply(answer)
+  }
+
+  private func note(_ failure: UpstreamFailure) {
+    info.isNodeLost = failure.isNodeLost
+    info.lacksExtendedConnect = failure == .noExtendedConnect
+    info.upstreamCause = failure.cause
+    info.transportFailure = failure.transportFailure
+  }
+
+  private func attemptTimedOut() {
+    guard phase.isAttempting else { return }
+    noteEndOfWait()
+    dropUpstream()
+    settleAttempt(status: 0)
+    if tryAgain(after: .perTryTimeout) { return }
+    reply(.perTryTimeout)
+  }
+
+  /// Starts a retry if one is allowed; returns false if this attempt was the last.
+  func tryAgain(after outcome: AttemptOutcome, isSent: Bool = true) -> Bool {
+    var input = retryInput(after: outcome)
+    input.isSent = isSent
+    return carryOut(RetryDecision(input, random: &worker.random), for: input)
+  }
+
+  private func carryOut(_ decision: RetryDecision, for input: RetryInput) -> Bool {
+    switch decision {
+    case .giveUp(let reason):
+      if !input.isSent, waitForEndpoint(leaveAttempt: { leaveAttempt(after: input.outcome) }) { return true }
+      if reason == .exhausted, retries.count > 0 { info.flags.insert(.upstreamRetryLimitExceeded) }
+      return false
+    case .reconnect:
+      info.cause = nil
+      retries.mustOpenNew = true
+      undoAttempt(wakingOthers: true)
+      beginAttempt()
+    case .repick:
+      retries.repicks += 1
+      leaveAttempt(after: input.outcome)
+      beginAttempt()
+    case .retry(let wait):
+      retries.count += 1
+      worker.counters.retries += 1
+      leaveAttempt(after: input.outcome)
+      if wait <= .milliseconds(1) { beginAttempt() } else { pause(wait, then: .retry) }
+    }
+    return true
+  }
+
+  private func leaveAttempt(after outcome: AttemptOutcome) {
+    retries.failures = pastRequests.failures(adding: outcome)
+    RequestEntry(exchange: self).count(retried: outcome)
+    info.cause = nil
+    countForRelease(dropped: outcome)
+    dropUpstream()
+    if trace != nil { tracing.endAttemptSpan(after: outcome) }
+    releaseAttempt()
+    if peers.inbound == nil { leaveWorkload(after: outcome) }
+    timers.perTry.cancel(on: worker.loop)
+    phase.reconsider()
+  }
+
+  /// Detaches the upstream and ignores its further events.
+  func dropUpstream() {
+    stopWaiting()
+    attempt.isReady = false
+    let dropped = attempt.upstream.take()
+    dropped?.cancel()
+  }
+
+  /// Tells the balancer how the endpoint did.
+  func settleAttempt(status: Int) {
+    lease.report(HostResult(status: status), at: now)
+    if !phase.isResponding { countForRelease(status: status) }
+  }
+
+  /// Takes back an attempt that has not reached its endpoint, so that it counts against no limit.
+  private func undoAttempt(wakingOthers: Bool) {
+    retries.attempts -= 1
+    lease.allowLastEndpointAgain()
+    releaseAttempt(wakingOthers: wakingOthers)
+  }
+
+  private func releaseAttempt(wakingOthers: Bool = true) {
+    if let limits = inboundAdmission?.limits {
+      inboundAdmission?.releaseShare()
+      if wakingOthers { worker.connectionQueues.wakeNext(of: limits.load) }
+    }
+    if info.uncountedStatus != 0 { countResponseForRelease() }
+    lease.release(on: worker, wakingOthers: wakingOthers)
+  }
+
+  func stopWaiting() {
+    queuePosition.queue?.remove(self)
+    if pipeline?.pending != nil { pipeline?.cancel() }
+  }
+
+  // MARK: Local replies
+
+  func reply(_ error: ProxyError) { reply(ProxyReply(error)) }
+
+  /// - Parameter point: nil if a filter has refused the request.
+  func reply(_ refusal: Admission.Refusal, at point: EnforcementPoint.Kind?) {
+    if filters?.takesReply ?? true, let unreached = pipeline?.filters?.startRest(on: worker), !unreached.isEmpty {
+      openFilters().addUnreached(unreached)
+    }
+    managed?.gatewayResponse?.note(refusal, at: point)
+    reply(ProxyReply(refusal))
+  }
+
+  /// Answers with a filter's refusal, in the place of any response that the filters still hold.
+  func replaceResponse(with refusal: Admission.Refusal) {
+    phase.reconsider()
+    reply(refusal, at: nil)
+  }
+
+  /// Gives up a response whose place an internal redirect will take.
+  private func dropResponse() {
+    dropUpstream()
+    cancelTimers()
+    phase.reconsider()
+  }
+
+  /// Prepares for a local reply by discarding any response whose headers a filter still holds. Returns false if it is too late,
+  /// so that the connection can only be closed.
+  func makeWayForReply() -> Bool {
+    if phase.isResponding, filters?.holdsResponse == true { phase.reconsider() }
+    return !phase.hasResponse
+  }
+
+  /// Sends a local reply, at most once, cancelling any work in flight. The route's header changes apply, because browsers hide
+  /// cross-origin errors that lack CORS headers.
+  func reply(_ answer: ProxyReply) {
+    guard phase.awaitsResponse, let client else { return }
+    dropUpstream()
+    managed?.buffer.cancel()
+    worker.counters.localReplies += 1
+    if countRefusal(answer.answer) || answer.isRefusal { info.cause = .refusedByMesh }
+    info.status = answer.answer.status
+    info.flags.formUnion(answer.answer.flags)
+    info.details = answer.answer.details
+    var answer = answer
+    managed?.map(&answer)
+    let close = answer.closes || mustCloseAfter || !client.requestIsComplete && !caller.isHTTP2
+    var response = ResponseHead()
+    let body = render(answer, into: &response)
+    if let own = managed?.gatewayResponse, !answer.closes, own.redirects(response, isLocal: true) { return dropResponse() }
+    if let filters, filters.takesReply {
+      phase.beginResponse()
+      info.closesAfter = close
+      cancelTimers()
+      return filters.reply(response, body: body)
+    }
+    send(&response, closing: close)
+    info.responseBodyBytes = UInt64(body.count)
+    if !body.isEmpty { body.withUnsafeBufferPointer { send(body: $0) } }
+    sendEnd(trailers: nil, to: client)
+    finish()
+    client.exchangeEnded(keepAlive: !close)
+  }
+
+  private func render(_ answer: ProxyReply, into response: inout ResponseHead) -> [UInt8] {
+    let body = answer.write(into: &response, isGRPC: isGRPC, answering: head.method) { headers in
+      if answer.takesRouteChanges { applyResponseChanges(&headers) }
+    }
+    if !response.headers.contains(.server) { nameServer(&response.headers) }
+    worker.addDate(to: &response.headers)
+    if answer.answer.status >= 400, !hidesRequestID { tellRequestID(&response.headers) }
+    grpc?.status = GRPCStatus.read(response.headers)
+    // A known calling workload implies that the peer is a node of this site, since only those identify it.
+    if peers.inbound != nil, peers.source != nil, caller.peer != nil, !caller.isInner,
+      let cause = info.cause ?? CallOutcome(status: info.status, flags: info.flags).failure
+    {
+      CauseField.write(cause, to: &response.headers)
+    }
+    info.notes?.answers(with: response.headers, at: now, isUpstreams: false)
+    return body
+  }
+
+  /// Responds to bytes that cannot be parsed as a request. They are not routed or attributed to any service.
+  func refuse(_ error: MessageError, since began: Instant) { refuse(ProxyReply(error), since: began) }
+
+  func refuse(status: Int, details: String, since began: Instant) {
+    let answer = LocalReply(status: UInt16(clamping: status), body: "", flags: .downstreamProtocolError, details: details)
+    refuse(ProxyReply(answer, closes: true), since: began)
+  }
+
+  private func refuse(_ answer: ProxyReply, since began: Instant) {
+    head = RequestHead()
+    reset(at: began)
+    worker.counters.requestsRefused += 1
+    manager = state.manager(of: caller)
+    if manager.isPatched { managed = ManagedRequest(self) }
+    reply(answer)
+  }
+
+  // MARK: Send the response
+
+  // Every final response reaches the client by these functions: an upstream's, a plug-in's and the proxy's own.
+
+  @inline(__always) func send(_ response: inout ResponseHead, closing: Bool) {
+    if let managed { prepare(&response, by: managed) }
+    if original.maySetLoginCookie { keepPrivate(&response) }
+    if let builtins = routing.builtins {
+      builtins.encode(&response, answering: head.method)
+      info.notes?.response = response.headers
+    }
+    info.responseHeadBytes = UInt64(lend(&client) { $0?.respond(response, closing: closing) } ?? 0)
+  }
+
+  /// - Parameter closing: a filter has asked that the connection end with this response.
+  func send(filtered response: inout ResponseHead, closing: Bool) {
+    info.notes?.response = response.headers
+    if closing { info.closesAfter = true }
+    send(&response, closing: info.closesAfter)
+  }
+
+  private func prepare(_ response: inout ResponseHead, by managed: ManagedRequest) {
+    if let page = managed.prepareResponse(&response) { BuiltinFilterChain.add(nextToClient: page, to: &routing.builtins) }
+    if let compression = managed.compression { BuiltinFilterChain.add(nextToClient: compression, to: &routing.builtins) }
+    info.notes?.response = response.headers
+  }
+
+  /// Keeps the response out of shared caches, because it may set the cookie of a login.
+  func expectLoginCookie() { original.maySetLoginCookie = true }
+
+  /// Runs after everything that can set caching headers: the application, routes, plug-ins and error pages.
+  @inline(never) private func keepPrivate(_ response: inout ResponseHead) {
+    PrivateResponse.restrict(&response.headers)
+    if manager.patches.capitalisesResponses, !caller.isHTTP2 { response.headers.capitaliseNames() }
+    info.notes?.response = response.headers
+  }
+
+  @inline(__always) func send(body bytes: UnsafeBufferPointer<UInt8>) {
+    guard let builtins = routing.builtins else { return lend(&client) { $0?.write(bytes) } }
+    info.responseBodyBytes -= UInt64(bytes.count)
+    write(builtins.encode(bytes))
+  }
+
+  @inline(__always) private func sendEnd(trailers: HeaderBlock?, to client: any Downstream) {
+    guard let builtins = routing.builtins else { return client.end(trailers: trailers) }
+    var trailers = trailers
+    write(builtins.endResponse(trailers: &trailers))
+    if managed?.compression?.hasFailed == true { client.abort() } else { client.end(trailers: trailers) }
+  }
+
+  private func write(_ encoded: [UInt8]) {
+    info.responseBodyBytes += UInt64(encoded.count)
+    if !encoded.isEmpty { encoded.withUnsafeBufferPointer { client?.write($0) } }
   }
 
   // MARK: Timers
 
-  func cancelTimers() {
-    if timers.total != .none { worker.loop.cancel(timers.total) }
-    if timers.perTry != .none { worker.loop.cancel(timers.perTry) }
-    if timers.pause != .none { worker.loop.cancel(timers.pause) }
-    if timers.isWaitingForEndpoint { routing.clusterState?.load.endPending() }
-    timers.total = .none
-    timers.perTry = .none
-    timers.pause = .none
-  }
+  // As in Envoy, both time limits start when the request has ended, so an upload or a stream may take its time.
 
-  func cancelTimers(keepingTotal: Bool) {
-    let total = timers.total
-    if keepingTotal { timers.total = .none }
-    cancelTimers()
-    if keepingTotal { timers.total = total }
+  func cancelTimers(keepingTotal: Bool = false) {
+    if !keepingTotal { timers.total.cancel(on: worker.loop) }
+    timers.perTry.cancel(on: worker.loop)
+    timers.pause.cancel(on: worker.loop)
+    lease.endWait()
   }
 
   func pause(_ duration: Duration, then: Pause) {
     timers.afterPause = then
     timers.pause = worker.loop.schedule(after: duration, self)
   }
-}
 
-extension Exchange: TimerHandler {
   func timerFired(_ token: TimerToken) {
-    guard phase != .idle else { return }
+    guard !phase.isIdle else { return }
     switch token {
     case timers.pause:
       timers.pause = .none
-      let then = timers.afterPause
-      timers.afterPause = .none
-      switch then {
-      case .none: break
+      switch timers.afterPause {
       case .fault: afterDelay()
       case .retry: beginAttempt()
-      case .endpoint: endWaitForEndpoint()
+      case .endpoint:
+        info.hasWaitedOnPurpose = true
+        lease.endWait()
+        beginAttempt()
       }
     case timers.total:
       timers.total = .none
@@ -192,5 +1676,135 @@ extension Exchange: TimerHandler {
     default: break
     }
     client?.flush()
+  }
+
+  /// Whether the request is complete. Bytes that follow an upgrade request are not part of it.
+  private var requestHasEnded: Bool { body.hasEnded || head.wantsUpgrade }
+
+  var callersTimeLimit: Duration? {
+    head.headers.value(.grpcTimeout).flatMap { RequestTimeouts.grpcTimeout(head.headers.copy($0).span) }
+  }
+
+  /// Takes the route's limit, capped by a gRPC caller's own. An injected delay is over by now and does not count.
+  private func limitTime() {
+    let callerLimit = isGRPC ? callersTimeLimit : nil
+    let limit = routing.overrides?.timeout ?? routing.facts.timeout
+    guard let total = RequestTimeouts.total(route: limit, caller: callerLimit) else { return }
+    grpc?.isCallersDeadline = total == callerLimit
+    timers.timeLimit = total
+    if requestHasEnded { armTotalTimer() }
+  }
+
+  /// Starts the response timers once the client has sent the whole request.
+  private func awaitAnswer() {
+    guard !phase.isTunnel else { return }
+    armTotalTimer()
+    // A caller's per-try timeout must not interrupt the workload's own admission.
+    if peers.inbound != nil, inboundAdmission?.hasPassed != true { return }
+    if phase.isAttempting, queuePosition.queue == nil || queuePosition.isWoken { armPerTryTimer() }
+  }
+
+  private func armTotalTimer() {
+    guard let timeLimit = timers.timeLimit, timers.total == .none else { return }
+    timers.deadline = now + timeLimit
+    timers.total = worker.loop.schedule(at: timers.deadline, self)
+  }
+
+  /// Arms the timer of an attempt that begins after the request's end; otherwise `awaitAnswer` does it.
+  func armPerTryTimer() {
+    guard requestHasEnded, timers.perTry == .none, let limit = perTryTimeout else { return }
+    timers.perTry = worker.loop.schedule(after: limit, self)
+  }
+
+  /// The timeout of one attempt; nil if there is none, or if it is not shorter than the overall timeout.
+  var perTryTimeout: Duration? {
+    guard let limit = routing.overrides?.perTryTimeout ?? routing.facts.perTryTimeout, limit > .zero else { return nil }
+    if let total = routing.overrides?.timeout ?? routing.facts.timeout, total > .zero, limit >= total { return nil }
+    return limit
+  }
+
+  /// Whether the client is sending the request body below the minimum rate, without upstream backpressure as the cause.
+  var bodyIsTooSlow: Bool {
+    let elapsed = now - info.began
+    guard elapsed > OverloadLimits.bodyGrace, (attempt.upstream?.pendingOutput ?? 0) < ProxyLimits.outputLowWater else {
+      return false
+    }
+    return Double(info.requestBodyBytes) < elapsed.inSeconds * OverloadLimits.bodyBytesPerSecondMin
+  }
+
+  /// Sends the response timeout to the server in a request header.
+  private func announceTimeLimit() {
+    if manager.defaults.headers.leavesOutDebug || routing.omitted.contains(.expectedTimeout) { return }
+    var limit = perTryTimeout
+    if let timeLimit = timers.timeLimit {
+      let left = timers.deadline == .distantFuture ? timeLimit : timers.deadline - now
+      limit = min(limit ?? left, left)
+    }
+    // Zero would mean without limit.
+    if let limit { head.headers.set(Names.expectedTimeout, number: max(1, milliseconds(limit))) }
+  }
+
+  /// Ends a response in flight on a proxy timeout. A gRPC client gets a status, if trailers can follow what was sent.
+  func cutLateResponse() {
+    guard let grpc, phase.isResponding else { return cutResponse() }
+    guard grpc.isJudgedLater, grpc.responseMessages.isBetweenMessages, !info.hasLength, client?.pendingOutput == 0 else {
+      return cutResponse(with: .cancel)
+    }
+    dropUpstream()
+    // A timeout of a long-lived stream does not count against its endpoint.
+    self.grpc?.isJudgedLater = false
+    var trailers = HeaderBlock()
+    trailers.set(Names.grpcStatus, number: UInt64(GRPCStatus.deadlineExceeded))
+    trailers.add(Names.grpcMessage, "stream timeout")
+    endResponse(trailers: trailers)
+  }
+
+  // MARK: End
+
+  /// Ends the exchange. The connection is told separately whether it may go on.
+  func finish() {
+    guard phase.end() else { return }
+    cancelTimers()
+    stopWaiting()
+    releaseAttempt()
+    if let filters = filters.take() { filters.close() }
+    record()
+    if managed != nil { managed.take()?.end() }
+    if inboundAdmission != nil {
+      inboundAdmission?.end()
+      inboundAdmission = nil
+    }
+    // Free a long body now, because the connection may stay idle for a long time.
+    if body.place != nil {
+      body.replay = []
+      body.place = nil
+    }
+  }
+
+  private func record() {
+    var finished = FinishedRequest(
+      status: info.status, isGRPC: isGRPC, grpcStatus: grpc?.status, flags: info.flags, duration: now - info.began, ended: now,
+      requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes,
+      responseBytes: info.responseHeadBytes + info.responseBodyBytes,
+      requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: grpc?.responseMessages.count ?? 0,
+      traceID: tracing.traceID, cause: info.cause)
+    if info.status == 0 || now.nanoseconds &- info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds {
+      explainTime(of: &finished)
+    }
+    if peers.sourceLocal != nil {
+      let flow = worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) }
+      RequestEntry(exchange: self).count(flow, finished.result, nanoseconds: finished.waitNanoseconds)
+    }
+    // Record the server-side metrics if the destination workload is on this node.
+    if let target = inboundAdmission?.target ?? peers.inbound {
+      countAtWorkload(target, finished)
+    }
+    if head.query != nil, trace != nil || state.isLogging { original.target = LoggedCredentials.mask(in: self) }
+    if let trace {
+      self.trace = nil
+      tracing.endTrace(trace, finished)
+    }
+    if state.isLogging { writeLog() }
+    pastRequests.tailSample(isTraced: finished.traceID != nil)
   }
 }

@@ -5,7 +5,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-// The values of operators for the request, its response and its upstream.
+// The values of `%…%` format operators for the request, its response and its upstream.
 extension ExchangeValues {
   func appendMessage(_ command: CommandOperator, to out: inout [UInt8]) {
     switch command {
@@ -52,7 +52,7 @@ extension ExchangeValues {
     } else if name.elementsEqual(":path".utf8) {
       out.append(bytes.span.extracting(head.target))
     } else if name.elementsEqual(":scheme".utf8) {
-      out += (exchange.caller.isTLS ? "https" : "http").utf8
+      out += (exchange.isHTTPS ? "https" : "http").utf8
     }
   }
 
@@ -62,14 +62,14 @@ extension ExchangeValues {
     out.append(bytes.span.extracting(value))
   }
 
-  /// Names and values, with those of the pseudo-headers (Envoy, `HeaderMap::byteSize`).
+  /// The total size of header names and values, including pseudo-headers (Envoy, `HeaderMap::byteSize`).
   private func headBytes(_ message: CommandOperator.Message) -> Int {
     let head = exchange.head
     switch message {
     case .request:
       let pseudo = [head.methodName, head.target, head.authority].reduce(0) { $0 + $1.count }
       return head.headers.decodedBytes + pseudo + ":method:path:authority:scheme".utf8.count
-        + (exchange.caller.isTLS ? "https" : "http").utf8.count
+        + (exchange.isHTTPS ? "https" : "http").utf8.count
     case .response: return response.map { $0.decodedBytes + ":status200".utf8.count } ?? 0
     case .trailers: return trailers?.decodedBytes ?? 0
     }
@@ -83,7 +83,7 @@ extension ExchangeValues {
 
   private var query: [UInt8] { exchange.head.query.map { exchange.head.headers.copy($0) } ?? [] }
 
-  /// The first value of that name, decoded.
+  /// Appends the decoded first value of the named query parameter.
   private func appendParameter(_ name: [UInt8], to out: inout [UInt8]) {
     for pair in query.split(separator: ASCII.ampersand) {
       let key = pair.prefix { $0 != ASCII.equals }
@@ -92,7 +92,7 @@ extension ExchangeValues {
     }
   }
 
-  /// As the request's own headers have it, whether or not it is traced here.
+  /// Appends the trace ID from the request's own headers, whether or not this proxy traces it.
   private func appendTraceID(to out: inout [UInt8]) {
     let headers = exchange.head.headers
     if let value = headers.value(.traceparent), let context = TraceContext(traceparent: headers.bytes.span.extracting(value)) {
@@ -115,7 +115,7 @@ extension ExchangeValues {
       if let isHTTP2 { out += (isHTTP2 ? "HTTP/2" : "HTTP/1.1").utf8 }
     case .upstreamCluster: out += exchange.clusterName.utf8
     case .upstreamName(let hasPort):
-      let name = exchange.attempt.endpoint?.address ?? ""
+      let name = exchange.lease.endpoint?.address ?? ""
       let isName = !name.isEmpty && !name.hasPrefix("/") && IPAddress(name) == nil
       if isName { return out += name.utf8 }
       SocketAddress.append(exchange.info.upstreamAddress, hasPort ? .whole : .address(bits: nil), to: &out)

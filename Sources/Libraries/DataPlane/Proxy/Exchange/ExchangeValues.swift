@@ -5,14 +5,14 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// The values of operators in one exchange, for header values and its log.
+/// Supplies the values of `%…%` command operators for one request, for header values and the access log.
 struct ExchangeValues: CommandValues {
   let exchange: Exchange
-  /// In operations on a response, and in a log that asks for it.
+  /// The response headers. Set for response header operations, and for logs that need them.
   var response: HeaderBlock?
   var trailers: HeaderBlock?
   var isLogged = false
-  /// Those of the two workloads whose filters' values may be shown.
+  /// Whether filter state of the client workload, the server workload or neither may be shown.
   var readers = FilterValues.Readers.neither
 
   func append(_ command: CommandOperator, to out: inout [UInt8]) {
@@ -71,7 +71,7 @@ struct ExchangeValues: CommandValues {
 
   // MARK: Time
 
-  /// When the request began. The log's own moment is taken only where there is a log.
+  /// The request's wall-clock start time, which is recorded up front only if access logging is enabled.
   private var startMilliseconds: UInt64 {
     if isLogged { return exchange.info.startMilliseconds }
     let now = wallClockMilliseconds()
@@ -86,7 +86,7 @@ struct ExchangeValues: CommandValues {
     case .tryBegan: exchange.retries.attempts == 0 ? nil : exchange.attempt.began
     case .sendBegan: exchange.info.notes?.sendBegan
     case .sendEnded: exchange.info.notes?.sendEnded
-    // A response's fields are changed when its head has come.
+    // Response header operations run as soon as the head arrives, so for them the response began now.
     case .responseBegan: isLogged ? exchange.info.notes?.responseBegan : response == nil ? nil : exchange.now
     case .responseEnded: exchange.info.notes?.responseEnded
     case .answerBegan: isLogged ? exchange.info.notes?.answerBegan : nil
@@ -114,7 +114,7 @@ struct ExchangeValues: CommandValues {
 }
 
 extension HeaderOperations {
-  /// These operations as they are for one request or response.
+  /// Returns these header operations with their `%…%` operators expanded for one request or response.
   func filled(in exchange: Exchange, response: HeaderBlock? = nil) -> HeaderOperations {
     hasFormats ? filled(by: ExchangeValues(exchange: exchange, response: response, readers: .client)) : self
   }

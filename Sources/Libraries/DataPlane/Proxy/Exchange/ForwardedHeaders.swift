@@ -17,19 +17,20 @@ struct ForwardedHeaders {
     "x-original-url", "x-original-uri", "x-rewrite-url",
   ].map { (name: String) in Array(name.utf8) }
   private static let realIP: HeaderName? = HeaderName("x-real-ip")
-  /// RFC 8586. It counts the rounds of a loop, which a replaced `x-forwarded-for` cannot.
+  /// `cdn-loop` (RFC 8586) detects forwarding loops, which `x-forwarded-for` cannot do once it is overwritten.
   private static let loop: HeaderName? = HeaderName("cdn-loop")
   private static let loopMark: [UInt8] = Array("mesh-node".utf8)
 
-  /// Leaves `x-forwarded-for` and `x-forwarded-proto` to be set as at any gateway. False for a request that goes round in a loop.
+  /// Replaces the client's forwarding headers. `x-forwarded-for` and `x-forwarded-proto` are set later, as at any gateway.
+  /// Returns false for a forwarding loop.
   @inline(never) func replace() -> Bool {
     guard exchange.manager.forwardedHops == nil, isExposed else { return true }
-    // The mesh's settings decide about the client's certificate.
+    // Keep `x-forwarded-client-cert`, which the mesh's own settings control.
     exchange.head.headers.removeAll { field, name in field.known != .forwardedClientCert && Self.isForwarded(name) }
     let authority: [UInt8] = exchange.head.headers.copy(exchange.head.authority)
     exchange.head.headers.add(Names.forwardedHost, authority)
-    // Behind NAT, the listener's port is not the one that links must have.
-    let port: UInt16 = exchange.head.port ?? (exchange.caller.isTLS ? 443 : 80)
+    // Use the port from the request: behind NAT, the listener's port would be wrong in generated links.
+    let port: UInt16 = exchange.head.port ?? (exchange.isHTTPS ? 443 : 80)
     if let name = Names.forwardedPort { exchange.head.headers.add(name, String(port)) }
     if let name = Self.realIP, let client = exchange.caller.forwardedFor { exchange.head.headers.add(name, client.value) }
     guard let name = Self.loop else { return true }

@@ -2,10 +2,10 @@ import Traffic
 
 /// Finds requests that a route has led back to a gateway: each round adds the same peer to `x-forwarded-for`.
 enum ForwardingLoop {
-  /// Gateways that are chained on one host repeat an address a few times. A mirror doubles the requests in each round.
+  /// The most repeats of one address. Chained gateways on one host need a few; mirroring doubles the load with each loop.
   static let roundsMax = 10
 
-  /// No 5xx, which a retry policy would multiply in each round.
+  /// The reply is not a 5xx, because retries at every hop of the loop would multiply the requests.
   static let reply = LocalReply(
     status: 400, body: "the request has passed this gateway \(roundsMax) times: a route leads back to it", flags: [],
     details: "forwarding_loop")

@@ -12,7 +12,7 @@ struct GatewayCertificateField {
     return mode == .undefined ? .sanitizeSet : mode
   }
 
-  /// The field as the client has sent it, where that is allowed.
+  /// The header value that the client sent, if it may be forwarded.
   var sent: [UInt8]? {
     switch certificateMode {
     case .alwaysForwardOnly: break
@@ -22,7 +22,7 @@ struct GatewayCertificateField {
     return exchange.head.headers.value(.forwardedClientCert).map { exchange.head.headers.copy($0) }
   }
 
-  /// Writes the field by the mode: not at all, as the client has sent it, with its verified certificate, or both.
+  /// Writes the header according to the mode: omitted, as the client sent it, from its verified certificate, or both.
   func forward(sent: [UInt8]?) {
     let mode = certificateMode
     guard sent != nil || exchange.caller.certificate != nil, mode != .sanitize else { return }
@@ -59,7 +59,7 @@ extension DownstreamConnectionInfo {
     return text
   }
 
-  /// PEM, escaped as in a URL. What would not fit into a head is left out.
+  /// Appends certificates as URL-encoded PEM, unless they would exceed the header size limit.
   private static func append(_ key: String, _ certificates: [Certificate], to text: inout [UInt8]) {
     let all = certificates.flatMap(\.pem)
     guard all.count <= ProxyLimits.toldCertificatesBytesMax else { return }
@@ -68,7 +68,7 @@ extension DownstreamConnectionInfo {
     text.append(ASCII.quote)
   }
 
-  /// A quote ends the value; control bytes have no place in a field.
+  /// Appends the subject, sanitising quotes, which would end the value, and control bytes, which headers forbid.
   private static func appendSubject(_ subject: String, to text: inout [UInt8]) {
     text += Array(";Subject=\"".utf8)
     for byte in subject.utf8 where byte >= ASCII.space && byte < ASCII.delete {

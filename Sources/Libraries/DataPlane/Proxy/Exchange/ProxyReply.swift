@@ -4,16 +4,16 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// An answer the proxy gives itself: what the decision says, and what the connection adds.
+/// A local reply: the response that the proxy has decided on, with connection-level details.
 struct ProxyReply {
   var answer: LocalReply
-  /// Instead of the answer's text, for a route's own body.
+  /// A route's own response body, which replaces the reply's text.
   var body: [UInt8]?
-  /// Further fields; values are checked when written.
+  /// Additional headers. Their values are validated when written.
   var fields: [(name: HeaderName, value: [UInt8])] = []
   /// The connection cannot serve another request.
   var closes = false
-  /// The operations of its route on response fields, and what CORS adds, apply to it.
+  /// Whether the route's response header operations and CORS headers apply to this reply.
   var takesRouteChanges = true
   /// A step of admission has kept the request from the application on purpose.
   private(set) var isRefusal: Bool = false
@@ -34,7 +34,7 @@ struct ProxyReply {
     }
   }
 
-  /// For another server of the gateway's port.
+  /// The reply to a request whose host belongs to another server on the gateway's port.
   static let misdirected = ProxyReply(
     LocalReply(status: 421, body: "", flags: .noRouteFound, details: "misdirected_request"))
 
@@ -52,7 +52,7 @@ struct ProxyReply {
         details: "http1.\(error.reason.rawValue)"), closes: true)
   }
 
-  /// Builds the reply's head and returns its body. `change` sees the fields before those that say what follows.
+  /// Builds the reply's head and returns its body. `change` sees the headers before the framing headers are added.
   func write(
     into response: inout ResponseHead, isGRPC: Bool, answering method: HTTPMethod, change: (inout HeaderBlock) -> Void
   ) -> [UInt8] {

@@ -4,8 +4,8 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Settings of a caller inside the mesh for one request, which override its route (Envoy, "Router", HTTP headers): gateways
-/// take such fields away unread.
+/// Per-request overrides of the route, which callers in the mesh send as headers (Envoy, "Router", HTTP headers). Gateways strip
+/// these headers unread.
 struct RequestOverrides {
   var conditions: RetryConditions = []
   /// Sorted.
@@ -13,11 +13,11 @@ struct RequestOverrides {
   /// The headers that make a response worth another attempt.
   var headerNames: [HeaderName] = []
   var attempts: Int?
-  /// Zero: without limit.
+  /// The request timeout. Zero means no timeout.
   var timeout: Duration?
   var perTryTimeout: Duration?
 
-  /// Conditions come on top of those of the route; Envoy tries once more where no number is written.
+  /// Adds the caller's retry conditions to the route's policy. As in Envoy, the default is one retry.
   func adding(to written: RetryPolicy?) -> RetryPolicy? {
     guard written != nil || !conditions.isEmpty else { return nil }
     var policy = written ?? RetryPolicy(attempts: 1, conditions: [])
@@ -55,7 +55,7 @@ private struct OverrideFields {
     RetryConditions(words: String(decoding: Array(list(field).joined(separator: [ASCII.comma])), as: UTF8.self))
   }
 
-  /// The members of a comma-separated field, without blanks.
+  /// Splits a comma-separated header into its trimmed elements.
   func list(_ field: KnownHeader) -> [[UInt8]] {
     guard let value = headers.value(field) else { return [] }
     return headers.copy(value).split(separator: ASCII.comma, maxSplits: TrafficLimits.callerListMax).prefix(
@@ -73,8 +73,8 @@ private struct OverrideFields {
 }
 
 extension DownstreamConnectionInfo {
-  /// Whether it is the first and only one to have sent the request, and within the site: what others say for somebody from
-  /// outside is not believed (Envoy, "internal requests").
+  /// Whether the request comes from a single private address. Headers forwarded on behalf of an external client are not trusted
+  /// (Envoy, "internal requests").
   fileprivate func isInside(forwardedFor headers: HeaderBlock) -> Bool {
     guard let value = headers.value(.forwardedFor) else { return address.ip?.isOfSite ?? true }
     return IPAddress(headers.text(value))?.isOfSite ?? false
@@ -82,7 +82,7 @@ extension DownstreamConnectionInfo {
 }
 
 extension IPAddress {
-  /// RFC 1918, RFC 4193, or this very host.
+  /// Whether the address is private (RFC 1918, RFC 4193) or loopback.
   fileprivate var isOfSite: Bool {
     if isLoopback { return true }
     let bytes = unmapped.bytes

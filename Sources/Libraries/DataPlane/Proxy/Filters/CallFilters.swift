@@ -2,8 +2,8 @@ import HTTPCodec
 import Telemetry
 import Traffic
 
-/// Passes a request of the mesh itself (a mirror's copy, a filter's call) through the filters of a workload on this node.
-/// The filters may change or refuse the request; they do not see the response.
+/// Runs a local workload's filters on a request that the proxy originates, such as a mirrored request or a filter's call. The
+/// filters may change or reject the request, but do not see the response.
 final class CallFilters: FilterChainOwner {
   typealias Outcome = Result<(head: RequestHead, body: [UInt8]), Admission.Refusal>
 

@@ -13,7 +13,7 @@ protocol FilteredConnection: AnyObject {
 
 /// Puts a filter chain between the two ends of a connection and their relay.
 final class ConnectionFilters: FilterChainOwner {
-  /// An end, and the bytes that were read from it already.
+  /// One end of the connection, and the bytes already read from it.
   typealias Side = (end: any TCPEnd, early: [UInt8])
 
   private let connection: any FilteredConnection
@@ -55,14 +55,14 @@ final class ConnectionFilters: FilterChainOwner {
   func claims(isInbound: Bool) -> VerifiedClaims? { nil }
 }
 
-/// An end whose reads have passed the chain.
+/// A connection end whose incoming bytes pass through the filter chain before they are read.
 final class FilteredEnd: TCPEnd {
   private let inner: any TCPEnd
   private let direction: FilterDirection
   private let chain: FilterChain
   private var early: [UInt8]
   private var failure: IOResult?
-  /// Bytes are in the chain that come before a failure.
+  /// Whether a failure is held back until the bytes received before it have left the filter chain.
   private var awaitsChain = false
   var whenWritingEnds: (() -> Void)?
 
@@ -83,7 +83,7 @@ final class FilteredEnd: TCPEnd {
       return .bytes(count)
     }
     if chain[direction].output.hasEnd { return .endOfStream }
-    // The server is heard only once all filters have accepted the connection.
+    // Read from the server only once all filters have accepted the connection.
     if direction == .request || chain.request.output.hasHead { fill(using: buffer) }
     return awaitsChain ? .wouldBlock : failure ?? .wouldBlock
   }

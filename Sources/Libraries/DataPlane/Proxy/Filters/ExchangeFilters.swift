@@ -17,7 +17,7 @@ final class ExchangeFilters: FilterChainOwner {
   private var continuation: (() -> Void)?
   /// The response's head, while filters have it.
   private var response: ResponseHead?
-  /// As the client was told; nil before.
+  /// The response framing announced to the client; nil until then.
   private var responseFraming: BodyFraming?
   private var requestBytes: UInt64 = 0
   private var responseBytes: UInt64 = 0
@@ -69,11 +69,8 @@ final class ExchangeFilters: FilterChainOwner {
 
   func chainInterrupted(by interruption: FilterChain.Interruption) {
     AdmissionPipeline.record(interruption.refusal, of: exchange, at: exchange.pipeline?.point.kind)
-    if case .reply(let refusal) = interruption, responseFraming == nil, exchange.phase != .tunnel {
-      exchange.phase = .deciding
-      Self.addUnreachedFilters(to: exchange)
-      exchange.managed?.gatewayResponse?.note(refusal, at: nil)
-      exchange.reply(ProxyReply(refusal))
+    if case .reply(let refusal) = interruption, responseFraming == nil, !exchange.phase.isTunnel {
+      exchange.replaceResponse(with: refusal)
     } else {
       exchange.info.details = interruption.refusal.answer.details
       exchange.cutResponse()
@@ -87,7 +84,7 @@ final class ExchangeFilters: FilterChainOwner {
   var takesRequestBody: Bool { !chain.isRequestStopped && chain.hasRoom(.request) }
   var requestTrailers: HeaderBlock? { chain.request.trailers?.block }
 
-  /// Sends the request through further filters. Nothing of it has gone upstream in this try.
+  /// Runs more filters on the request. Nothing has been sent upstream in this attempt yet.
   ///
   /// - Parameter isForOneAttempt: they are those of an endpoint on this node, and a retry may choose another.
   func run(_ filters: [StreamFilter], isForOneAttempt: Bool = false, then next: @escaping () -> Void) {
@@ -102,7 +99,7 @@ final class ExchangeFilters: FilterChainOwner {
     chain.append(filters)
   }
 
-  /// Undoes the filters of a try's endpoint.
+  /// Removes the filters of the current attempt's endpoint, and undoes their changes.
   func leaveWorkload() {
     guard chain.isMarked else { return }
     continuation = nil
@@ -111,12 +108,8 @@ final class ExchangeFilters: FilterChainOwner {
   }
 
   private func takeBackBody() -> MessageParts {
-    let parts = MessageParts(body: exchange.body.replay, hasEnd: exchange.body.hasEnded || exchange.head.wantsUpgrade)
-    exchange.body.replay = []
-    exchange.body.hasEnded = false
-    exchange.grpc?.requestMessages = GRPCMessageCounter()
     requestBytes = 0
-    return parts
+    return exchange.takeBackBody()
   }
 
   func requestBody(_ bytes: UnsafeBufferPointer<UInt8>) { chain.receive(MessageParts(body: Array(bytes)), .request) }
@@ -131,7 +124,7 @@ final class ExchangeFilters: FilterChainOwner {
     guard isOpen, !chain.isRequestStopped else { return }
     if !holdsRequest, !chain.request.output.isEmpty { releaseBody(chain.request.output.take()) }
     if isOpen, takesRequestBody { exchange.pumpRequestBody() }
-    // The end of the body leaves nothing to pump, and an authorizer may be waiting for it.
+    // Send a pending authorization check here, because the end of the body does not trigger the body pump.
     if isOpen, let check = exchange.pipeline?.pending { exchange.sendWithBody(check) }
   }
 
@@ -141,13 +134,11 @@ final class ExchangeFilters: FilterChainOwner {
       && chain.mayResizeBody(.request)
   }
 
-  /// The application cannot ask for the body while filters hold the head.
+  /// Sends `100 Continue`, which the application cannot do while filters hold the request headers.
   private func sendContinue() {
     guard exchange.head.headers.contains(.expect), !hasSentContinue, !chain.request.inputHasEnded else { return }
     hasSentContinue = true
-    var interim = ResponseHead()
-    interim.begin(status: 100, framing: .none)
-    exchange.client?.interim(interim)
+    exchange.client?.sendContinue()
   }
 
   private func releaseHead() {
@@ -167,7 +158,7 @@ final class ExchangeFilters: FilterChainOwner {
     next?()
   }
 
-  /// The length of the body that follows a head out of the chain; nil when it is not known yet.
+  /// The body length after filtering; nil if it is not known yet.
   private func length(of direction: FilterDirection, announced: BodyFraming) -> UInt64? {
     guard let length = announced.byteCount, chain[direction].trailers == nil else { return nil }
     if chain[direction].output.hasEnd { return UInt64(chain[direction].output.body.count) }
@@ -180,7 +171,7 @@ final class ExchangeFilters: FilterChainOwner {
     guard exchange.head.framing.fits(requestBytes, ends: parts.hasEnd) else {
       return chain.interrupt(.reply(.invalidFilterOutput))
     }
-    if chain.isMarked, chain.recorded == nil, exchange.attempt.isReady { exchange.body.isReplayable = false }
+    if chain.isMarked, chain.recorded == nil, exchange.attempt.isReady { exchange.forbidReplay() }
     parts.body.withUnsafeBufferPointer { exchange.forwardBody($0) }
     if parts.hasEnd {
       exchange.endRequest()
@@ -206,16 +197,11 @@ final class ExchangeFilters: FilterChainOwner {
   var holdsResponse: Bool { response != nil }
   var takesResponseBody: Bool { chain.hasRoom(.response) }
 
-  /// Before the reply to a refused request: in Envoy it passes all filters of the refusing proxy, also those behind the refusal.
-  static func addUnreachedFilters(to exchange: Exchange) {
-    guard exchange.filters?.takesReply ?? true,
-      let unreached = exchange.pipeline?.filters?.startRest(on: exchange.worker), !unreached.isEmpty
-    else { return }
-    let filters = exchange.filters ?? ExchangeFilters(exchange)
-    exchange.filters = filters
-    filters.chain.stopRequest()
-    if filters.chain.request.headers == nil { filters.chain.request.headers = HeaderMap(exchange.head) }
-    filters.chain.append(unreached)
+  /// Adds the filters that a rejected request never reached, because in Envoy a local reply passes through all filters.
+  func addUnreached(_ filters: [StreamFilter]) {
+    chain.stopRequest()
+    if chain.request.headers == nil { chain.request.headers = HeaderMap(exchange.head) }
+    chain.append(filters)
   }
 
   func respond(_ head: ResponseHead) {
@@ -224,10 +210,7 @@ final class ExchangeFilters: FilterChainOwner {
     chain.receive(MessageParts(hasHead: true), .response)
   }
 
-  func reply(_ head: ResponseHead, body: [UInt8], closing: Bool) {
-    exchange.phase = .responding
-    exchange.info.closesAfter = closing
-    exchange.cancelTimers()
+  func reply(_ head: ResponseHead, body: [UInt8]) {
     chain.stopRequest()
     respond(head)
     chain.receive(MessageParts(body: body, hasEnd: true), .response)
@@ -242,7 +225,6 @@ final class ExchangeFilters: FilterChainOwner {
   }
 
   func responseEnded(trailers: HeaderBlock?) {
-    exchange.attempt.upstream = nil
     chain.stopRequest()
     if let trailers { chain.response.trailers = HeaderMap(trailers) }
     chain.receive(MessageParts(hasEnd: true), .response)
@@ -279,15 +261,13 @@ final class ExchangeFilters: FilterChainOwner {
       if length != head.framing.byteCount || head.status != status { head.reframe(length: length) }
     }
     responseFraming = isForHEAD ? BodyFraming.none : head.framing
-    exchange.info.notes?.response = head.headers
-    if closesConnection { exchange.info.closesAfter = true }
-    exchange.send(&head, closing: exchange.info.closesAfter)
+    exchange.send(filtered: &head, closing: closesConnection)
     return true
   }
 }
 
 extension BodyFraming {
-  /// nil where the head announces none.
+  /// The body's length; nil if the head declares none.
   fileprivate var byteCount: UInt64? {
     switch self {
     case .none: 0
@@ -296,6 +276,6 @@ extension BodyFraming {
     }
   }
 
-  /// Surplus bytes would be read as the next message of the connection.
+  /// Whether the body fits its declared length. Surplus bytes would be parsed as the connection's next message.
   fileprivate func fits(_ count: UInt64, ends: Bool) -> Bool { byteCount.map { ends ? count == $0 : count <= $0 } ?? true }
 }

@@ -10,7 +10,7 @@ protocol FilterChainOwner: AnyObject {
   var attributes: (any CallAttributes)? { get }
   /// The claims that the receiving workload, or else the gateway, has verified so far.
   func claims(isInbound: Bool) -> VerifiedClaims?
-  /// nil for a connection, and for a call of the mesh itself.
+  /// The HTTP exchange; nil for a TCP connection or a request that the proxy originates.
   var routedRequest: Exchange? { get }
 }
 
@@ -31,7 +31,7 @@ final class FilterChain: TurnHandler {
   struct Message {
     var headers: HeaderMap?
     var trailers: HeaderMap?
-    /// Has passed all filters; the owner takes it.
+    /// The message parts that have passed all filters and wait for the owner to take them.
     var output = MessageParts()
     var inputHasEnded = false
   }
@@ -51,11 +51,11 @@ final class FilterChain: TurnHandler {
   private var hasWork = false
   /// The first filter that `rollBack` removes.
   private var mark: Int?
-  /// The request as it has reached that filter; nil when it is too long to keep.
+  /// A copy of the request as it reached the filter at `mark`; nil if it is too large to keep.
   private(set) var recorded: MessageParts?
   private var lastAttributes: RecordedAttributes?
-  /// For the longest body that a filter has held.
-  private(set) var place: BodyPlace?
+  /// The memory reservation for the longest body that a filter has buffered.
+  private(set) var place: BufferReservation?
 
   init(on loop: EventLoop, isNetwork: Bool = false) {
     self.loop = loop
@@ -63,7 +63,7 @@ final class FilterChain: TurnHandler {
     startNanoseconds = wallClockNanoseconds()
   }
 
-  /// The stream as it is now, for a filter whose last callbacks run later.
+  /// Snapshots the stream for a filter whose final callbacks run later.
   private init(remainsOf chain: FilterChain) {
     loop = chain.loop
     isNetwork = chain.isNetwork
@@ -112,7 +112,7 @@ final class FilterChain: TurnHandler {
 
   var isMarked: Bool { mark != nil }
 
-  /// The filters that are appended from now on belong to one try.
+  /// Marks the filters appended from now on as belonging to a single attempt.
   func setMark() {
     if mark == nil {
       mark = filters.count
@@ -120,7 +120,7 @@ final class FilterChain: TurnHandler {
     }
   }
 
-  /// Removes those filters, and makes their input the request's output. False when it was too long to keep.
+  /// Removes the filters after the mark, and restores their input as the request's output. False if it was too long to keep.
   func rollBack() -> Bool {
     guard let mark = mark.take() else { return true }
     filters[mark...].forEach(close)
@@ -158,7 +158,8 @@ final class FilterChain: TurnHandler {
     !self[direction].inputHasEnded && filters.allSatisfy { $0[direction].arrived.body.count < ProxyLimits.outputHighWater }
   }
 
-  /// Whether a filter may write a body of this length. Without room the stream ends: it must not pass unchanged because of others.
+  /// Whether a filter may write a body of this length. If the shared budget is exhausted, the stream ends rather than passing
+  /// unmodified.
   func mayWrite(_ bytes: Int, _ direction: FilterDirection) -> Bool {
     guard let refusal = refusal(ofHolding: bytes, direction) else { return true }
     if !exceedsLimit(bytes, direction) { interrupt(.reply(refusal)) }
@@ -169,14 +170,14 @@ final class FilterChain: TurnHandler {
     bytes > FilterLimits.bodyBytes && bytes > owner?.routedRequest?.managed?.bufferBytes(direction) ?? 0
   }
 
-  /// Takes room for a long body in a filter. Nil when the filter may hold it.
+  /// Reserves memory for a long body in a filter. Returns nil if the filter may buffer it.
   private func refusal(ofHolding bytes: Int, _ direction: FilterDirection) -> Admission.Refusal? {
     if bytes <= ProxyLimits.longBodyBytes { return nil }
     if exceedsLimit(bytes, direction) {
       return Admission.Refusal(status: direction == .request ? 413 : 500, details: "filter_body_too_large")
     }
     guard let budget = owner?.routedRequest?.worker.overload.heldBodies else { return nil }
-    if place == nil { place = BodyPlace(in: budget) }
+    if place == nil { place = BufferReservation(in: budget) }
     return place?.grow(to: bytes) == true
       ? nil : Admission.Refusal(bodyOf: bytes, beyond: budget, isRequest: direction == .request)
   }
@@ -184,7 +185,7 @@ final class FilterChain: TurnHandler {
   /// The request has been answered: no more of it passes.
   func stopRequest() { isRequestStopped = true }
 
-  /// The first one counts.
+  /// Only the first interruption takes effect.
   func interrupt(_ new: Interruption) {
     if interruption == nil { interruption = new }
     stopRequest()
@@ -199,7 +200,7 @@ final class FilterChain: TurnHandler {
   }
 
   func turnEnded() {
-    // A sender that never pauses must leave turns to others.
+    // Bound the loop, so that a sender that never pauses cannot starve other connections.
     for _ in 0..<ProxyLimits.readsPerTurn where hasWork {
       for index in filters.indices { run(index, .request) }
       for index in filters.indices.reversed() { run(index, .response) }

@@ -19,7 +19,7 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   private var server: SocketEnd?
   private var timer = TimerToken.none
   private var lastMoved: Instant
-  /// The client has been sent all that the HTTP server had to say.
+  /// Whether all of the HTTP server's output has been sent to the client.
   private var isAnswered = false
   private var isClosed = false
 
@@ -86,12 +86,12 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     close()
   }
 
-  func relayMoved() { lastMoved = worker.loop.now }
+  func relayMoved(bytesFromServer: UInt64) { lastMoved = worker.loop.now }
   func relayEnded(_ ending: TCPRelay.Ending) { finish() }
 
   // MARK: The end
 
-  // The HTTP server has the time limits. Once it has closed its socket, neither a client nor a filter may keep the connection.
+  // Whether the HTTP server has closed its socket. It enforces the timeouts, so the connection must then close too.
   private var isServerGone: Bool {
     guard let descriptor = server?.plainDescriptor else { return false }
     var question = pollfd(fd: descriptor, events: 0, revents: 0)

@@ -21,7 +21,7 @@ final class HeaderMap {
 
   private(set) var block: HeaderBlock
   private let startLine: StartLine
-  /// Made when a filter asks: many look at no header.
+  /// Built lazily, since many filters read no headers.
   private lazy var pseudo: [Pseudo] =
     switch startLine {
     case .none: []
@@ -33,7 +33,7 @@ final class HeaderMap {
     case .response(let status): [Pseudo(name: ":status", replacement: Array(String(status).utf8))]
     }
   private(set) var isChanged = false
-  /// Of a response to a client of HTTP/1.
+  /// The reason phrase of a response to an HTTP/1 client.
   var reasonPhrase: [UInt8]?
 
   init(_ block: HeaderBlock = HeaderBlock()) {
@@ -80,7 +80,7 @@ final class HeaderMap {
     return all.count > 1 ? Array(all.joined(separator: ",".utf8)) : all.first
   }
 
-  /// The values as Envoy has them: it joins those of the headers for which its map has a fixed place ("inline headers").
+  /// A header's values as Envoy presents them: those of its "inline headers" are joined into one.
   func envoyValues(_ name: [UInt8]) -> [[UInt8]] {
     let all = values(name)
     guard all.count > 1, Self.inlineNames.contains(String(decoding: name, as: UTF8.self).lowercased()) else { return all }
@@ -94,7 +94,7 @@ final class HeaderMap {
     "x-forwarded-proto", "x-request-id",
   ]
 
-  /// False when the field is invalid or the map is full.
+  /// Sets a header. Returns false if the header is invalid or the map is full.
   func set(_ name: [UInt8], _ value: [UInt8], appending: Bool = false) -> Bool {
     guard name.count <= FilterLimits.nameBytes, block.bytes.count + value.count <= FilterLimits.headerBytes,
       block.fields.count < FilterLimits.headerFields

@@ -15,7 +15,7 @@ final class SelectedFilter: Sendable {
     case responses([InsertedResponse])
   }
 
-  /// The same on every route.
+  /// Identifies the filter across all routes.
   let id: String
   let phase: FilterPhase
   let action: Action
@@ -28,7 +28,7 @@ final class SelectedFilter: Sendable {
 
   var isCode: Bool { if case .code = action { true } else { false } }
 
-  /// It may refuse a request for what the request says.
+  /// Whether the filter may reject a request based on its content.
   var isGuard: Bool {
     switch action {
     case .code, .authorizer, .refusal: true
@@ -61,7 +61,7 @@ struct SelectedFilters {
     isInbound = true
   }
 
-  /// The same for the calling workload or gateway.
+  /// Selects the filters of the calling workload or gateway, except those that patches insert.
   init(from local: Int, port: UInt16, passing gateways: [String], in state: ServingState, isNetwork: Bool = false) {
     self.init(of: local, in: state, isNetwork) { $0.appliesToClient(port: port, passing: gateways) }
   }
@@ -84,7 +84,7 @@ struct SelectedFilters {
     }
   }
 
-  /// The admission steps that run them.
+  /// The admission steps that run the selected filters.
   var steps: AdmissionSteps {
     if let patches { return patches.steps }
     var steps = AdmissionSteps()
@@ -96,14 +96,14 @@ struct SelectedFilters {
     passed < entries.count && entries[passed].phase.rawValue <= phase.rawValue ? entries[passed] : nil
   }
 
-  /// Takes the next one up to the end of a phase, unless it is code.
+  /// Takes the next filter up to the end of `phase`, unless it is a plug-in, script or external processor.
   mutating func takeCheck(through phase: FilterPhase) -> SelectedFilter? {
     guard let next = next(through: phase), !next.isCode else { return nil }
     passed += 1
     return next
   }
 
-  /// Starts the code that comes next, up to the end of a phase.
+  /// Starts the next run of plug-ins, scripts and external processors, up to the end of `phase`.
   mutating func start(through phase: FilterPhase, on worker: Worker) -> [StreamFilter] {
     var filters: [StreamFilter] = []
     while case .code(let key)? = next(through: phase)?.action {
@@ -115,14 +115,14 @@ struct SelectedFilters {
     return filters
   }
 
-  /// Starts all code that is left, and skips the checks between: the request is refused already.
+  /// Starts all remaining extension filters and skips the checks between them, since the request is already refused.
   mutating func startRest(on worker: Worker) -> [StreamFilter] {
     var filters = start(through: .admitted, on: worker)
     while takeCheck(through: .admitted) != nil { filters += start(through: .admitted, on: worker) }
     return filters
   }
 
-  /// Goes on with the filters of another route. Those that the old route had switched off run now, late rather than never.
+  /// Switches to the filters of a new route. Earlier filters that the old route disabled run now, out of order.
   mutating func follow(_ patches: ServedRoute) {
     let done = entries[..<passed]
     entries = done + patches.filters.filter { due in !done.contains { $0.id == due.id } }
@@ -144,14 +144,15 @@ final class FilterTable: Sendable {
     }
   }
 
-  /// Parallel to `MeshSnapshot.localWorkloads`: the code that each runs, and whether patches concern the two ends of its calls.
+  /// The extension filters of each workload, and whether patches affect its inbound and outbound calls. Parallel to
+  /// `MeshSnapshot.localWorkloads`.
   let byWorkload: [[Entry]]
   let isPatched: [(asServer: Bool, asClient: Bool)]
-  /// Most streams select all code of their workload, and share this list.
+  /// The full filter list of each workload, shared by the many streams that select all its filters.
   fileprivate let allSelected: [[SelectedFilter]]
   let limiters: LocalLimiters
 
-  /// nil where no workload has any.
+  /// Returns nil if no workload has any filters.
   init?(_ snapshot: MeshSnapshot, after old: FilterTable?, at now: Instant) {
     guard snapshot.localWorkloads.contains(where: { !$0.filters.isEmpty || $0.patches != nil }) else { return nil }
     byWorkload = snapshot.localWorkloads.map { local in local.filters.map { Entry($0, of: snapshot.key(of: local)) } }
@@ -174,6 +175,6 @@ extension MeshSnapshot {
 }
 
 extension InboundTarget {
-  /// The service that the call names beyond doubt.
+  /// The service that the call is addressed to; nil if that is ambiguous or the workload is newly registered.
   var namedService: Int? { isNew || isAmbiguous ? nil : service }
 }

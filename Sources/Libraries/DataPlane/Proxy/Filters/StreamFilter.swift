@@ -2,10 +2,10 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// On an opaque connection: the client's bytes, and the server's.
+/// For a TCP connection, `request` is the client's bytes and `response` is the server's.
 enum FilterDirection { case request, response }
 
-/// The parts of a message that have reached a place in the chain and were not taken yet.
+/// The parts of a message that are queued at one position in the filter chain.
 struct MessageParts {
   var hasHead = false
   var body: [UInt8] = []
@@ -36,9 +36,9 @@ class StreamFilter {
   }
 
   struct Lane {
-    /// Not shown to the filter yet.
+    /// The message parts that the filter has not been given yet.
     var arrived = MessageParts()
-    /// Shown, and open to changes until it is passed on.
+    /// The parts that the filter has been given, and may modify until they are passed on.
     var held = MessageParts()
     var flow = Flow.passing
     var hasBegun = false
@@ -47,25 +47,25 @@ class StreamFilter {
 
   /// nil once the stream has ended.
   final var chain: FilterChain?
-  /// It belongs to the workload that receives the stream.
+  /// Whether the filter runs on the receiving workload's side.
   final var isInbound = false
   private var request = Lane()
   private var response = Lane()
-  /// It is shown nothing more.
+  /// Whether the rest of the stream bypasses this filter.
   private(set) final var isBypassed = false
-  /// Of its VM, where it has one.
+  /// The callback queue of the filter's VM, if it has one.
   final let queue: CallbackQueue?
   private(set) final var isWaiting = false
 
   init(in queue: CallbackQueue? = nil) { self.queue = queue }
 
   final subscript(direction: FilterDirection) -> Lane {
-    // A coroutine that is not inlined allocates its frame.
+    // Inlining avoids a heap allocation for the accessor's coroutine frame.
     @inline(__always) _read { if direction == .request { yield request } else { yield response } }
     @inline(__always) _modify { if direction == .request { yield &request } else { yield &response } }
   }
 
-  /// True while its VM is in a callback, which must find the streams as it has left them. The chain is woken afterwards.
+  /// Whether the filter's VM is in a callback, during which streams must not change. The chain is woken afterwards.
   final func waitsForVM() -> Bool {
     guard let queue, queue.isBusy else { return false }
     isWaiting = true
@@ -122,7 +122,7 @@ class StreamFilter {
     resume(.response)
   }
 
-  /// The filter cannot go on: the stream does without it, or gets `refusal`.
+  /// Handles a filter failure: depending on `strategy`, the stream bypasses the filter or is rejected with `refusal`.
   final func fail(_ strategy: ExtensionFilter.FailStrategy, with refusal: Admission.Refusal) {
     if isBypassed { return }
     if strategy != .open { chain?.interrupt(.reply(refusal)) }
@@ -133,7 +133,7 @@ class StreamFilter {
 extension Admission.Refusal {
   /// A filter's local reply.
   init(status: UInt64, details: String, headers: [HeaderPair] = [], body: [UInt8] = [], grpcStatus: UInt8? = nil) {
-    // Details are one word of the access log.
+    // Sanitise the response details, which must be a single token in the access log.
     let word = details.utf8.prefix(FilterLimits.nameBytes).map {
       (ASCII.exclamationMark...ASCII.tilde).contains($0) ? $0 : UInt8(ascii: "_")
     }
@@ -145,13 +145,13 @@ extension Admission.Refusal {
   }
 
   static let filterFailed = Self(status: 503, details: "filter_failed")
-  /// Istio puts a rule that denies all in the place of such a plug-in.
+  /// Istio replaces a plug-in that failed to load with a deny-all rule.
   static let filterNotLoaded = Self(status: 403, details: "filter_not_loaded")
   static let invalidFilterOutput = Self(status: 500, details: "filter_made_invalid_message")
 }
 
 extension FilterChain.Interruption {
-  /// As logs and counts have it.
+  /// The refusal as recorded in logs and metrics.
   var refusal: Admission.Refusal {
     if case .reply(let refusal) = self { refusal } else { Admission.Refusal(status: 403, details: "filter_reset") }
   }

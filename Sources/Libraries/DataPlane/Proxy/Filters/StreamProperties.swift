@@ -14,7 +14,7 @@ struct StreamProperties {
 
   func value(_ name: String, of instance: FilterInstance) -> [UInt8]? { values[[instance.key.workload, name]] }
 
-  /// False when there is no room.
+  /// Sets a property. Returns false if that would exceed the size limit.
   mutating func set(_ name: String, _ value: [UInt8], of instance: FilterInstance) -> Bool {
     let key = [instance.key.workload, name]
     let growth = value.count + (values[key].map { -$0.count } ?? name.utf8.count + FilterLimits.entryOverheadBytes)

@@ -2,11 +2,11 @@ import HTTP2
 import HTTPCodec
 import Primitives
 
-/// gRPC's canonical status codes where HTTP meets them.
+/// Conversions between gRPC status codes and HTTP.
 enum GRPCStatus {
   static let deadlineExceeded: UInt8 = 4
 
-  /// The HTTP status for a gRPC status, by which endpoints are judged (Envoy, "grpc_to_http").
+  /// Maps a gRPC status to the HTTP status used for outlier detection (Envoy, "grpc_to_http").
   static func http(_ status: UInt8) -> Int {
     switch status {
     case 0: 200

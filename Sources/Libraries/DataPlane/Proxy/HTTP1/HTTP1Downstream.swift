@@ -1,4 +1,5 @@
 import Glibc
+import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
@@ -11,7 +12,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     case handshake
     /// Waiting for, or reading, a request head.
     case head
-    /// A request is under way.
+    /// A request is in flight.
     case exchange
     /// Bytes go both ways untouched.
     case tunnel
@@ -31,31 +32,31 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   private(set) var manager: ConnectionManager
   /// Nil before the first request, and after a long pause between two.
   private(set) var exchange: Exchange?
-  /// Its place in the `IdleSweep`, while it has an exchange.
+  /// The connection's index in the `IdleSweep`, while it has an exchange.
   var sweepSlot: Int?
   var decoder = BodyDecoder(.none)
   private(set) var input: ReadBuffer?
   var output = OutputBuffer()
   var writer = ResponseWriter()
 
-  private(set) var canRead = true
+  private var canRead = true
   private var isProcessing = false
   private var mustProcessAgain = false
   var peer = Peer.open
   var peerClosed: Bool { peer != .open }
-  /// Requests wait until the client has taken earlier answers.
+  /// Further requests wait until the client has read the earlier responses.
   private var isCongested = false
-  /// The client takes no more of the present answer for now.
+  /// The client has stopped reading the current response.
   var isStalled = false
   /// The first bytes may be HTTP/2's preface: on a connection without TLS, or whose handshake agreed on nothing.
   private var mayBeHTTP2 = true
   private var lingersUntil = Instant.distantFuture
-  /// Since when no request has been under way.
-  var waitsSince: Instant
+  /// When the connection last became idle.
+  private var waitsSince: Instant
   private var isFlushDeferred = false
-  var wasAborted = false
+  private var wasAborted = false
   private var timer = TimerToken.none
-  /// The moment at which the present phase is given up; checked when the timer fires, so that progress costs nothing.
+  /// The deadline of the current phase. It is checked when the timer fires, so extending it needs no timer update.
   private(set) var deadline = Instant.distantFuture
   private var timerAt = Instant.distantFuture
   private var headBegan = Instant.zero
@@ -86,7 +87,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     }
     let firstBytes = caller.mayBeOpaque ? ProxyLimits.firstBytesOfCaptured : manager.firstBytesTimeout
     setDeadline(phase == .handshake ? worker.state.options.handshakeTimeout : firstBytes)
-    // Registering brings an event that says whether a read is worth it. TLS may hold bytes that the kernel knows nothing of.
+    // Normally wait for epoll's first event before reading. TLS may have buffered bytes that epoll cannot report.
     canRead = stream.isTLS || input != nil || worker.isDraining
     process()
   }
@@ -94,7 +95,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   // MARK: Events
 
   func ready(_ readiness: Readiness) {
-    // The client has reset the connection, and may have sent its unread request elsewhere since.
+    // Drop an unread request after a reset, because the client may already have retried it elsewhere.
     if readiness.contains(.error), phase == .head { return close() }
     if readiness.contains(.readable) { canRead = true }
     if readiness.contains(.hangup) { peer = .gone } else if readiness.contains(.peerClosed), !peerClosed { peer = .halfClosed }
@@ -129,14 +130,13 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   /// Gives the present phase `duration` from now. The timer moves only when the new deadline is earlier than it.
-  func setDeadline(_ duration: Duration?) {
+  private func setDeadline(_ duration: Duration?) {
     deadline = duration.map { worker.loop.now + $0 } ?? .distantFuture
     if deadline < timerAt { arm() }
   }
 
   private func arm() {
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
+    timer.cancel(on: worker.loop)
     timerAt = deadline
     guard deadline != .distantFuture else { return }
     timer = worker.loop.schedule(at: deadline, self)
@@ -144,7 +144,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   // MARK: Progress
 
-  /// Does all there is to do now. Called again from within, it only notes that there may be more.
+  /// Does all pending work. A re-entrant call only notes that there may be more.
   func process() {
     guard !isProcessing else {
       mustProcessAgain = true
@@ -284,7 +284,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     }
   }
 
-  /// Ends being the owner of the socket, which stays open for the next.
+  /// Gives up ownership of the socket, which stays open for its next owner.
   private func letGo() {
     if let registration = registration.take() { worker.loop.deregister(registration) }
     phase = .closed
@@ -292,14 +292,13 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   private func leaveWorker() {
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
+    timer.cancel(on: worker.loop)
     exchange?.client = nil
     worker.idleSweep.forget(self)
     worker.remove(self)
   }
 
-  /// False when the first bytes do not show HTTP: protocol detection has the connection then.
+  /// Returns false if the first bytes are not HTTP, after handing the connection over to protocol detection.
   private func confirmProtocol(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
     caller.mayBeOpaque = false
     let found = HTTPInspector(bytes.span.extracting(first: HTTPInspector.requestLineBytesMax))
@@ -315,7 +314,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     CapturedOutbound(worker: worker).detectProtocol(of: stream.handOver(), from: caller, received: received)
   }
 
-  /// The client speaks HTTP/2: another owner takes the connection with what has been read.
+  /// Hands the connection and its buffered bytes over to the HTTP/2 server.
   private func giveWayToHTTP2() {
     let next = HTTP2DownstreamConnection(from: caller, worker: worker)
     letGo()
@@ -326,7 +325,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     if let received { worker.readBuffers.give(received) }
   }
 
-  /// After a CONNECT: what was read behind it goes along, and what was not written yet comes before the answer.
+  /// Hands over the socket after a CONNECT, with the bytes read past it. Unwritten output precedes the CONNECT response.
   func giveSocket() -> SocketEnd? {
     letGo()
     let received = input.map { Array($0.bytes) } ?? []
@@ -339,16 +338,16 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   // MARK: The end
 
-  func beginClosing() {
+  private func beginClosing() {
     phase = .closing
     setDeadline(timeWithoutProgress)
     process()
   }
 
-  /// How long a client may take nothing of what it is sent.
+  /// How long a client may go without reading any of the response.
   private var timeWithoutProgress: Duration { manager.streamIdleTimeout ?? worker.state.options.stalledTimeout }
 
-  /// A whole response goes out with the others of this turn, as requests do (`HTTP1Upstream.flush`).
+  /// Complete responses are batched until the end of the event loop iteration, like requests (`HTTP1Upstream.flush`).
   func flush() {
     guard phase == .head, !output.isEmpty else { return writeNow() }
     if !isFlushDeferred { worker.loop.atEndOfTurn(self) }
@@ -384,14 +383,14 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     }
   }
 
-  /// An answer that its client does not take is given up after a while, also where nothing else limits a stream.
+  /// A response that the client stops reading times out, even if the stream has no other timeout.
   private func setStalled(_ stalled: Bool) {
     guard phase == .exchange || phase == .tunnel, manager.streamIdleTimeout == nil else { return }
     isStalled = stalled
     setDeadline(stalled ? worker.state.options.stalledTimeout : nil)
   }
 
-  /// All answers are out. With request bytes unread, closing now would reset the connection and could destroy them.
+  /// All responses are written. Closing with unread request bytes would reset the connection and could destroy the responses.
   private func finishClosing() {
     if peerClosed || (decoder.isComplete && input?.isEmpty ?? true && !canRead) {
       close()
@@ -431,8 +430,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     touch()
   }
 
-  /// The listener goes. A request that is on its way already is answered as the connection's last; an idle connection is
-  /// closed soon.
+  /// Called when the listener closes. A request already on its way is served as the last one; an idle connection closes soon.
   func drain() {
     if phase == .head && input?.isEmpty ?? true || phase == .lingering { setDeadline(ProxyLimits.drainIdle) }
   }
@@ -458,7 +456,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   var requestsUnderWay: Int { phase == .exchange || phase == .tunnel ? 1 : 0 }
-  var exchanges: [Exchange] { exchange.map { [$0] } ?? [] }
+  func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { exchange.map { isWanted($0) ? [$0] : [] } ?? [] }
 
   // MARK: Memory
 
@@ -467,7 +465,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     let now = worker.loop.now
     let standstill: Duration
     if output.pending > ProxyLimits.outputLowWater, deadline != .distantFuture {
-      // A full socket wakes its writer only after a third has left, so the kernel knows better when the client last read.
+      // Ask the kernel when the client last read: a full socket becomes writable only after a third of it has drained.
       standstill = Socket.sending(on: stream.descriptor)?.timeSinceLastData ?? timeWithoutProgress - (deadline - now)
     } else if exchange.attempt.upstream?.pendingOutput ?? 0 > ProxyLimits.outputLowWater {
       standstill = now - exchange.body.movedAt
@@ -503,5 +501,122 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     output = OutputBuffer()
     caller.dropCache()
     return true
+  }
+}
+
+// The connection as its exchange uses it.
+extension HTTP1Downstream: Downstream {
+  func nextBodyEvent() throws(MessageError) -> BodyEvent {
+    if decoder.isComplete { return .end }
+    while true {
+      if let input {
+        let bytes = input.bytes
+        var position = 0
+        let event = try decoder.next(bytes.span, from: &position)
+        if case .data(let range) = event {
+          exchange?.requestBody(UnsafeBufferPointer(rebasing: bytes[range]))
+          input.consume(position)
+          return .data
+        }
+        input.consume(position)
+        if event == .end { return .end }
+      }
+      guard fill() else {
+        guard phase == .tunnel, peerClosed, !canRead else { return .needMore }
+        try decoder.finish()
+        return .end
+      }
+    }
+  }
+
+  var requestTrailers: HeaderBlock? { decoder.trailers }
+  var requestIsComplete: Bool { decoder.isComplete }
+
+  func interim(_ head: borrowing ResponseHead) {
+    if output.pending < ProxyLimits.outputHighWater { writer.write(interim: head, into: &output.bytes) }
+  }
+
+  func respond(_ head: borrowing ResponseHead, closing: Bool) -> Int {
+    let before = output.bytes.count
+    writer.write(head, closing: closing, into: &output.bytes)
+    if writer.endsWithConnection { stream.resetOnCrash() }
+    return output.bytes.count - before
+  }
+
+  func write(_ body: UnsafeBufferPointer<UInt8>) {
+    output.appendBody(body, chunked: writer.isChunked, to: stream)
+  }
+
+  func end(trailers: HeaderBlock?) {
+    if writer.isChunked { ChunkedEncoder.writeEnd(trailers: trailers, into: &output.bytes) }
+  }
+
+  var pendingOutput: Int { output.pending }
+
+  func touch() { if !isStalled { setDeadline(manager.streamIdleTimeout) } }
+
+  func beginTunnel() {
+    phase = .tunnel
+    stream.resetOnCrash()
+    decoder = BodyDecoder(.untilClose)
+  }
+
+  /// The exchange is over: the next request, or the end.
+  func exchangeEnded(keepAlive: Bool) {
+    guard phase == .exchange || phase == .tunnel else { return }
+    isStalled = false
+    // A half-closed client may have pipelined further requests.
+    let hasMore = !peerClosed || peer != .gone && (canRead || input?.isEmpty == false)
+    if keepAlive, decoder.isComplete, hasMore, !writer.endsWithConnection {
+      if peer == .probed { peer = .halfClosed }
+      phase = .head
+      waitsSince = worker.loop.now
+      setDeadline(caller.port.isDraining ? ProxyLimits.drainIdle : manager.idleTimeout)
+      process()
+    } else {
+      beginClosing()
+    }
+  }
+
+  func abort(_ code: HTTP2Code) {
+    // Flush the partial response, since its framing shows the truncation, but do not extend the client's deadline.
+    if phase == .exchange, worker.loop.now < deadline, !writer.endsWithConnection { return exchangeEnded(keepAlive: false) }
+    wasAborted = true
+    close()
+  }
+}
+
+// A client that has closed its sending side and waits for the response (RFC 9112 9.6) has sent the same FIN as one that has
+// gone. Only a write tells them apart: the kernel of a client that has gone answers it with a reset.
+extension HTTP1Downstream {
+  enum Peer {
+    case open
+    /// The client has closed its sending side.
+    case halfClosed
+    /// The client has half-closed, and has been probed for the request in flight.
+    case probed
+    /// The connection is reset or has failed.
+    case gone
+  }
+
+  /// The client has ended during a request.
+  private func noticeClientEnd() {
+    guard decoder.isComplete else { return canRead ? () : close() }
+    guard peer != .gone, let exchange, exchange.head.method != .connect else { return close() }
+    guard peer == .halfClosed else { return }
+    peer = .probed
+    let waited = worker.loop.now - max(exchange.info.began, exchange.info.requestEnded)
+    let delay = waited < ProxyLimits.promptHalfClose ? ProxyLimits.halfCloseProbeDelay : .zero
+    worker.loop.schedule(after: delay) { [weak self, weak exchange, request = exchange.serial] in
+      if exchange?.serial == request { self?.probeClient() }
+    }
+  }
+
+  private func probeClient() {
+    guard phase == .exchange else { return }
+    // TCP keepalive detects a client that disappears later, or one to which no probe byte can be written.
+    DefaultKeepAlive.start(onHalfClosed: stream.descriptor)
+    writer.writeProbe(into: &output.bytes)
+    flush()
   }
 }

@@ -13,7 +13,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private(set) var stream: ByteStream
   private var phase: Phase
   private var registration: Registration?
-  /// Held while a request is carried; cleared at its end, so the two do not keep each other.
+  /// Set while a request is in flight, and cleared at its end to break the retain cycle.
   private var observer: (any UpstreamObserver)?
   private var timer = TimerToken.none
 
@@ -28,13 +28,13 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   /// The exchange waits for room; it is told once there is some.
   private var isCongested = false
   private var isFlushDeferred = false
-  private var interims: InterimBudget = .init()
+  private var interims = InterimBudget()
   private var canRead = true
   private var peerClosed = false
   private var isReading = false
   private var isPaused = false
   private var requestIsWhole = false
-  /// The client has ended its side of a tunnel: so does this side, once all is out.
+  /// Whether to half-close the tunnel once the output is flushed, because the client has half-closed its side.
   private var mustShutDown = false
 
   /// A byte of this request was handed to the kernel, and the server may have read it.
@@ -42,13 +42,13 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   /// A byte of a response came.
   private var hasReceived = false
   private(set) var idleSince = Instant.zero
-  /// Where it lay, and will lie again.
+  /// The idle list in the pool that this connection came from and returns to.
   var shelf: UpstreamPool.Shelf?
   /// How long it lay idle before the request it carries now.
   private var idledFor = Duration.zero
   private var requestsCarried = 0
-  private let terms: UpstreamTerms
-  private let endsBy: Instant
+  let terms: UpstreamConnectionLimits
+  private var endsBy: Instant
   let address: SocketAddress
   private(set) lazy var addressText: String = address.description
   private(set) lazy var localAddressText: String = localAddressOf(stream.descriptor)?.description ?? ""
@@ -58,8 +58,10 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
 
-  /// Made by `Worker.openUpstream`, which counts it.
-  init(_ stream: consuming ByteStream, to address: SocketAddress, key: UpstreamKey, terms: UpstreamTerms, worker: Worker) {
+  /// Made by `UpstreamConnector.openUpstream`, which counts it.
+  init(
+    _ stream: consuming ByteStream, to address: SocketAddress, key: UpstreamKey, terms: UpstreamConnectionLimits, worker: Worker
+  ) {
     self.terms = terms
     endsBy = terms.maxDuration.map { worker.loop.now + $0 } ?? .distantFuture
     self.stream = stream
@@ -118,8 +120,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   func waitForRoom() { isCongested = true }
 
-  /// A whole request goes out with the others of this turn. Writes that follow each other closely wake their receivers once, and
-  /// the kernel's code and ours do not keep driving each other out of the processor's caches.
+  /// Complete requests are batched until the end of the event loop iteration. Back-to-back writes wake their receivers once, and
+  /// keep kernel and proxy code from evicting each other from the CPU caches.
   func flush() {
     if isFlushDeferred { return }
     guard requestIsWhole, !output.isEmpty else { return writeNow() }
@@ -149,7 +151,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       canRead = true
       output.removeAll()
       readNow()
-      // A client that takes the answer slowly gets the rest of it all the same.
+      // Do not fail while paused for a slow client, which must still receive the rest of the response.
       if phase == .busy || phase == .tunnel, !isPaused { fail(.reset) }
       return
     }
@@ -175,7 +177,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   /// Whether the peer closed or spoke while the connection lay idle, as far as the kernel knows now.
   @inline(never) func isStale() -> Bool {
     var byte: UInt8 = 0
-    // TLS records may wait that carry no data (session tickets): the session has to look.
+    // Read through TLS, because the pending bytes may be records without application data, such as session tickets.
     if stream.isTLS { return withUnsafeMutableBytes(of: &byte) { stream.read(into: $0) } != .wouldBlock }
     let count = recv(stream.descriptor, &byte, 1, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
     return count >= 0 || (errno != EAGAIN && errno != EINTR)
@@ -192,7 +194,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       finishConnect()
     case .handshake: continueHandshake()
     case .idle:
-      // An idle peer has nothing to say: a close, or bytes that answer no request (RFC 9112).
+      // A readable idle connection has either closed or sent unsolicited bytes (RFC 9112).
       if readiness.contains(.readable), isStale() {
         worker.upstreams.learnClose(key, after: worker.loop.now - idleSince)
         worker.upstreams.remove(self)
@@ -211,7 +213,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     switch phase {
     case .connecting, .handshake: fail(.connect(.timedOut))
     case .idle:
-      // Armed when it was first idle, and left alone since: requests in between moved the end.
+      // Requests extend the idle deadline without resetting the timer, so re-arm it if the deadline has moved.
       guard worker.loop.now >= idleUntil else { return startIdleTimer() }
       worker.upstreams.remove(self)
       close()
@@ -236,8 +238,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   private func connected() {
-    worker.loop.cancel(timer)
-    timer = .none
+    timer.cancel(on: worker.loop)
     phase = .idle
     canRead = true
     let observer = observer.take()
@@ -254,7 +255,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       readUntilPaused()
       wasPaused = isPaused
       observer?.flushClient()
-      // The client took everything at once: go on here, not deeper in the stack.
+      // If the client took everything at once, continue in this loop rather than recursing.
     } while wasPaused && !isPaused && (phase == .busy || phase == .tunnel)
     isReading = false
     if input?.isEmpty == true { releaseInput() }
@@ -344,7 +345,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     observer?.upstreamResponded(&head)
     guard phase == .busy || phase == .tunnel else { return false }
     if decoder?.isComplete == true {
-      // A stray body would answer another client. With TLS the server is no workload, and a new connection is dear.
+      // A stray body could be read as another client's response. Reuse TLS connections anyway: the server is not a workload, and
+      // reconnecting is costly.
       finish(trailers: nil, reusable: !head.omitsBody || tls != nil)
       return false
     }
@@ -354,7 +356,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private func useBody(_ input: ReadBuffer) throws(MessageError) -> Bool {
     let bytes = input.bytes
     var position = 0
-    // Taken out while it works: its line buffer would be copied otherwise.
+    // Move the decoder out while using it, to avoid a copy-on-write of its line buffer.
     guard var decoder = decoder.take() else { return false }
     loop: while true {
       switch try decoder.next(bytes.span, from: &position) {
@@ -419,8 +421,15 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private var idleUntil: Instant { min(idleSince + terms.idleTimeout, endsBy) }
 
   func stopIdleTimer() {
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
+    timer.cancel(on: worker.loop)
+  }
+
+  /// Prevents the connection from being reused for further requests.
+  func retire() {
+    endsBy = worker.loop.now
+    guard phase == .idle else { return }
+    worker.upstreams.remove(self)
+    close()
   }
 
   func close() {
@@ -431,5 +440,6 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     stream.close()
     releaseInput()
     worker.connector.upstreamClosed(key, terms)
+    worker.upstreams.all[ObjectIdentifier(self)] = nil
   }
 }

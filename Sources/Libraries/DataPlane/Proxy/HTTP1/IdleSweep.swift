@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// Takes from idle HTTP/1 connections the memory that only a request needs, three quarters of all they hold.
+/// Frees the per-request memory of idle HTTP/1 connections, which is three quarters of their footprint.
 ///
 /// Connections are looked at from time to time rather than after each request, so a busy one pays nothing.
 final class IdleSweep: TimerHandler {

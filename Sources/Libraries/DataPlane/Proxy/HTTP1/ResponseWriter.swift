@@ -14,14 +14,14 @@ struct ResponseWriter {
 
   private var body = Body.notBegun
   private var isHTTP10 = false
-  /// The first byte of the next status line has gone ahead as a probe.
+  /// Whether the first byte of the next status line was already sent to probe a half-closed client.
   private var hasProbed = false
 
   init() {}
   init(answering version: HTTPVersion) { isHTTP10 = version == .http10 }
 
   var isChunked: Bool { body == .chunks }
-  /// Only a reset tells the client that such a response is cut.
+  /// Whether closing the connection ends the body, so that only a reset can signal truncation.
   var endsWithConnection: Bool { body == .untilClose }
 
   /// HTTP/1.0 has no interim responses (RFC 9110 15.2).
@@ -43,8 +43,8 @@ struct ResponseWriter {
     hasProbed = false
   }
 
-  /// Writes a byte that is right whatever the application goes on to say: the `H` of the status line, or a leading zero of the
-  /// next chunk's size. A body without chunks has no such byte.
+  /// Probes a half-closed client with a byte that is valid whatever follows: the `H` of the status line, or a leading zero of the
+  /// next chunk size. An unchunked body has no such byte.
   mutating func writeProbe(into output: inout [UInt8]) {
     if body == .notBegun, !hasProbed {
       output.append(UInt8(ascii: "H"))

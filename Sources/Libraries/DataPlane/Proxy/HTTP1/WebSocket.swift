@@ -2,15 +2,15 @@ import HTTPCodec
 import Networking
 import Primitives
 
-/// What HTTP/1 asks of a WebSocket handshake (RFC 6455 4) and HTTP/2 does not (RFC 8441 5): a key, and the proof that the
-/// server has read it. Added where a request or its answer crosses from one to the other.
+/// Adds the `Sec-WebSocket-Key` and `Sec-WebSocket-Accept` headers when a handshake crosses protocols. HTTP/1 requires them (RFC
+/// 6455 4), and HTTP/2 does not (RFC 8441 5).
 enum WebSocket {
   private static let key = name("sec-websocket-key")
   private static let accept = name("sec-websocket-accept")
   private static let upgrade = Array("websocket".utf8)
   private static let identifier = Array("258EAFA5-E914-47DA-95CA-C5AB0DC85B11".utf8)
 
-  /// Gives the request the key that an HTTP/1 server wants to see.
+  /// Adds the `Sec-WebSocket-Key` header that an HTTP/1 server requires.
   static func completeRequest(_ head: inout RequestHead, random: inout SeededGenerator) {
     guard isWebSocket(head.headers), head.headers.value(key) == nil else { return }
     var bytes: [UInt8] = []
@@ -21,7 +21,7 @@ enum WebSocket {
     bytes.withUnsafeBufferPointer { _ = head.headers.add(key, Base64.encode($0.span)) }
   }
 
-  /// Gives the answer the proof that an HTTP/1 client wants to see, when the server was asked over HTTP/2.
+  /// Adds the `Sec-WebSocket-Accept` header for an HTTP/1 client when the upstream used HTTP/2.
   static func completeResponse(_ response: inout ResponseHead, to request: RequestHead) {
     guard let sent = request.headers.value(key), response.headers.value(accept) == nil else { return }
     let proof = SHA1.hash(request.headers.copy(sent) + identifier)

@@ -6,15 +6,15 @@ struct BulkMeter: Sendable {
   /// A bulk stream moves this much within `interval`: 256 kbit/s or more.
   private static let stepBytes: Int = 32 << 10
   static let interval: Duration = .seconds(1)
-  /// A shorter transfer is over before another connection would pay.
+  /// The minimum duration of a bulk stream. A shorter transfer does not justify opening another connection.
   private static let durationMin: Duration = .milliseconds(250)
 
   private var bytes: Int = 0
-  /// The ends of the last step, and of the first of those that followed each other without a pause.
+  /// When the stream last completed `stepBytes`, and when it first did so in the current unbroken run.
   private var lastStep: Instant?
   private var firstStep: Instant = Instant.zero
 
-  /// Counts body bytes of either direction. True when they complete a step of a bulk stream.
+  /// Counts body bytes in either direction. Returns true when a bulk stream has moved another `stepBytes`.
   @inline(__always) mutating func count(_ moved: Int, at now: @autoclosure () -> Instant) -> Bool {
     bytes &+= moved
     return bytes >= Self.stepBytes && step(at: now())

@@ -2,8 +2,8 @@ import HTTP2
 import Networking
 import Primitives
 
-/// Moves the bytes of one HTTP/2 session over one connection: what comes goes in at once, what the session has to say goes
-/// out once a turn, so that frames of many streams share a write and a TLS record.
+/// Does the socket I/O of one HTTP/2 session. Input is processed at once; output is written once per event loop iteration, so
+/// that frames of many streams share a write and a TLS record.
 final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   let session: HTTP2Session
   private let worker: Worker
@@ -33,7 +33,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     self.worker = worker
   }
 
-  /// Watches the connection. Fails when the kernel cannot.
+  /// Registers the socket with the event loop.
   func open() throws(SystemError) {
     registration = try worker.loop.register(stream.descriptor, self)
     flush()
@@ -52,7 +52,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     if isClosed { return swallow() }
     if !readiness.isDisjoint(with: [.peerClosed, .hangup, .error]) {
       peerClosed = true
-      // The client has reset the connection, and may have sent its unread requests elsewhere since.
+      // Drop unread requests after a reset, because the client may already have retried them elsewhere.
       if readiness.contains(.error), session.role == .server { session.finishShutdown() }
     }
     if readiness.contains(.writable), !output.isEmpty || backlog.isWaiting { write() }
@@ -79,7 +79,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     let buffer = worker.frameBuffers.take()
     var reads = 0
     while canRead, !isClosed, session.failure == nil {
-      // Others have to get their turn, too.
+      // Limit the reads per event loop iteration, so that other connections are not starved.
       guard reads < ProxyLimits.readsPerTurn || !buffer.isEmpty else {
         flush()
         break
@@ -95,7 +95,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     switch buffer.fill(from: stream) {
     case .bytes(let count):
       if !peerClosed, buffer.hasDrained(stream) { canRead = false }
-      // Long TLS records are gathered. Each would otherwise cut a frame in two, and both parts would take a write.
+      // Batch full-size TLS records. Otherwise each would split an HTTP/2 frame, and each half would need its own write.
       if count < ProxyLimits.longRecordBytes || buffer.count > ProxyLimits.framesPerWrite { deliver(buffer) }
     case .wouldBlock: canRead = false
     case .endOfStream: lost(.closed, after: buffer)
@@ -108,7 +108,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     buffer.removeAll()
   }
 
-  /// A session that fails at the last bytes still sends its GOAWAY.
+  /// Handles connection loss after processing the buffered bytes. If those cause an error, GOAWAY is still sent.
   private func lost(_ reason: HTTP2CarrierEnd, after buffer: ReadBuffer) {
     deliver(buffer)
     if session.failure == nil { lost(reason) }
@@ -116,7 +116,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
 
   // MARK: Writing
 
-  /// Writes at the end of this turn.
+  /// Schedules a write at the end of this event loop iteration.
   func flush() {
     guard !isTurnAsked, !isClosed else { return }
     isTurnAsked = true
@@ -176,7 +176,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     isClosed = true
     let isOrderly = session.failure == nil
     let stallLimit = isOrderly ? worker.state.options.stalledTimeout : ProxyLimits.lingerLook
-    // At the end of the connection, Node.js discards what its application has not read of a response.
+    // Delay the FIN, because on EOF Node.js discards response data that its application has not read yet.
     linger = Linger(stallLimit: stallLimit, delaysEnd: isOrderly && session.role == .server, at: worker.loop.now)
     owner.carrier(self, lost: .finished)
     lookAtLinger()
@@ -216,8 +216,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   /// Closes the socket at once. The owner is not told.
   func close() {
     isClosed = true
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     worker.loop.cancel(lingerTimer)
     stream.close(orderly: linger == nil)
     linger = nil
@@ -237,10 +236,10 @@ enum HTTP2CarrierEnd: Equatable {
 }
 
 protocol HTTP2CarrierOwner: AnyObject {
-  /// All bytes of one read were taken.
+  /// Called after all bytes of one read have been processed.
   func carrierReceived(_ carrier: HTTP2Carrier)
   /// The session is over; `session.connectionLost` is still to be called.
   func carrier(_ carrier: HTTP2Carrier, lost reason: HTTP2CarrierEnd)
-  /// The peer broke the protocol; the GOAWAY goes out at the end of the turn.
+  /// Called on a protocol error by the peer. The GOAWAY is sent at the end of the event loop iteration.
   func carrier(_ carrier: HTTP2Carrier, failed error: HTTP2Error)
 }

@@ -10,19 +10,19 @@ final class HTTP2Downstream: Downstream {
   let exchange: Exchange
   /// Nil once the stream is over.
   private(set) var stream: HTTP2Stream?
-  /// Place in the connection's list of requests.
+  /// This request's index in the connection's `requests`.
   var slot = 0
 
   // The request's body: bytes that have arrived and were not taken.
-  private var waiting: HeldBody = .init()
-  /// Bytes that arrive right now, before it is known whether they have to wait.
+  private var waiting = BufferedBody()
+  /// The body bytes being delivered right now. They are buffered only if the exchange cannot consume them.
   private var arriving = UnsafeBufferPointer<UInt8>(start: nil, count: 0)
   private var hasEnded = false
   private(set) var requestTrailers: HeaderBlock?
 
   /// The session asked to stop writing until it says `canWrite`.
   private(set) var isFull = false
-  /// Something moved at this moment for the last time.
+  /// The time of the stream's last activity.
   private(set) var movedAt = Instant.zero
 
   init(on connection: HTTP2DownstreamConnection) {
@@ -57,7 +57,7 @@ final class HTTP2Downstream: Downstream {
   func receive(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard let stream else { return }
     // Bytes after a final answer are dropped.
-    guard exchange.phase != .idle else { return session.consumed(stream, bytes.count) }
+    guard !exchange.phase.isIdle else { return session.consumed(stream, bytes.count) }
     if waiting.isEmpty {
       arriving = bytes
       exchange.pumpRequestBody()
@@ -72,7 +72,7 @@ final class HTTP2Downstream: Downstream {
   func requestEnded(trailers: HeaderBlock?) {
     hasEnded = true
     requestTrailers = trailers
-    if exchange.phase != .idle { exchange.pumpRequestBody() }
+    if !exchange.phase.isIdle { exchange.pumpRequestBody() }
   }
 
   func canWrite() {
@@ -80,7 +80,7 @@ final class HTTP2Downstream: Downstream {
     exchange.clientCanTakeMore()
   }
 
-  /// The stream is gone; told before the exchange is over, it means that the client gave up.
+  /// Called when the stream closes. If the exchange has not finished, the client has cancelled.
   func closed(_ end: HTTP2StreamEnd) {
     exchange.tunnel?.takeAllThatCame(hasEnded: hasEnded)
     release()
@@ -112,7 +112,7 @@ final class HTTP2Downstream: Downstream {
     return hasEnded ? .end : .needMore
   }
 
-  /// The exchange took so many bytes: the client may send as many more.
+  /// Returns flow-control credit to the client for the bytes that the exchange has consumed.
   private func consumed(_ stream: HTTP2Stream, _ count: Int) {
     session.consumed(stream, count)
     connection.flush()
@@ -164,9 +164,9 @@ final class HTTP2Downstream: Downstream {
   }
 
   /// The exchange is over, and the client has yet to end its request.
-  var isAnsweredEarly: Bool { exchange.phase == .idle && !hasEnded }
+  var isAnsweredEarly: Bool { exchange.phase.isIdle && !hasEnded }
 
-  /// The client has paused for too long since the response, or has gone on for too long, as for HTTP/1.
+  /// Whether to stop discarding the request body after the response: the client has paused or sent for too long, as for HTTP/1.
   func hasSwallowedEnough(at now: Instant) -> Bool {
     guard let stream, stream.isSwallowing else { return false }
     return now - stream.movedAt >= ProxyLimits.lingerPause || now - movedAt >= ProxyLimits.lingerTime

@@ -13,7 +13,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private var carrier: HTTP2Carrier?
   /// Requests whose streams are open.
   private var requests: [HTTP2Downstream] = []
-  /// Requests to be used again.
+  /// Finished request objects, kept for reuse.
   private var spare: [HTTP2Downstream] = []
   private var timer = TimerToken.none
   private var timerAt = Instant.distantFuture
@@ -59,11 +59,11 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     if caller.port.isDraining || worker.isDraining { drain() }
   }
 
-  /// Other nodes keep theirs: a request may be on its way on any of them.
+  /// Connections from other nodes are never evicted, since a request may be in transit on any of them.
   var evictableSince: Instant? { requests.isEmpty && caller.port.listener.kind != .meshInbound ? idleSince : nil }
 
   var requestsUnderWay: Int { requests.count }
-  var exchanges: [Exchange] { requests.map(\.exchange) }
+  func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { requests.filter { isWanted($0.exchange) }.map(\.exchange) }
   var backlogs: [Backlog] { requests.compactMap(\.backlog) }
 
   func process() { flush() }
@@ -76,7 +76,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     manager = state.managers?.manager(ofLastCallBy: caller) ?? manager
     for request in requests { request.exchange.adoptIfIdle(state) }
     for request in spare { request.exchange.adoptIfIdle(state) }
-    // Its workload has left this node: the caller learns so at once, and not by its next request.
+    // The target workload has left this node, so tell the caller now rather than failing its next request.
     if let peer = caller.peer, !peer.serverName.isEmpty, !state.serves(serverName: peer.serverName) { drain() }
   }
 
@@ -86,7 +86,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     flush()
   }
 
-  /// A client that does not read while it is idle never confirms the first GOAWAY.
+  /// Times out the drain, because an idle client that is not reading never acknowledges the first GOAWAY.
   private func watchDrain() {
     if caller.port.isDraining, requests.isEmpty, carrier?.isClosed == false { look(within: ProxyLimits.drainIdle) }
   }
@@ -100,8 +100,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
 
   private func ended() {
     session.connectionLost()
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
+    timer.cancel(on: worker.loop)
     for request in spare { request.exchange.client = nil }
     spare = []
   }
@@ -116,7 +115,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     return request
   }
 
-  /// The request's stream is over: it may serve another.
+  /// Called when a request's stream ends, so that the object can be reused.
   func streamEnded(_ request: HTTP2Downstream) {
     guard requests.indices.contains(request.slot), requests[request.slot] === request else { return }
     let last = requests.removeLast()
@@ -126,7 +125,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     }
     if requests.isEmpty {
       idleSince = worker.loop.now
-      // The timer may be that of the streams, which can be far later.
+      // Re-arm the timer for the idle timeout, since it may be set for a much later stream timeout.
       if manager.isPatched, !isWatchingIdleConnection, carrier?.isClosed == false {
         isWatchingIdleConnection = true
         schedule(manager.idleTimeout)
@@ -190,8 +189,8 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   }
 
   private func giveUp(_ request: HTTP2Downstream) {
-    if request.exchange.phase == .idle {
-      // All is answered, and the client does not take it.
+    if request.exchange.phase.isIdle {
+      // The response is complete, but the client is not reading it.
       request.abort()
     } else if request.exchange.manager.streamIdleTimeout != nil || request.isFull {
       request.exchange.streamIdle()
@@ -201,7 +200,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private func endIfIdle() {
     var rest = idleSince + manager.idleTimeout - worker.loop.now
     if caller.port.isDraining {
-      // Behind the end of a download, the client has not seen the first GOAWAY, and may still send requests.
+      // The first GOAWAY may be queued behind a download, so the client may still send requests until all is delivered.
       rest =
         carrier?.isDelivered == true ? idleSince + ProxyLimits.drainIdle - worker.loop.now : min(rest, ProxyLimits.drainIdle)
     }

@@ -6,44 +6,44 @@ import Primitives
 /// How a connection came to its end, for the requests it carried.
 struct HTTP2UpstreamEnd {
   var reason: UpstreamFailure.Reason
-  /// When the peer was heard for the last time.
+  /// When bytes were last received from the peer.
   var lastReceived: Instant
-  /// It did not answer when it was asked for a sign of life.
+  /// Whether the peer failed to respond to a liveness check.
   var isSilent: Bool = false
 }
 
-/// One try as a stream of an HTTP/2 connection to an endpoint. Used for stream after stream of its connection.
+/// One attempt, as a stream on an HTTP/2 connection to an endpoint. The object is reused for later streams.
 final class HTTP2Upstream: Upstream, TurnHandler {
   private let connection: HTTP2UpstreamConnection
   private let session: HTTP2Session
   private var stream: HTTP2Stream?
-  /// Held while a request is carried; cleared at its end, so the two do not keep each other.
+  /// Set while a request is in flight, and cleared at its end to break the retain cycle.
   private(set) var observer: (any UpstreamObserver)?
-  /// A request that asks for another protocol waits until the peer has said whether it can.
+  /// An upgrade request waits here until the peer's SETTINGS show whether it supports extended CONNECT.
   private var waitingHead: Exchange.KeptHead?
   private var openedAt = Instant.zero
   private var requestIsWhole = false
-  /// After a CONNECT each side ends for itself.
+  /// After a CONNECT, each direction closes independently.
   private var isTunnel = false
   private var tunnelAnswerHasEnded = false
   /// The request asks for a tunnel or another protocol, and has no answer yet.
   private var asksForTunnel = false
-  /// It has that answer: from now on the client waits for the peer only after it has sent something.
+  /// The tunnel or upgrade was accepted. From now on the client expects data from the peer only after sending some.
   private(set) var isEstablishedTunnel = false
 
   /// The session asked to stop writing until it says `canWrite`.
   private var isFull = false
   private var isCongested = false
 
-  // The response, while the client takes it more slowly than it comes.
+  // Whether the response is paused because the client reads more slowly than it arrives.
   private var isPaused = false
-  private var held: HeldBody = .init()
+  private var held = BufferedBody()
   private var hasEnded = false
   private var trailers: HeaderBlock?
 
   private var failure: UpstreamFailure?
-  private var meter: BulkMeter = .init()
-  /// Counts the requests it has carried.
+  private var meter = BulkMeter()
+  /// The number of requests that this object has carried, which reveals reuse during a callback.
   private var use: UInt64 = 0
 
   init(on connection: HTTP2UpstreamConnection) {
@@ -102,7 +102,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     connection.streamOpened()
   }
 
-  /// The peer has said what it can.
+  /// Called when the peer's SETTINGS have arrived.
   func settingsArrived() {
     guard let head = waitingHead?.head else { return }
     waitingHead = nil
@@ -117,10 +117,10 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     if isEstablishedTunnel { connection.tunnelWrote() }
   }
 
-  /// It has no response yet, and is a tunnel or an idempotent request without a body.
+  /// Whether the request is safe to resend: it has no response, and is a tunnel or is idempotent without a body.
   var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToIdempotentHead == true }
 
-  /// It began in a silence of the peer, which has hardly got it, and it does no harm twice.
+  /// Whether the request is safe to repeat and began after the peer fell silent, so that it probably never arrived.
   func isUnheard(since silence: Instant) -> Bool { canBeSentAgain && openedAt > silence }
 
   func end(trailers: HeaderBlock?) {
@@ -197,7 +197,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       bytes.withUnsafeBufferPointer { observer.upstreamBody($0) }
       observer.flushClient()
     }
-    // The client may have had enough again, or gone away meanwhile.
+    // The client may have paused again or disconnected in the meantime.
     if use == began, hasEnded, !isPaused {
       finish(trailers: trailers)
       observer.flushClient()
@@ -206,7 +206,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   // MARK: Ends
 
-  /// The response is complete. What the client still sends is not wanted: the stream ends with it.
+  /// Completes the response and closes the stream, discarding the rest of the request body.
   private func finish(trailers: HeaderBlock?) {
     guard let observer else { return }
     connection.touch(observer)
@@ -249,7 +249,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   func wouldRetry(after end: HTTP2UpstreamEnd) -> Bool { observer?.wouldRetry(after: failure(at: end)) == true }
 
-  /// Fails as if the connection had ended, which stays for its other streams.
+  /// Fails this stream as if the connection had ended. The connection stays open for its other streams.
   func abandon(_ end: HTTP2UpstreamEnd) {
     guard !hasEnded else { return }
     if let stream { session.reset(stream, .cancel) } else { connection.stopWaiting(self) }
@@ -266,7 +266,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private func describe(_ end: HTTP2UpstreamEnd, in failure: inout UpstreamFailure) {
     failure.isStale = end.lastReceived < openedAt
     failure.isSilent = end.isSilent
-    // A silent node is reported as lost.
+    // Report a missed PING only for peers outside the mesh. An unresponsive node is reported as lost instead.
     if end.isSilent, !connection.isMesh { failure.cause = .missedPing }
     failure.isBetweenSites = connection.route != nil
     failure.isNodeLost = connection.isMesh && connection.route == nil
@@ -279,7 +279,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     observer.upstreamFailed(failure)
   }
 
-  /// Not from within `begin`: the exchange goes on with the request after it.
+  /// Defers the failure, because the exchange still uses the request after `begin` returns.
   private func fail(soon failure: UpstreamFailure) {
     self.failure = failure
     connection.worker.loop.atEndOfTurn(self)
@@ -304,7 +304,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     release()
   }
 
-  /// May serve another try from here on.
+  /// Makes this object available for another attempt.
   private func release() {
     observer = nil
     use &+= 1

@@ -1,4 +1,5 @@
 import HTTP2
+import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
@@ -13,7 +14,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   let worker: Worker
   let key: UpstreamKey
   let session: HTTP2Session
-  private let terms: UpstreamTerms
+  let terms: UpstreamConnectionLimits
   let isMesh: Bool
   private var phase = Phase.connecting
   private var stream: ByteStream
@@ -30,7 +31,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var active = 0
   private var carried = 0
   private var isRetired = false
-  /// Clients that what was just received concerns: each writes once when all of it has been taken.
+  /// The observers that got data from the current read. Each flushes once after the whole read is processed.
   private var touched: [any UpstreamObserver] = []
 
   private var timer = TimerToken.none
@@ -38,24 +39,24 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var idleSince: Instant
   private let openedAt: Instant
   private var silence: SilenceWatch
-  /// Set towards another host of this site.
+  /// Watches the peer's reachability. Set only for connections to another host of this site.
   private var peer: PeerWatch?
   private var peerTimer: TimerToken = .none
   /// Established tunnels among the active streams, and when one of them last sent something.
   private var tunnels = 0
   private var tunnelWroteAt = Instant.zero
   private var isWatchedByKernel = false
-  /// Until the peer is heard on this connection, new requests take another one.
+  /// New requests use another connection until the peer sends something on this one.
   private var isUnresponsive = false
 
-  /// Until then it counts as busy with a bulk stream, and new requests prefer another connection.
+  /// Until this time, the connection counts as carrying a bulk stream, and new requests prefer another one.
   private(set) var bulkUntil: Instant = Instant.zero
-  /// Before then, no further connection is opened to relieve this one.
+  /// The earliest time to open another connection that takes small requests away from this one's bulk stream.
   var nextRelief: Instant = Instant.zero
 
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
-  /// Set towards another site, with the latest news of that site.
+  /// For a connection to another site: its route, and the latest path status of that site.
   let route: SiteRoute?
   private var news: SitePaths.News?
   let addressText: String
@@ -64,7 +65,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   init(
     _ stream: consuming ByteStream, to address: SocketAddress, by mesh: Endpoint.MeshRoute?, key: UpstreamKey,
-    terms: UpstreamTerms,
+    terms: UpstreamConnectionLimits,
     worker: Worker
   ) {
     self.stream = stream
@@ -76,7 +77,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     if let mesh, route == nil { peer = PeerWatch(mesh, at: address, on: worker) }
     news = route.flatMap { worker.state.foreign?.news(of: $0) }
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
-    isMesh = key.security == .mesh
+    isMesh = key.isMesh
     session = HTTP2Session(.client, limits: worker.http2Upstreams.limits(for: key, isToSite: route != nil))
     openedAt = worker.loop.now
     silence = SilenceWatch(isToSite: route != nil, keepAlive: terms.keepAlive, at: openedAt)
@@ -99,7 +100,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   var isReady: Bool { phase == .ready }
 
-  /// Another request can be put on it, now or once it is there.
+  /// Whether the connection can take another request, now or once it is established.
   var hasRoom: Bool {
     switch phase {
     case .connecting, .handshake:
@@ -109,10 +110,11 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     }
   }
 
-  /// Some client has left it in a state that others would suffer from, so new requests take it only if no other can be opened.
+  /// Whether clients have exhausted the flow-control window or reset many streams. New requests then use this connection only as
+  /// a last resort.
   var isBurdened: Bool { session.isWindowClosed || session.isWorn }
 
-  /// A place for one request. The observer is told by `upstreamConnected` unless it `isReady`.
+  /// Reserves a stream for one request. Unless it `isReady`, the observer later gets `upstreamConnected`.
   func reserve(for observer: any UpstreamObserver) -> HTTP2Upstream {
     let request = spare.popLast() ?? HTTP2Upstream(on: self)
     request.reserve(for: observer)
@@ -141,7 +143,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private var requests: [HTTP2Upstream] { session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) } }
 
-  /// Somebody waits for another site who could go another way.
+  /// Whether a request to another site is waiting here that could be sent by another path.
   private var isAwaited: Bool { route != nil && !isUnresponsive && requests.contains(where: \.canBeSentAgain) }
 
   @inline(__always) private func expectAnswer() {
@@ -161,30 +163,30 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     waitingForSettings.removeAll { $0 === request }
   }
 
-  /// False when the peer has said already what it can.
+  /// Returns false if the peer's SETTINGS have already arrived.
   func waitForSettings(_ request: HTTP2Upstream) -> Bool {
     guard !hasSettings else { return false }
     waitingForSettings.append(request)
     return true
   }
 
-  func settingsArrived() {
+  private func settingsArrived() {
     hasSettings = true
     for request in exchange(&waitingForSettings, with: []) { request.settingsArrived() }
   }
 
   /// The peer takes no more requests.
-  func peerRetired() {
+  private func peerRetired() {
     leavePool()
     flush()
   }
 
-  /// Between sites all connections share the borders' own, so a further one would gain nothing.
+  /// Marks a bulk stream, except across sites: those connections share one border link, so another would not help.
   func noteBulk() { if isMesh, route == nil { bulkUntil = worker.loop.now + BulkMeter.interval } }
 
   func flush() { lend(&carrier) { $0?.flush() } }
 
-  /// The client is to write what it has been given, once everything that came is taken.
+  /// Schedules the observer to flush once the current read has been processed.
   func touch(_ observer: any UpstreamObserver) {
     if touched.last !== observer { touched.append(observer) }
   }
@@ -210,7 +212,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     if phase != .closed { worker.http2Upstreams.retire(self) }
   }
 
-  /// New calls take the ways that there are now. If this one's is silent, the requests that can be sent again follow them.
+  /// Handles changed network paths to the remote site. New requests use the new paths; if the old path is unresponsive, retryable
+  /// requests move too.
   func follow(_ latest: SitePaths.News?) {
     guard latest != news else { return }
     if latest?.ways != news?.ways { retire() }
@@ -235,7 +238,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func continueHandshake() {
     switch stream.handshake() {
     case .wouldBlock: return
-    // Without a way through the borders, the socket ends before the server has shown a certificate.
+    // If there is no path through the borders, the socket closes before the server presents a certificate.
     case .failed where route != nil && stream.tls?.peerChain.isEmpty == true: failed(.connect(.unreachable))
     case .failed(let reason): failed(.connect(ProxyError.ConnectFailure(reason)))
     case .done:
@@ -248,10 +251,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   private func connected() {
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    timer.cancel(on: worker.loop)
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     session.events = self
     let carrier = HTTP2Carrier(stream.handOver(), session, for: self, isMesh: isMesh, worker: worker)
     do throws(SystemError) {
@@ -284,7 +285,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     case .closed: return
     case .ready: break
     }
-    // This node may have been the one that stood still.
+    // Read before blaming the peer for a missed PING, since this node itself may have stalled.
     if silence.missed(at: now) != nil { carrier?.ready(.readable) }
     if phase == .ready, let ping = silence.missed(at: now) { missed(ping) }
     guard phase == .ready else { return }
@@ -318,7 +319,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     isUnresponsive = false
   }
 
-  /// Lines to another site pause for long, so all that cannot be sent again stays. The borders end it if the line stays silent.
+  /// Links between sites can stall for long, so non-retryable requests keep waiting. The borders end them if the link stays
+  /// silent.
   private func missed(_ ping: SilenceWatch.Ping) {
     guard !ping.isKeepAlive else { return giveUp(isSilent: true) }
     isUnresponsive = true
@@ -332,7 +334,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   func followPeer() {
     guard phase != .closed, peer?.follow(worker.state) == true else { return }
     if peer?.reach == .reached {
-      // TCP may back off for seconds yet, and a host that has restarted answers the PING with a reset.
+      // TCP retransmission may back off for several more seconds, and a restarted host answers the PING with a reset.
       let isStalled = peer?.isDoubting == true && worker.loop.now - silence.heardAt >= ReachLimits.outageMin
       isUnresponsive = true
       peer?.connection.ask(at: worker.loop.now)
@@ -351,7 +353,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private func checkPeer() {
     guard phase != .closed, let reach = peer?.reach else { return }
-    // An idle tunnel that has to stay gets no PING, which TCP would retransmit ever more slowly.
+    // Do not PING an idle tunnel that must stay open: TCP would retransmit the PING with growing back-off.
     let isAwaited =
       !isReady || active > tunnels || tunnels > 0 && tunnelWroteAt >= silence.heardAt
       || reach == .lost && requests.contains(where: \.hasOtherEndpoint)
@@ -394,7 +396,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     close(reason, isSilent: false)
   }
 
-  /// The requests fail or go elsewhere, so they must not reach the peer when it returns.
+  /// Resets the connection, so that requests that were failed or retried cannot reach the peer if it recovers.
   private func giveUp(isSilent: Bool) {
     carrier?.reset()
     close(.reset, isSilent: isSilent)
@@ -404,10 +406,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     phase = .closed
     worker.http2Upstreams.remove(self)
     checkPeer(after: nil)
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    timer.cancel(on: worker.loop)
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     stream.close()
     worker.connector.upstreamClosed(key, terms)
     end = HTTP2UpstreamEnd(reason: reason, lastReceived: silence.heardAt, isSilent: isSilent)
@@ -445,4 +445,34 @@ extension HTTP2UpstreamConnection: HTTP2CarrierOwner {
     worker.counters.http2Errors += 1
     leavePool()
   }
+}
+
+extension HTTP2UpstreamConnection: HTTP2Events {
+  private func request(of stream: HTTP2Stream) -> HTTP2Upstream? {
+    stream.owner.map { unsafeDowncast($0, to: HTTP2Upstream.self) }
+  }
+
+  func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {
+    request(of: stream)?.responded(stream, ends: ends)
+  }
+
+  func dataArrived(_ bytes: UnsafeBufferPointer<UInt8>, _ stream: HTTP2Stream, on session: HTTP2Session) {
+    request(of: stream)?.received(bytes, of: stream)
+  }
+
+  func messageEnded(_ stream: HTTP2Stream, hasTrailers: Bool, on session: HTTP2Session) {
+    request(of: stream)?.ended(stream, trailers: hasTrailers ? stream.trailers : nil)
+  }
+
+  func streamClosed(_ stream: HTTP2Stream, _ streamEnd: HTTP2StreamEnd, on session: HTTP2Session) {
+    request(of: stream)?.closed(streamEnd, of: stream, connectionEnd: end)
+  }
+
+  func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { request(of: stream)?.canWrite() }
+
+  func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) { peerRetired() }
+  func settingsReceived(on session: HTTP2Session) { settingsArrived() }
+  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
+  func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
+  func requestRefused(_ stream: HTTP2Stream, error: MessageError, on session: HTTP2Session) {}
 }

@@ -1,15 +1,15 @@
 import HTTP2
 import Primitives
 
-/// The HTTP/2 connections of one worker. Few of them: another is made only when the peer allows no more
-/// streams on those there are, when all of them are burdened, or when all carry bulk streams to another node.
+/// One worker thread's upstream HTTP/2 connections. It opens an extra one only if the existing ones are at the peer's stream
+/// limit, are all degraded (`isBurdened`), or all carry bulk streams to another node.
 struct HTTP2UpstreamPool {
   private var connections: [UpstreamKey: [HTTP2UpstreamConnection]] = [:]
-  /// They take no more requests, but changes of trust and of the ways to a site still concern them.
+  /// Connections that take no more requests, but are still affected by changes of trust and of the paths to a site.
   private var retired: [ObjectIdentifier: HTTP2UpstreamConnection] = [:]
 
-  /// A connection that takes a request, or will when it is there. One that is busy is better than one that is not there yet.
-  /// Several clusters share the connections to a node, so one that is still being opened is only for requests with its `timeout`.
+  /// Picks a connection for a request, preferring a busy one to one still connecting. Clusters share the connections to a node,
+  /// so one still connecting takes only requests with the same `timeout`.
   func connection(for key: UpstreamKey, at now: Instant, within timeout: Duration? = nil) -> HTTP2UpstreamConnection? {
     guard let candidates = connections[key] else { return nil }
     var best: HTTP2UpstreamConnection?
@@ -21,7 +21,7 @@ struct HTTP2UpstreamPool {
     return best
   }
 
-  /// As far as the connections to an endpoint know it.
+  /// The endpoint's limit of concurrent streams, if its connections have learnt it.
   func streamLimit(of key: UpstreamKey) -> UInt32? { connections[key]?.map(\.session.peerStreamLimit).min() }
 
   func burdened(for key: UpstreamKey) -> [HTTP2UpstreamConnection] {
@@ -36,7 +36,7 @@ struct HTTP2UpstreamPool {
 
   /// The limits with which a new connection begins.
   func limits(for key: UpstreamKey, isToSite: Bool) -> HTTP2Limits {
-    var limits: HTTP2Limits = key.security == .mesh ? .mesh : .upstream
+    var limits: HTTP2Limits = key.isMesh ? .mesh : .upstream
     if isToSite {
       limits.streamWindow = ProxyLimits.streamWindowOfSite
       limits.limitsFlight = true

@@ -17,7 +17,7 @@ extension Interruption {
 extension HTTP2Cause {
   /// The code for the client's stream, after a server has broken its response off.
   var codeForClient: HTTP2Code {
-    // With these a client would take the response for whole, or send its request again.
+    // These codes would make a client treat the response as complete, or resend its request.
     let misleading: [HTTP2Code] = [.noError, .refusedStream, .http11Required]
     guard case .resetByPeer(let code) = self, !misleading.contains(code) else { return .internalError }
     return code

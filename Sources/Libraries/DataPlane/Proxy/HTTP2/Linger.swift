@@ -6,9 +6,9 @@ import Primitives
 struct Linger: Sendable {
   enum Step: Sendable { case wait, endWriting, close }
 
-  /// How long the peer may take nothing of what the kernel holds for it.
+  /// How long the peer may go without acknowledging any data in the kernel's send buffer.
   private let stallLimit: Duration
-  /// The FIN waits until the peer has everything and has been silent for one look.
+  /// Whether the FIN waits until the peer has received everything and has been silent for one polling interval.
   private let delaysEnd: Bool
   private var hasEndedWriting: Bool = false
   private var unacknowledgedBytes: Int = .max
@@ -24,7 +24,7 @@ struct Linger: Sendable {
 
   mutating func hear(at now: Instant) { heardAt = now }
 
-  /// Call it at once, and then every `ProxyLimits.lingerLook`.
+  /// Decides the next step. Call it immediately, and then every `ProxyLimits.lingerLook`.
   mutating func look(at now: Instant, unacknowledgedBytes: Int) -> Step {
     if unacknowledgedBytes < self.unacknowledgedBytes { sentAt = now }
     self.unacknowledgedBytes = unacknowledgedBytes

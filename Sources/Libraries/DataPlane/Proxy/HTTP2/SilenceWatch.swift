@@ -6,27 +6,27 @@ import SnapshotModel
 /// An application gets only the operator's pings: it may be too busy to answer, or take them for an attack (gRPC, `too_many_pings`).
 /// Towards another site, one connection cannot tell a short pause from a failure, so the borders' news decides.
 struct SilenceWatch: Sendable {
-  /// Why the owner looks.
+  /// The reason for a liveness check.
   enum Cause: Sendable {
     case timer
     case request
-    /// The borders say that the ways to the peer's site have changed, or that the peer is gone.
+    /// The borders report that the paths to the peer's site have changed, or that the peer is gone.
     case news
   }
 
   struct Ping: Sendable {
     fileprivate let sentAt: Instant
     fileprivate let deadline: Instant
-    /// It follows the operator's `http2KeepAlive`.
+    /// Whether this PING was sent because of the configured `http2KeepAlive`.
     let isKeepAlive: Bool
   }
 
   private(set) var heardAt: Instant
-  /// What holds towards another site, and what the operator has written.
+  /// The default PING settings towards another site, and the operator's `http2KeepAlive`.
   private let usual: HTTP2KeepAlive?
   private let keepAlive: HTTP2KeepAlive?
   private var ping: Ping?
-  /// The owner's timer comes back before the next PING can be due.
+  /// Whether the connection's timer is already set to fire before the next PING is due.
   private var isWatching: Bool = false
 
   init(isToSite: Bool, keepAlive: HTTP2KeepAlive?, at now: Instant) {
@@ -40,7 +40,7 @@ struct SilenceWatch: Sendable {
     ping = nil
   }
 
-  /// Whether a new request makes it necessary to `look` now.
+  /// Whether a new request requires an immediate liveness check with `look`.
   @inline(__always) func needsLook(at now: Instant) -> Bool {
     guard let usual, ping == nil else { return false }
     return now - heardAt > usual.interval || !isWatching && keepAlive == nil
@@ -49,7 +49,7 @@ struct SilenceWatch: Sendable {
   /// The PING that has had no answer in time.
   func missed(at now: Instant) -> Ping? { ping.flatMap { now >= $0.deadline ? $0 : nil } }
 
-  /// After a missed PING, if the connection stays.
+  /// Clears a missed PING when the connection is kept open.
   mutating func forgetPing() { ping = nil }
 
   /// Returns whether to send a PING now, and after what time to look again.
@@ -70,7 +70,7 @@ struct SilenceWatch: Sendable {
     }
     isWatching = isUsual && ping == nil
     guard let ping else { return (false, (isUsual ? usual : keepAlive).map { $0.interval - silence }) }
-    // The answer may come long before the deadline, and news must find the next PING under way.
+    // Check again early: the ACK may come well before the deadline, and the next PING must precede any path update.
     guard isUsual, let usual else { return (!wasAsking, ping.deadline - now) }
     return (!wasAsking, min(ping.deadline - now, usual.interval))
   }

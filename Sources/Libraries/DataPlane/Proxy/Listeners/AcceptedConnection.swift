@@ -7,8 +7,8 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// A connection that is accepted and whose protocol is not known yet: reads a PROXY header where one has to stand, looks
-/// at the ClientHello where TLS may not end here, shakes hands, and gives the connection to the code of its protocol.
+/// An accepted connection whose protocol is not known yet. It reads a required PROXY header, inspects the ClientHello if TLS may
+/// pass through, performs the handshake, and hands the connection to its protocol's handler.
 final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private enum Phase { case proxyHeader, hello, handshake, reflecting, done }
 
@@ -40,7 +40,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   private var servers: GatewayPort? {
     guard case .gateway(let number, let bind) = port.listener.kind else { return nil }
-    return state.tls.gateways[GatewayPlace(port: number, bind: bind)]
+    return state.tls.gateways[GatewayBinding(port: number, bind: bind)]
   }
 
   func open() {
@@ -88,7 +88,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     }
     guard found > 0 else {
       if found == -Int(EAGAIN) { return }
-      // At the mesh port, this is the probe of another node.
+      // On the mesh port, a connection that closes without data is another node's reachability probe, not an error.
       return port.isMeshInbound ? close() : fail("the client ended before its PROXY header")
     }
     let isOptional = port.isMeshInbound || servers?.admitsWithoutProxyHeader == true
@@ -99,7 +99,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     case .complete(let header, let count):
       guard take(count, from: descriptor) else { return fail("the PROXY header cannot be read") }
       if port.isMeshInbound {
-        // Anybody can write the header, so it may choose no more than a server name can, and its addresses do not count.
+        // The PROXY header is unauthenticated, so it may select no more than SNI could, and its addresses are ignored.
         return serve(MeshPortPurpose(authority: ProxyProtocol.authority(namedBy: bytes[..<count]) ?? []))
       }
       if let (source, destination) = header.ends, let from = SocketAddress(source), let to = SocketAddress(destination) {
@@ -125,7 +125,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     beginTLS(chosenEndpoint.flatMap(state.tls.inbound(named:)), missing: "the PROXY header names no workload here")
   }
 
-  /// Tells the client its address, and knocks at the mesh port there, so that it learns whether the address leads back to it.
+  /// Sends the client its observed address, and connects to the mesh port there to show whether it leads back to the client.
   private func reflect() {
     guard let descriptor = socket?.descriptor, let ip = caller.address.ip?.unmapped, let number = caller.localAddress.port
     else {
@@ -136,7 +136,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     stream = try? ByteStream(worker.shedder.budgeted(Socket.connect(to: .ip(ip, port: number))))
   }
 
-  /// Takes exactly the bytes that were looked at.
+  /// Consumes exactly the bytes that were peeked.
   private func take(_ count: Int, from descriptor: Int32) -> Bool {
     var bytes = [UInt8](repeating: 0, count: count)
     return bytes.withUnsafeMutableBytes { Socket.read(descriptor, into: $0) } == .bytes(count)
@@ -170,7 +170,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     serve(TCPRouter.route(routes, address: address, random: &worker.random), serverName: nil)
   }
 
-  /// A port that a Sidecar opens.
+  /// Serves a connection on a listener that a Sidecar defines.
   private func serveOwn() {
     guard let own = port.own else { return close() }
     switch own.role {
@@ -227,7 +227,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     }
   }
 
-  /// A server at which TLS does not end.
+  /// Serves the connection with a gateway server that does not terminate TLS.
   private func enter(server index: Int) {
     caller = DownstreamConnectionInfo(
       caller.address, connectedTo: caller.localAddress, isTLS: false, on: port, server: state.snapshot.gateways[index].server)
@@ -248,7 +248,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard stream != nil, let result = stream?.handshake() else { return }
     switch result {
     case .wouldBlock: return
-    // The probe of a load balancer leaves without a word.
+    // A load balancer's health probe closes without sending anything.
     case .failed(let error):
       if case .tls(let fault, _) = ProxyError.ConnectFailure(error), fault != .other { countHandshake(failedBy: fault.cause) }
       fail(error.description)
@@ -259,7 +259,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     }
   }
 
-  /// At the mesh port, the caller's node counts it.
+  /// Counts a failed handshake. For the mesh port, the caller's node counts it instead.
   private func countHandshake(failedBy cause: CallCause?) {
     guard port.isGateway, state.snapshot.localWorkloads.indices.contains(port.localWorkload) else { return }
     let hop = Hop(
@@ -268,7 +268,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     let number = caller.localAddress.port ?? 0
     let result = CallResult(.handshake, cause: cause)
     worker.telemetry.ledger.count(flow, result, nanoseconds: 0, at: worker.loop.now, wayKey: UInt64(number)) {
-      var way = CallWay()
+      var way = CallPath()
       way.route = "port \(number)"
       return way
     }
@@ -340,7 +340,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     forward(routeInput)
   }
 
-  /// A gateway's connection, by the plan that its routes give.
+  /// Forwards a gateway's TCP connection according to its routing result.
   private func serve(_ plan: TCPPlan, serverName: [UInt8]?, isAutoPassthrough: Bool = false) {
     guard state.snapshot.localWorkloads.indices.contains(port.localWorkload) else { return close() }
     let local = port.localWorkload
@@ -361,7 +361,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     worker.serveHTTP(stream, from: caller)
   }
 
-  /// Gives the connection away, and ends here.
+  /// Hands the connection to a new owner, and finishes this object.
   private func release() -> ByteStream? {
     if let plain = socket.take() {
       end()
@@ -384,13 +384,12 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard phase != .done else { return }
     phase = .done
     if timer != .none { worker.loop.cancel(timer) }
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     worker.remove(self)
   }
 
   func adopt(_ state: ServingState) {}
-  /// The connection came before the port closed, so it is served.
+  /// Draining does nothing, because a connection accepted before the port closed is still served.
   func drain() {}
 
   func close() {
@@ -403,7 +402,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 }
 
 extension SocketAddress {
-  /// An end named by a PROXY header.
+  /// Converts a source or destination address from a PROXY header.
   fileprivate init?(_ end: ProxyProtocol.End) {
     guard let address = IPAddress(bytes: end.address) else { return nil }
     self = .ip(address, port: end.port)

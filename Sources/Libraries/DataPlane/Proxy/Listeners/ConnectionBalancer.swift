@@ -14,7 +14,7 @@ final class ConnectionBalancer: Sendable {
   func began(on worker: Int) { counts[worker].open.wrappingAdd(1, ordering: .relaxed) }
   func ended(on worker: Int) { counts[worker].open.wrappingSubtract(1, ordering: .relaxed) }
 
-  /// The worker to serve a connection that `own` accepted. A difference of an eighth is not worth a change of threads.
+  /// Picks the worker for a connection that `own` accepted. It stays there unless the load differs by over an eighth.
   func choose(for own: Int) -> Int {
     guard counts.count > 1 else { return own }
     let mine = counts[own].open.load(ordering: .relaxed)

@@ -5,20 +5,21 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Values that are worked out once for many requests of a client. Apart from the `DownstreamConnectionInfo`, so that an idle connection has none.
+/// Values cached across a connection's requests. They are separate from `DownstreamConnectionInfo` so that idle connections can
+/// free them.
 final class DownstreamCache {
   private let address: SocketAddress
   private let localAddress: SocketAddress
 
-  /// The source that the last request named, and its index in the state of this number.
+  /// The source that the last request named, and its index, valid for one state generation.
   var lastSource: (generation: UInt64, key: [UInt8], index: WorkloadIndex)?
-  /// Whether the last request's host was another server's, in the state of this number.
+  /// Whether the last request's host belonged to another server, valid for one state generation.
   var lastHost: (generation: UInt64, host: [UInt8], isMisdirected: Bool)?
   /// The policy attributes of the last call.
   var lastFacts: (place: PolicyAttributes.Place, facts: PolicyAttributes)?
   /// A gateway's element of `x-forwarded-client-cert` for the client's certificate.
   var certificateElement: (details: ProxyDefaults.CertificateDetails, text: [UInt8])?
-  /// Its element of `x-forwarded-client-cert` for a workload of this node, in the state of this number.
+  /// The client's `x-forwarded-client-cert` element for a local workload, valid for one state generation.
   var forwardedCertificate: (generation: UInt64, localWorkload: Int, line: HeaderLine?)?
 
   /// Its IP address in network order.
@@ -38,7 +39,7 @@ final class DownstreamCache {
     localAddress = caller.localAddress
   }
 
-  /// Nil unless the last request has named the same source.
+  /// The cached index of the source workload; nil unless the previous request named the same source.
   func source(named key: Range<Int>, in bytes: [UInt8], of generation: UInt64) -> WorkloadIndex? {
     let isSame = lend(ifSet: &lastSource) { $0.generation == generation && Bytes.equal(bytes.span.extracting(key), $0.key) }
     return isSame == true ? lastSource?.index : nil

@@ -10,7 +10,7 @@ extension DownstreamConnectionInfo {
     if let peer { out += peer.serverName } else if let name = tls?.serverName { out += name.utf8 }
   }
 
-  /// False for an operator that says nothing of a connection.
+  /// Appends the operator's value. Returns false if it is not a connection-level operator.
   func append(_ command: CommandOperator, random: inout SeededGenerator, to out: inout [UInt8]) -> Bool {
     switch command {
     case .address(.clientDirect, let part), .address(.client, let part): address.append(part, to: &out)
@@ -41,7 +41,7 @@ extension SocketAddress {
     }
   }
 
-  /// As above, of an address that is only known as text; a text that is none has no parts.
+  /// Appends part of an address given as text. Text that is not an address has no parts.
   static func append(_ text: String, _ part: CommandOperator.AddressPart, to out: inout [UInt8]) {
     if part == .whole {
       out += text.utf8
@@ -103,7 +103,7 @@ extension TLSSession {
   }
 }
 
-/// The zone that this node's clocks show.
+/// The node's local time zone offset at the given time.
 func localZone(at millisecondsSince1970: UInt64) -> TimeZoneOffset {
   var seconds = time_t(clamping: millisecondsSince1970 / 1000)
   var broken = tm()

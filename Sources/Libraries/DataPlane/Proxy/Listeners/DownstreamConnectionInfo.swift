@@ -1,5 +1,6 @@
 import HTTPCodec
 import Networking
+import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
@@ -21,50 +22,50 @@ final class DownstreamConnectionInfo {
   /// Requests come as streams of one HTTP/2 connection.
   var isHTTP2 = false
 
-  /// The destination of its connection, where its requests do not name it: inside a CONNECT or behind a forwarded port.
+  /// The destination of a connection inside a CONNECT tunnel or from a forwarded port, whose requests do not name it.
   struct Destination {
     var host: [UInt8]
     var port: UInt16
   }
   var destination: Destination?
-  /// The key of the endpoint whose own address it has called, as clients of a headless service do.
+  /// The key of the endpoint that the client addressed directly, as clients of a headless service do.
   var pinnedEndpoint: UInt64?
-  /// It has called that endpoint as a workload of no headless service, so that neither VirtualServices nor health checks have a say.
+  /// The client addressed a workload directly, not through a headless service, so VirtualServices and health checks do not apply.
   var callsWorkload = false
   /// The client has called an address that no service has, so each request's authority has to name the service.
   var routesByAuthority = false
-  /// The address that a captured caller's servers are to see; nil where the kernel's choice for the node will do.
+  /// The source address for a captured client's upstream connections; nil lets the kernel choose.
   var ownAddress: IPAddress?
-  /// Of a captured connection from outside the mesh, the `WorkloadFacts.key` of the unit that listens at its port.
+  /// For a captured connection from outside the mesh, the `WorkloadFacts.key` of the unit that listens on its port.
   var portOwner: String?
   /// The connection was captured on its way to a port that may speak HTTP, and has not shown yet that it does.
   var mayBeOpaque = false
   /// HTTP was detected inside an opaque connection.
   var isInner = false
-  /// Which workload that connection was for, by `WorkloadFacts.key`; what its requests say of that does not count.
+  /// The source workload of the outer connection, by `WorkloadFacts.key`. What inner requests claim is ignored.
   var sourceKey: [UInt8]?
 
-  /// At a gateway that asks for one, the client's own, verified.
+  /// The client's verified certificate, at a gateway that requests one.
   var certificate: Certificate?
-  /// At a gateway's server of mode ISTIO_MUTUAL, the client's identity. It counts there only: further on, the gateway is the caller.
+  /// The client's identity at an ISTIO_MUTUAL gateway server. Upstream services see the gateway's identity instead.
   var gatewayClient: PeerIdentity?
-  /// The issuers that it showed, where the mesh's configuration has them told.
+  /// The issuer certificates that the client presented, if the mesh is configured to forward them.
   var certificateIssuers: [Certificate] = []
 
-  /// How its last request is written down, in the state of this number.
+  /// The call record key of the last request, valid for one state generation.
   var lastEntrance: (generation: UInt64, isGRPC: Bool, entrance: CallRecord.Entrance)?
 
-  /// Where its requests go by, in the state of this number.
+  /// The gateway listener that serves this connection's requests, valid for one state generation.
   fileprivate var lastGateway: (generation: UInt64, index: Int?)?
 
-  /// Tells its connection from others of this process, once a log has asked (`%CONNECTION_ID%`).
+  /// The process-wide connection ID, assigned when a log first needs `%CONNECTION_ID%`.
   var connectionNumber: UInt64?
 
-  /// Only where its manager limits its requests or its age.
+  /// Set only if the connection manager limits the connection's request count or age.
   var use: ConnectionUse?
-  /// Of a connection whose requests name their own ports, where patches bear on this node.
+  /// The last request's port, if requests name their own ports and EnvoyFilters patch this node.
   var lastCalledPort: UInt16?
-  /// Set just while a `GatewayResponse` begins the request that fetches its page.
+  /// The status of an internal redirect, set only while a `GatewayResponse` starts the request for its error page.
   var redirectStatus: UInt16?
 
   private var madeCache: DownstreamCache?
@@ -76,7 +77,7 @@ final class DownstreamConnectionInfo {
     return made
   }
 
-  /// While its connection is idle.
+  /// Frees the cache while the connection is idle.
   func dropCache() { madeCache = nil }
 
   /// `x-forwarded-for` with its IP address; nil of a Unix socket.
@@ -123,18 +124,17 @@ extension DownstreamConnectionInfo {
     return bytes
   }
 
-  /// The gateway listener that requests go by, an index into the snapshot's; nil when there is none any more.
+  /// The index of the snapshot's gateway listener that serves this connection; nil if it was removed.
   func gateway(in state: ServingState) -> Int? {
     if let known = lastGateway, known.generation == state.generation { return known.index }
     guard let place = port.listener.gatewayPlace else { return nil }
-    let index = state.snapshot.gateways.firstIndex { $0.place == place && (server.isEmpty || $0.server == server) }
+    let index = state.snapshot.gateways.firstIndexWithoutCopies { $0.place == place && (server.isEmpty || $0.server == server) }
     lastGateway = (state.generation, index)
     return index
   }
 
-  /// Whether a request is for a host of another server than the one whose certificate the client was shown: its policies
-  /// are not this connection's (RFC 9110 15.5.20). A host is that server's which names it most exactly. Only for connections
-  /// that were shown one.
+  /// Whether the request's host belongs to a server other than the one whose certificate the client was shown, and so has other
+  /// policies (RFC 9110 15.5.20). The most specific match owns a host. Only for connections that were shown a certificate.
   func isMisdirected(_ head: borrowing RequestHead, _ gateway: Int, in state: ServingState) -> Bool {
     let bytes = head.headers.bytes
     if let known = cache.lastHost, known.generation == state.generation,
@@ -143,27 +143,27 @@ extension DownstreamConnectionInfo {
       return known.isMisdirected
     }
     let host = head.headers.copy(head.host)
-    let listener = state.snapshot.gateways[gateway]
-    let own = listener.serverNames.filter { $0.admits(host) }.min(by: ServerNamePattern.isMoreSpecific)
-    let isMisdirected = state.snapshot.gateways.contains { other in
-      other.place == listener.place && other.server != server
+    let (place, names) = state.snapshot.gateways.lend(at: gateway) { ($0.place, $0.serverNames) }
+    let own = names.filter { $0.admits(host) }.min(by: ServerNamePattern.isMoreSpecific)
+    let owner = state.snapshot.gateways.firstIndexWithoutCopies { other in
+      other.place == place && other.server != server
         && other.serverNames.contains { name in
           name.admits(host) && own.map { ServerNamePattern.isMoreSpecific(name, $0) } ?? true
         }
     }
-    cache.lastHost = (state.generation, host, isMisdirected)
-    return isMisdirected
+    cache.lastHost = (state.generation, host, owner != nil)
+    return owner != nil
   }
 
-  /// The port of a workload that one client's own connection leads to. A connection between nodes is no such: it carries the
-  /// requests and tunnels of many.
+  /// The workload port of a connection that serves a single client. Connections between nodes have none, as they carry traffic of
+  /// many.
   func ownTarget(in state: ServingState) -> InboundTarget? {
     if port.isMeshInbound { return isInner ? peer?.target(in: state) : nil }
     return port.isCapturedInbound ? state.capturedTarget(of: self) : state.ownTarget(of: port)
   }
 
-  /// A request for the address of a container that is being replaced goes to its service. An opaque connection, and a member's
-  /// call to another, mean that very instance. Returns false where that has ended.
+  /// Redirects a request for the address of a container being replaced to its service. TCP connections and calls between the
+  /// service's own instances need that exact container; returns false if it has exited.
   ///
   /// - Parameter source: the caller, as an index into the snapshot's `localWorkloads`.
   func followReplacement(in cluster: Cluster, of snapshot: MeshSnapshot, from source: Int?, isRequest: Bool) -> Bool {
@@ -179,9 +179,16 @@ extension DownstreamConnectionInfo {
     return true
   }
 
-  /// A caller that named one endpoint gets no other, unless its route leads to a cluster without that endpoint.
-  func accepts(_ ticket: HostTicket, of cluster: Cluster) -> Bool {
+  /// Whether the picked endpoint is acceptable. A pinned client gets only its endpoint, unless the cluster lacks it.
+  func accepts(_ ticket: PickResult, of cluster: Cluster) -> Bool {
     guard let pinnedEndpoint, ticket.key != pinnedEndpoint else { return true }
     return !cluster.endpoints.contains { $0.key == pinnedEndpoint }
+  }
+}
+
+extension [GatewayListener] {
+  /// `firstIndex(where:)` would copy every listener for each new connection, at about 2,000 instructions each.
+  fileprivate func firstIndexWithoutCopies(where matches: (GatewayListener) -> Bool) -> Int? {
+    indices.first { lend(at: $0, to: matches) }
   }
 }

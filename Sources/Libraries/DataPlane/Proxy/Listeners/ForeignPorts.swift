@@ -3,7 +3,7 @@ import Networking
 import Primitives
 import Synchronization
 
-/// Keeps listeners of the configuration away from ports that another program has, or had a moment ago: that one may be restarting.
+/// Stops configured listeners from binding a port that another program uses, or used recently and may be restarting on.
 public final class ForeignPorts: Sendable {
   public typealias Report = @Sendable (Set<SocketAddress>) -> Void
 
@@ -11,7 +11,7 @@ public final class ForeignPorts: Sendable {
     var wait = Duration.zero
     var isSharing: Bool = false
     var report: Report = { _ in }
-    /// When another program was last seen there.
+    /// When another program was last seen at each address.
     var taken: [SocketAddress: Instant] = [:]
     /// The same for UDP, which is not remembered over a restart.
     var takenUDP: [SocketAddress: Instant] = [:]
@@ -50,11 +50,11 @@ public final class ForeignPorts: Sendable {
     guard listener.isOfConfiguration || listener.isUDP, let port = address.port, port != 0 else { return nil }
     let taken = listener.isUDP ? \State.takenUDP : \State.taken
     return state.withLock { state in
-      // Listeners of one node may overlap, and the probe cannot tell them from others.
+      // Skip the bind probe if the port may be this node's own, since its listeners may overlap.
       let mayBeOwn =
         state.closed[port].map { now - $0 < Self.closingTime } == true
         || own.contains { $0.port == port && ($0.ip?.isUnspecified == true || address.ip?.isUnspecified == true) }
-      // Workers bind with SO_REUSEPORT, which would share the port with a program of the same user that sets it, too.
+      // Probe first: with SO_REUSEPORT, workers would share the port with a program of the same user that also sets it.
       do throws(SystemError) {
         if !mayBeOwn, !state.isSharing {
           try listener.isUDP ? DatagramSocket.checkAvailable(address) : Listener.checkAvailable(address)
@@ -80,9 +80,9 @@ public final class ForeignPorts: Sendable {
     }
   }
 
-  /// Forgets the ports that the configuration has given up, and reports the rest.
+  /// Forgets conflicts on ports that are no longer configured, and reports the remaining ones.
   func settle(wanting listeners: [ProxyListener]) {
-    // A node that starts or stops has none for a while.
+    // A node that is starting or stopping temporarily has no listeners.
     guard !listeners.isEmpty else { return }
     state.withLock { state in
       let wanted = Set(listeners.lazy.filter(\.isOfConfiguration).map(\.address))
@@ -97,7 +97,7 @@ public final class ForeignPorts: Sendable {
 }
 
 extension ProxyListener {
-  /// A user has chosen its TCP port, which is none of those that are set aside for the node.
+  /// Whether the listener's TCP port is user-configured, rather than reserved for the node.
   fileprivate var isOfConfiguration: Bool {
     switch kind {
     case .gateway, .sidecar, .forward: true

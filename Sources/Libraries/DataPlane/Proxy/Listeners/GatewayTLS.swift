@@ -6,7 +6,7 @@ import SnapshotModel
 struct GatewayPort: Sendable {
   /// Indices into the snapshot's gateways.
   var listeners: [Int] = []
-  /// Chooses among the servers that end TLS; nil when there is none.
+  /// The TLS context that selects a terminating server by SNI; nil if no server terminates TLS.
   var context: TLSContext?
   var isTLS = false
   /// Some connections pass through untouched, so every ClientHello is looked at first.
@@ -14,7 +14,7 @@ struct GatewayPort: Sendable {
   var expectsProxyProtocol = false
   var admitsWithoutProxyHeader = false
   var keepAlive: TCPKeepAlive?
-  /// Nothing stands between accept and HTTP.
+  /// Whether accepted connections go straight to the HTTP parser.
   var isPlainHTTP = false
 
   /// The server for a name: the most specific pattern that admits it.
@@ -36,12 +36,12 @@ struct GatewayContexts: Sendable {
   private struct Key: Hashable {
     var tls: ServerTLS
     var server: String
-    /// Several gateways may serve one server; its context tells which listener a client has reached.
-    var place: GatewayPlace?
+    /// Part of the key because several gateways may serve one server, and the context must identify the listener.
+    var place: GatewayBinding?
     var protocols: [String]
     /// The stamps of the named files when they were read.
     var files: [FileStamp]
-    /// The workload's own certificate, where it is shown: it changes without a word in the configuration.
+    /// The workload's own certificate, if the server presents it. It rotates without any configuration change.
     var own: Own?
   }
 
@@ -51,20 +51,20 @@ struct GatewayContexts: Sendable {
     func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(context)) }
   }
 
-  private(set) var ports: [GatewayPlace: GatewayPort] = [:]
+  private(set) var ports: [GatewayBinding: GatewayPort] = [:]
   /// Index into the snapshot's gateways.
   private(set) var listenerByContext: [ObjectIdentifier: Int] = [:]
-  /// The contexts of ports that Sidecars open for others to reach workloads.
+  /// The TLS contexts of Sidecar ingress listeners.
   private(set) var workloads: [ProxyListener.Kind: TLSContext] = [:]
   private var contexts: [Key: Result<TLSContext, TLSError>] = [:]
-  private var choosers: [GatewayPlace: Chooser] = [:]
+  private var choosers: [GatewayBinding: Chooser] = [:]
   /// The session ticket keys of each port, whichever servers it has.
-  private var ticketKeys: [GatewayPlace: TicketKeys] = [:]
+  private var ticketKeys: [GatewayBinding: TicketKeys] = [:]
 
-  /// The context that connections to a port begin with: the name asked for decides.
+  /// The initial TLS context of a port's connections, which selects the server by SNI.
   private struct Chooser: Sendable {
     var patterns: [ServerNamePattern]
-    /// Nil for a server without a certificate, whose names must not fall to another.
+    /// Each server's context. It is nil for a server without a certificate, whose names must not fall back to another.
     var contexts: [TLSContext?]
     var context: TLSContext?
 
@@ -73,14 +73,14 @@ struct GatewayContexts: Sendable {
     }
   }
 
-  /// Why servers that name files cannot shake hands, by `GatewayListener.server`. The compiler says what is wrong with Secrets.
+  /// Errors in file-based TLS settings, by `GatewayListener.server`. The compiler reports errors in Secrets.
   private(set) var fileFailures: [String: TLSError] = [:]
 
-  /// As they were when they were read.
+  /// The stamps of the TLS files at the time they were read.
   var files: Set<FileStamp> { Set(contexts.keys.lazy.flatMap(\.files)) }
 
   init(_ snapshot: MeshSnapshot, workloads: [ProxyIdentities.Workload?], after old: GatewayContexts?) {
-    var terminating: [GatewayPlace: [(index: Int, context: TLSContext?)]] = [:]
+    var terminating: [GatewayBinding: [(index: Int, context: TLSContext?)]] = [:]
     for (index, listener) in snapshot.gateways.enumerated() {
       ports[listener.place, default: GatewayPort()].add(index, listener)
       guard let tls = listener.role.terminated else { continue }
@@ -117,7 +117,8 @@ struct GatewayContexts: Sendable {
   }
 
   private mutating func context(
-    _ tls: ServerTLS, _ server: String, at place: GatewayPlace? = nil, _ protocols: [String], _ own: ProxyIdentities.Workload?,
+    _ tls: ServerTLS, _ server: String, at place: GatewayBinding? = nil, _ protocols: [String],
+    _ own: ProxyIdentities.Workload?,
     after old: GatewayContexts?
   ) -> TLSContext? {
     let shown = tls.sources.contains(.workload) ? own.map { Own(context: $0.server) } : nil
@@ -166,8 +167,8 @@ struct GatewayContexts: Sendable {
       options.otherIdentities = Array(identities.dropFirst())
       options.curves = tls.curves
       options.revocations = try revocations(tls.revocations)
-      // Rules, authorities or revocations that change make another context, with which no earlier session goes on. A session
-      // does not tell whether its client was verified.
+      // Disable resumption if unverified clients are accepted, as sessions do not record verification. Changed rules, CAs or CRLs
+      // create a new context, which resumes no earlier session.
       options.resumesSessions = !tls.acceptsUnverified
       return .success(
         try .server(
@@ -238,7 +239,7 @@ extension GatewayPort {
 }
 
 extension ServerTLS {
-  /// Files whose change means new settings.
+  /// The certificate, key and CA files that must be watched for changes.
   fileprivate var files: [String] {
     var paths = sources.flatMap { source -> [String] in
       if case .files(let certificate, let key) = source { [certificate, key] } else { [] }

@@ -4,23 +4,23 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// One listener on one worker, with its socket where that worker accepts; connections on it keep it to know what they are for.
+/// One listener on one worker, with a socket if that worker accepts. Its connections refer to it to learn their purpose.
 final class ListeningPort: EventHandler, TimerHandler {
   let listener: ProxyListener
   let isGateway: Bool
   /// Its socket is that of a `UDPListener`.
   let isUDP: Bool
   let isMeshInbound: Bool
-  /// A Sidecar opens it.
+  /// Whether a Sidecar resource defines this listener.
   let isOwn: Bool
   let isCapturedInbound: Bool
   /// For captured inbound connections: the socket lies in the network of one container.
   let isInContainer: Bool
-  /// The address that stands for the caller's own network, where it has one. Its calls out of the mesh leave from there.
+  /// The address that identifies the caller's container network, if any. Its egress traffic leaves from that network.
   var network: IPAddress? { isInContainer ? listener.address.ip : nil }
   /// Where it really listens.
   let address: SocketAddress
-  /// Connections have to be asked where they came to.
+  /// The socket is bound to the wildcard address, so each connection's local address must be queried.
   let isOnAnyAddress: Bool
   private(set) var isDraining = false
   /// Index of the local workload it serves, for outbound and gateway ports; −1 while the state names none.
@@ -30,7 +30,7 @@ final class ListeningPort: EventHandler, TimerHandler {
   /// The Sidecar's listener of this port; nil for other ports, and while the state has none.
   private(set) var own: WorkloadListener?
 
-  /// Every client speaks as the port's workload.
+  /// Whether every client of this port acts with the identity of the port's workload.
   var lendsIdentity: Bool {
     switch listener.kind {
     case .outbound, .forward, .captured, .names: true
@@ -38,16 +38,16 @@ final class ListeningPort: EventHandler, TimerHandler {
     case .sidecar: own?.table != nil
     }
   }
-  /// The users who may connect; nil where the user is not asked for.
+  /// The OS users who may connect; nil if the user is not checked.
   private(set) var users: Set<uid_t>?
-  /// Only one application can call it.
+  /// Whether this is a captured workload's outbound port, which only that workload can reach.
   var isCapturedOutbound: Bool { if case .captured = listener.kind { true } else { false } }
-  /// HTTP from the first byte, as far as is known before one has come.
+  /// Whether connections are assumed to be plaintext HTTP before any byte has arrived.
   private(set) var isPlainHTTP = false
-  /// A PeerAuthentication lets in only who proves by a certificate of the mesh who it is, which nobody can here.
+  /// Whether a PeerAuthentication requires mesh mTLS, which no client can provide on this port.
   private(set) var demandsMutualTLS = false
 
-  /// Of a gateway whose listener sets socket options.
+  /// The TCP keepalive of a gateway listener that sets socket options.
   private(set) var keepAlive: TCPKeepAlive?
 
   private let worker: Worker
@@ -103,7 +103,7 @@ final class ListeningPort: EventHandler, TimerHandler {
       }
       isPlainHTTP = own?.isPlainHTTP == true && !demandsMutualTLS
     case .gateway(let port, let bind), .udpGateway(let port, let bind):
-      let place = GatewayPlace(port: port, bind: bind, isUDP: isUDP)
+      let place = GatewayBinding(port: port, bind: bind, isUDP: isUDP)
       guard let index = state.snapshot.gateways.firstIndex(where: { $0.place == place }) else { return }
       gateway = index
       localWorkload = state.snapshot.gateways[index].localWorkload
@@ -126,7 +126,7 @@ final class ListeningPort: EventHandler, TimerHandler {
     for _ in 0..<ProxyLimits.acceptsPerTurn {
       guard socket != nil, acceptOne() else { return }
     }
-    // More may wait, and no edge will come for those.
+    // More connections may be waiting, and edge-triggered epoll will not report them again.
     pause = worker.loop.schedule(after: .zero, self)
   }
 
@@ -152,7 +152,7 @@ final class ListeningPort: EventHandler, TimerHandler {
     guard chosen != worker.index, !worker.isDraining, let other = worker.peer(chosen) else {
       return worker.accepted(client, from: peer, on: self)
     }
-    // Counted at once, so that the next to be accepted sees it.
+    // Count the connection immediately, so that the next balancing decision sees it.
     balance.began(on: chosen)
     let descriptor = client.release()
     let listener = listener
@@ -162,13 +162,13 @@ final class ListeningPort: EventHandler, TimerHandler {
       balance.ended(on: chosen)
       let client = Socket(adopting: descriptor)
       if let port = other.value.ports[listener] { return other.value.accepted(client, from: peer, on: port) }
-      // That worker has closed this port, or not opened it yet: the one that accepted the connection keeps it.
+      // The chosen worker does not have this port open, so return the connection to the worker that accepted it.
       let descriptor = client.release()
       home.loop.post { home.value.1.accepted(Socket(adopting: descriptor), from: peer, on: home.value.0) }
     }
   }
 
-  /// The same for a captured connection that has not been accepted yet.
+  /// Chooses the worker for a captured connection whose SYN has not been accepted yet.
   func hold(_ syn: SYNQueue.SYN) {
     let chosen = balance.choose(for: worker.index)
     guard chosen != worker.index, let other = worker.peer(chosen) else {
@@ -190,10 +190,8 @@ final class ListeningPort: EventHandler, TimerHandler {
     guard !isDraining else { return }
     while acceptOne() {}
     isDraining = true
-    if pause != .none { worker.loop.cancel(pause) }
-    pause = .none
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    pause.cancel(on: worker.loop)
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     socket = nil
   }
 }

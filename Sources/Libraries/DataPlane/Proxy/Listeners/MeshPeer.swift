@@ -8,7 +8,7 @@ final class MeshPeer {
   let serverName: [UInt8]
   /// SHA-256 of the certificate, in hexadecimal.
   let certificateHash: String
-  /// Of another site or trust domain.
+  /// Whether the peer belongs to another site or trust domain.
   let isForeign: Bool
   private var lastTarget: (generation: UInt64, target: InboundTarget?)?
 

@@ -2,12 +2,12 @@ import Glibc
 import Networking
 import Primitives
 
-/// The users of the host who may connect to the ports that lend a workload's identity. Only a hardened cluster has them.
+/// The OS users who may connect to ports that confer a workload's identity. Only hardened clusters restrict them.
 public struct PortUsers: Sendable {
   public struct Workload: Sendable {
     /// nil admits every user.
     let users: Set<uid_t>?
-    /// Packet rules keep other processes from its egress listeners, whatever their user, but not from Unix sockets.
+    /// Whether the workload is captured. Packet rules then protect its egress listeners, except Unix sockets.
     let isCaptured: Bool
 
     public init(users: Set<uid_t>?, isCaptured: Bool) {
@@ -18,14 +18,14 @@ public struct PortUsers: Sendable {
 
   /// By `WorkloadFacts.key`. The ports of a workload that is missing admit nobody.
   private let workloads: [String: Workload]
-  let denied: DeniedAct.Report
+  let denied: DeniedAction.Report
 
-  public init(_ workloads: [String: Workload], denied: @escaping DeniedAct.Report) {
+  public init(_ workloads: [String: Workload], denied: @escaping DeniedAction.Report) {
     self.workloads = workloads
     self.denied = denied
   }
 
-  /// nil where the user is not asked for.
+  /// The users who may connect to a listener; nil if the user is not checked.
   func users(at kind: ProxyListener.Kind) -> Set<uid_t>? {
     guard let key = kind.lendingWorkload else { return nil }
     guard let workload = workloads[key] else { return [] }
@@ -35,7 +35,7 @@ public struct PortUsers: Sendable {
 }
 
 extension ProxyListener.Kind {
-  /// The workload as which any program of the host could call through such a port.
+  /// The workload whose identity any program on the host could use through this kind of port.
   public var lendingWorkload: String? {
     switch self {
     case .outbound(let key), .forward(let key, _, _), .sidecar(let key, _, _): key
@@ -44,11 +44,11 @@ extension ProxyListener.Kind {
   }
 }
 
-/// Holds the clients of one worker to the `PortUsers`.
+/// Enforces `PortUsers` on the clients of one worker.
 final class PortUserCheck {
   private let owners = SocketOwners()
 
-  /// A client whose user the kernel does not tell is refused.
+  /// Whether the client's OS user may connect. A client whose user the kernel cannot report is rejected.
   func admits(
     _ socket: borrowing Socket, from peer: SocketAddress, connectedTo local: SocketAddress, on port: ListeningPort,
     in state: ServingState
@@ -62,7 +62,7 @@ final class PortUserCheck {
     return false
   }
 
-  /// For a connection that was accepted before the cluster was hardened.
+  /// Whether a connection that was accepted before the cluster was hardened belongs to a disallowed user.
   func isForeign(_ caller: DownstreamConnectionInfo, in state: ServingState) -> Bool {
     guard let users = caller.port.users, let owner = owners.owner(ofClient: caller.address, connectedTo: caller.localAddress),
       !users.contains(owner)
@@ -71,14 +71,14 @@ final class PortUserCheck {
     return true
   }
 
-  private static func denial(of user: uid_t, on port: ListeningPort) -> DeniedAct {
-    DeniedAct(
+  private static func denial(of user: uid_t, on port: ListeningPort) -> DeniedAction {
+    DeniedAction(
       .user(uid: user), mayNot: "call as \(port.listener.kind.lendingWorkload ?? "") through \(port.address)",
       needs: "the workload's own user", remedy: "start the workload with: mesh-node run --allow-user \(user)")
   }
 
-  /// The request is not awaited, so that a refused client holds nothing.
-  private static func respond(_ denial: DeniedAct, on socket: borrowing Socket) {
+  /// Sends the denial without waiting for the request, so that a rejected client holds no resources.
+  private static func respond(_ denial: DeniedAction, on socket: borrowing Socket) {
     let body = "\(denial)\n"
     let head = "HTTP/1.1 403 Forbidden\r\ncontent-type: text/plain\r\ncontent-length: \(body.utf8.count)\r\nconnection: close"
     _ = Array("\(head)\r\n\r\n\(body)".utf8).withUnsafeBytes { socket.write($0) }

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import HTTPCodec
 
-/// Reads the ClientHello of a socket and leaves it there, for the code that continues the connection.
+/// Peeks at a socket's ClientHello without consuming it.
 enum TLSInspector {
   /// Nil when the client has ended before its hello was complete. `early` are bytes read before.
   static func read(_ descriptor: Int32, after early: ArraySlice<UInt8> = []) -> ClientHello.Outcome? {

@@ -2,7 +2,7 @@ import HTTPCodec
 import Primitives
 import Telemetry
 
-/// Tells the caller's node why the workload's node has answered in place of the application.
+/// The response header that tells the calling node why the destination node sent a local reply.
 ///
 /// The field is `x-mesh-source`, which nodes of all versions remove from responses. So no application can forge it, and no client sees it.
 enum CauseField {

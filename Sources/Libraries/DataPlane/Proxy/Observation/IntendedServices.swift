@@ -3,7 +3,7 @@ import SnapshotModel
 /// The services of calls whose route leads to a subset, port or host that does not exist. Their failures count for these services.
 struct IntendedServices {
   private var generation: UInt64 = .max
-  /// A search passes all services. The keys come from the configuration, which bounds their number.
+  /// Caches lookups, which scan all services. The keys come from the configuration, which bounds their number.
   private var byName: [String: Int?] = [:]
 
   /// - Parameter name: as Istio writes it, `outbound|PORT|SUBSET|HOST`.

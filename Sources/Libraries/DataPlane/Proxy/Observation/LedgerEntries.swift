@@ -8,18 +8,21 @@ import Traffic
 /// What a worker has counted since it was last asked.
 public struct WorkerCalls: Sendable {
   public let ledger: CallLedger
-  /// It has the labels of the ledger's flows.
+  /// The metrics snapshot that supplies the labels for the source and destination pairs in the `CallLedger`.
   public let reading: MetricsReading
 
   init(takenFrom worker: Worker) {
     for exchange in UnansweredRequests.all(at: worker) { RequestEntry(exchange: exchange).countWait() }
+    for case let tcp as TCPForwarding in worker.clientConnections {
+      if tcp.phase == .relaying, !tcp.isFlow, tcp.isAwaitingAnswer { ConnectionEntry(forwarding: tcp).count(.roundTrip) }
+    }
     worker.telemetry.failingPaths.forgetRecovered(at: worker.loop.now)
     ledger = exchange(&worker.telemetry.ledger, with: CallLedger())
     reading = worker.telemetry.metrics.reading
   }
 }
 
-/// Enters a request in its worker's ledger, on the side of its caller.
+/// Records a request in the worker thread's `CallLedger`, on the client side.
 struct RequestEntry {
   let exchange: Exchange
 
@@ -55,7 +58,7 @@ struct RequestEntry {
       result.status = response.status
       result.grpcStatus = response.grpcStatus
     case .perTryTimeout: result.cause = result.cause ?? .timeout
-    // A workload that leaves, or a connection that is being replaced, has not failed.
+    // Do not count an attempt that was unprocessed only because of a draining workload or a replaced connection.
     case .notProcessed: guard result.cause?.isOfConnecting == true else { return }
     case .connectFailed, .reset, .nodeLost: break
     }
@@ -63,10 +66,10 @@ struct RequestEntry {
   }
 
   fileprivate func countWait() {
-    guard !exchange.timers.isWaitingForEndpoint else { return }
+    guard !exchange.lease.isWaiting else { return }
     let time = exchange.now.nanoseconds &- exchange.info.began.nanoseconds
     let result = CallResult(
-      .waiting, flags: exchange.info.flags, cause: [.sending, .responding].contains(exchange.phase) ? nil : .heldByNode)
+      .waiting, flags: exchange.info.flags, cause: exchange.phase.isSending || exchange.phase.isResponding ? nil : .heldByNode)
     if exchange.peers.sourceLocal != nil {
       count(sourceFlow, result, nanoseconds: time)
     } else if let hop = exchange.peers.inbound?.hop(from: exchange.peers.source, exchange.caller, in: exchange.state) {
@@ -78,39 +81,45 @@ struct RequestEntry {
 
   @inline(__always) private var wayKey: UInt64 {
     let route = exchange.routing.plan.route.map { $0.port << 36 ^ $0.virtualHost << 16 ^ $0.route } ?? -1
-    return (exchange.attempt.ticket?.key ?? 0) &* 0x9E37_79B9_7F4A_7C15 &+ UInt64(truncatingIfNeeded: route)
+    return (exchange.lease.endpoint?.key ?? 0) &* 0x9E37_79B9_7F4A_7C15 &+ UInt64(truncatingIfNeeded: route)
   }
 
-  @inline(never) private func way(path: String) -> CallWay {
-    var way = CallWay(
-      from: exchange.peers.source, to: exchange.attempt.endpoint, of: exchange.routing.cluster, exchange.snapshot)
+  @inline(never) private func way(path: String) -> CallPath {
+    var way = CallPath(
+      from: exchange.peers.source, to: exchange.lease.endpoint, of: exchange.routing.cluster, exchange.snapshot)
     way.route = exchange.route?.origin?.description ?? ""
     way.path = path
     return way
   }
 }
 
-/// Enters an opaque connection in its worker's ledger.
+/// Records a TCP connection in the worker thread's `CallLedger`.
 struct ConnectionEntry {
   let forwarding: TCPForwarding
 
   func count(_ kind: CallResult.Kind) {
-    let result =
+    var result =
       kind == .connectionOpened ? CallResult(kind) : CallResult(kind, flags: forwarding.flags, cause: forwarding.cause)
+    if result.isOpaque, result.cause == nil, forwarding.bytesFromServer > 0, !forwarding.isAwaitingAnswer,
+      result.answer == .success
+    {
+      result.status = 200
+    }
+    let time = kind == .roundTrip ? forwarding.answerWait.length(at: forwarding.now) : 0
     let worker = forwarding.worker
     if kind != .retriedAttempt, let hop = forwarding.workloadHop {
-      worker.telemetry.count(received: hop, forwarding.state, result, nanoseconds: 0, at: forwarding.now)
+      worker.telemetry.count(received: hop, forwarding.state, result, nanoseconds: time, at: forwarding.now)
     }
     guard forwarding.routeInput.sourceLocal != nil else { return }
     let endpoint = forwarding.endpoint ?? forwarding.failedEndpoint
     let flow = worker.telemetry.flow(forwarding.sourceHop(to: endpoint), forwarding.state)
-    worker.telemetry.ledger.count(flow, result, nanoseconds: 0, at: forwarding.now, wayKey: endpoint?.key ?? 0) {
-      CallWay(from: forwarding.routeInput.source, to: endpoint, of: forwarding.clusterIndex, forwarding.snapshot)
+    worker.telemetry.ledger.count(flow, result, nanoseconds: time, at: forwarding.now, wayKey: endpoint?.key ?? 0) {
+      CallPath(from: forwarding.routeInput.source, to: endpoint, of: forwarding.clusterIndex, forwarding.snapshot)
     }
   }
 }
 
-extension CallWay {
+extension CallPath {
   init(from source: WorkloadIndex?, to destination: WorkloadIndex?, _ snapshot: MeshSnapshot) {
     self.init()
     if let source, snapshot.workloads.indices.contains(source) { fromNode = snapshot.workloads[source].shownNode }

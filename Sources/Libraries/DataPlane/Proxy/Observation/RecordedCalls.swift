@@ -29,8 +29,8 @@ struct CallRecorder {
     note(entrance, from: source, isRefused: isRefused, [], method: 0..<0, path: 0..<0, host: 0..<0)
   }
 
-  /// The record, in which a connection without an identity that is still open counts as made now. It is not one of the past,
-  /// although its caller may have joined the mesh since.
+  /// The call record, with open connections that lack an identity counted as made now. They are still current, even if the caller
+  /// has since joined the mesh.
   var withOpenConnections: CallRecord {
     var record = worker.telemetry.calls
     guard worker.state.options.recordsCalls else { return record }
@@ -47,7 +47,7 @@ struct CallRecorder {
     return record
   }
 
-  /// A client of a gateway, who has no identity.
+  /// Builds the call record key for a gateway's client, which has no mesh identity.
   func entrance(
     at gateway: Int, from caller: DownstreamConnectionInfo, _ requestProtocol: RequestProtocol, _ state: ServingState
   ) -> CallRecord.Entrance {

@@ -6,12 +6,12 @@ import Traffic
 
 /// The ends of a call as far as they are known, by indices into the state that the call began with.
 struct CallEnds {
-  /// Nil where the mesh itself calls in the name of a workload.
+  /// The client connection; nil if the proxy itself makes the call on a workload's behalf.
   var downstream: DownstreamConnectionInfo?
   var source: WorkloadIndex?
   var target: InboundTarget?
   var service: Int?
-  /// As the client has asked for it.
+  /// The host that the client requested.
   var host: [UInt8] = []
 }
 
@@ -21,7 +21,8 @@ struct RefusalRecorder {
 
   func count(_ reason: RefusedCall.Reason, _ detail: String, _ ends: CallEnds, in state: ServingState) {
     let (caller, service) = parties(ends, state)
-    worker.refusalCounts.add(RefusedCall(from: caller, to: service, reason), detail: Self.cut(detail.utf8))
+    let now = worker.loop.now
+    worker.refusalCounts.add(RefusedCall(from: caller, to: service, reason), detail: Self.cut(detail.utf8), during: now...now)
   }
 
   /// For a connection that has sent no valid request.
@@ -45,7 +46,7 @@ struct RefusalRecorder {
       return (caller, own.party(ofLocal: target.localWorkload, service: target.service))
     }
     if let service = ends.service { return (caller, snapshot.party(ofService: service)) }
-    // The clients of a gateway are the whole internet, and so are the hosts that they ask for.
+    // A gateway's clients, and the hosts that they request, are unbounded, so they are not counted individually.
     if ends.downstream?.port.isGateway == true { return (.unknown, caller) }
     return (caller, ends.host.isEmpty ? .unknown : RefusedCall.Party(name: Self.cut(ends.host)))
   }
@@ -64,7 +65,7 @@ struct RefusalRecorder {
 }
 
 extension MeshSnapshot {
-  /// A workload of this node, by the service that it was called as, if any.
+  /// Identifies a local workload, by the service through which it was called if there is one.
   public func party(ofLocal local: Int, service: Int?) -> RefusedCall.Party {
     if let service { return party(ofService: service) }
     return localWorkloads.indices.contains(local) ? party(ofWorkload: localWorkloads[local].workload) : .unknown
@@ -79,7 +80,7 @@ extension MeshSnapshot {
     guard workloads.indices.contains(index) else { return .unknown }
     let facts = workloads[index]
     let service = facts.canonicalService.isEmpty ? facts.name : facts.canonicalService
-    // Commands share their name whatever their account, and `allow` has to find the account when they have ended.
+    // All `exec` commands share one service name, so use the account: `allow` needs it after they have ended.
     let name = service == WorkloadFacts.commandService ? facts.serviceAccount : service
     return RefusedCall.Party(namespace: facts.namespace, name: name)
   }

@@ -12,7 +12,7 @@ struct RequestTelemetry {
     var destination: Int32
     var service: Int32
 
-    /// One of 256 places, by the highest bits of a multiplicative hash (Knuth, volume 3, 6.4).
+    /// One of 256 cache slots, from the highest bits of a multiplicative hash (Knuth, volume 3, 6.4).
     var place: Int {
       var sum = UInt32(bitPattern: source) &* 0x9E37_79B1
       sum = (sum ^ UInt32(bitPattern: destination)) &* 0x85EB_CA6B
@@ -27,21 +27,21 @@ struct RequestTelemetry {
     let identity: SPIFFEID
   }
 
-  /// Another site chooses its identities. Beyond this, flows are resolved for each call.
+  /// Bounds the cache, since another site controls its identities. Beyond this, flows are resolved for each call.
   private static let flowsByIdentityMax: Int = 4096
 
   private(set) var metrics = RequestMetrics()
   var calls: CallRecord
-  var ledger: CallLedger = .init()
-  var failingPaths: FailingPaths = .init()
+  var ledger = CallLedger()
+  var failingPaths = FailingPaths()
   private var flows: [Key: FlowID] = [:]
   private var flowsByIdentity: [IdentityKey: FlowID] = [:]
-  /// The flows that were counted last, each in its key's place: most requests find theirs without hashing by the table.
+  /// A direct-mapped cache of recent flows, which spares most requests the dictionary lookup.
   private var recent = [(key: Key, flow: FlowID)?](repeating: nil, count: 256)
   private var generation: UInt64 = 0
   /// The metric overrides of local workloads, by their index and side.
   private var overrides: [OverrideKey: ResolvedOverrides] = [:]
-  /// The expressions for each request of a flow that has labels of its own; mostly none.
+  /// The label expressions to evaluate per request, for the few flows that have custom labels.
   private var tags: [FlowID: [AttributeExpression]] = [:]
 
   private struct OverrideKey: Hashable {
@@ -52,7 +52,7 @@ struct RequestTelemetry {
   /// - Parameter seed: of the record of calls.
   init(seed: UInt64) { calls = CallRecord(seed: seed) }
 
-  /// Forgets what was resolved by index: another state has other indices. Counts stay.
+  /// Clears the caches keyed by snapshot index, which a new state invalidates. The counters are kept.
   mutating func install(_ state: ServingState) {
     generation = state.generation
     flows.removeAll(keepingCapacity: true)
@@ -62,7 +62,7 @@ struct RequestTelemetry {
     recent = Array(repeating: nil, count: recent.count)
   }
 
-  /// Counts one finished request on one side. Returns the number of who called whom.
+  /// Counts one finished request on one side. Returns the ID of its flow (the source and destination pair).
   ///
   /// - Parameter attributes: for labels that depend on the request.
   @discardableResult
@@ -91,7 +91,7 @@ struct RequestTelemetry {
     return flow
   }
 
-  /// Enters a call in the ledger, on the side of the called workload.
+  /// Records a call in the `CallLedger`, on the server side.
   mutating func count(received hop: Hop, _ state: ServingState, _ result: CallResult, nanoseconds: UInt64, at now: Instant) {
     count(received: hop, flow(hop, state), state, result, nanoseconds: nanoseconds, at: now)
   }
@@ -102,11 +102,11 @@ struct RequestTelemetry {
     let source = hop.source
     let destination = hop.destination
     ledger.count(flow, result, nanoseconds: nanoseconds, at: now, wayKey: UInt64(truncatingIfNeeded: source ?? -1)) {
-      CallWay(from: source, to: destination, state.snapshot)
+      CallPath(from: source, to: destination, state.snapshot)
     }
   }
 
-  /// The same for a call of the mesh itself, which has no attributes.
+  /// Counts a call made by the mesh itself, which has no attributes.
   @discardableResult
   mutating func record(_ hop: Hop, _ state: ServingState, _ finished: FinishedRequest) -> FlowID {
     record(hop, state, finished) { NoAttributes() }
@@ -124,7 +124,7 @@ struct RequestTelemetry {
       closed: events.closed, sentBytes: events.sent, receivedBytes: events.received)
   }
 
-  /// The flow with the values that its labels have for this call.
+  /// Evaluates the flow's custom labels for this call, and returns the flow that has those values.
   private mutating func tagged<Attributes: CallAttributes>(_ flow: FlowID, isServer: Bool, _ attributes: () -> Attributes)
     -> FlowID
   {
@@ -137,7 +137,7 @@ struct RequestTelemetry {
   mutating func countNativeBuckets() { metrics.countNativeBuckets() }
 
   mutating func flow(_ hop: Hop, _ state: ServingState) -> FlowID {
-    // A request that began on an older state, or for a host only the client knows, is resolved by its names.
+    // Bypass the index cache for a request that began under an older state, or whose host is not a known service.
     guard state.generation == generation, hop.unregisteredHost == nil else { return resolve(hop, state) }
     let key = Key(
       reporter: hop.reporter.rawValue, isSecure: hop.isSecure, source: Int32(truncatingIfNeeded: hop.source ?? -1),
@@ -170,7 +170,7 @@ struct RequestTelemetry {
     return flow
   }
 
-  /// How the workload that the hop is counted for wants to be measured.
+  /// The metric overrides of the workload for which the hop is counted.
   private mutating func overrides(_ hop: Hop, _ state: ServingState) -> ResolvedOverrides? {
     let all = state.snapshot.localWorkloads
     guard let index = hop.localWorkload, all.indices.contains(index), let telemetry = all[index].telemetry else { return nil }
@@ -254,7 +254,7 @@ private struct ResolvedOverrides {
 /// Source and destination of a call, seen from one side.
 struct Hop {
   var reporter: Reporter
-  /// Whose side it is, by index into the snapshot's `localWorkloads`.
+  /// The workload that reports this hop, as an index into the snapshot's `localWorkloads`.
   var localWorkload: Int?
   /// Identities of both ends are certain: mTLS, or both on this node.
   var isSecure: Bool
@@ -296,7 +296,7 @@ struct FinishedRequest {
   /// Set for a sampled request.
   var traceID: TraceID? = nil
   var cause: CallCause?
-  /// Set where the rest of the duration says nothing against the server, as with a stream.
+  /// The time to the response head. Set if the rest of the duration does not reflect on the server, as for a stream.
   var headMilliseconds: UInt64?
 
   var result: CallResult { CallResult(.request, status: status, grpcStatus: grpcStatus, flags: flags, cause: cause) }

@@ -6,21 +6,18 @@ enum UnansweredRequests {
   private static let bound: Duration = .seconds(CallOutcome.unansweredAfterSeconds)
 
   static func all(at worker: Worker) -> [Exchange] {
-    worker.clientConnections.filter { $0.requestsUnderWay > 0 }.flatMap(\.exchanges).filter { hasWaited(bound, $0) }
+    worker.clientConnections.flatMap { $0.requestsUnderWay > 0 ? $0.exchanges { hasWaited(bound, $0) } : [] }
   }
 
-  /// Those that have become unanswered in the last 10 s. Asked so often, it finds each once.
+  /// The requests that became overdue in the last 10 s. Calling it every 10 s finds each exactly once.
   static func newlyUnanswered(at worker: Worker) -> [Exchange] { all(at: worker).filter { !hasWaited(bound * 2, $0) } }
 
-  /// Since when the request waits for its server to read the upload, to answer, or to go on with a body of a known length.
+  /// When the request began waiting for the server to read its body, respond, or continue a body of known length.
   static func waitBegan(of exchange: Exchange) -> Instant? {
-    switch exchange.phase {
-    case .idle, .tunnel: nil
-    case .responding: exchange.info.hasLength ? exchange.info.responseMoved : nil
-    case _ where exchange.body.hasEnded: exchange.info.began
-    case .deciding, .connecting, .sending:
-      exchange.attempt.upstream?.pendingOutput ?? 0 > 0 ? max(exchange.info.began, exchange.body.movedAt) : nil
-    }
+    if exchange.phase.isResponding { return exchange.info.hasLength ? exchange.info.responseMoved : nil }
+    guard exchange.phase.awaitsResponse else { return nil }
+    if exchange.body.hasEnded { return exchange.info.began }
+    return exchange.attempt.upstream?.pendingOutput ?? 0 > 0 ? max(exchange.info.began, exchange.body.movedAt) : nil
   }
 
   private static func hasWaited(_ time: Duration, _ exchange: Exchange) -> Bool {

@@ -2,24 +2,24 @@ import Primitives
 
 /// A stream or connection with bytes in the node's memory that their receiver has not taken.
 struct Backlog {
-  /// The time since the receiver last took some.
+  /// The time since the receiver last read any bytes.
   let standstill: Duration
   let age: Duration
-  /// Those within its HTTP/2 window.
+  /// The bytes buffered within the stream's HTTP/2 window.
   let heldBytes: Int
   /// Ends the stream with an error, and frees the bytes.
   let drop: () -> Void
 
-  /// The part of its recent life for which it has stood still. Behind the kernel's buffers, a slow reader also seems to pause for
-  /// seconds, but it has come back before.
+  /// The fraction of its recent lifetime that the stream has been stalled. This tells it from a slow reader, which also seems to
+  /// pause for seconds because of kernel buffering, but keeps resuming.
   var stillShare: Double { standstill / max(min(age, OverloadLimits.backlogMemory), .milliseconds(1)) }
 
   private var bytes: Int { max(heldBytes, OverloadLimits.backlogBytes) }
 
   var isStalled: Bool { standstill >= OverloadLimits.stallTime && stillShare >= OverloadLimits.stallShare }
 
-  /// Those that have to go while memory is short. While the node refuses requests, no stalled one stays, and the newest of the
-  /// others go, since they have brought the shortage.
+  /// The streams to drop while memory is short. While the node refuses requests, that is all stalled streams and the newest of
+  /// the others, which caused the shortage.
   ///
   /// - Parameter allowed: bytes that are little of the memory.
   static func surplus(of all: [Backlog], allowed: Int, at level: OverloadManager.Level) -> [Backlog] {

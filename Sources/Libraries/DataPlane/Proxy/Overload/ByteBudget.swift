@@ -24,11 +24,11 @@ final class ByteBudget: Sendable {
   func release(_ bytes: Int) { used.wrappingSubtract(bytes, ordering: .relaxed) }
 }
 
-/// The part of a budget that one body has, for as long as this is held.
-final class BodyPlace {
+/// One body's reservation in a `ByteBudget`, which is released when this object is freed.
+final class BufferReservation {
   let budget: ByteBudget
   private(set) var bytes = 0
-  /// It has failed to grow. It stays so, since the reader of the body and its judge ask at different times.
+  /// Set for good once growing has failed, since the body's reader and its admission check ask at different times.
   private var isFull = false
 
   init(in budget: ByteBudget) { self.budget = budget }
@@ -45,7 +45,7 @@ final class BodyPlace {
     return !isFull
   }
 
-  /// An exchange ends when its response is queued, and a slow client leaves it there for long.
+  /// Keeps the reservation while a slow client reads: the exchange ends as soon as its response is queued.
   func keep(whileSendingTo client: (any Downstream)?, on loop: EventLoop) {
     guard client?.pendingOutput ?? 0 >= ProxyLimits.outputHighWater else { return }
     loop.schedule(after: OverloadLimits.interval) { [self, weak client] in keep(whileSendingTo: client, on: loop) }
@@ -53,7 +53,7 @@ final class BodyPlace {
 }
 
 extension Admission.Refusal {
-  /// For a body that a budget has no room for: 413 where a request's would never fit, else 503.
+  /// The rejection of a body that exceeds the budget: 413 if a request body could never fit, and otherwise 503.
   init(bodyOf bytes: Int, beyond budget: ByteBudget, isRequest: Bool = true) {
     let text = "no memory for this body: the node holds \(budget.limit >> 20) MiB of all bodies together"
     self.init(status: bytes > budget.limit && isRequest ? 413 : 503, details: "body_budget_exceeded", body: Array(text.utf8))

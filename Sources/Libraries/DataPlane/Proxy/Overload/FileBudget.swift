@@ -4,11 +4,11 @@ import Primitives
 import Synchronization
 
 /// Whether the proxy has the file descriptors that it needs.
-public enum FileSupply: Sendable {
+public enum DescriptorPressure: Sendable {
   case enough
-  /// A socket was refused a moment ago.
+  /// A socket recently could not be opened for lack of file descriptors.
   case short
-  /// None is left for a new client.
+  /// No file descriptor is left for a new client connection.
   case exhausted
 }
 
@@ -25,15 +25,15 @@ final class FileBudget: Sendable {
     upstreamEnd.store(limits.upstreamDescriptors, ordering: .relaxed)
   }
 
-  /// Mirrors and UDP flows get a share of this.
+  /// The descriptor budget for client connections, from which the limits for mirrors and UDP flows are derived.
   var size: Int { clientEnd.load(ordering: .relaxed) }
 
-  /// For a client, and for what a call can do without.
+  /// Whether the descriptor is within the budget for client connections and other non-essential sockets.
   func admits(_ descriptor: Int32) -> Bool { Int(descriptor) < size }
 
   func admits(upstream descriptor: Int32) -> Bool { Int(descriptor) < upstreamEnd.load(ordering: .relaxed) }
 
-  /// Returns whether a shortage begins with this.
+  /// Records a descriptor shortage. Returns true if it has just begun.
   func noteShortage(at now: Instant) -> Bool {
     state.withLock { exchange(&$0.shortUntil, with: now + OverloadLimits.shortageShownFor) <= now }
   }
@@ -47,7 +47,7 @@ final class FileBudget: Sendable {
     return hasRoom
   }
 
-  func supply(at now: Instant) -> FileSupply {
+  func supply(at now: Instant) -> DescriptorPressure {
     state.withLock { $0.isExhausted ? .exhausted : now < $0.shortUntil ? .short : .enough }
   }
 }

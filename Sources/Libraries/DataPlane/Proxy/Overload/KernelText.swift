@@ -1,16 +1,16 @@
 import Glibc
 import Primitives
 
-/// The text of a file of the kernel. Numbers are read from its bytes: a worker looks at such files several times a second.
+/// A procfs or cgroup file. Numbers are parsed from raw bytes, as these files are read several times a second.
 struct KernelText {
   private let bytes: UnsafeRawBufferPointer
 
-  /// Bytes that Swift still finds room for on the stack.
+  /// The largest buffer that Swift still allocates on the stack.
   private static let shortBytes = 1024
-  /// A group's statistics, and every other file that is read here.
+  /// Large enough for a control group's statistics, and for every other file read here.
   private static let longBytes = 16 * 1024
 
-  /// Of a file that cannot be read, nothing. What is handed to `body` ends with it.
+  /// Passes the file's text to `body`, or empty text if it is unreadable. The text is valid only during `body`.
   ///
   /// - Parameter isShort: it holds one line.
   static func read<Result>(_ path: String, isShort: Bool = false, _ body: (KernelText) -> Result) -> Result {
@@ -27,7 +27,7 @@ struct KernelText {
   func firstNumber() -> Int? { number(from: 0) }
   func secondNumber() -> Int? { bytes.firstIndex(of: Self.blank).flatMap { number(from: $0 + 1) } }
 
-  /// The number behind `name`, blanks included, in the line that begins with `start`.
+  /// The number that follows `name`, which includes any spaces, in the line that begins with `start`.
   func number(after name: StaticString, inLine start: StaticString = "") -> Int? {
     var line = 0
     while line < bytes.count {

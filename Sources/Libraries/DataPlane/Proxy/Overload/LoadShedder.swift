@@ -3,10 +3,10 @@ import Networking
 import Primitives
 
 extension ClientConnection {
-  /// Connections that do not tell are not closed to make room.
+  /// By default, a connection is never evicted.
   var evictableSince: Instant? { nil }
   var requestsUnderWay: Int { 0 }
-  var exchanges: [Exchange] { [] }
+  func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { [] }
   var isFlow: Bool { false }
   var backlogs: [Backlog] { [] }
 }
@@ -16,11 +16,11 @@ final class LoadShedder {
   private unowned let worker: Worker
   private var evictionAllowedAt = Instant.zero
   private var isEvictionDue: Bool = false
-  private var sockets: SocketMemory = .init()
+  private var sockets = SocketMemory()
 
   init(of worker: Worker) { self.worker = worker }
 
-  /// Whether a new client is taken. When the node is full, clients that have been idle longest make room (slowloris).
+  /// Whether to accept a new client. When the node is full, the longest-idle clients are evicted (slowloris).
   func admits(_ peer: SocketAddress, descriptor: Int32) -> Bool {
     if worker.overload.isNearlyFull { evictIdle() }
     var admission = worker.overload.admission(from: peer.ip, descriptor: descriptor)
@@ -34,7 +34,7 @@ final class LoadShedder {
     return false
   }
 
-  /// Every socket that the proxy opens for a client passes here, so that none keeps a descriptor of the node's reserve.
+  /// Checks an upstream socket against the descriptor budget, so that client traffic never uses the node's reserve.
   func budgeted(_ socket: consuming Socket) throws(SystemError) -> Socket {
     guard worker.overload.files.admits(upstream: socket.descriptor) else {
       lacksFiles()
@@ -43,7 +43,7 @@ final class LoadShedder {
     return socket
   }
 
-  /// Idle connections make room, but not at once: the caller may be working on one.
+  /// Evicts idle connections later rather than now, because the caller may be using one.
   private func lacksFiles() {
     guard !exchange(&isEvictionDue, with: true) else { return }
     noteShortage()
@@ -57,7 +57,7 @@ final class LoadShedder {
     if worker.overload.files.noteShortage(at: worker.loop.now) { worker.state.options.ranOutOfFiles?() }
   }
 
-  /// Closes a share of the connections that are idle, those first that have been so longest, on both sides.
+  /// Closes a fraction of the idle downstream and upstream connections, longest idle first.
   func evictIdle() {
     guard worker.loop.now >= evictionAllowedAt else { return }
     for connection in worker.upstreams.takeOldest(part: OverloadLimits.evictionShare) { connection.close() }
@@ -83,7 +83,7 @@ final class LoadShedder {
     for backlog in surplus { backlog.drop() }
     worker.counters.streamsDropped += UInt64(surplus.count)
     noteExhaustedMemory()
-    // The gauge counts resident pages, free ones too.
+    // Return free pages to the kernel, because the memory gauge counts them as resident.
     Allocator.returnFreePages()
   }
 
@@ -102,7 +102,7 @@ final class LoadShedder {
     return worker.overload.measured(memoryBytes: used, groupPercent: MemoryGauge.fullestGroup())
   }
 
-  /// One worker watches memory and descriptors for all.
+  /// Monitors memory and file descriptors. One worker thread does this for the whole node.
   func watchHost() {
     worker.overload.use(worker.state.options.overload)
     if !worker.overload.files.measure() { onAllWorkers { $0.lacksFiles() } }

@@ -49,10 +49,10 @@ struct ControlGroup {
     maximum = directory + "/memory.max"
   }
 
-  /// nil: none (`max`).
+  /// The memory limit; nil if it is `max` (unlimited).
   var limit: Int? { KernelText.read(maximum, isShort: true) { $0.firstNumber() }.flatMap { $0 > 0 ? $0 : nil } }
 
-  /// Of the limit. What the kernel would take back first, cached files and names, does not count.
+  /// Usage as a percentage of the limit, excluding reclaimable page and dentry caches.
   var percent: Int {
     guard let limit, let used = KernelText.read(current, isShort: true, { $0.firstNumber() }) else { return 0 }
     let reclaimable = KernelText.read(statistics) { text in

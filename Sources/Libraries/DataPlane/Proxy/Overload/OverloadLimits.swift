@@ -6,54 +6,54 @@ public struct OverloadLimits: Sendable, Hashable {
   public var memoryBytes: Int
   /// Client connections of all workers.
   public var connections: Int
-  /// Client connections from one address that is not this host: no client can take them all.
+  /// The most connections from one remote address, so that a single client cannot use them all.
   public var connectionsPerSource: Int
-  /// Descriptor number from which on no client is taken; those above are kept for links, storage and upstream connections.
+  /// Clients are rejected from this descriptor number upwards. The rest are for cluster links, storage and upstreams.
   public var descriptors: Int
   /// The limit of open files that the defaults follow from.
   private var files: Int
 
-  /// Percent of the memory or of the connections from which on idle connections make room, and clients connect anew (Envoy's
-  /// example begins to disable keep-alive there).
+  /// The percentage of memory or connections above which idle connections are evicted and clients must reconnect (Envoy's example
+  /// begins to disable keep-alive there).
   static let strainPercent = 85
   /// Percent of the memory at which new requests are refused, and at which new connections are closed; the rest is for
   /// requests under way (Envoy's example: 95 and 98).
   static let refusePercent = 95
   static let closePercent = 98
-  /// While memory is short, backlogs may hold one part in so many of it. Below that they are not the cause.
+  /// While memory is short, backlogs may hold the limit divided by this number. Below that they are not the cause.
   static let backlogShare: Int = 20
-  /// What a stream with a backlog counts for at least: the usual window and its send buffer.
+  /// The minimum memory charged to a stream with a backlog: the default window plus its send buffer.
   static let backlogBytes: Int = 320 << 10
-  /// Such a stream has stalled when its receiver has taken nothing for so long, and for this share of the stream's last minute.
+  /// A backlogged stream is stalled once its receiver has read nothing for this long, and for this fraction of the last minute.
   static let stallTime: Duration = .seconds(1)
   static let stallShare: Double = 2 / 3
   static let backlogMemory: Duration = .seconds(60)
-  /// In the access log.
+  /// The response code details logged for a dropped stream.
   static let droppedDetails: String = "overload_stalled_stream"
-  /// Descriptors kept from clients: links of a large cluster, the disk, and upstream connections of the requests under way. Of few
-  /// descriptors a quarter, so that some are left for clients.
+  /// Descriptors withheld from clients, for a large cluster's links, storage and the upstream connections of requests in flight.
+  /// Under a low limit only a quarter is withheld.
   static let descriptorReserve = 512
   /// Descriptors that a small node needs before its first client: files, listeners, links, event loops.
   static let ownDescriptors = 64
-  /// Copies for mirrors get one in so many descriptors, which is what remains when every client has an upstream connection.
+  /// Mirrors get the descriptors divided by this number, which is what remains when every client has an upstream connection.
   static let mirrorShare: Int = 8
-  /// Long enough for somebody who watches `top` to read it.
+  /// How long a descriptor shortage stays visible, so that someone watching `top` can read it.
   static let shortageShownFor: Duration = .seconds(10)
-  /// The same for memory, which is often free again after one look.
+  /// How long a memory shortage stays visible. Memory is often free again by the next check.
   static let memoryShortageShownFor: Duration = .seconds(30)
-  /// Between two looks at memory and descriptors.
+  /// The interval between checks of memory and descriptors.
   static let interval: Duration = .milliseconds(250)
-  /// The same while memory is short: what new streams bring between two looks has to fit above the limit's 85 percent.
+  /// The check interval under memory pressure. Growth between two checks must fit in the last 15% of the limit.
   static let strainedInterval: Duration = .milliseconds(50)
-  /// The same on a node without clients: a look reads several files of the kernel.
+  /// The check interval on a node without clients, since each check reads several kernel files.
   static let restingInterval: Duration = .seconds(1)
-  /// Before idle connections are looked for again, after there were none.
+  /// The pause before searching for idle connections again after finding none.
   static let evictionPause: Duration = .milliseconds(10)
-  /// Idle connections that go at once, as a part of all: looking through all of them is worth it then.
+  /// One in this many connections is evicted at a time, which makes scanning all of them worthwhile.
   static let evictionShare = 16
-  /// A request body that came more slowly than this is the first to go when room is needed (Kestrel's `MinRequestBodyDataRate`).
+  /// Requests whose body arrives more slowly than this are evicted first (Kestrel's `MinRequestBodyDataRate`).
   static let bodyBytesPerSecondMin = 240.0
-  /// How long a body may take its time before its rate is judged.
+  /// The grace period before a body's data rate is checked.
   static let bodyGrace: Duration = .seconds(5)
 
   public init(memoryBytes: Int, connections: Int, connectionsPerSource: Int, descriptors: Int) {
@@ -83,7 +83,7 @@ public struct OverloadLimits: Sendable, Hashable {
     self.memoryBytes = memoryBytes
   }
 
-  /// These limits under another limit of open files. Numbers that an operator has chosen stay.
+  /// Recomputes the limits for a new open files limit, keeping the values that the operator set explicitly.
   func following(files new: Int) -> OverloadLimits {
     let defaults = OverloadLimits(memoryBytes: memoryBytes, files: files)
     var next = OverloadLimits(memoryBytes: memoryBytes, files: new)
@@ -96,10 +96,10 @@ public struct OverloadLimits: Sendable, Hashable {
   /// Clients that were admitted may use half of the reserve for their upstream connections. The proxy never takes the rest.
   var upstreamDescriptors: Int { descriptors + (files - descriptors) / 2 }
 
-  /// The backlogs that each of so many workers keeps while memory is short.
+  /// The backlog bytes that each worker thread may keep under memory pressure.
   func bytesForBacklogs(workers: Int) -> Int { memoryBytes / Self.backlogShare / workers }
 
-  /// Long bodies that wait for an authorizer or in a filter. On its way to a service, a body is there up to four times.
+  /// The budget for long bodies buffered for an authorizer or filter. A body sent to a service has up to four copies.
   var heldBodiesBytes: Int { memoryBytes / 8 }
 
   /// Idle upstream connections that each of so many workers may keep: a quarter of the descriptors, since clients matter more.

@@ -4,23 +4,23 @@ import Synchronization
 import Traffic
 
 /// Whether the node has the memory that it needs.
-public enum MemorySupply: Sendable {
+public enum MemoryPressure: Sendable {
   case enough
-  /// It is near its limit.
+  /// The node is near its memory limit.
   case short
-  /// A moment ago it has reset or refused calls for that.
+  /// The node has recently reset or refused calls for lack of memory.
   case exhausted
 }
 
-/// Keeps the node alive when there is more to do than it can hold: says from what point on new connections and new requests
-/// are turned away. One for all workers; a request looks at one number.
+/// Protects an overloaded node by deciding when to reject new connections and requests. All workers share it, and a request reads
+/// only one number.
 ///
 /// Steps as in Envoy's overload manager (`stop_accepting_connections`, `stop_accepting_requests`, `disable_http_keepalive`).
 final class OverloadManager: Sendable {
-  /// How much is asked of the node; each level includes those before it.
+  /// The overload level. Each level also takes the actions of the lower ones.
   enum Level: Int, Comparable {
     case normal
-    /// Clients are told to connect anew. Idle connections and stalled streams make room.
+    /// Clients are told to reconnect, and idle connections and stalled streams are evicted.
     case strained
     /// New requests are answered 503 at once.
     case overloaded
@@ -34,7 +34,7 @@ final class OverloadManager: Sendable {
   private let connections = Atomic<Int>(0)
   private let limits: Mutex<OverloadLimits>
   private let connectionsMax: Atomic<Int>
-  let files: FileBudget = .init()
+  let files = FileBudget()
   private let bySource = Mutex<[IPAddress: Int]>([:])
 
   init(_ limits: OverloadLimits) {
@@ -44,7 +44,7 @@ final class OverloadManager: Sendable {
     files.use(limits)
   }
 
-  /// The limit of open files may have changed since `written` was made.
+  /// Applies the configured limits, adjusted to the current open files limit, which may have changed.
   func use(_ written: OverloadLimits) {
     let new = written.following(files: OverloadLimits.filesOfThisProcess)
     limits.withLock { $0 = new }
@@ -56,7 +56,7 @@ final class OverloadManager: Sendable {
   /// The level by memory; read for each request.
   var level: Level { Level(rawValue: memoryLevel.load(ordering: .relaxed)) ?? .full }
 
-  /// Takes a measurement of the process's memory, and of how full its control groups are; the level it leads to.
+  /// Records the process's memory use and its cgroups' utilisation, and returns the resulting overload level.
   @discardableResult
   func measured(memoryBytes: Int, groupPercent: Int = 0) -> Level {
     let percent = max(groupPercent, memoryBytes / max(1, limits.withLock { $0.memoryBytes } / 100))
@@ -71,12 +71,12 @@ final class OverloadManager: Sendable {
     return level
   }
 
-  /// Returns whether a shortage begins with this.
+  /// Records that memory is exhausted. Returns true if the shortage has just begun.
   func noteExhaustedMemory(at now: Instant) -> Bool {
     exhaustedUntil.withLock { exchange(&$0, with: now + OverloadLimits.memoryShortageShownFor) <= now }
   }
 
-  func memorySupply(at now: Instant) -> MemorySupply {
+  func memoryPressure(at now: Instant) -> MemoryPressure {
     exhaustedUntil.withLock { now < $0 } ? .exhausted : level > .normal ? .short : .enough
   }
 
@@ -93,9 +93,9 @@ final class OverloadManager: Sendable {
 
   enum Admission: Equatable {
     case admitted
-    /// The node has all the connections it may have: one that is idle has to make room.
+    /// The node is at its connection limit, so an idle connection must be evicted.
     case full
-    /// This source has its share.
+    /// The source address has reached its connection limit.
     case sourceFull
   }
 
@@ -116,7 +116,7 @@ final class OverloadManager: Sendable {
     bySource.withLock { $0[source, default: 0] += 1 }
   }
 
-  /// It has ended.
+  /// Called when a client connection ends.
   func ended(from source: IPAddress?) {
     connections.wrappingSubtract(1, ordering: .relaxed)
     guard let source, !source.isLoopback else { return }
@@ -126,7 +126,7 @@ final class OverloadManager: Sendable {
     }
   }
 
-  /// Whether idle connections should go before the next client comes.
+  /// Whether the node is so close to its connection limit that idle connections should be evicted.
   var isNearlyFull: Bool {
     let limit = Double(connectionsMax.load(ordering: .relaxed))
     return Double(connectionCount) >= limit * Double(OverloadLimits.strainPercent) / 100

@@ -6,23 +6,23 @@ import Primitives
 /// No file of the kernel has that sum: control groups and networks count other programs, too. So each socket is asked, but only
 /// when the sum of the whole host is large enough to matter.
 struct SocketMemory: Sendable {
-  /// `SO_MEMINFO`, and the places of received bytes, reserved bytes and queued bytes in its answer.
+  /// `SO_MEMINFO`, and the indices of the received, reserved and queued bytes in its result.
   private static let memoryOption: Int32 = 55
   private static let countedPlaces: [Int] = [0, 4, 5]
-  /// Asking all sockets may take one part in so many of a worker's time.
+  /// Scanning all sockets may use at most one part in this many of a worker thread's time.
   private static let timeShare: Int = 50
 
   private var bytes: Int = 0
   private var knownUntil: Instant = .zero
 
-  /// May return more than there is, but then less than `room`.
+  /// The sockets' kernel memory. A cheaper overestimate is returned as long as it is below `room`.
   mutating func bytes(within room: Int, clock: () -> Instant) -> Int {
     let ofHost = KernelText.read("/proc/self/net/sockstat") { $0.number(after: " mem ", inLine: "TCP:") ?? 0 }
     guard ofHost * MemoryGauge.pageBytes >= room else { return ofHost * MemoryGauge.pageBytes }
     let start = clock()
     guard start >= knownUntil else { return bytes }
     bytes = Self.ofAllSockets()
-    // On a busy host most of that time was spent waiting, and an old sum would keep the node refusing calls.
+    // Cap the cache lifetime: on a busy host the scan's duration is inflated, and a stale total would keep rejecting requests.
     knownUntil = start + min((clock() - start) * Self.timeShare, OverloadLimits.interval)
     return bytes
   }

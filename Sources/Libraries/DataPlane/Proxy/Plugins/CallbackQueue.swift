@@ -9,13 +9,13 @@ final class CallbackQueue: TurnHandler {
   /// A job has begun and not ended.
   private(set) var isBusy = false
   private var first: (() -> Void)?
-  /// In the place of a first job, which would be allocated.
+  /// A stream event to run first. Storing it here avoids allocating a closure for the job.
   private var event: (kind: StreamFilter.Event, filter: StreamFilter)?
   private var waiting: [() -> Void] = []
-  /// Have events for the VM; they are woken when it is no longer busy.
+  /// The streams with events for the VM, which are woken when it is no longer busy.
   var streams: [StreamFilter] = []
   private var timeLeft = Duration.zero
-  /// The thread's CPU time at the start of this slice; nil in a callback's first, which is spared the system call.
+  /// The thread's CPU time at the start of this time slice; nil in a callback's first slice, to save a system call.
   private var sliceBegan: Duration?
 
   init(_ fibers: Fibers, label: CrashLabel) {
@@ -30,7 +30,7 @@ final class CallbackQueue: TurnHandler {
     if isBusy || !waiting.isEmpty { waiting.append { filter.handle(kind) } } else { begin(kind, of: filter) }
   }
 
-  /// Ahead of the jobs that wait, while the queue is not busy: a backlog of those must not shut out the VM's streams.
+  /// Runs a stream event ahead of the queued jobs, so that they cannot starve streams. The queue must not be busy.
   func begin(_ kind: StreamFilter.Event, of filter: StreamFilter) {
     event = (kind, filter)
     begin(nil)
@@ -42,7 +42,7 @@ final class CallbackQueue: TurnHandler {
     fibers.work(for: self)
   }
 
-  /// Called by `Fibers`. It always ends, so that streams and other VMs get their turn.
+  /// Runs a bounded amount of queued work, so that streams and other VMs are not starved. Called by `Fibers`.
   func work() {
     if let event = event.take() { event.filter.handle(event.kind) } else { first.take()?() }
     if !waiting.isEmpty { runWaiting() }
@@ -70,7 +70,7 @@ final class CallbackQueue: TurnHandler {
     sliceBegan = nil
   }
 
-  /// For a callback whose slice has ended. Returns when it has the next; false when its time is used up.
+  /// Suspends a callback until its next time slice. Returns false if its time budget is used up.
   func awaitSlice() -> Bool {
     timeLeft -= sliceBegan.map { Self.threadTime - $0 } ?? FilterLimits.slice
     guard timeLeft > .zero else { return false }

@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// A filter's name where a signal handler, or another thread, can read it at any time. So it is never freed, and kept only once.
+/// A filter's name that a signal handler or another thread can read at any time. It is interned and never freed.
 struct CrashLabel: @unchecked Sendable {
   private static let all = Mutex<[String: CrashLabel]>([:])
 

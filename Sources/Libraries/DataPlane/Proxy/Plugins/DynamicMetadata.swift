@@ -8,7 +8,7 @@ struct DynamicMetadata {
     /// Any other value. It is kept as text, since a parsed one takes many times the room.
     case json([UInt8])
 
-    /// A part of a document; nil where it has none, or null.
+    /// Extracts the value at `path` from a JSON document; nil if it is missing or null.
     init?(_ document: JSONValue, at path: ArraySlice<String>) {
       switch path.reduce(JSONValue?.some(document), { $0?[$1] }) {
       case nil, .null?: return nil
@@ -45,7 +45,7 @@ struct DynamicMetadata {
     return members[path[1]]?.parsed.flatMap { Value($0, at: path.dropFirst(2)) }
   }
 
-  /// False when there is no room.
+  /// Sets a value. Returns false if that would exceed the size limit.
   mutating func set(_ key: String, in namespace: String, to value: Value, of workload: String) -> Bool {
     let entry = namespace.utf8.count + key.utf8.count + FilterLimits.entryOverheadBytes
     let growth = value.text.count + (values[workload]?[namespace]?[key].map { -$0.text.count } ?? entry)

@@ -2,7 +2,7 @@ import CLinux
 import Networking
 import Primitives
 
-/// Runs the VMs of one worker on stacks of their own, so that the worker can leave one that takes long and come back to it.
+/// Runs a worker's plug-in VMs on separate stacks, so that a long-running one can be suspended and resumed.
 final class Fibers: TimerHandler {
   private final class Fiber {
     var queue: CallbackQueue?
@@ -27,7 +27,7 @@ final class Fibers: TimerHandler {
   let loop: EventLoop
   private var spare: Fiber?
   private var running: OpaquePointer?
-  /// Only the last one may go on: Wasmtime keeps the calls under way of a thread as a stack.
+  /// Only the last paused fiber may resume, because Wasmtime keeps a thread's active calls as a stack.
   private var paused: [Fiber] = []
   private var timer = TimerToken.none
 
@@ -41,7 +41,7 @@ final class Fibers: TimerHandler {
     enter(fiber)
   }
 
-  /// Returns after the worker has had a turn for others.
+  /// Suspends the running fiber, so that the worker can serve other work.
   func pause() { if let running { cl_fiber_suspend(running) } }
 
   private func enter(_ fiber: Fiber) {
@@ -57,7 +57,7 @@ final class Fibers: TimerHandler {
 
   func timerFired(_ token: TimerToken) {
     timer = .none
-    // Where one ends, the next gets a slice before a new one can lie on top of it.
+    // When a fiber finishes, the next one gets a time slice before a new fiber can be stacked on top of it.
     while let fiber = paused.popLast() {
       enter(fiber)
       if fiber.queue != nil { return }

@@ -7,7 +7,7 @@ import Traffic
 /// A filter's call to a cluster, in the name of its workload. Actions and events are deferred, so that none runs inside a VM.
 final class FilterCall: ClusterCallObserver {
   enum Event {
-    /// Of gRPC.
+    /// The response headers of a gRPC call.
     case headers(HeaderMap)
     case message([UInt8])
     /// The last event; nil when the call has failed.
@@ -33,9 +33,9 @@ final class FilterCall: ClusterCallObserver {
   let isStream: Bool
   private var isOpen = false
   private var isHalfClosed = false
-  /// Its share of `FilterInstance.callBytes`.
+  /// The bytes that this call contributes to `FilterInstance.callBytes`.
   private var charged = 0
-  /// Of the VM that the handler enters.
+  /// The callback queue of the VM in which the handler runs.
   private let queue: CallbackQueue?
 
   /// An HTTP request with `:method`, `:path` and `:authority`. nil when it is invalid, or the cluster unknown.
@@ -128,7 +128,7 @@ final class FilterCall: ClusterCallObserver {
     if isHalfClosed { call?.finishRequest() }
   }
 
-  /// The handler hears nothing more.
+  /// Cancels the call; the handler gets no further events.
   func cancel() {
     handler = nil
     release()
@@ -160,7 +160,7 @@ final class FilterCall: ClusterCallObserver {
   }
 
   func callOpened() {
-    // Another try would lack the messages of the first.
+    // A stream is not retried, because a second attempt would lack the messages already sent.
     if exchange(&isOpen, with: true) { end(nil) } else { instance.worker.filters.later { [self] in flush() } }
   }
 
@@ -174,7 +174,7 @@ final class FilterCall: ClusterCallObserver {
     guard messages != nil else {
       return response.body.count + bytes.count > FilterLimits.bodyBytes ? end(nil) : response.body.append(contentsOf: bytes)
     }
-    // Messages pile up while their VM is busy.
+    // End the call if too many messages have queued up while the VM was busy.
     guard instance.callBytes <= FilterLimits.callBytes else { return end(nil) }
     messages?.append(bytes)
     do {

@@ -7,7 +7,7 @@ import WebAssembly
 /// A running plug-in or script.
 protocol FilterVM: AnyObject {
   func makeFilter() -> StreamFilter
-  /// It gets no new streams, and ends with its last one.
+  /// Stops giving the VM new streams. It ends with its last one.
   func retire()
 }
 
@@ -17,7 +17,7 @@ final class FilterInstance {
     /// `WorkloadFacts.key`.
     let workload: String
     let filter: String
-    /// Each stream looks its filters up.
+    /// Precomputed, because every stream looks up its filters.
     private let hash: Int
 
     init(workload: String, filter: String) {
@@ -29,7 +29,7 @@ final class FilterInstance {
     func hash(into hasher: inout Hasher) { hasher.combine(hash) }
   }
 
-  /// proxy-wasm's numbers.
+  /// The log levels, with their proxy-wasm ABI values.
   enum LogLevel: UInt32 { case trace, debug, info, warning, error, critical }
 
   private enum State {
@@ -46,7 +46,7 @@ final class FilterInstance {
   let store: FilterStore
   private var definition: ExtensionFilter
   private var state = State.loading
-  /// The definition has not been started yet. The VM of the one before serves meanwhile.
+  /// Whether the current definition has yet to be started. The previous definition's VM serves until then.
   private var isOutdated = true
   private var reloadBackoff = FilterLimits.reloadBackoff
   private var startedAt = Instant.zero
@@ -55,7 +55,7 @@ final class FilterInstance {
   private var logWindow = (start: Instant.zero, lines: 0)
   var waiting: [ObjectIdentifier: LoadingFilter] = [:]
   var calls: [ObjectIdentifier: FilterCall] = [:]
-  /// The bytes that those hold.
+  /// The bytes that the filter's pending calls hold.
   var callBytes = 0
 
   init(_ key: Key, _ definition: ExtensionFilter, of workload: WorkloadFacts, on worker: Worker) {
@@ -67,7 +67,7 @@ final class FilterInstance {
     crashLabel = CrashLabel(key.filter)
   }
 
-  /// For the node's status.
+  /// The filter's current failure, as shown in the node's status.
   var problem: String? {
     if case .failed(let reason, _) = state { return "\(title) has failed: \(reason)" }
     guard let lastFailure, worker.loop.now - lastFailure.at < FilterLimits.failureShown else { return nil }

@@ -2,7 +2,7 @@ import Synchronization
 
 /// The memory that the plug-ins and scripts of one namespace use on all workers.
 public final class FilterMemory: Sendable {
-  /// A team's share before the factor of its quota. It leaves three quarters of what all scripts may use to the others.
+  /// A team's memory share before its quota factor is applied: a quarter of what all scripts may use.
   public static let teamBytes: Int = max(FilterLimits.luaMemoryBytes, MemoryGauge.limit() / 16)
 
   fileprivate let bytes: Atomic<Int> = Atomic(0)
@@ -10,14 +10,14 @@ public final class FilterMemory: Sendable {
 
 /// What one VM has added to the `FilterMemory` of its namespace.
 final class MemoryCharge {
-  /// A script's heap changes with every call, and the count is shared by all workers.
+  /// Memory is charged in steps, because a script's heap changes with every call and all workers share the counter.
   private static let stepBytes: Int = 64 << 10
 
   private let memory: FilterMemory
   private let namespace: String
   private let worker: Worker
   private var charged: Int = 0
-  /// Set for good once the VM has grown beyond its team's share.
+  /// The error message, set permanently once the VM exceeds its team's memory quota.
   private(set) var refusal: String?
 
   init(in namespace: String, on worker: Worker) {
@@ -28,7 +28,7 @@ final class MemoryCharge {
 
   deinit { release() }
 
-  /// False when the VM has to end.
+  /// Charges the VM's memory use. Returns false if the quota is exceeded and the VM must stop.
   func allows(_ bytes: Int) -> Bool {
     let growth = bytes / Self.stepBytes * Self.stepBytes - charged
     guard growth != 0 else { return refusal == nil }

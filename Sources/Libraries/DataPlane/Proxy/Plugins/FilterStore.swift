@@ -106,7 +106,7 @@ final class FilterStore: Sendable {
       let index = try contents.queueIndex(id)
       let first = contents.queues[index].items.startIndex
       guard !contents.queues[index].items.isEmpty else { throw WasmStatus.empty }
-      // A slice would keep the bytes of items that it has dropped.
+      // Clear the slot, because a slice would otherwise retain the bytes of dropped items.
       let item = exchange(&contents.queues[index].items[first], with: [])
       contents.queues[index].items.removeFirst()
       contents.bytes -= item.count + FilterLimits.entryOverheadBytes

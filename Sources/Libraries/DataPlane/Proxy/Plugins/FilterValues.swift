@@ -5,10 +5,10 @@ import Traffic
 
 /// The metadata and filter state of one workload on a request, for logs, metrics, spans and headers.
 struct FilterValues {
-  /// A call within a node is one exchange, and its workloads must not read each other's values.
+  /// Whose filter values may be read. Two workloads on one node share an exchange, but must not see each other's values.
   enum Readers {
     case neither, client, server
-    /// The formats of access logs belong to the mesh.
+    /// Access logs may read both workloads' values, since the mesh controls their formats.
     case both
 
     /// - Parameter workload: a `WorkloadFacts.key`.

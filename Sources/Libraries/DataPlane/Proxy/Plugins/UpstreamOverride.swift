@@ -7,7 +7,7 @@ struct UpstreamOverride {
   private let address: IPAddress
   /// nil matches no endpoint, as in Envoy.
   private let port: UInt16?
-  /// Without that endpoint the request fails, instead of being balanced.
+  /// Whether the request fails if the endpoint is unavailable, instead of falling back to load balancing.
   private let isStrict: Bool
 
   /// nil for a text that is no IP address, with or without a port.

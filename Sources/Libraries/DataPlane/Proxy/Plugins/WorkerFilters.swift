@@ -56,7 +56,7 @@ final class WorkerFilters: TurnHandler {
     return compiled
   }
 
-  /// Runs an action at the end of the turn, when no VM is running.
+  /// Runs an action at the end of the event loop iteration, when no VM is running.
   func later(_ action: @escaping () -> Void) {
     if deferred.isEmpty { worker.loop.atEndOfTurn(self) }
     deferred.append(action)

@@ -12,13 +12,13 @@ final class GatewayResponse: TimerHandler {
   /// An index into the snapshot's gateways.
   private let gateway: Int
   private let host: [UInt8]
-  /// The request as it came, where a redirect may need it.
+  /// The original request, kept if an internal redirect may need it.
   private let request: RequestHead?
-  /// Set where this request fetches the page of an earlier one: the status that a good response gets.
+  /// If this request fetches the error page for an earlier one, the status to give a successful response.
   private let redirectStatus: UInt16?
-  /// The next node has answered in the place of its application.
+  /// Whether the response is a local reply from the upstream node rather than from its application.
   var isAnsweredByMesh = false
-  /// A page is on its way to the client.
+  /// Whether the response body has been replaced by an error page.
   private(set) var isReplaced = false
   private var refuser: Refuser?
   private var redirect: (request: RequestHead, status: UInt16)?
@@ -39,13 +39,13 @@ final class GatewayResponse: TimerHandler {
     exchange.snapshot.gateways[gateway].responsePolicy(on: exchange.routing.plan.route, host: host, after: refuser)
   }
 
-  /// Before a refusal is sent.
+  /// Records who refused the request. Call it before the refusal is sent.
   ///
   /// - Parameter point: nil where it is not known.
   func note(_ refusal: Admission.Refusal, at point: EnforcementPoint.Kind?) {
     switch point {
     case .gateway, .outbound, nil: refuser = refusal.refuser
-    // These guards belong to the route or to its destination.
+    // These access controls belong to the route or its destination, not to the gateway.
     case .route, .workload, .egress: break
     }
   }
@@ -53,7 +53,7 @@ final class GatewayResponse: TimerHandler {
   var compressors: [Compressor] { policy?.compressors ?? [] }
 
   private func rule(for response: ResponseHead, isLocal: Bool) -> ResponseOverride? {
-    // Clients of gRPC read a status, not a page.
+    // Never replace a gRPC response, whose client expects a status rather than an error page.
     guard redirectStatus == nil, !exchange.isGRPC,
       exchange.head.headers.text(.contentType)?.hasPrefix("application/grpc") != true
     else { return nil }
@@ -62,14 +62,15 @@ final class GatewayResponse: TimerHandler {
 
   // MARK: Pages
 
-  /// Changes the head of a response that is about to be sent.
-  func replace(_ response: inout ResponseHead) {
+  /// Changes the head of a response that is about to be sent. Returns the filter that replaces its body, if any.
+  func replace(_ response: inout ResponseHead) -> PageFilter? {
     if let redirectStatus, (200..<300).contains(response.status), response.status != 204 {
-      return response.rewrite(status: Int(redirectStatus))
+      response.rewrite(status: Int(redirectStatus))
+      return nil
     }
     let isUpstreams = exchange.info.details == "via_upstream"
     guard let rule = rule(for: response, isLocal: !isUpstreams || isAnsweredByMesh), case .page(let page) = rule.action
-    else { return }
+    else { return nil }
     let values = ExchangeValues(exchange: exchange, response: response.headers, readers: .client)
     let headers: HeaderOperations = page.headers.filled(in: exchange, response: response.headers)
     var sent: ResponseHead = response
@@ -78,16 +79,16 @@ final class GatewayResponse: TimerHandler {
     let text: [UInt8] = page.text(with: values, sentAs: String(decoding: sent.headers.joined(.contentType), as: UTF8.self))
     page.announce(length: text.count, in: &response)
     headers.apply(to: &response.headers)
-    BuiltinFilterChain.add(nextToClient: PageFilter(text), to: &exchange.routing.builtins)
     exchange.worker.responseCounts.count(rule)
     isReplaced = true
-    // A body that has come with its head ends by itself, and leaves its connection usable. No other is waited for.
+    // Let a body that arrived with its head finish, which keeps the connection reusable. Do not wait for any other.
     if isUpstreams { timer = exchange.worker.loop.schedule(after: .zero, self) }
+    return PageFilter(text)
   }
 
   // MARK: Redirects
 
-  /// True when the response is dropped, and another request fetches the client's answer.
+  /// Returns true if an internal redirect replaces the response, which the exchange must then discard.
   func redirects(_ response: ResponseHead, isLocal: Bool) -> Bool {
     if redirect != nil { return true }
     guard var next = request, !next.wantsUpgrade, exchange.client?.requestIsComplete == true,
@@ -106,10 +107,7 @@ final class GatewayResponse: TimerHandler {
     for name in Self.ofOriginalResource { next.headers.remove(name) }
     redirect = (next, status)
     exchange.worker.responseCounts.count(rule)
-    exchange.dropUpstream()
-    exchange.cancelTimers()
-    exchange.phase = .deciding
-    // Whoever has made the response still works on the exchange.
+    // Defer the redirect, because the code that produced the response is still using the exchange.
     timer = exchange.worker.loop.schedule(after: .zero, self)
     return true
   }
@@ -142,7 +140,7 @@ final class GatewayResponse: TimerHandler {
 }
 
 /// Sends a page in the place of a response's body.
-private final class PageFilter: BuiltinFilter {
+final class PageFilter: BuiltinFilter {
   private let text: [UInt8]
 
   init(_ text: [UInt8]) { self.text = text }

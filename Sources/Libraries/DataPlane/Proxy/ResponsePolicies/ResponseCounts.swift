@@ -4,15 +4,15 @@ import Telemetry
 
 /// One worker's counts of the responses that it has replaced or compressed.
 struct ResponseCounts {
-  /// Policies that are named. Further ones count as `other`.
+  /// The most policies counted by name. Further ones count as `other`.
   private static let policiesMax = 256
 
   private var overrides: [String: UInt64] = [:]
-  /// By coding.
+  /// The number of compressed responses, by content encoding.
   var compressed: [String: UInt64] = [:]
   /// Responses that went out as they were, since the encoders had no memory left.
   var uncompressed: UInt64 = 0
-  /// The same, since the host lacks the library of each coding that the client accepts.
+  /// Responses sent uncompressed because the host has no library for any coding that the client accepts.
   var lackingLibrary: UInt64 = 0
 
   mutating func count(_ rule: ResponseOverride) {

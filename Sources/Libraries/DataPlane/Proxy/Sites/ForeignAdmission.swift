@@ -1,9 +1,9 @@
 import SnapshotModel
 import Traffic
 
-/// Keeps the callers of other trust domains to the exported ports, whatever way they came by.
+/// Restricts callers from other trust domains to the exported ports, however they arrive.
 enum ForeignAdmission {
-  /// Nil, too, where the workload has just left: the caller is then told to go elsewhere.
+  /// The rejection, if any. Also nil if the workload has just left, since the caller is then told to retry elsewhere.
   static func refusal(of caller: DownstreamConnectionInfo, in state: ServingState) -> ForeignRefusal? {
     guard let peer = caller.peer, let identity = caller.identity else { return .notExported }
     guard let target = peer.target(in: state) else {
@@ -13,7 +13,7 @@ enum ForeignAdmission {
     return identity.isGuest && state.policies(at: target)?.name(guest: identity) != true ? .guestNotNamed : nil
   }
 
-  /// Ends the connections that a new state no longer admits, and moves calls to other sites onto the ways that there are now.
+  /// Ends the connections that a new state no longer admits, and moves cross-site calls onto the current paths.
   static func recheck(on worker: Worker, after old: ServingState) {
     let state: ServingState = worker.state
     for connection in Array(worker.clientConnections) where connection.caller.peer?.isForeign == true {
@@ -24,7 +24,7 @@ enum ForeignAdmission {
     for connection in worker.http2Upstreams.all { recheck(connection, in: state) }
   }
 
-  /// Passes over a connection in its handshake, which asks again at the end of that.
+  /// Skips a connection that is still in its handshake; it is checked again when that completes.
   static func recheck(_ connection: HTTP2UpstreamConnection, in state: ServingState) {
     guard let route = connection.route, let session = connection.tls else { return }
     if state.foreign?.admit(session) != true {

@@ -4,27 +4,28 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Carries connections through borders. Each function takes the descriptor over, and closes it where there is no way.
+/// Relays connections to other sites. Each function takes over the descriptor, and closes it if there is no path.
 public protocol SiteCrossing: Sendable {
-  /// Joins a socket to a port of a workload of another site, by this node's own links or the first of `borders` that takes it.
+  /// Connects a socket to a workload port in another site, over this node's own site link or the first of `borders` that accepts.
   func carry(_ descriptor: Int32, to route: SiteRoute, via borders: [NodeName])
-  /// Takes a connection by which another node calls this node's border.
+  /// Serves a connection from another node that uses this node as its border to other sites.
   func serveNode(_ descriptor: Int32)
 }
 
-/// The ways to another site. A connection is made by the borders and judged by the number, so both come from one snapshot.
+/// The paths to another site. A connection is opened through `borders` and later checked against `number`, so both come from one
+/// snapshot.
 public struct SitePaths: Sendable {
-  /// What concerns the connections to one node of that site.
+  /// The path status that affects connections to one node of that site.
   struct News: Equatable {
     let ways: UInt64
     let isNodeReachable: Bool
   }
 
-  /// Changes when a way comes or goes.
+  /// Changes whenever a path is added or removed.
   let number: UInt64
-  /// Those of this site, in the order in which to try them.
+  /// This site's border nodes, in the order in which to try them.
   let borders: [NodeName]
-  /// The nodes of that site that its borders reach.
+  /// The remote site's nodes that its border nodes can reach.
   let nodes: Set<NodeName>
 
   public init(number: UInt64, borders: [NodeName], nodes: Set<NodeName>) {

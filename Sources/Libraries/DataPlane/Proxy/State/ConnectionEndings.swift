@@ -1,6 +1,6 @@
-/// What decides, beside the policies, whether an open connection ends. Processes of different versions exchange it.
+/// The inputs, other than policies, that decide whether an open connection ends. Processes of different versions exchange them.
 public struct ConnectionEndings: Sendable, Hashable, Codable {
-  /// A port of a workload that wants its connections ended, and is unhealthy.
+  /// A port of an unhealthy workload that is configured to have its connections closed when unhealthy.
   public struct DownEndpoint: Sendable, Hashable, Codable {
     /// `Endpoint.key`.
     public let endpoint: UInt64

@@ -2,13 +2,11 @@ import Networking
 import SnapshotModel
 import Traffic
 
-/// The services whose endpoints must not lead to this host, its link or its metadata service.
+/// The services whose endpoints must not resolve to this host, a link-local address or the cloud metadata service.
 ///
 /// The address is judged when it is connected to, so that neither a name server nor a caller can lead a service there.
 struct LocalEndpointFence: Sendable {
   static let refusal = ProxyError.ConnectFailure.notGranted("localEndpointNamespaces")
-  /// Far from the numbers that `ServingState.outsideSource` counts through.
-  private static let sourceOffset: Int32 = 1 << 30
 
   /// Parallel to the snapshot's services; empty while no object is confined.
   private let isFenced: [Bool]
@@ -17,12 +15,7 @@ struct LocalEndpointFence: Sendable {
     isFenced = rules.confinesAny ? snapshot.services.map { !rules.allowsLocalEndpoints(in: $0.namespace) } : []
   }
 
-  private func holds(for service: Int?) -> Bool { service.map { isFenced.indices.contains($0) && isFenced[$0] } ?? false }
-
-  /// Keeps a fenced service from the connections that others have opened to the same address.
-  func separate(_ key: inout UpstreamKey, of service: Int?) {
-    if holds(for: service) { key.source &-= Self.sourceOffset }
-  }
+  func holds(for service: Int?) -> Bool { service.map { isFenced.indices.contains($0) && isFenced[$0] } ?? false }
 
   /// - Parameter endpoint: nil where the caller has chosen the address.
   func refuses(_ address: SocketAddress, of service: Int?, _ endpoint: Endpoint?) -> Bool {

@@ -14,11 +14,11 @@ public struct ProxyIdentities: Sendable {
     ///   - bundle: the authorities that it trusts, in both directions.
     ///   - curves: OpenSSL's names of groups for key exchange; empty: the default.
     package init(identity: TLSIdentity, bundle: TrustBundle, curves: [String] = []) throws(TLSError) {
-      try self.init(identity: identity, trust: GrowingTrust(bundle), curves: curves)
+      try self.init(identity: identity, trust: AppendOnlyTrustBundle(bundle), curves: curves)
     }
 
     /// - Parameter shared: with the node's other workloads.
-    public init(identity: TLSIdentity, trust shared: GrowingTrust, curves: [String]) throws(TLSError) {
+    public init(identity: TLSIdentity, trust shared: AppendOnlyTrustBundle, curves: [String]) throws(TLSError) {
       var options = TLSOptions()
       options.curves = curves
       options.resumesSessions = true
@@ -29,17 +29,17 @@ public struct ProxyIdentities: Sendable {
       self.curves = curves
     }
 
-    private let trust: GrowingTrust
+    private let trust: AppendOnlyTrustBundle
     private let curves: [String]
 
-    /// Whether it was made of these: then it is kept, and with it the sessions that peers may resume.
-    public func isMade(of chain: [Certificate], trust: GrowingTrust, curves: [String]) -> Bool {
+    /// Whether the contexts were built from these inputs. If so they are reused, which keeps TLS sessions resumable.
+    public func isMade(of chain: [Certificate], trust: AppendOnlyTrustBundle, curves: [String]) -> Bool {
       server.identity?.chain == chain && self.trust === trust && self.curves == curves
     }
   }
 
   public var workloads: [String: Workload]
-  /// Connections with workloads of other nodes end; nil: all stay.
+  /// Connections with workloads on nodes outside this set are ended; nil keeps all.
   public var nodes: KnownNodes?
   /// Nil where no other site or trust domain is known.
   public var foreign: ForeignDomains?
@@ -54,7 +54,7 @@ public struct ProxyIdentities: Sendable {
 /// The protocols of the mesh port (ALPN).
 enum MeshProtocol {
   static let names = ["h2"]
-  /// Istio's name for bytes that are not looked into.
+  /// Istio's ALPN name for opaque TCP.
   static let tcp = "istio"
   /// The protocols that the mesh port accepts.
   static let accepted = names + [tcp]
@@ -63,10 +63,10 @@ enum MeshProtocol {
 /// The protocol inside TLS with a server outside the mesh.
 enum TLSContent: CaseIterable {
   case http1, http2
-  /// Bytes that are not parsed. Their protocol has no name here, so none is asked for.
+  /// Unparsed bytes of an unknown protocol, for which no ALPN is offered.
   case opaque
 
-  /// As the server is told (ALPN).
+  /// The ALPN protocols offered to the server.
   var protocols: [String] {
     switch self {
     case .http1: ["http/1.1"]
@@ -86,9 +86,9 @@ struct TLSMaterial: Sendable {
   private let unnamed: [(address: IPAddress?, context: TLSContext)]
   /// By index of the local workload.
   let clients: [TLSContext?]
-  /// For servers outside the mesh, by the DestinationRule's `tls`; a failure stays one until the next state.
+  /// The TLS origination contexts, by the DestinationRule's `tls`. A failure is cached until the next state.
   private let originations: [Origination: Result<TLSContext, TLSError>]
-  /// The files that the originations were made of, and what the mesh says of all of them.
+  /// The inputs of the origination contexts: their files, and the mesh-wide TLS defaults.
   private let stamps: [UpstreamTLS: [FileStamp]]
   private let defaults: TLSDefaults
 
@@ -97,9 +97,9 @@ struct TLSMaterial: Sendable {
     var content: TLSContent
   }
 
-  /// The ports of this node's gateway.
+  /// The TLS contexts of this node's gateway ports.
   let gatewayContexts: GatewayContexts
-  var gateways: [GatewayPlace: GatewayPort] { gatewayContexts.ports }
+  var gateways: [GatewayBinding: GatewayPort] { gatewayContexts.ports }
   var listenerByContext: [ObjectIdentifier: Int] { gatewayContexts.listenerByContext }
 
   /// - Parameter old: what was made for the state before, to be kept where nothing has changed.
@@ -119,7 +119,7 @@ struct TLSMaterial: Sendable {
       own[index].map { (key: snapshot.workloads[local.workload].key, IPAddress(local.address), $0.server) }
     }.sorted { $0.key < $1.key }.map { (address: $0.1, context: $0.2) }
     inboundTickets = old?.inboundTickets ?? TicketKeys()
-    // A context for the port costs more than all else here, and is the same while its servers are.
+    // The mesh port's context is the costliest to build, so reuse it while its servers are unchanged.
     let isSame = old?.inboundServers.elementsEqual(servers) { $0.key == $1.key && $0.value === $1.value } ?? false
     inbound = isSame ? old?.inbound : Self.inboundContext(servers, inboundTickets)
     inboundServers = servers
@@ -142,29 +142,31 @@ struct TLSMaterial: Sendable {
     self.defaults = defaults
   }
 
-  /// The identity for clients of the mesh port that ask for no name: of a workload at the address they came to, or of the
-  /// first there is.
+  /// The context for mesh port clients without SNI: that of a workload at the called address, or else the first one.
   func unnamedInbound(at address: IPAddress?) -> TLSContext? {
     (unnamed.first { $0.address == address?.unmapped } ?? unnamed.first)?.context
   }
 
-  /// The context of the workload that a server name of the mesh port leads to, whatever name its client asks for.
+  /// The TLS context of the workload with this mesh server name, regardless of the SNI that the client sends.
   func inbound(named name: [UInt8]) -> TLSContext? { inboundServers.first { $0.key == name }?.value }
 
-  /// The files that it was made of.
+  /// The files from which the TLS contexts were built.
   var files: Set<FileStamp> { gatewayContexts.files.union(stamps.values.joined()) }
 
   /// Why the files that Gateways, Sidecars and DestinationRules name cannot be used.
-  var problems: [String] {
+  func problems(hasSecret: (Substring) -> Bool) -> [String] {
     let upstream = originations.compactMap { origination, made -> String? in
       guard case .failure(let error) = made, !origination.tls.files.isEmpty else { return nil }
+      // A DestinationRule's Secret is usually meant for a gateway, so other workloads lack it and never call that server.
+      let credential = origination.tls.files.first { $0.hasPrefix(UpstreamTLS.missingCredential) }
+      if let credential, hasSecret(credential.dropFirst(UpstreamTLS.missingCredential.count)) { return nil }
       return "calls by the TLS of a DestinationRule fail: \(error)"
     }
     return gatewayContexts.fileFailures.map { "TLS handshakes at \($0.key) fail: \($0.value)" }.sorted()
       + Set(upstream).sorted()
   }
 
-  /// For one server outside the mesh, and what is to be spoken with it.
+  /// The TLS origination context for an external server and application protocol.
   func origination(_ tls: UpstreamTLS, for content: TLSContent) -> Result<TLSContext, TLSError>? {
     originations[Origination(tls: tls, content: content)]
   }
@@ -205,7 +207,7 @@ struct TLSMaterial: Sendable {
   private static func trust(_ authorities: String?, insecure: Bool) -> Result<TLSTrust, any Error> {
     if insecure { return .success(.nobody) }
     guard let authorities else { return .success(.system) }
-    // A BackendTLSPolicy carries its authorities itself.
+    // A BackendTLSPolicy supplies its CA certificates as inline PEM.
     let isPEM = authorities.hasPrefix("-----BEGIN ")
     return Result {
       .authorities(try Certificate.parse(pem: isPEM ? Array(authorities.utf8) : ConfiguredFile.pem(authorities)))

@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Everything the data plane shall be: workers compare it with what they are and change the difference.
+/// The desired state of the data plane. Workers compare it with their current state and apply the difference.
 public struct ProxyState: Sendable {
   public var snapshot: MeshSnapshot
   public var listeners: [ProxyListener]
@@ -13,16 +13,16 @@ public struct ProxyState: Sendable {
   public var keySets: [TokenRule.KeySource: JSONWebKeySet]
   public var options: ProxyOptions
   public var challenges: [GatewayChallenge]
-  /// `namespace/name` of the workloads in the host's network that can be called from their clients' addresses.
+  /// The host-network workloads, as `namespace/name`, for which the client's source address can be preserved.
   public var transparentWorkloads: Set<String>
-  /// By the same names, for the workloads in the host's network whose undeclared ports are captured.
+  /// The socket ownership of host-network workloads whose undeclared ports are captured, by `namespace/name`.
   public var socketOwners: [String: SocketOwnership] = [:]
   public var confinement: HostConfinement
   /// nil: every user of the host may call through the ports of every workload.
   public var portUsers: PortUsers?
   /// By team, the bytes that its plug-ins and scripts may use together.
   public var filterMemoryShares: [String: Int] = [:]
-  public var endings: ConnectionEndings = .init()
+  public var endings = ConnectionEndings()
   /// The nodes that are silent or lost, by address. Their endpoints are not healthy in `snapshot`.
   public var unreachedPeers: [String: Reach] = [:]
 
@@ -44,7 +44,7 @@ public struct ProxyState: Sendable {
   }
 }
 
-/// One address the proxy serves, and what connections there are.
+/// An address that the proxy listens on, and the kind of connections it accepts.
 public struct ProxyListener: Sendable, Hashable {
   public enum Kind: Sendable, Hashable {
     /// The explicit outbound port of one local workload, by `WorkloadFacts.key`: the source identity is certain.
@@ -55,11 +55,11 @@ public struct ProxyListener: Sendable, Hashable {
     case udpGateway(port: UInt16, bind: String? = nil)
     /// The mesh port: mTLS, the destination workload chosen by server name.
     case meshInbound
-    /// A port of one local workload whose connections are for a host and port of the mesh, whatever they speak.
+    /// A local workload's port that forwards connections of any protocol to a fixed mesh host and port.
     case forward(workload: String, host: String, port: UInt16)
-    /// Where the connections of one local workload arrive that it opens without knowing of a proxy.
+    /// Receives a local workload's transparently captured outbound connections.
     case captured(workload: String)
-    /// Where its questions for names arrive.
+    /// Receives a local workload's captured DNS queries.
     case names(workload: String)
     /// Where TPROXY delivers connections from outside the mesh to ports of captured workloads.
     case capturedInbound
@@ -67,20 +67,20 @@ public struct ProxyListener: Sendable, Hashable {
     case sidecar(workload: String, bind: String, port: UInt16)
   }
   public var kind: Kind
-  /// Port 0 lets the kernel choose; the result tells.
+  /// The address to bind. With port 0 the kernel chooses a port, which `ListenerStatus` reports.
   public var address: SocketAddress
 
-  /// The kernel would not spread what comes there, or there is too little.
+  /// Whether one worker serves the listener alone, because the kernel would not spread its traffic or there is little.
   var isOfOneWorker: Bool { if case .names = kind { true } else { address.ip == nil } }
 
   public var isUDP: Bool { if case .udpGateway = kind { true } else { false } }
-  /// The address as it is said to people.
+  /// The address formatted for display.
   public var name: String { isUDP ? "\(address)/udp" : "\(address)" }
 
   /// Nil for a port that is no gateway's.
-  public var gatewayPlace: GatewayPlace? {
+  public var gatewayPlace: GatewayBinding? {
     switch kind {
-    case .gateway(let port, let bind), .udpGateway(let port, let bind): GatewayPlace(port: port, bind: bind, isUDP: isUDP)
+    case .gateway(let port, let bind), .udpGateway(let port, let bind): GatewayBinding(port: port, bind: bind, isUDP: isUDP)
     default: nil
     }
   }
@@ -106,7 +106,7 @@ public struct ListenerStatus: Sendable, Hashable {
   }
 }
 
-/// The outcome of `publish`: every worker serves the state, but for the listeners that say otherwise.
+/// The outcome of `publish`. Every worker serves the new state, except for listeners whose status has an error.
 public struct PublishResult: Sendable, Hashable {
   public var revision: UInt64
   public var registryVersion: UInt64
@@ -120,7 +120,7 @@ public struct PublishResult: Sendable, Hashable {
 }
 
 extension ProxyListener.Kind {
-  /// The host and port behind a forwarded port; nil for any other, and where it does not listen at the address that is called.
+  /// The destination of a port forwarding listener; nil for other listeners, or if it is not bound to the called address.
   public func forwardTarget(listeningAt own: SocketAddress, calledAt address: IPAddress) -> (host: [UInt8], port: UInt16)? {
     guard case .forward(_, let host, let port) = self, let own = own.ip, own == address || own.isUnspecified else { return nil }
     return (Array(host.utf8), port)

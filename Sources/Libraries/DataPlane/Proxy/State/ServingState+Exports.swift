@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension ServingState {
-  /// Whether the workload is still there, and its receiver still to be told.
+  /// Whether the workload still exists and still exports to this receiver.
   func tells(_ key: Export.Key) -> Bool {
     guard let local = localWorkload(key: key.workload), let telemetry = snapshot.localWorkloads[local].telemetry else {
       return false
@@ -12,7 +12,7 @@ extension ServingState {
     }
   }
 
-  /// Whether there is a receiver to be seen.
+  /// Whether the export's receiver can be reached in this state.
   func reaches(_ key: Export.Key) -> Bool {
     guard let local = localWorkload(key: key.workload),
       let cluster = snapshot.localWorkloads[local].calledServices[key.receiver.service]

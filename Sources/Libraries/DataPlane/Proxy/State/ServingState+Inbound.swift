@@ -8,17 +8,40 @@ import Traffic
 extension ServingState {
   /// The policies of a workload that this state knows, for the service that is called.
   func policies(at target: InboundTarget) -> InboundPolicies? {
-    // A call that began before its workload came numbers services otherwise.
+    // A call that began before its workload registered has service indices from an older state.
     policies[target.localWorkload]?.policies(forService: target.isNew || target.isAmbiguous ? nil : target.service)
   }
 
   /// Whether the workload's steps may change a request on its way to the application.
   func changesRequests(to target: InboundTarget) -> Bool { filters != nil || policies(at: target)?.changesRequests == true }
 
+  /// The applications that have gained, lost or changed their limits, as `InboundTarget.endpoint` names them.
+  func applications(withOtherLimitsThanIn old: ServingState) -> Set<UInt64> {
+    func areSame(_ a: [ApplicationLimits], _ b: [ApplicationLimits]) -> Bool {
+      a.elementsEqual(b) { $0.load === $1.load && $0.pool == $1.pool }
+    }
+    if areSame(old.applicationLimits, applicationLimits) { return [] }
+    let before = old.limitsByApplication
+    let after = limitsByApplication
+    return Set(before.keys).union(after.keys).filter { !areSame(before[$0] ?? [], after[$0] ?? []) }
+  }
+
+  private var limitsByApplication: [UInt64: [ApplicationLimits]] {
+    var limits: [UInt64: [ApplicationLimits]] = [:]
+    for (index, workload) in snapshot.localWorkloads.enumerated() {
+      for target in inboundTargets.byWorkload[index]
+        + workload.listeners.compactMap({ ownTarget(of: $0, localWorkload: index) })
+      {
+        if let cluster = target.cluster { limits[target.endpoint, default: []].append(applicationLimits[cluster]) }
+      }
+    }
+    return limits
+  }
+
   /// The port that a server name of the mesh port leads to.
   func inboundTarget(serverName: [UInt8]) -> InboundTarget? { inboundTargets[serverName] }
 
-  /// Whether a server name of the mesh port leads to a port of either protocol.
+  /// Whether an SNI name on the mesh port selects a TCP or UDP port of a local workload.
   func serves(serverName: [UInt8]) -> Bool { inboundTargets[serverName] != nil || inboundTargets.udp[serverName] != nil }
 
   /// The server name of a port of a local workload.
@@ -29,12 +52,12 @@ extension ServingState {
     return InboundTargets.serverName(target.port, snapshot.workloads[index])
   }
 
-  /// The port that an endpoint of this node is; nil when its workload has left.
+  /// The inbound target for a local endpoint; nil if its workload has left.
   ///
   /// - Parameter service: the one that the client has called.
   func target(of endpoint: Endpoint, for service: Int?, latest: @autoclosure () -> ServingState) -> InboundTarget? {
     guard endpoint.isLocal, let local = endpoint.workload.flatMap({ localWorkload(of: $0) }) else {
-      // The workload came after the call had begun. Services keep the numbers of the call's own state.
+      // The workload registered after the call began. Service indices still refer to the call's own state.
       var target = SocketAddress(endpoint: endpoint.address, port: endpoint.port).flatMap { latest().inboundTargets.at($0) }
       if target == nil, let network = IPAddress(endpoint.address), PrivateNetworks.at(network) != nil {
         target = latest().inboundTargets.otherPort(endpoint.port, inNetwork: network)
@@ -49,8 +72,8 @@ extension ServingState {
     return target
   }
 
-  /// The target for a request that says which of several services it is for. That is the peer's word, which must not get it past a
-  /// policy: it counts only for a service in front of this port, and all their policies hold where the request's host names another.
+  /// The target for a request that names one of several services. The peer's claim must not bypass a policy: it counts only for a
+  /// service in front of this port, and all their policies apply if the request's host names another.
   func target(_ target: InboundTarget, for head: borrowing RequestHead) -> InboundTarget {
     guard let value = head.headers.value(.meshService), let service = sharedServices[head.headers.copy(value)] else {
       return target
@@ -76,7 +99,7 @@ extension ServingState {
     return target.service.map(isNamed) != true && shared.contains(where: isNamed)
   }
 
-  /// Where a port leads that a Sidecar opens for others to reach the workload; nil when it is none, or gone.
+  /// The target of a Sidecar ingress listener; nil if the port is not one, or has been removed.
   func ownTarget(of port: ListeningPort) -> InboundTarget? {
     guard let listener = port.own, snapshot.localWorkloads.indices.contains(port.localWorkload) else { return nil }
     return ownTarget(of: listener, localWorkload: port.localWorkload)

@@ -6,7 +6,7 @@ import Traffic
 
 // The attributes of a call that policies match, gathered only where there are policies.
 extension ServingState {
-  /// A call as the workload that it is for sees it.
+  /// The policy attributes of a call at its destination workload.
   ///
   /// - Parameters:
   ///   - request: nil of an opaque connection.
@@ -35,7 +35,7 @@ extension ServingState {
     to place: (address: [UInt8], port: UInt16), _ claims: VerifiedClaims? = nil, by manager: ConnectionManager? = nil
   ) -> InboundCall<InboundRequest> {
     let near = source.map { localPeers[$0] }
-    // The address of a foreign caller is a border's, and those that it forwards mean other hosts here.
+    // Ignore the addresses of a caller from another site: the peer is a border node, and forwarded ones are not local.
     let isForeign: Bool = caller?.peer?.isForeign == true
     let address = isForeign ? [] : near.map(\.address) ?? caller?.ipBytes ?? []
     return InboundCall(
@@ -46,7 +46,7 @@ extension ServingState {
           ? [] : forwardedClient(request, by: manager ?? caller.map(self.manager(of:)) ?? usualManager) ?? address,
         destinationAddress: place.address,
         destinationPort: place.port,
-        // That of a node's own call names a workload, and not what a client has asked for.
+        // On a call from a node, the SNI names a workload rather than what a client requested.
         serverName: caller?.peer == nil ? caller?.tls?.serverName.map { Array($0.utf8) } : nil, claims: claims))
   }
 }
@@ -54,14 +54,14 @@ extension ServingState {
 extension PolicyAttributes {
   /// The destination of a connection's calls: the key by which their attributes are cached.
   struct Place: Equatable {
-    /// The generation of the state that numbers the workloads.
+    /// The generation of the serving state in which the workload index is valid.
     var generation: UInt64
     /// −1 for a gateway's listener.
     var localWorkload: Int
     var port: UInt16
   }
 
-  /// Whether they say the same of a further request by the same connection.
+  /// Whether these cached attributes also describe a further request on the same connection.
   ///
   /// - Parameter client: that proxies in front of the mesh have told.
   fileprivate func fits(_ client: [UInt8]?, _ claims: VerifiedClaims?) -> Bool {
@@ -104,7 +104,7 @@ extension ServingState {
     return forwardedClient(request.head, by: manager)?.bytes
   }
 
-  /// The client's address as the proxies in front of the mesh's gateway tell it; nil where none is trusted or none says.
+  /// The client's address as reported by trusted proxies in front of the gateway; nil if there is no such report.
   func forwardedClient(_ head: RequestHead, by manager: ConnectionManager) -> IPAddress? {
     guard let hops = manager.forwardedHops, head.headers.contains(.forwardedFor) else { return nil }
     // A proxy may append its entry as a further line. The gateway's own entry, its peer's address, stands last.
@@ -112,7 +112,7 @@ extension ServingState {
     func entry(_ hops: Int) -> IPAddress? { ForwardedAddress.client(field, trusting: hops).flatMap { IPAddress($0)?.unmapped } }
     let client = entry(hops)
     guard manager.mayLackGatewayEntry, hops > 0 else { return client }
-    // Without the gateway's entry, the client may have written this one. So it counts only where the gateway has found the same.
+    // If the gateway added no entry, the client may have forged this one. Trust it only if `x-envoy-external-address` agrees.
     let found = Names.externalAddress.flatMap { IPAddress(String(decoding: head.headers.joined($0), as: UTF8.self)) }
     return client != nil && client == found ? client : entry(hops - 1)
   }

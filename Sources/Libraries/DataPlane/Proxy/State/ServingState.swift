@@ -5,22 +5,23 @@ import SnapshotModel
 import Synchronization
 import Traffic
 
-/// The state with its lookups made ready; built once, shared by all workers.
+/// The proxy state with its lookup tables, built once and shared by all worker threads.
 final class ServingState: Sendable {
   let snapshot: MeshSnapshot
   let tls: TLSMaterial
   let options: ProxyOptions
   /// The logs of workloads that have their own; nil where none has.
   let scopedLogs: ScopedLogs?
-  /// Requests are written down somewhere.
+  /// Whether any access log is enabled.
   let isLogging: Bool
   /// Logs, or labels of metrics, need values that have to be kept until a request's end.
   let asksForPast: Bool
   let knownNodes: KnownNodes?
   let foreign: ForeignDomains?
   let challenges: ChallengeAnswers?
-  /// Spares the requests of other nodes a look at their listener.
+  /// Lets requests skip the listener lookup on nodes without exposed hosts.
   let hasExposedHosts: Bool
+  let guardedTLSHosts: HostSet
   /// The parts of each cluster that the workers share.
   let loads: LoadTable
   /// The limits of local workloads' ports, parallel to `snapshot.inbound`.
@@ -36,27 +37,27 @@ final class ServingState: Sendable {
   let filters: FilterTable?
   /// Nil where no EnvoyFilter patches a listener.
   let managers: ManagerTable?
-  /// Of listeners without patches.
+  /// The connection manager for listeners without patches.
   let usualManager: ConnectionManager
   private let tokenKeys: TokenKeys
   /// Parallel to `snapshot.localWorkloads`.
   let localPeers: [LocalPeer]
   /// Parallel to `snapshot.localWorkloads`, or empty.
   let tracers: [LocalTracers?]
-  /// Whether any of them is traced.
+  /// Whether any local workload is traced.
   let traces: Bool
-  /// Requests under way to each local workload, parallel to `snapshot.localWorkloads`.
+  /// The requests in flight to each local workload, parallel to `snapshot.localWorkloads`.
   let activity: [WorkloadActivity]
-  /// Stays the same for as long as policies do: what was admitted under another number is looked at again.
+  /// Changes whenever the policies do. Calls admitted under another number are reauthorized.
   let policyNumber: UInt64
-  /// Counts published states; what workers cache by index is valid for one number.
+  /// Increments with each published state. Workers' caches by index are valid for only one generation.
   let generation: UInt64
-  /// A number for each local workload, by index into `snapshot.localWorkloads`, that stays the same over states and changes
-  /// with its identity: connections to other nodes are shared by it.
+  /// An ID for each of `snapshot.localWorkloads`, which keys pooled connections to other nodes. It is stable across states, and
+  /// changes when the workload's identity does.
   let sourceNumbers: [Int32]
-  /// How requests of each local workload name it to other nodes, by index into `snapshot.localWorkloads`.
+  /// The header that identifies each local workload to other nodes, by index into `snapshot.localWorkloads`.
   let sourceLines: [HeaderLine?]
-  /// How requests for a service whose workloads stand behind others, too, name it to other nodes: by index into
+  /// The header that names the called service to other nodes, for services that share workloads. Keyed by index into
   /// `snapshot.services`.
   let serviceLines: [Int: HeaderLine]
   let hasSharedServices: Bool
@@ -71,8 +72,8 @@ final class ServingState: Sendable {
   let endings: ConnectionEndings
   let unreachedPeers: [String: Reach]
   let filterMemoryShares: [String: Int]
-  /// The `source` of an `UpstreamKey` for addresses outside the mesh. Another one when workloads have come: a connection that was
-  /// made before may lead past one of them.
+  /// The `UpstreamKey.source` for addresses outside the mesh. It changes when workloads are added, since an older connection
+  /// could bypass their admission.
   let outsideSource: Int32
   let fence: LocalEndpointFence
   /// Index into `snapshot.localWorkloads` by index into `snapshot.workloads`.
@@ -115,6 +116,7 @@ final class ServingState: Sendable {
     knownNodes = state.identities.nodes
     foreign = state.identities.foreign
     challenges = ChallengeAnswers(state.challenges, for: state.snapshot, after: old?.challenges)
+    guardedTLSHosts = state.snapshot.guardedTLSHosts
     hasExposedHosts = state.snapshot.gateways.contains { $0.exposedHosts != nil }
     self.generation = generation
     policyNumber = old.flatMap { state.snapshot.hasSamePolicies(as: $0.snapshot) ? $0.policyNumber : nil } ?? generation
@@ -160,7 +162,7 @@ final class ServingState: Sendable {
       }
       if !originates(snapshot.clusters) && !originates(old.snapshot.clusters) { return old.upstreamTLS }
     }
-    // Clusters with TLS of their own are compiled with the snapshot.
+    // Clusters with TLS settings are compiled eagerly, so checking only compiled clusters is enough.
     return Set(snapshot.clusters.indices.lazy.compactMap { snapshot.clusters.ifInUse($0)?.tls }.filter(\.originates))
   }
 
@@ -173,14 +175,14 @@ final class ServingState: Sendable {
     return snapshot.tcp.indices.contains(table) ? snapshot.tcp[table].ownCluster(for: TCPRequest(host: host, port: port)) : nil
   }
 
-  /// Whether nothing limits the calls out of the mesh of the workloads with this table.
+  /// Whether workloads with this route table have unrestricted egress.
   func admitsAnyServer(table: Int?) -> Bool {
     guard let table, snapshot.outbound.indices.contains(table), case .passthrough = snapshot.outbound[table].fallback
     else { return false }
     return snapshot.leaving[AccessPolicies.otherServices] == nil
   }
 
-  /// The host to connect to for one that a local workload has asked for, and that is no service with this port.
+  /// The external host to connect to when a local workload requests a host and port that match no service.
   func outsideHost(_ host: String, seenBy local: Int?) -> String {
     guard !snapshot.names.services.isEmpty, let local, snapshot.localWorkloads.indices.contains(local) else { return host }
     return MeshZone(table: snapshot.localWorkloads[local].outbound, in: snapshot).externalName(of: host) ?? host
@@ -205,20 +207,54 @@ final class ServingState: Sendable {
     return options
   }
 
-  /// The header that names a cluster's service to other nodes; nil where they know it.
+  /// The header that tells other nodes which service is called; nil if they can infer it.
   func serviceLine(of cluster: ClusterIndex) -> HeaderLine? {
     guard snapshot.clusters.indices.contains(cluster), let service = snapshot.clusters[cluster].service else { return nil }
     return serviceLines[service]
   }
 
-  /// Whether a call that has nowhere else to go should go on waiting for the node of this endpoint.
+  /// Whether a call with no alternative endpoint should keep waiting for this endpoint's unresponsive node.
   func awaitsNode(of endpoint: Endpoint?) -> Bool { endpoint?.mesh.flatMap { unreachedPeers[$0.address] } == .silent }
 }
 
-/// Requests that a workload of this node has to answer, and opaque connections that it has, counted by all workers.
+/// Counts a local workload's in-flight requests and open TCP connections across all worker threads.
 final class WorkloadActivity: Sendable {
   private let requests = Atomic<Int>(0)
   func began() { requests.wrappingAdd(1, ordering: .relaxed) }
   func ended() { requests.wrappingSubtract(1, ordering: .relaxed) }
   var count: Int { requests.load(ordering: .relaxed) }
+}
+
+extension RequestParser.UnderscoreAction {
+  fileprivate init(_ written: HeadersWithUnderscores) {
+    switch written {
+    case .allow: self = .allow
+    case .reject: self = .reject
+    case .drop: self = .drop
+    }
+  }
+}
+
+extension PathNormalization {
+  fileprivate init(_ mode: PathNormalizationMode) {
+    switch mode {
+    case .none: self = .none
+    case .byDefault, .base: self = .base
+    case .mergeSlashes: self = .mergeSlashes
+    case .decodeAndMergeSlashes: self = .decodeAndMergeSlashes
+    }
+  }
+}
+
+extension MeshSnapshot {
+  /// The hosts for which a TLS listener may refuse clients.
+  fileprivate var guardedTLSHosts: HostSet {
+    let guarded = gateways.filter { listener in
+      let workload = localWorkloads[listener.localWorkload]
+      return listener.role.terminated?.clientCertificate == .required || !listener.access.isEmpty
+        || !listener.accessByGateway.isEmpty
+        || workload.patches != nil || !workload.filters.isEmpty
+    }
+    return HostSet(guarded.filter(\.role.isTLS).flatMap(\.hostNames))
+  }
 }

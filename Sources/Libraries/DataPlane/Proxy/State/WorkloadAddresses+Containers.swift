@@ -3,7 +3,7 @@ import SnapshotModel
 import Traffic
 
 extension WorkloadAddresses {
-  /// With the addresses of the containers that are attached to this process.
+  /// Builds the address table, including the containers attached to this node.
   public static func onThisHost(_ snapshot: MeshSnapshot) -> WorkloadAddresses {
     WorkloadAddresses(snapshot) { local in
       local.containerNetwork?.container.map { ($0.own + $0.formerAddresses).map(\.description) } ?? []
@@ -12,13 +12,13 @@ extension WorkloadAddresses {
 }
 
 extension LocalWorkload {
-  /// Nil unless it is an attached container.
+  /// The workload's container network; nil unless it is an attached container.
   var containerNetwork: PrivateNetwork? {
     IPAddress(address).flatMap(PrivateNetworks.at).flatMap { $0.container == nil ? nil : $0 }
   }
 
-  /// The service that a container of a project means by one of Compose's other names for it. As in the engine, the name does not
-  /// count where the service runs on this host, in networks that this container is not in.
+  /// Resolves a Compose alias to a service for a container. As in Docker, the alias does not apply if the service runs on this
+  /// host only in networks that the container has not joined.
   public func service(aliased name: String, in snapshot: MeshSnapshot, _ addresses: @autoclosure () -> WorkloadAddresses)
     -> String?
   {

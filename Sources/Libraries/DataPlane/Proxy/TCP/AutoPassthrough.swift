@@ -24,7 +24,7 @@ enum AutoPassthrough {
     return nil
   }
 
-  /// The keys of the endpoints that no node's mesh port stands before.
+  /// The keys of the endpoints that are not behind any node's mesh port.
   static func unreachableEndpoints(of cluster: Cluster) -> [UInt64] {
     cluster.endpoints.filter { $0.mesh?.isOfNode != true }.map(\.key)
   }

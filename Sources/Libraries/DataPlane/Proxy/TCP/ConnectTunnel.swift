@@ -2,6 +2,7 @@ import Glibc
 import HTTPCodec
 import Networking
 import Primitives
+import Telemetry
 import Traffic
 
 /// CONNECT host:port (RFC 9110 9.3.6), after which no HTTP follows. On a workload's outbound port it opens a connection by the mesh's
@@ -9,15 +10,14 @@ import Traffic
 struct ConnectRequest {
   let exchange: Exchange
 
-  /// Answers a CONNECT request, at once or when the other end is there.
+  /// Responds to a CONNECT request, either at once or when the upstream is connected.
   func open() {
     guard let routeInput = tunnelRouteInput() else { return }
     guard let client = exchange.client else { return }
-    // The forwarding counts and logs this connection; as a request it is over.
-    exchange.phase = .tunnel
+    // End the request without recording it, because `TCPForwarding` counts and logs the tunnel.
     let end: any TCPEnd
     if let socket = client.giveSocket() {
-      exchange.phase = .idle
+      exchange.endUnrecorded()
       do throws(SystemError) {
         try socket.open()
       } catch {
@@ -25,9 +25,7 @@ struct ConnectRequest {
       }
       end = socket
     } else {
-      let stream = TunnelEnd(exchange, client)
-      exchange.tunnel = stream
-      end = stream
+      end = exchange.beginTunnel(from: client)
     }
     let forwarding = TCPForwarding(end, from: exchange.caller, for: routeInput, worker: exchange.worker)
     exchange.tunnel?.forwarding = forwarding
@@ -37,12 +35,7 @@ struct ConnectRequest {
   private func tunnelRouteInput() -> TCPRouteInput? {
     let host = Array(exchange.head.headers.bytes[exchange.head.host])
     guard exchange.head.form == .authority, let port = exchange.head.port, !host.isEmpty else {
-      exchange.reply(
-        ProxyReply(
-          LocalReply(
-            status: 400, body: "CONNECT asks for a host and its port: db:3306", flags: .downstreamProtocolError,
-            details: "connect_without_port"), closes: true))
-      return nil
+      return refuse(400, "CONNECT asks for a host and its port: db:3306", details: "connect_without_port")
     }
     let bare = host.first == ASCII.leftBracket ? Array(host.dropFirst().dropLast()) : host
     let address = IPAddress(String(decoding: bare, as: UTF8.self))?.unmapped
@@ -51,42 +44,30 @@ struct ConnectRequest {
     if exchange.caller.port.isMeshInbound {
       // Without a server name, the authority chooses the workload (HBONE as ztunnel speaks it).
       let named = exchange.peers.inbound.map { asked -> InboundTarget? in
-        // Another site knows no address here, and was admitted for this one port.
+        // A caller from another site knows no local addresses, and is authorized only for the port that it connected for.
         if exchange.caller.peer?.isForeign == true { return asked.port == port ? asked : nil }
         return exchange.state.tunnelTarget(asked, host: bare, port: port)
       }
-      // A connection that was opened for one port, perhaps the only one that a gateway exposes, leads to no other.
+      // Restrict the tunnel to the port that the connection was opened for, which may be the only one a gateway exposes.
       guard let target = named ?? exchange.state.tunnelTarget(host: bare, port: port),
         !exchange.caller.isInner || target.port == exchange.peers.inbound?.port
       else {
-        // Never to an address that is not this workload's (checklist F15).
-        exchange.reply(
-          ProxyReply(
-            LocalReply(
-              status: 404, body: "no port of a workload of this node", flags: .noRouteFound,
-              details: "connect_to_foreign_address"), closes: false))
-        return nil
+        // Never tunnel to an address that does not belong to this workload (checklist F15).
+        return refuse(
+          404, "no port of a workload of this node", details: "connect_to_foreign_address", flags: .noRouteFound, closes: false)
       }
       return TCPRouteInput(
         way: .inbound(exchange.state.target(target, for: exchange.head)), request: request, source: exchange.peers.source,
         authority: authority)
     }
     guard !exchange.isGateway else {
-      exchange.reply(
-        ProxyReply(
-          LocalReply(
-            status: 405, body: "a gateway takes no CONNECT", flags: .downstreamProtocolError, details: "connect_not_configured"),
-          closes: true))
-      return nil
+      return refuse(405, "a gateway takes no CONNECT", details: "connect_not_configured")
     }
-    // Only a caller that has asked for the node's own proxy may have it connect elsewhere.
+    // Allow CONNECT to other hosts only from clients that explicitly use the node as their HTTP proxy.
     guard exchange.caller.destination == nil, exchange.peers.inbound == nil else {
-      exchange.reply(
-        ProxyReply(
-          LocalReply(
-            status: 501, body: "a CONNECT reaches this service only as the first request of a connection of HTTP/1.1",
-            flags: .downstreamProtocolError, details: "connect_after_request"), closes: true))
-      return nil
+      return refuse(
+        501, "a CONNECT reaches this service only as the first request of a connection of HTTP/1.1",
+        details: "connect_after_request")
     }
     if let address { request = TCPRequest(to: address, port: port) }
     if let target = address.flatMap({ exchange.worker.forwardTarget(at: $0, port: port) }) {
@@ -95,6 +76,13 @@ struct ConnectRequest {
     return TCPRouteInput(
       way: .mesh, request: request, source: exchange.peers.source, sourceLocal: exchange.peers.sourceLocal, authority: authority
     )
+  }
+
+  private func refuse(
+    _ status: UInt16, _ text: String, details: String, flags: ResponseFlags = .downstreamProtocolError, closes: Bool = true
+  ) -> TCPRouteInput? {
+    exchange.reply(ProxyReply(LocalReply(status: status, body: text, flags: flags, details: details), closes: closes))
+    return nil
   }
 }
 
@@ -105,15 +93,15 @@ final class TunnelEnd: TCPEnd {
   private let exchange: Exchange
   /// Nil once the stream is over: it may carry another request by then, and so may the exchange.
   private var client: (any Downstream)?
-  /// Where the bytes of `read` go while the client is asked for them.
+  /// The destination buffer of the `read` call in progress.
   private var target: UnsafeMutableRawBufferPointer?
   private var targetCount = 0
-  /// Bytes that came and found no room.
+  /// Received bytes that did not fit into the reader's buffer.
   private var rest: ArraySlice<UInt8> = []
   private var hasEnded = false
   private var isAccepted = false
   private var hasEndedWriting = false
-  /// A field of the response that accepts the stream.
+  /// A header for the response that accepts the stream.
   var announcement: HeaderLine?
 
   init(_ exchange: Exchange, _ client: any Downstream) {
@@ -135,10 +123,10 @@ final class TunnelEnd: TCPEnd {
     if !bytes.isEmpty { rest.append(contentsOf: bytes) }
   }
 
-  /// Bytes may be there, or room.
+  /// Signals that the end may be readable or writable.
   func moved() { observer?.endReady(self) }
 
-  /// The stream is over, but the server may not have read everything yet.
+  /// Buffers all remaining client bytes when the stream ends, because the server may not have read them yet.
   func takeAllThatCame(hasEnded: Bool) {
     while (try? client?.nextBodyEvent()) == .data {}
     self.hasEnded = hasEnded
@@ -149,7 +137,7 @@ final class TunnelEnd: TCPEnd {
     observer?.endReady(self)
   }
 
-  /// A relay that waits for its server would not notice that the stream is gone, and would keep that socket's memory.
+  /// Aborts the tunnel under memory pressure. A relay blocked on its server would not notice, and would keep its socket.
   func dropForMemory() {
     detach()
     forwarding?.dropForMemory()
@@ -160,8 +148,7 @@ final class TunnelEnd: TCPEnd {
   private func detach() {
     guard client != nil else { return }
     client = nil
-    exchange.tunnel = nil
-    exchange.phase = .idle
+    exchange.endUnrecorded()
   }
 
   // MARK: An end of a relay
@@ -197,7 +184,7 @@ final class TunnelEnd: TCPEnd {
   var undeliveredBytes: Int { client?.pendingOutput ?? 0 }
   var isBroken: Bool { client == nil && !(hasEnded && hasEndedWriting) }
 
-  /// A stream cannot be looked at without taking it; its rules go by what was asked for.
+  /// An HTTP/2 stream cannot be peeked, so it is routed by the CONNECT's target instead.
   func peekHello() -> ClientHello.Outcome? { .notTLS }
 
   var awaitsAnswer: Bool { !isAccepted }
@@ -254,7 +241,7 @@ final class TunnelEnd: TCPEnd {
     guard let client else { return }
     detach()
     if abortively { return client.abort() }
-    // A client that was accepted and is refused after all would wait for ever.
+    // End the stream, or a client that is rejected after its CONNECT succeeded would wait for ever.
     if isAccepted, !hasEndedWriting { client.end(trailers: nil) }
     client.exchangeEnded(keepAlive: false)
   }

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Networking
 
-/// A pipe through which the kernel moves bytes from one socket to another without copying them up here (splice(2)).
+/// A pipe through which the kernel moves bytes between sockets without copying them to user space (splice(2)).
 final class SplicePipe {
   private let readSide: Int32
   private let writeSide: Int32

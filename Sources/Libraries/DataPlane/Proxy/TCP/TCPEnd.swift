@@ -10,29 +10,29 @@ import Traffic
 /// Like a nonblocking socket: after `wouldBlock` the observer is told when to try again. All calls come on the worker's
 /// thread.
 protocol TCPEnd: AnyObject {
-  /// May be held until `close`. A weak reference would slow every count of the observer's references.
+  /// Retained strongly until `close`, because a weak reference would slow down the observer's reference counting.
   var observer: (any TCPEndObserver)? { get set }
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult
   /// Whether another read would bring bytes without asking the kernel.
   var hasMore: Bool { get }
   /// False where a write is known to block. The observer is then told when to try again.
   func askForRoom() -> Bool
-  /// Takes a prefix of the bytes.
+  /// Writes as many of the bytes as possible.
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult
-  /// Bytes that the other side is owed before those of the relay.
+  /// Bytes that must be sent to the peer before any relayed bytes.
   var greeting: [UInt8] { get }
   func greetingIsOut()
-  /// Looks at the beginning without taking it; nil when the connection has ended or cannot be looked at.
+  /// Peeks at the ClientHello without consuming it; nil if the connection has ended or cannot be peeked.
   func peekHello() -> ClientHello.Outcome?
-  /// The client says nothing before it is answered.
+  /// Whether the client sends nothing until it gets a response, as after a CONNECT.
   var awaitsAnswer: Bool { get }
-  /// The connection goes on: what asked for it is answered, where it waits for an answer.
+  /// Accepts the connection, sending a success response if the client waits for one.
   func accept()
-  /// As above, with a refusal. `close` follows.
+  /// Rejects the connection, sending an error response if the client waits for one. `close` follows.
   func refuse(_ refusal: TunnelRefusal)
-  /// Sends what was written, where writing only gathers.
+  /// Sends the written bytes, on ends that buffer their writes.
   func flush()
-  /// Nothing more is written; reading goes on. False when that cannot be said yet: asked again once writable.
+  /// Half-closes for writing. Returns false if that is not possible yet; call it again once writable.
   func endWriting() -> Bool
   /// The written bytes that an abortive `close` would lose.
   var undeliveredBytes: Int { get }
@@ -41,9 +41,9 @@ protocol TCPEnd: AnyObject {
   func close(abortively: Bool)
   /// Lets the kernel end the connection when the other host has gone.
   func startKeepAlive()
-  /// Makes the other side see an error if this process dies, as the end of the connection may mean that all was sent.
+  /// Makes the connection reset if this process dies, so that the peer cannot mistake a crash for a complete transfer.
   func resetOnCrash()
-  /// The socket, where bytes may move inside the kernel; nil where they have to be looked at.
+  /// The socket, if its bytes can be spliced in the kernel; nil if they must pass through user space.
   var plainDescriptor: Int32? { get }
   /// The other side's address, for logs.
   var addressText: String { get }
@@ -64,7 +64,7 @@ protocol TCPEndObserver: AnyObject {
   func endReady(_ end: any TCPEnd)
 }
 
-/// Told how connecting ended, once.
+/// Notified once with the result of a connection attempt.
 protocol TCPConnectObserver: MovableCall {
   func connected(_ end: any TCPEnd)
   func connectFailed(_ failure: ProxyError.ConnectFailure)
@@ -82,7 +82,7 @@ final class SocketEnd: TCPEnd, EventHandler {
   private var registration: Registration?
   /// False from a read that has emptied the socket until the next event.
   private var canRead: Bool = true
-  /// A short read does not prove that: the end of the stream, or the bytes after an urgent mark, bring no further event.
+  /// Set when a short read does not prove the socket empty: EOF, or bytes after an urgent mark, raise no further event.
   private var readsUntilBlocked: Bool = false
   private(set) var isBroken: Bool = false
   /// The client waits for the answer to a CONNECT.
@@ -186,10 +186,9 @@ final class SocketEnd: TCPEnd, EventHandler {
 
   var awaitsAnswer: Bool { answersConnect }
 
-  /// Gives the connection to another owner, who has to know of the bytes that were read from here.
+  /// Transfers the connection to a new owner, which must also be given the bytes already read.
   func handOver() -> ByteStream {
-    if let registration { loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { loop.deregister(registration) }
     phase = .closed
     observer = nil
     return stream.handOver()
@@ -212,7 +211,7 @@ final class SocketEnd: TCPEnd, EventHandler {
       \r
       \(refusal.text)
       """
-    // A socket on which next to nothing was written has room for it.
+    // Almost nothing has been written to the socket, so its send buffer has room for this response.
     _ = (greeting + Array(answer.utf8)).withUnsafeBytes { stream.write($0) }
   }
 
@@ -233,8 +232,7 @@ final class SocketEnd: TCPEnd, EventHandler {
     guard phase != .closed else { return }
     phase = .closed
     connecting = nil
-    if let registration { loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { loop.deregister(registration) }
     if abortively { stream.resetOnClose() }
     stream.close(orderly: !abortively)
   }

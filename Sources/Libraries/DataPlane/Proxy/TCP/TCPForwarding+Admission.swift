@@ -11,7 +11,7 @@ extension TCPForwarding: ConnectionSubject {
   var sourceLocal: Int? { routeInput.sourceLocal }
   var serverName: [UInt8]? { routeInput.request.serverName }
 
-  /// A gateway's policies come before its routes.
+  /// Evaluates the gateway's policies, which run before routing.
   func passGateway() {
     if let gateway = caller.gateway(in: state), !admit(atGateway: gateway, by: policies(atGateway: gateway)) { return }
     start()
@@ -25,10 +25,10 @@ extension TCPForwarding: ConnectionSubject {
 
   /// Connects to an endpoint that is no workload of this node, or to the address that the client has asked for.
   func connectOutside() {
-    guard let cluster, let clusterState else { return refuse(.noCluster) }
+    guard let cluster, let clusterIndex else { return refuse(.noCluster) }
     guard admitToEgress() else { return }
-    if let endpoint { return connect(EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, nil, state)) }
-    guard count(clusterState, cluster) else { return refuse(.overflow) }
+    if let endpoint { return connect(EndpointAddress(endpoint, in: clusterIndex, source: routeInput.sourceLocal, nil, state)) }
+    guard countConnection(to: cluster) else { return refuse(.overflow) }
     let original = originalDestination(in: cluster)
     var target = EndpointAddress(original.host, original.port)
     target.security = UpstreamSecurity(
@@ -36,7 +36,7 @@ extension TCPForwarding: ConnectionSubject {
     original.host.isEmpty ? connectFailed(.dns) : connect(target)
   }
 
-  /// No service has its destination, and no policy or filter would look at it.
+  /// Whether the connection bypasses the mesh: no service has its destination, and no policy or filter applies.
   var isNoneOfTheMesh: Bool {
     guard case .passthrough = plan, !isListening, let local = routeInput.sourceLocal else { return false }
     let isFiltered = state.filters.map { $0.isPatched[local].asClient || !$0.byWorkload[local].isEmpty } ?? false
@@ -60,8 +60,8 @@ extension TCPForwarding: ConnectionSubject {
   }
 
   func send(_ check: PendingCheck) {
-    // The time for connecting begins after the answer.
-    cancel(&timer)
+    // The connect timeout starts only after the authorizer has responded.
+    timer.cancel(on: worker.loop)
     check.send(about: self, nil)
   }
 
@@ -81,7 +81,7 @@ extension TCPForwarding: ConnectionSubject {
     flags.formUnion(refusal.answer.flags.intersection(.unauthorizedExternalService))
     self.refusal = reason
     if reason == .denied, mayGetRequestAfterDenial { uncountedDenial = RefusedCall.Reason(ofAdmission: refusal.answer) }
-    // Another endpoint may have room for it.
+    // Treat an overflow as a failed connect, so that another endpoint is tried.
     if endpoint != nil, reason == .overflow { connectFailed(.refused) } else { refuse(reason) }
   }
 
@@ -106,8 +106,8 @@ extension TCPForwarding: ConnectionSubject {
   /// Connects once the workload has admitted the connection.
   func connectToApplication() {
     guard let inboundAdmission else { return }
-    if let cluster, let endpoint, endpoint.isLocal {
-      var place = EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, inboundAdmission, state)
+    if let clusterIndex, let endpoint, endpoint.isLocal {
+      var place = EndpointAddress(endpoint, in: clusterIndex, source: routeInput.sourceLocal, inboundAdmission, state)
       place.showClient(caller, to: inboundAdmission, state)
       connect(place)
     } else if cluster == nil {

@@ -20,7 +20,7 @@ extension TCPForwarding: FilteredConnection {
       filters = start(&selected)
     }
     guard let target = inboundAdmission?.target, let own = inboundAdmission?.point(in: state).state else { return filters }
-    // The application might understand as a request what the proxy does not, and its HTTP filters would not have seen it.
+    // Opaque bytes on an HTTP port would bypass the HTTP filters, yet the application might parse them as a request.
     if target.declared.isHTTP, own.filters != nil,
       SelectedFilters(forRequestTo: target, isTLS: hasIdentity, in: own, on: worker).entries.contains(where: \.isGuard)
     {
@@ -30,7 +30,7 @@ extension TCPForwarding: FilteredConnection {
     return filters + start(&selected)
   }
 
-  /// Network filters are written for streams. Datagrams pass none of them, and so no guard among them.
+  /// Network filters handle only streams. A UDP flow skips them, and is refused if one of them controls access.
   private func start(_ selected: inout SelectedFilters) -> [StreamFilter] {
     guard isFlow else { return selected.start(through: .admitted, on: worker) }
     guard selected.entries.contains(where: \.isGuard) else { return [] }

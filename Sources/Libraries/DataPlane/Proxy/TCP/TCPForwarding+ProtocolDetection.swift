@@ -31,7 +31,7 @@ extension TCPForwarding {
     } else if declaration.isHTTP {
       phase = .awaiting
       timer = worker.loop.schedule(after: state.options.headerTimeout, self)
-      // A client of CONNECT says nothing before it is answered.
+      // A CONNECT client sends nothing until it gets the response.
       guard greet() else { return close() }
       return listenFirst()
     }
@@ -59,7 +59,7 @@ extension TCPForwarding {
 
   // MARK: Listening
 
-  /// Takes in the client's first bytes until they tell what it speaks.
+  /// Reads the client's first bytes until they reveal the protocol.
   func listen() {
     let room = UnsafeMutableRawBufferPointer(rebasing: worker.relayScratch[..<HTTPInspector.requestLineBytesMax])
     while isListening {
@@ -76,10 +76,10 @@ extension TCPForwarding {
 
   /// The client has ended before its protocol was known.
   private func clientEnded(abruptly: Bool) {
-    // A node takes back what it has opened once it finds requests inside: those come by themselves, and are counted then.
+    // The calling node aborts its tunnel when it detects HTTP. The requests then arrive separately, and are counted then.
     let isTakenBack = abruptly && heard.isEmpty && caller.port.isMeshInbound
     guard phase == .awaiting || isTakenBack else {
-      // The relay meets the end again, and says it to the server.
+      // The relay will read the EOF again and forward it to the server.
       return relayUnread()
     }
     carriesHTTP = true
@@ -98,7 +98,7 @@ extension TCPForwarding {
     }
   }
 
-  /// Rules by server name have the connection before those of its port.
+  /// SNI routes take precedence over the port's routes.
   private func judgeHello() {
     guard routeInput.way.isMesh, !caller.callsWorkload, let rules = table?.port(routeInput.request.port)?.serverNames,
       !rules.isEmpty
@@ -123,11 +123,11 @@ extension TCPForwarding {
   /// The protocol is not HTTP: the bytes so far go to the server with all that follows.
   private func relayUnread() {
     isListening = false
-    cancel(&detectionTimer)
+    detectionTimer.cancel(on: worker.loop)
     client.observer = nil
     if let pendingRefusal { return refuse(pendingRefusal) }
     if phase == .awaiting {
-      cancel(&timer)
+      timer.cancel(on: worker.loop)
       phase = .connecting
       return route()
     }
@@ -140,7 +140,7 @@ extension TCPForwarding {
     relayUnread()
   }
 
-  /// The server is there. A client that was waiting for that speaks only now.
+  /// Called once the server is connected. A client that was waiting for that sends its first bytes only now.
   func listenToBoth(_ end: any TCPEnd) {
     phase = .listening
     guard greet() else { return close() }
@@ -149,7 +149,7 @@ extension TCPForwarding {
     if isListening { hearServer() }
   }
 
-  /// A server that speaks first does not speak HTTP/1.1. One of HTTP/2 may well, and its client does not wait for that.
+  /// A server that sends first is not HTTP/1.1. An HTTP/2 server may send first, but its client does not wait for that.
   func hearServer() {
     guard isListening, answered.isEmpty, let server else { return }
     let room = worker.relayScratch
@@ -159,7 +159,7 @@ extension TCPForwarding {
       answered = Array(room[..<count])
       if HTTP2Preface.isOfServer(answered) { return }
     case .endOfStream: break
-    // A socket tells of a reset once, and the relay would find an orderly end.
+    // A socket reports a reset only once, so the relay would later see an orderly EOF.
     case .failed:
       noteServerFailure()
       return close()
@@ -167,19 +167,19 @@ extension TCPForwarding {
     relayUnread()
   }
 
-  /// Whether a denial waits for the client's first bytes, so that a request gets its 403 also when the policies were quicker.
+  /// Whether to delay a denial until the client's first bytes arrive, so that an HTTP request can get a 403.
   var mayGetRequestAfterDenial: Bool {
     isListening && pendingRefusal == nil && phase == .connecting && server == nil && !client.awaitsAnswer
   }
 
-  /// A client that has not spoken yet, and waits for no answer, may be about to send a request: it is given the time that the
-  /// first bytes take, so that it learns by a response what is wrong.
+  /// Whether a silent client may yet send an HTTP request. If so, its first bytes are awaited, so that it can get an error
+  /// response.
   func mayStillSpeakHTTP(_ refusal: Refusal) -> Bool {
     guard isListening, pendingRefusal == nil, phase == .connecting, refusal != .denied || server == nil else { return false }
     if refusal == .deniedUnlessHTTP {
       pendingRefusal = refusal
       timer = worker.loop.schedule(after: state.options.headerTimeout, self)
-      // A client of CONNECT says nothing before it is answered.
+      // A CONNECT client sends nothing until it gets the response.
       if !greet() { close() }
       return true
     }
@@ -191,7 +191,7 @@ extension TCPForwarding {
 
   // MARK: HTTP
 
-  /// Requests from here on, each with its own route, policies and metrics.
+  /// Switches the connection to HTTP, so that each request gets its own route, policies and metrics.
   private func becomeHTTP() {
     isListening = false
     carriesHTTP = true
@@ -226,7 +226,7 @@ extension TCPForwarding {
     return inner
   }
 
-  /// Requests inside a stream of an HTTP/2 connection: a pair of sockets stands between the stream and the HTTP connection.
+  /// Serves HTTP that is tunnelled in an HTTP/2 stream, by bridging the stream to the HTTP server with a socket pair.
   private func bridge(to caller: DownstreamConnectionInfo) {
     guard let pair = try? Socket.pair() else { return close() }
     let near = SocketEnd(

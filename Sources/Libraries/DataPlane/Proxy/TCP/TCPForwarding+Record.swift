@@ -4,12 +4,12 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-// The last phase of an opaque connection: counted on each side that is ours, and logged once.
+// Records a finished TCP connection: metrics for each side that is on this node, and one access log entry.
 extension TCPForwarding {
   var bytesFromClient: UInt64 { relay?.bytesFromClient ?? 0 }
   var bytesFromServer: UInt64 { relay?.bytesFromServer ?? 0 }
 
-  /// The shorter of those that the ends on this node ask for.
+  /// The shorter of the reporting intervals configured for the ends on this node.
   var reportInterval: Duration {
     let ends = loggedEnds
     let client = ends.client.map {
@@ -22,7 +22,7 @@ extension TCPForwarding {
     return min(client, server)
   }
 
-  /// Counts what has moved since the last report.
+  /// Adds the bytes transferred since the last report to the metrics.
   func report() {
     let up = bytesFromClient
     let down = bytesFromServer

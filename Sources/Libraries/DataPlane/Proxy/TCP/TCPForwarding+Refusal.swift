@@ -5,11 +5,11 @@ import Traffic
 extension TCPForwarding {
   /// Why a connection is not forwarded.
   enum Refusal {
-    /// By a workload whose policies look at requests: of those some may pass.
+    /// Denied as opaque TCP by a workload whose policies might still allow some HTTP requests.
     case deniedUnlessHTTP
     case denied, noRoute, noCluster, blackHole, noEndpoint, overflow, connectFailed
 
-    /// Nil where the last attempt knows it.
+    /// Nil if the cause is to be taken from the last attempt.
     var cause: CallCause? {
       switch self {
       case .deniedUnlessHTTP, .denied, .noRoute, .blackHole: .refusedByMesh
@@ -80,14 +80,14 @@ extension TCPForwarding {
   }
 }
 
-/// The answer to a CONNECT without a connection (ztunnel: 401 for a policy, 503 for what cannot be reached).
+/// The response to a failed CONNECT (as in ztunnel: 401 for a policy denial, 503 for an unreachable destination).
 struct TunnelRefusal {
   var status: UInt16
   /// `%RESPONSE_CODE_DETAILS%`
   var details: String
-  /// A line for people.
+  /// A human-readable explanation.
   var text: String
-  /// Set for another node.
+  /// Set if the caller is another node.
   var cause: CallCause?
 
   init(_ reply: LocalReply) {

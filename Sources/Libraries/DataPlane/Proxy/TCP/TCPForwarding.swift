@@ -1,4 +1,5 @@
 import Glibc
+import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
@@ -13,7 +14,7 @@ import Traffic
 final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver, TCPRelayObserver, TimerHandler {
   enum Phase: Equatable {
     case peeking
-    /// A client of HTTP speaks first: no server is called before it has.
+    /// Waiting for the client's first bytes before connecting, since an HTTP client sends first.
     case awaiting
     case connecting
     /// The server is connected, and neither side has sent anything that shows the protocol.
@@ -28,7 +29,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var routeInput: TCPRouteInput
   var phase = Phase.connecting
 
-  // Until it is known what the client speaks (see TCPForwarding+ProtocolDetection.swift).
+  // True until the client's protocol is known (see TCPForwarding+ProtocolDetection.swift).
   var isListening = false
   /// The client's first bytes; they go to the server in front of the rest.
   var heard: [UInt8] = []
@@ -36,29 +37,23 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var answered: [UInt8] = []
   /// No server can be reached. A client that turns out to speak HTTP gets a response that says so.
   var pendingRefusal: Refusal?
-  /// A denial that counts only if no request follows, which would count by itself.
+  /// A connection denial that is counted only if no HTTP request follows, since a request would be counted itself.
   var uncountedDenial: RefusedCall.Reason?
   /// The connection carries requests, which are counted as such.
   var carriesHTTP = false
 
-  // Where it goes.
+  // The routing result.
   private(set) var plan: TCPPlan?
-  private(set) var endpoint: Endpoint?
-  private(set) var clusterState: ClusterState?
-  private var ticket: HostTicket?
-  /// The endpoint has been told of a connection that it was not told the end of.
-  private var isStarted = false
-  private var isCounted = false
-  /// Set while it is at a workload of this node.
+  private var lease = EndpointLease()
+  /// The admission state, set while the connection goes to a local workload.
   var inboundAdmission: InboundAdmission?
   var pipeline: AdmissionPipeline?
-  /// Set where it leaves the mesh for a service that has policies.
+  /// The egress admission, if the connection leaves the mesh for a service that has policies.
   var egress: EgressAdmission?
-  /// The last workload's reason for refusing it.
+  /// Why the most recently tried workload rejected the connection.
   var refusal: Refusal?
   /// A policy at another node has refused it.
-  private(set) var wasDenied: Bool = false
-  private var tried: [UInt64] = []
+  private var wasDenied = false
   private(set) var attempts = 0
   var server: (any TCPEnd)?
   var relay: TCPRelay?
@@ -82,13 +77,13 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var reportedDown: UInt64 = 0
   var wasOpened = false
 
-  // Time.
   var timer = TimerToken.none
-  var reportTimer = TimerToken.none
-  var durationTimer = TimerToken.none
+  private var reportTimer = TimerToken.none
+  private var durationTimer = TimerToken.none
   var detectionTimer = TimerToken.none
-  var waitTimer: TimerToken = .none
-  var lastMoved: Instant
+  private var waitTimer = TimerToken.none
+  private var lastMoved: Instant
+  private(set) var answerWait = AnswerWait()
 
   init(_ client: any TCPEnd, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput, worker: Worker) {
     self.client = client
@@ -101,9 +96,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   }
 
   var snapshot: MeshSnapshot { state.snapshot }
+  var endpoint: Endpoint? { lease.endpoint }
   var now: Instant { worker.loop.now }
 
-  /// Begins. The worker holds the connection until `close`.
+  /// Starts forwarding. The worker retains the connection until `close`.
   func open() {
     worker.add(self)
     passGateway()
@@ -147,6 +143,41 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     }
   }
 
+  // MARK: Server name
+
+  // Where rules go by the server name of TLS, the client's first bytes are looked at before the connection has a route.
+
+  /// A CONNECT client sends nothing until it gets the response.
+  private func beginPeeking() {
+    guard greet() else { return close() }
+    peek()
+  }
+
+  /// Looks at the ClientHello, which stays where it is: the server gets it untouched.
+  func peek() {
+    switch client.peekHello() {
+    case .needMore: return
+    case .complete(let hello):
+      if routeInput.isForServerName { routeInput.request.host = hello.serverName }
+      endPeeking(serverName: hello.serverName)
+    case .notTLS: endPeeking(serverName: [])
+    case .malformed, nil:
+      flags.insert(.downstreamProtocolError)
+      termination = "malformed_client_hello"
+      close()
+    }
+  }
+
+  private func endPeeking(serverName: [UInt8]) {
+    routeInput.request.serverName = serverName
+    timer.cancel(on: worker.loop)
+    detectionTimer.cancel(on: worker.loop)
+    phase = .connecting
+    client.observer = nil
+    // ServiceEntries for TLS and for HTTP may share a port.
+    serverName.isEmpty && caller.routesByAuthority ? begin() : route()
+  }
+
   // MARK: Route
 
   var table: TCPRouteTable? {
@@ -168,11 +199,6 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       let index = routeInput.table ?? snapshot.localWorkloads[local].outbound
       let fallback = snapshot.outbound.indices.contains(index) ? snapshot.outbound[index].fallback : .notFound
       plan = TCPRouter.route(routeInput.request, in: table, fallback: fallback, random: &worker.random)
-      // The address of a service without workloads is no server outside the mesh.
-      if case .passthrough = plan, let host = snapshot.names.unclaimedHost(at: routeInput.request.address) {
-        routeInput.request.host = Array(host.utf8)
-        plan = .noRoute
-      }
       if plan?.isForStranger == true, unexportedService != nil { plan = .noRoute }
     }
     switch plan {
@@ -185,7 +211,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     }
   }
 
-  /// The cluster it goes to; nil inbound.
+  /// The upstream cluster; nil for an inbound connection.
   var cluster: Cluster? { clusterIndex.map { snapshot.clusters[$0] } }
 
   var clusterIndex: ClusterIndex? {
@@ -197,10 +223,11 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   // MARK: Pick and connect
 
-  /// After a wait for an endpoint, as if nothing had been tried.
-  func beginAgain() {
+  /// Restarts after waiting for an endpoint, forgetting earlier attempts.
+  private func beginAgain() {
+    stopWaitingForEndpoint()
     attempts = 0
-    tried = []
+    lease.allowAllEndpoints()
     beginAttempt()
   }
 
@@ -210,30 +237,27 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       if enter(target), let inboundAdmission { connect(EndpointAddress(inboundAdmission, for: caller, in: state)) }
       return
     }
-    if let latest = clusterIndex.flatMap({ worker.clusterState($0, of: state) }), latest !== clusterState {
-      uncount()
-      clusterState = latest
-    }
-    guard let cluster, let clusterIndex, let clusterState else { return refuse(.noCluster) }
+    if let clusterIndex { lease.bind(to: clusterIndex, of: state, on: worker) }
+    guard let cluster, let clusterIndex, lease.cluster != nil else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }
-    if routeInput.isAutoPassthrough, attempts == 1 { tried = AutoPassthrough.unreachableEndpoints(of: cluster) }
+    if routeInput.isAutoPassthrough, attempts == 1 {
+      lease.allowAllEndpoints(except: AutoPassthrough.unreachableEndpoints(of: cluster))
+    }
     guard caller.followReplacement(in: cluster, of: snapshot, from: routeInput.sourceLocal, isRequest: false) else {
       return refuse(.noEndpoint)
     }
-    let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
-    guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, random: &worker.random),
-      caller.accepts(chosen, of: cluster), !tried.contains(chosen.key),
-      var found = worker.clusterManager.endpoint(of: chosen, in: clusterIndex, of: snapshot)
-    else { return waitForEndpoint() ? () : refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
-    guard count(clusterState, cluster) else { return refuse(.overflow) }
+    let request = PickRequest(forConnectionOf: caller, to: cluster, tried: lease.tried)
+    let picked = lease.pick(request, in: clusterIndex, of: snapshot, on: worker) {
+      caller.accepts($0, of: cluster) && !request.tried.contains($0.key)
+    }
+    guard var found = picked else {
+      return waitForEndpoint() ? () : refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed)
+    }
+    guard countConnection(to: cluster) else { return refuse(.overflow) }
     if found.isForOtherPorts { found = found.at(routeInput.request.port, isTunnel: true) }
     if failedEndpoint != nil, cause != .refusedByMesh { ConnectionEntry(forwarding: self).count(.retriedAttempt) }
     failedEndpoint = nil
-    endpoint = found
-    ticket = chosen
-    clusterState.balancer.started(chosen)
-    isStarted = true
-    tried.append(chosen.key)
+    lease.beginAttempt(at: found)
     if routeInput.isAutoPassthrough {
       guard let mesh = found.mesh else { return connectFailed(.unreachable) }
       return connect(EndpointAddress(mesh.address, mesh.port))
@@ -245,11 +269,22 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     if enter(target) { connectToApplication() }
   }
 
-  /// Takes one of the cluster's connections; counted once for all tries.
-  func count(_ clusterState: ClusterState, _ cluster: Cluster) -> Bool {
-    guard !isCounted else { return true }
-    isCounted = clusterState.load.openConnection(cluster.connectionPool, isFirst: false)
-    return isCounted
+  func countConnection(to cluster: Cluster) -> Bool { lease.acquire(.connection, within: cluster.connectionPool, at: now) }
+
+  /// Returns false if the connection has to be refused now.
+  private func waitForEndpoint() -> Bool {
+    guard refusal == nil, !wasDenied, !isFlow, caller.pinnedEndpoint == nil, let clusterIndex,
+      let pause = lease.beginWait(in: clusterIndex, of: snapshot, on: worker, waited: now - began)
+    else { return false }
+    leaveAttempt()
+    waitTimer = worker.loop.schedule(after: pause, self)
+    return true
+  }
+
+  private func stopWaitingForEndpoint() {
+    guard waitTimer != .none else { return }
+    waitTimer.cancel(on: worker.loop)
+    lease.endWait()
   }
 
   func connect(_ target: EndpointAddress) {
@@ -289,13 +324,13 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       return pass(into: application, by: target, to: address)
     }
     if state.fence.refuses(address, of: cluster?.service, endpoint) { return connectFailed(LocalEndpointFence.refusal) }
-    if isNoneOfTheMesh, (client as? HeldEnd)?.letPass() == true { return finish() }
+    if isNoneOfTheMesh, (client as? DeferredAccept)?.letPass() == true { return finish() }
     callEnd(target, to: address)
   }
 
   func callEnd(_ target: EndpointAddress, to address: SocketAddress) {
     refusal = nil
-    // The same port would get the same bytes and choose the same route, until no descriptor is left.
+    // A gateway that connected to its own port would loop until it ran out of descriptors.
     if caller.port.isGateway, address == caller.localAddress { return connectFailed(.unreachable) }
     do throws(ProxyError.ConnectFailure) {
       let end = try worker.connector.connectEnd(target, to: address, state, for: self)
@@ -308,10 +343,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   func connectFailed(_ failure: ProxyError.ConnectFailure) {
     guard phase == .connecting else { return }
-    cancel(&timer)
+    timer.cancel(on: worker.loop)
     let isAwaited = failure == .timedOut && worker.state.awaitsNode(of: endpoint)
-    if isAwaited || (server as? UpstreamTunnel)?.wasCutOff == true { tried.removeLast(min(1, tried.count)) }
-    // The endpoint is well, and must stay in service for the other callers of this node.
+    if isAwaited || (server as? UpstreamTunnel)?.wasCutOff == true { lease.allowLastEndpointAgain() }
+    // A policy denial is not an endpoint failure, and must not eject it for this node's other callers.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
     if result != .connectFailed { wasDenied = true }
     let isToNode = endpoint?.mesh != nil && endpoint?.isLocal == false
@@ -322,12 +357,13 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     lastFailure = failure
     if case .tls(_, let reason) = failure { transportFailure = reason }
     if failure == .dns { flags.insert(.dnsResolutionFailed) }
-    if failure.isLocal { release() } else { settle(result, isFailed: true) }
-    if ticket != nil, attempts < ProxyLimits.connectAttempts {
+    if !failure.isLocal { settle(result, isFailed: true) }
+    lease.endAttempt()
+    if endpoint != nil, attempts < ProxyLimits.connectAttempts {
       countFailedAttemptAtWorkload()
       leaveWorkload()
-      ticket = nil
-      failedEndpoint = endpoint.take()
+      failedEndpoint = endpoint
+      lease.forgetEndpoint()
       return beginAttempt()
     }
     if !waitForEndpoint() { refuse(refusal ?? .connectFailed) }
@@ -340,50 +376,27 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func wouldRetry(after failure: UpstreamFailure) -> Bool { phase == .connecting && attempts < ProxyLimits.connectAttempts }
 
   private func settle(_ result: HostResult, isFailed: Bool) {
-    guard let ticket, let clusterState else { return }
-    clusterState.balancer.report(result, ticket, now: now)
+    lease.report(result, at: now)
     if let side = endpoint?.side { cluster?.release?.count(side, isFailed ? .failure : .success) }
-    if isFailed { release() }
   }
 
-  /// Gives back what the current try holds, and its connection.
+  /// Releases the current attempt's resources and its connection.
   func leaveAttempt() {
-    cancel(&timer)
+    timer.cancel(on: worker.loop)
     stopWaitingForEndpoint()
     server?.close(abortively: true)
     server = nil
-    release()
     leaveWorkload()
-    ticket = nil
-    endpoint = nil
+    lease.forgetEndpoint()
     uncountedDenial = nil
-    uncount()
-  }
-
-  /// Gives back the connection that `count` has taken.
-  private func uncount() {
-    guard isCounted, let clusterState else { return }
-    isCounted = false
-    clusterState.load.closedConnection()
-    worker.connectionQueues.wakeNext(of: clusterState.load)
-  }
-
-  /// UDP has no handshake: only the answer to a datagram shows that nothing listens.
-  func flowFailed() {
-    if let ticket { clusterState?.balancer.report(.connectFailed, ticket, now: now) }
-  }
-
-  func release() {
-    guard isStarted, let ticket else { return }
-    isStarted = false
-    clusterState?.balancer.finished(ticket)
+    lease.release(on: worker)
   }
 
   // MARK: Relay
 
   func connected(_ end: any TCPEnd) {
     guard phase == .connecting else { return }
-    cancel(&timer)
+    timer.cancel(on: worker.loop)
     cause = nil
     worker.counters.shookHandsUpstream(resumed: (end as? SocketEnd)?.isResumed)
     settle(.response(status: 200), isFailed: false)
@@ -397,10 +410,83 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     if isListening { listenToBoth(end) } else { startRelay(to: end) }
   }
 
+  func startRelay(to end: any TCPEnd) {
+    phase = .relaying
+    count(opened: 1)
+    wasOpened = true
+    if let limit = limit(\.maxConnectionDuration) {
+      durationTimer = worker.loop.schedule(after: limit, self)
+    }
+    client.accept()
+    client.resetOnCrash()
+    end.resetOnCrash()
+    let filters = worker.state.filters == nil ? nil : ConnectionFilters(self, to: end)
+    let relay = TCPRelay(client: filters?.client ?? client, server: filters?.server ?? end, worker: worker, observer: self)
+    self.relay = relay
+    let heard = heard, answered = answered
+    if !heard.isEmpty { answerWait.moved(bytesFromServer: UInt64(answered.count), at: now) }
+    self.heard = []
+    self.answered = []
+    // A socket has sent its PROXY header already, before any TLS. In a tunnel it is the first data for the application.
+    relay.start(preamble: end is SocketEnd ? [] : proxyHeader, heard: heard, answered: answered)
+  }
+
+  /// The PROXY header, for a server that asks for it (DestinationRule `proxyProtocol`), or for a mesh port.
+  var proxyHeader: [UInt8] {
+    if routeInput.isAutoPassthrough, let mesh = endpoint?.mesh { return AutoPassthrough.header(for: mesh) }
+    return cluster?.proxyProtocol.map { caller.proxyHeader($0) } ?? []
+  }
+
+  func relayMoved(bytesFromServer: UInt64) {
+    answerWait.moved(bytesFromServer: bytesFromServer, at: now)
+    lastMoved = now
+    if reportTimer == .none { reportTimer = worker.loop.schedule(after: reportInterval, self) }
+  }
+
+  func relayEnded(_ ending: TCPRelay.Ending) {
+    switch ending {
+    case .finished: break
+    case .clientFailed: flags.insert(.downstreamConnectionTermination)
+    case .serverFailed: noteServerFailure()
+    }
+    if !isFlow, !flags.contains(.upstreamRemoteReset) { noteSilentServer() }
+    finish()
+  }
+
+  var isAwaitingAnswer: Bool { Double(answerWait.length(at: now)) >= CallOutcome.abandonedAfterMilliseconds * 1e6 }
+
+  /// Records an unresponsive server, allowing for servers that close idle connections and for one-way messages.
+  private func noteSilentServer() {
+    let hasWaited = now - lastMoved >= .milliseconds(CallOutcome.abandonedAfterMilliseconds)
+    guard relay?.hasServerEndedFirst == true else {
+      if isAwaitingAnswer { cause = .callerLeft }
+      return
+    }
+    guard bytesFromServer == 0, bytesFromClient > 0 || !hasWaited else { return }
+    cause = .closed
+    countLateFailure()
+  }
+
+  /// Many servers end a whole session with a reset, as PostgreSQL does with TLS. So a server that has answered has not failed.
+  func noteServerFailure() {
+    let ofTunnel = (server as? UpstreamTunnel)?.cause
+    guard bytesFromServer == 0 || isFlow || ofTunnel == .nodeLost || ofTunnel == .endedByNode else { return }
+    flags.insert(.upstreamRemoteReset)
+    // UDP has no handshake: only the answer to a datagram shows that nothing listens.
+    if isFlow { lease.report(.connectFailed, at: now) }
+    if ofTunnel == .nodeLost { cause = .nodeLost }
+    countLateFailure()
+  }
+
+  /// Counts a failure after the connection opened. The connection itself was counted then, since it may last for days.
+  private func countLateFailure() {
+    if let side = endpoint?.side { cluster?.release?.count(side, .failure) }
+  }
+
   // MARK: A connection of the worker
 
   func process() {}
-  /// A workload that leaves is waited for; once it is gone, so are its connections. Those that are no longer allowed end at once.
+  /// Connections to a draining workload last until it is gone. Connections that are no longer allowed end at once.
   func adopt(_ new: ServingState) {
     routeInput.flow?.adopt(new)
     guard phase != .connecting, let reason = reasonToEnd(in: new) else { return }
@@ -423,11 +509,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard phase != .closed else { return }
     phase = .closed
     isListening = false
-    cancel(&detectionTimer)
+    detectionTimer.cancel(on: worker.loop)
     stopWaitingForEndpoint()
     for token in [timer, reportTimer, durationTimer] where token != .none { worker.loop.cancel(token) }
-    release()
-    uncount()
+    lease.release(on: worker)
     if !carriesHTTP {
       if !wasOpened { count(opened: 1) }
       report()
@@ -439,5 +524,92 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     server?.close(abortively: false)
     worker.remove(self)
     routeInput.flow?.forwardingEnded()
+  }
+}
+
+// The time limits of an opaque connection.
+extension TCPForwarding {
+  func timerFired(_ token: TimerToken) {
+    switch token {
+    case reportTimer:
+      reportTimer = .none
+      if !carriesHTTP { report() }
+    case detectionTimer:
+      detectionTimer = .none
+      phase == .peeking ? endPeeking(serverName: []) : detectionTimedOut()
+    case waitTimer: beginAgain()
+    case durationTimer:
+      durationTimer = .none
+      flags.insert(.durationTimeout)
+      termination = "max_connection_duration"
+      close()
+    case timer:
+      timer = .none
+      switch phase {
+      case .peeking:
+        termination = "client_hello_timeout"
+        close()
+      case .awaiting:
+        termination = "no_request"
+        close()
+      case .connecting: if let pendingRefusal { refuse(pendingRefusal) } else { connectFailed(.timedOut) }
+      case .listening, .relaying: checkIdle()
+      case .closed: break
+      }
+    default: break
+    }
+  }
+
+  private var idleLimit: Duration? {
+    let limit = patchedIdleLimit ?? limit(\.tcpIdleTimeout) ?? .zero
+    return limit > .zero ? limit : nil
+  }
+
+  /// `idle_timeout` of a patch of `tcp_proxy`, at the client's listener or at the workload's.
+  private var patchedIdleLimit: Duration? {
+    guard let managers = state.managers else { return nil }
+    var passed = [inboundAdmission.flatMap { $0.target.isNew ? nil : managers.manager(at: $0.target, isTLS: true) }]
+    if caller.port.isGateway {
+      passed.append(managers.manager(of: caller, in: state))
+    } else if let local = routeInput.sourceLocal {
+      passed.append(managers.manager(from: local, toPort: routeInput.request.port))
+    }
+    let written = passed.compactMap { $0?.patches.tcpIdleTimeout }
+    return written.filter { $0 > .zero }.min() ?? written.first
+  }
+
+  /// The cluster's setting or that of the application of this node, whichever is shorter.
+  func limit(_ setting: (ConnectionPoolPolicy) -> Duration?) -> Duration? {
+    let written = [cluster?.connectionPool, inboundAdmission?.limits?.pool].compactMap { $0.flatMap(setting) }
+    return written.filter { $0 > .zero }.min() ?? written.first
+  }
+
+  private func armIdleTimer() {
+    if !isFlow { timer = worker.loop.schedule(at: lastMoved + (idleLimit ?? ProxyLimits.idleBeforeKeepAlive), self) }
+  }
+
+  /// Checks the idle timeout. Without one, enables TCP keepalive now, which spares short connections the system calls.
+  private func checkIdle() {
+    guard now - lastMoved >= idleLimit ?? ProxyLimits.idleBeforeKeepAlive else { return armIdleTimer() }
+    guard idleLimit != nil else {
+      client.startKeepAlive()
+      return server?.startKeepAlive() ?? ()
+    }
+    termination = "idle_timeout"
+    cause = .idleTimeout
+    close()
+  }
+
+  var backlogs: [Backlog] {
+    let fromServer: Int? = (server as? UpstreamTunnel).flatMap { $0.isPaused ? $0.heldBytes : nil }
+    let fromClient: Int? = (client as? TunnelEnd).flatMap { $0.isBroken ? $0.heldBytes : nil }
+    guard let held = fromServer ?? fromClient else { return [] }
+    return [Backlog(standstill: now - lastMoved, age: now - began, heldBytes: held, drop: dropForMemory)]
+  }
+
+  func dropForMemory() {
+    flags.insert(.overloadManager)
+    termination = OverloadLimits.droppedDetails
+    close()
   }
 }

@@ -5,7 +5,7 @@ import Primitives
 /// A relay's events, for its owner.
 protocol TCPRelayObserver: AnyObject {
   /// Bytes moved.
-  func relayMoved()
+  func relayMoved(bytesFromServer: UInt64)
   /// Both directions have ended, or one end failed. Both ends are closed.
   func relayEnded(_ ending: TCPRelay.Ending)
 }
@@ -32,13 +32,13 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     var held: [UInt8] = []
     var heldAt = 0
     var pipe: SplicePipe?
-    /// The bytes of the last read, and half as many for each read before it.
+    /// A decaying sum of read sizes: the last read counts fully, and each earlier one half as much as the next.
     private var recentBytes: Int = 0
     var sourceEnded = false
     var isDone = false
-    /// The kernel has refused to splice these two.
+    /// Whether `splice` failed for these sockets, so that bytes must be copied.
     var mustCopy = false
-    /// The sink has failed. The source may have to get rid of its bytes before it reads.
+    /// The sink has failed, so the source's bytes are discarded: it may need to finish sending before it reads.
     private(set) var discards: Bool = false
 
     init(from source: any TCPEnd, to sink: any TCPEnd) {
@@ -61,9 +61,9 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     }
   }
 
-  /// The first failure of an end, while the other end still gets what came before it.
+  /// The first failure of either end, held while the bytes received before it are delivered to the other end.
   private struct Failure {
-    /// From the end that has failed.
+    /// The direction whose source has failed.
     let flow: Flow
     let code: Int32
     var delivered: Int = 0
@@ -105,8 +105,8 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     down = Flow(from: server, to: client)
   }
 
-  /// Begins. `preamble` goes to the server in front of the client's bytes, for example a PROXY header; `heard` and `answered`
-  /// are what client and server have said already.
+  /// Starts relaying. `preamble`, such as a PROXY header, goes to the server first; `heard` and `answered` are the bytes already
+  /// read from the client and the server.
   func start(preamble: [UInt8] = [], heard: [UInt8] = [], answered: [UInt8] = []) {
     up.held = preamble + heard
     up.moved = UInt64(heard.count)
@@ -139,7 +139,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     guard !isOver else { return }
     client.flush()
     server.flush()
-    if up.moved &+ down.moved != before { observer?.relayMoved() }
+    if up.moved &+ down.moved != before { observer?.relayMoved(bytesFromServer: down.moved) }
     if failure != nil {
       awaitDelivery()
     } else if up.isDone && down.isDone {
@@ -147,7 +147,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     } else if up.isDone != down.isDone, timer == .none {
       timer = worker.loop.schedule(after: ProxyLimits.halfCloseProbeDelay, self)
     }
-    // Others get their turn; no edge will come for bytes that already wait.
+    // Yield, but schedule a continuation: edge-triggered epoll will not report bytes that are already waiting.
     if budget <= 0 { worker.loop.atEndOfTurn(self) }
   }
 
@@ -166,7 +166,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
       switch step(flow, &budget) {
       case .moved: continue
       case .waits:
-        // No read tells of a failure while the sink is full.
+        // The source is not read while the sink is full, so check it for a failure explicitly.
         if flow.isBulk || !flow.held.isEmpty, flow.source.isBroken { fail(sourceOf: flow, EPIPE) }
         return
       case .sourceFailed(let code):
@@ -183,7 +183,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     if !flow.held.isEmpty { return drain(flow) }
     if flow.sourceEnded {
       if flow === down, !up.sourceEnded, !flow.discards { hasServerEndedFirst = true }
-      // A socket tells of a reset once, and then reads as ended. EPIPE means that its FIN came first.
+      // A socket reports a reset once, and then reads as EOF. EPIPE means that its FIN came first.
       let isOrderly = !flow.discards && (failure?.code ?? EPIPE) == EPIPE
       guard !isOrderly || flow.sink.endWriting() else { return .waits }
       flow.isDone = true
@@ -214,7 +214,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     if flow.isBulk, !flow.sink.askForRoom() { return .waits }
     let scratch = worker.relayScratch
     var count = 0
-    // TLS hands out a record at a time: several of them leave together.
+    // TLS returns one record for each read, so gather several into one write.
     repeat {
       switch flow.source.read(into: UnsafeMutableRawBufferPointer(rebasing: scratch[count...])) {
       case .bytes(let read): count += read
@@ -225,7 +225,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
         flow.sourceEnded = true
         return count == 0 ? .moved : pass(flow, UnsafeRawBufferPointer(rebasing: scratch[..<count]), &budget)
       case .failed(let code):
-        // What came before it is delivered first; the next read fails again.
+        // Deliver the bytes read before the error first; the next read fails again.
         if count == 0 { return .sourceFailed(code) }
         return pass(flow, UnsafeRawBufferPointer(rebasing: scratch[..<count]), &budget)
       }
@@ -253,7 +253,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   // MARK: Inside the kernel
 
-  /// A bulk transfer between two plain sockets need not come up here.
+  /// A bulk transfer between two plaintext sockets can stay in the kernel.
   private func maySplice(_ flow: Flow) -> Bool {
     if flow.pipe != nil { return true }
     return !flow.mustCopy && flow.isBulk && flow.source.plainDescriptor != nil && flow.sink.plainDescriptor != nil
@@ -279,7 +279,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     return .moved
   }
 
-  /// Nil when bytes are in the pipe. Without any, the burst is over, and an idle connection holds no pipe.
+  /// Splices bytes into the pipe, and returns nil if any arrived. Otherwise the idle connection releases the pipe.
   private func fill(_ pipe: SplicePipe, _ flow: Flow, from source: Int32, _ budget: inout Int) -> Progress? {
     let result = pipe.fill(from: source)
     if case .bytes(let count) = result {
@@ -307,7 +307,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     mustPumpAgain = true
   }
 
-  /// No event says that the peer's kernel has acknowledged everything, so this asks at growing intervals.
+  /// Polls with back-off until the peer has acknowledged all bytes, because no event reports that.
   private func awaitDelivery() {
     guard var failure else { return }
     let flow = failure.flow

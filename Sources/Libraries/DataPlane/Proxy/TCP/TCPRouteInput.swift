@@ -4,9 +4,9 @@ import Traffic
 /// An accepted opaque connection as routing sees it: its destination, and the workload that has opened it.
 struct TCPRouteInput {
   enum Way: Equatable {
-    /// By the rules of the source workload, once the server name is known where they ask for it.
+    /// Routed by the source workload's rules, after reading the SNI if they need it.
     case mesh
-    /// As a gateway's rules have decided.
+    /// Already routed by a gateway's rules.
     case decided(TCPPlan)
     /// To an application of this node.
     case inbound(InboundTarget)
@@ -18,12 +18,12 @@ struct TCPRouteInput {
   var sourceLocal: Int?
   /// The authority, where the client asked by CONNECT.
   var authority: [UInt8]?
-  /// The tables it goes by, where they are not the source workload's.
+  /// The index of the route tables to use, if not those of the source workload.
   var table: Int?
-  /// The host it is for is the one that the client's server name names.
+  /// Whether the destination host is taken from the client's SNI.
   var isForServerName = false
   /// The client's mutual TLS has to end at the mesh port of the endpoint's node (`AutoPassthrough`).
   var isAutoPassthrough = false
-  /// Set where its bytes are the capsules of a UDP flow.
+  /// The UDP flow, if the connection's bytes are CONNECT-UDP capsules.
   var flow: UDPFlow?
 }

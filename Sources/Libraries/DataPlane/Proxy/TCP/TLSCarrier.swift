@@ -2,8 +2,8 @@ import Networking
 import SnapshotModel
 import Traffic
 
-/// Carries TLS that ends in an application of another node: from one of a pair of sockets, whose other one has the client's side of TLS,
-/// to a stream of the mesh connection to that node. What is inside is opaque to both nodes' relays.
+/// Tunnels TLS that an application on another node terminates. The TLS client uses one end of a socket pair, and the other end is
+/// relayed over a mesh stream to that node. The contents are opaque to both nodes.
 final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
   struct Way: Equatable {
     var endpoint: Endpoint
@@ -27,7 +27,7 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
     self.worker = worker
   }
 
-  /// The worker holds it until its end.
+  /// Starts relaying over the tunnel. The worker retains this object until it closes.
   func open(by tunnel: UpstreamTunnel) throws(ProxyError.ConnectFailure) {
     do throws(SystemError) { try near.open() } catch { throw .unreachable }
     self.tunnel = tunnel
@@ -40,12 +40,12 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
     relay.start()
   }
 
-  /// The handshake of the other side ends with it.
+  /// Closing also fails the TLS handshake on the other socket of the pair.
   func connectFailed(_ failure: ProxyError.ConnectFailure) { close() }
 
   func wouldRetry(after failure: UpstreamFailure) -> Bool { relay == nil && hasOtherEndpoint }
 
-  func relayMoved() {}
+  func relayMoved(bytesFromServer: UInt64) {}
   func relayEnded(_ ending: TCPRelay.Ending) { worker.carriers[ObjectIdentifier(self)] = nil }
 
   func close() {

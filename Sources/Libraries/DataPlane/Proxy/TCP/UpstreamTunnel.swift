@@ -14,20 +14,20 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   private var head: RequestHead
   private var upstream: (any Upstream)?
   /// The stream's own bytes, during `upstreamBody` only. They follow `arrived`.
-  private var arriving: UnsafeRawBufferPointer = .init(start: nil, count: 0)
+  private var arriving = UnsafeRawBufferPointer(start: nil, count: 0)
   /// Bytes that came and were not taken.
   private var arrived: [UInt8] = []
   private var arrivedAt = 0
-  /// The client has not taken what came, and the stream holds up to a window more.
+  /// Whether the stream is paused for a slow client. It may still buffer up to one flow-control window.
   private(set) var isPaused = false
   private var hasEnded = false
   private var hasEndedWriting = false
   private var failure: Int32 = 0
-  /// The node was reached, but the stream or its connection ended without an answer, as at a reload: another one may do.
+  /// Whether the node was reached but closed the stream without responding, as in a reload, so that a retry may succeed.
   private(set) var wasCutOff = false
   /// A policy of the workload has refused this caller.
   private(set) var wasDenied: Bool = false
-  /// Why the tunnel has failed, or would if its time were over now; nil while the node has not been reached.
+  /// Why the tunnel failed, or the cause to report if it timed out now; nil until the node is reached.
   private(set) var cause: CallCause?
   let addressText: String
 
@@ -42,7 +42,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   var isBroken: Bool { failure != 0 }
   var localAddressText: String { upstream?.localAddressText ?? "" }
 
-  /// Takes the place of a stream, which tells by `upstreamConnected` when it is there unless it `isReady`.
+  /// Starts the tunnel on a reserved stream. Unless that `isReady`, it calls `upstreamConnected` later.
   func begin(on place: HTTP2Upstream) {
     upstream = place
     if place.isReady { upstreamConnected(place) }
@@ -75,7 +75,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   }
 
   func upstreamBody(_ bytes: UnsafeBufferPointer<UInt8>) {
-    // Reading may resume the stream, which then delivers from within this call.
+    // Buffer the pending bytes first, because reading may resume the stream and deliver more data re-entrantly.
     keepArriving()
     arriving = UnsafeRawBufferPointer(bytes)
     observer?.endReady(self)
@@ -191,7 +191,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
 }
 
 extension RequestHead {
-  /// `CONNECT host:port` with fields for logs and metrics of the other node; none of them gives identity.
+  /// Builds `CONNECT host:port` with headers for the other node's logs and metrics. None of them confers an identity.
   static func connect(to authority: String, source: [UInt8]?, forwardedFor client: String) -> RequestHead? {
     var text = Array("CONNECT \(authority) HTTP/1.1\r\nhost: \(authority)\r\nforwarded: for=\"\(client)\"\r\n".utf8)
     if let source { text += Array("x-mesh-source: ".utf8) + source + Array("\r\n".utf8) }

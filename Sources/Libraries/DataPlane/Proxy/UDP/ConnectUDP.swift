@@ -32,7 +32,7 @@ enum ConnectUDP {
     return head
   }
 
-  /// Takes a request of a connection whose server name is that of a UDP port. The name alone chooses where datagrams go.
+  /// Accepts a CONNECT-UDP request. Only the connection's SNI, which names a UDP port, selects the destination.
   static func accept(_ exchange: Exchange, to target: InboundTarget, from source: WorkloadIndex?) {
     let head = exchange.head
     let snapshot = exchange.snapshot
@@ -46,17 +46,15 @@ enum ConnectUDP {
       return exchange.reply(
         ProxyReply(LocalReply(status: 400, body: text, flags: .downstreamProtocolError, details: "connect_udp_expected")))
     }
-    // As for other calls, the peer's word counts only for a service in front of this port.
+    // As for other calls, the service that the peer names is accepted only if it is in front of this port.
     if let named = head.headers.value(.meshService).flatMap({ exchange.state.sharedServices[head.headers.copy($0)] }),
       workload.udpServices[port.port]?.contains(named) == true
     {
       port.service = named
       port.isAmbiguous = false
     }
-    exchange.phase = .tunnel
-    let stream = TunnelEnd(exchange, client)
+    let stream = exchange.beginTunnel(from: client)
     stream.announcement = capsuleProtocol
-    exchange.tunnel = stream
     let tally = exchange.worker.udp.tally(atGateway: false, of: port.service.map { snapshot.services[$0].host } ?? "")
     UDPFlow(counted: tally, isDNS: false, exchange.worker).open(
       stream, from: exchange.caller,
@@ -67,7 +65,7 @@ enum ConnectUDP {
 }
 
 extension InboundTarget {
-  /// The UDP port of the same number. Limits and redirections of connections do not hold there.
+  /// The target for the same port number over UDP, to which TCP connection limits and redirections do not apply.
   var overUDP: InboundTarget {
     var target = self
     target.cluster = nil

@@ -1,13 +1,13 @@
 import HTTPCodec
 
-/// An end of a relay whose stream of capsules is datagrams on the wire. UDP has no end of its own, so the flow decides about it.
+/// A relay end that converts between a capsule stream and UDP datagrams. UDP has no close, so `UDPFlow` decides when it ends.
 protocol DatagramEnd: TCPEnd {
-  /// The relay reads the end of the stream after what has come so far.
+  /// Makes the relay read EOF after the datagrams received so far.
   func endReading()
 }
 
 extension DatagramEnd {
-  /// A flow has no half that stays open.
+  /// A UDP flow cannot be half-closed.
   func endWriting() -> Bool {
     endReading()
     return true

@@ -11,7 +11,7 @@ final class UDPClientEnd: DatagramEnd {
   private let budget: ByteBudget
   /// Capsules that the relay has not taken.
   private var waiting: ArraySlice<UInt8> = []
-  /// Datagrams that came before the other end was there.
+  /// The number of datagrams received before the upstream was connected.
   private var early: UInt64 = 0
   private var replies = DatagramCapsules()
   private var isAccepted = false

@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// The life of the datagrams between one client and one endpoint, at a gateway or at the node of the application.
+/// A UDP session between one client and one endpoint, at a gateway or at the application's node.
 ///
 /// A flow is carried as an opaque connection whose bytes are capsules. So it is admitted, balanced, counted and logged as one, and
 /// between two nodes its bytes are those of CONNECT-UDP.
@@ -14,12 +14,12 @@ final class UDPFlow: TimerHandler {
     case lingering
     /// Its stream has been ended on this side.
     case ending
-    /// It stays in its place, to drop the client's next datagrams without another decision.
+    /// The flow stays in the table, so that the client's next datagrams are dropped without another decision.
     case refused
     case closed
   }
 
-  /// The termination details of a flow that a network filter would have had to judge.
+  /// The termination details of a flow that is refused because a network filter would have had to authorize it.
   static let refusedByFilter = "filters_need_tcp"
 
   let tally: UDPTally
@@ -34,15 +34,15 @@ final class UDPFlow: TimerHandler {
   private var phase = Phase.open
   private var forwarding: TCPForwarding?
   private var client: UDPClientEnd?
-  /// Only of DNS at a gateway.
-  private var questions: OpenQuestions?
+  /// The outstanding queries, tracked only for DNS flows at a gateway.
+  private var questions: PendingDNSQueries?
   private var timer = TimerToken.none
   private var lastMoved: Instant
 
   init(counted tally: UDPTally, isDNS: Bool, _ worker: Worker) {
     self.tally = tally
     self.worker = worker
-    questions = isDNS ? OpenQuestions() : nil
+    questions = isDNS ? PendingDNSQueries() : nil
     lastMoved = worker.loop.now
     worker.udp.add(self)
   }
@@ -82,7 +82,7 @@ final class UDPFlow: TimerHandler {
 
   // MARK: Ends
 
-  /// Lets the replies that are under way pass. The client's next datagram begins a new flow.
+  /// Lets in-flight replies through. The client's next datagram starts a new flow.
   func linger() {
     guard phase == .open else { return }
     phase = .lingering
@@ -90,7 +90,7 @@ final class UDPFlow: TimerHandler {
     wake(at: worker.loop.now + UDPLimits.linger)
   }
 
-  /// Ends the stream in order: a reset for each flow would look like an attack to the other node.
+  /// Ends the stream gracefully, since a reset for each flow would look like an attack to the other node.
   func end() {
     guard phase == .open || phase == .lingering, let forwarding, forwarding.phase == .relaying else { return close() }
     phase = .ending
@@ -114,7 +114,7 @@ final class UDPFlow: TimerHandler {
   func forwardingEnded() {
     guard let ended = forwarding.take() else { return }
     guard phase == .open, let reason = UDPTally.Drop(endOf: ended) else { return close() }
-    // Of a stream that was relayed, only the datagram that found the port closed is known to be lost.
+    // Count at least one drop: for a relayed flow, only the datagram that hit the closed port is known to be lost.
     tally.drop(reason, max(1, client?.discard() ?? 0))
     guard isAtGateway, !ended.wasOpened || reason == .denied else { return close() }
     phase = .refused
@@ -122,7 +122,7 @@ final class UDPFlow: TimerHandler {
     wake(at: worker.loop.now + UDPLimits.refusalKept)
   }
 
-  /// A flow keeps its endpoint for as long as the route leads there, and the endpoint is as fit as when it was chosen.
+  /// A flow keeps its endpoint while the route still includes it and its health has not worsened.
   func adopt(_ new: ServingState) {
     guard phase == .open, isAtGateway, let forwarding, let endpoint = forwarding.endpoint, let name = forwarding.cluster?.name
     else { return }
@@ -146,7 +146,7 @@ final class UDPFlow: TimerHandler {
 }
 
 extension UDPTally.Drop {
-  /// Nil for a flow that has ended in order.
+  /// Nil for a flow that ended normally.
   fileprivate init?(endOf forwarding: TCPForwarding) {
     let flags = forwarding.flags
     if forwarding.refusal == .denied || forwarding.refusal == .deniedUnlessHTTP || forwarding.termination.hasPrefix("rbac")

@@ -1,7 +1,7 @@
 import Networking
 import Traffic
 
-/// One worker's UDP ports, and its flows in the order in which they last moved.
+/// One worker's UDP ports, and its flows in order of last activity.
 final class UDPFlows {
   private unowned let worker: Worker
   var listeners: [ProxyListener: UDPListener] = [:]
@@ -19,7 +19,7 @@ final class UDPFlows {
   /// This worker's share of the node's flows.
   private var capacity: Int { max(1, min(UDPLimits.flows, worker.overload.files.size / 4) / worker.workerCount) }
 
-  /// In a full table, the flow that has been idle longest gives way.
+  /// Adds a flow, evicting the longest-idle one if the table is full.
   func add(_ flow: UDPFlow) {
     if count >= capacity, let oldest {
       oldest.tally.evicted += 1

@@ -9,7 +9,7 @@ final class UDPListener: EventHandler, TimerHandler {
   let port: ListeningPort
   private let worker: Worker
   private var socket: DatagramSocket?
-  /// The socket once the next process reads it: replies to this one's flows still leave by it.
+  /// The socket after its handover to the next process. Replies to this process's flows are still sent on it.
   private var handedOver: Socket?
   private var registration: Registration?
   private var isYielding = false
@@ -26,10 +26,9 @@ final class UDPListener: EventHandler, TimerHandler {
     registration = try worker.loop.register(descriptor, self)
   }
 
-  /// Reads no more. Flows of a port that stays open in the next process get the replies that they wait for.
+  /// Stops reading. If the port was handed to the next process, existing flows still receive their pending replies.
   func close() {
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     if DescriptorStore.shared.isFrozen, let descriptor = socket?.descriptor,
       case let copy = fcntl(descriptor, F_DUPFD_CLOEXEC, 3), copy >= 0
     {
@@ -51,7 +50,7 @@ final class UDPListener: EventHandler, TimerHandler {
       case .none?, nil: return
       }
     }
-    // More may wait, and no edge will come for those.
+    // More datagrams may be waiting, and edge-triggered epoll will not report them again.
     isYielding = true
     _ = worker.loop.schedule(after: .zero, self)
   }
@@ -72,11 +71,11 @@ final class UDPListener: EventHandler, TimerHandler {
     let number = port.address.port ?? 0
     var backend: (host: String, port: UInt16) = ("", 0)
     if case .forward(let index, _) = plan { backend = (snapshot.clusters[index].host, snapshot.clusters[index].port) }
-    // The flow that gives way to this one may read into the same buffer.
+    // Copy the datagram, because the flow evicted for this one may read into the same buffer.
     let first = Array(datagram)
     let flow = UDPFlow(
       counted: worker.udp.tally(atGateway: true, of: backend.host),
-      isDNS: number == OpenQuestions.port || backend.port == OpenQuestions.port, worker)
+      isDNS: number == PendingDNSQueries.port || backend.port == PendingDNSQueries.port, worker)
     let client = UDPClientEnd(of: flow, on: path, at: self, waitingIn: worker.overload.waitingDatagrams)
     clients[path] = client
     first.withUnsafeBytes(client.received)

@@ -19,7 +19,7 @@ final class UDPServerEnd: DatagramEnd, EventHandler, TimerHandler {
   private var isRefused = false
   private var readsInTurn = 0
 
-  /// The observer is told in the next turn, as of a connection.
+  /// The observer is notified in the next event loop iteration, as for a TCP connection.
   init(of flow: UDPFlow, to address: SocketAddress, _ worker: Worker, for observer: any TCPConnectObserver) throws(SystemError)
   {
     let socket = try worker.shedder.budgeted(Socket.datagrams(to: address))
@@ -54,7 +54,7 @@ final class UDPServerEnd: DatagramEnd, EventHandler, TimerHandler {
     return .bytes(count)
   }
 
-  /// Nil when a capsule has been made.
+  /// Reads one datagram into a capsule. Returns nil on success.
   private func receive() -> IOResult? {
     if isRefused { return .failed(ECONNREFUSED) }
     guard readsInTurn < UDPLimits.datagramsPerTurn else { return .wouldBlock }
@@ -93,8 +93,7 @@ final class UDPServerEnd: DatagramEnd, EventHandler, TimerHandler {
   func close(abortively: Bool) {
     observer = nil
     connecting = nil
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { worker.loop.deregister(registration) }
     socket = nil
   }
 

@@ -2,7 +2,7 @@ import Networking
 
 /// Where a connection leaves from, so that its server sees the caller as it would without the mesh.
 struct CallOrigin {
-  /// Stands for the caller's own network; see `ListeningPort.network`.
+  /// The address that identifies the caller's container network; see `ListeningPort.network`.
   var network: IPAddress?
   /// The caller's address in that network, or on the host.
   var source: IPAddress?

@@ -3,11 +3,11 @@ import SnapshotModel
 
 /// The source addresses from which this node calls its applications, where they are not the kernel's choice.
 struct ClientAddresses: Sendable {
-  /// By index into the snapshot's `localWorkloads`: the address of an application that can be called from a client's.
+  /// For each of `localWorkloads`, the application's address if connections to it can preserve the client's source address.
   private var transparent: [(address: IPAddress, network: PrivateNetwork?)?] = []
-  /// By the same index: the address by which a container knows its host.
+  /// The host's address as each container sees it, by index into `localWorkloads`.
   private var hosts: [Int: IPAddress] = [:]
-  /// For applications on loopback that must not take every caller for a local one.
+  /// Fixed source addresses for applications on loopback, so that they do not treat every caller as local.
   private var fixed: [SocketAddress: IPAddress] = [:]
 
   /// - Parameter captured: `namespace/name` of the workloads whose replies to other hosts' addresses are routed to this node.
@@ -40,7 +40,7 @@ struct ClientAddresses: Sendable {
     }
   }
 
-  /// The address of a caller that the application at `target` is to see, where it can be called from that.
+  /// The client address to use as the source towards `target`; nil if it cannot be preserved.
   func client(of caller: DownstreamConnectionInfo, at target: InboundTarget) -> IPAddress? {
     let isFromOutside = caller.port.isMeshInbound || caller.port.isCapturedInbound
     guard isFromOutside || caller.ownAddress != nil, !target.isNew, let server = transparent[target.localWorkload],
@@ -56,14 +56,4 @@ struct ClientAddresses: Sendable {
   }
 
   func source(for application: SocketAddress) -> IPAddress? { fixed.isEmpty ? nil : fixed[application] }
-}
-
-extension UpstreamKey {
-  /// Connections from one client's address serve no other client.
-  mutating func keep(for client: IPAddress) {
-    switch client {
-    case .v4(let bits): endpoint ^= UInt64(bits) &* 0x9E37_79B9_7F4A_7C15
-    case .v6(let high, let low): endpoint ^= (high &* 0xC2B2_AE3D_27D4_EB4F &+ low) &* 0x9E37_79B9_7F4A_7C15
-    }
-  }
 }

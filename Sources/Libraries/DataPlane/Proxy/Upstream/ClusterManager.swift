@@ -2,14 +2,17 @@ import SnapshotModel
 import Traffic
 
 /// One cluster as one worker sees it: its balancer and its load. Kept over snapshots by its name.
-final class ClusterState {
+final class UpstreamClusterState {
   let balancer: LoadBalancer
   /// Shared by the workers.
   let load: CircuitBreakers
+  /// A hash of the cluster's `connectionPool` settings.
+  fileprivate(set) var poolHash: Int
 
   init(_ cluster: Cluster, _ entry: LoadTable.Entry) {
     balancer = LoadBalancer(cluster, entry)
     load = entry.load
+    poolHash = cluster.connectionPool.hashValue
   }
 }
 
@@ -17,14 +20,17 @@ final class ClusterState {
 final class ClusterManager {
   private var snapshot: MeshSnapshot?
   private var loads = LoadTable()
-  private var clusters: [ClusterState?] = []
+  private var clusters: [UpstreamClusterState?] = []
 
-  /// Takes another snapshot. Of one that follows the last only what has changed is looked at.
-  func install(_ new: MeshSnapshot, _ loads: LoadTable) {
+  /// Installs a new snapshot. If it directly follows the previous one, only the changes are processed.
+  ///
+  /// - Returns: the circuit breakers of the clusters that have another `connectionPool` now.
+  @discardableResult func install(_ new: MeshSnapshot, _ loads: LoadTable) -> Set<ObjectIdentifier> {
+    var outdated: Set<ObjectIdentifier> = []
     let isNext = snapshot.map { old in new.changes?.follows(old.changes) ?? false } ?? false
     let changed = isNext ? new.changes?.clusters ?? [] : Array(new.clusters.indices)
-    // By what the workers share of a cluster, which stays the same over snapshots.
-    var known: [ObjectIdentifier: ClusterState] = [:]
+    // Keyed by the cluster's state that all workers share, whose identity is stable across snapshots.
+    var known: [ObjectIdentifier: UpstreamClusterState] = [:]
     let count = new.clusters.count
     let dropped = count < clusters.count ? Array(count..<clusters.count) : []
     for index in changed + dropped where index < clusters.count {
@@ -38,19 +44,22 @@ final class ClusterManager {
         continue
       }
       state.balancer.update(new.clusters[index], entry)
+      let hash = new.clusters[index].connectionPool.hashValue
+      if exchange(&state.poolHash, with: hash) != hash { outdated.insert(ObjectIdentifier(state.load)) }
       clusters[index] = state
     }
     snapshot = new
     self.loads = loads
+    return outdated
   }
 
-  /// Where a cluster of an earlier snapshot stands now; nil when it is gone.
+  /// Maps a cluster's index in an earlier snapshot to its current index; nil if the cluster was removed.
   func index(of cluster: ClusterIndex, in earlier: MeshSnapshot) -> ClusterIndex? {
     snapshot?.clusters.index(named: earlier.clusters.name(cluster), near: cluster)
   }
 
   /// The endpoint that the balancer has picked.
-  @inline(__always) func endpoint(of ticket: HostTicket, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
+  @inline(__always) func endpoint(of ticket: PickResult, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
     let endpoints = own.clusters[cluster].endpoints
     if snapshot === own, endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key {
       return endpoints[ticket.index]
@@ -58,17 +67,17 @@ final class ClusterManager {
     return search(for: ticket, in: cluster, of: own)
   }
 
-  /// By the latest snapshot, since a replacement may begin or end while a call waits.
+  /// How long a call may wait for an endpoint. Uses the latest snapshot, as a container replacement may start or end.
   func waitLimit(of cluster: ClusterIndex, in own: MeshSnapshot) -> Duration? {
-    guard let snapshot, snapshot !== own, let index = index(of: cluster, in: own) else {
-      return own.clusters[cluster].service.flatMap { own.services[$0].waitLimit }
-    }
-    return snapshot.clusters[index].service.flatMap { snapshot.services[$0].waitLimit }
+    guard let snapshot, snapshot !== own, let index = index(of: cluster, in: own),
+      let service = snapshot.clusters[index].service, !snapshot.services[service].isAbsent
+    else { return own.clusters[cluster].service.flatMap { own.services[$0].waitLimit } }
+    return snapshot.services[service].waitLimit
   }
 
-  /// The endpoint may be newer than the snapshot of the call, which then has no number for its workload. That includes a
-  /// container that was made anew: it has the same key and another address.
-  private func search(for ticket: HostTicket, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
+  /// Finds a picked endpoint that may be newer than the call's snapshot, which then has no index for its workload. That includes
+  /// a recreated container, which has the same key but another address.
+  private func search(for ticket: PickResult, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
     let known = own.clusters[cluster].endpoints.first { $0.key == ticket.key }
     guard let snapshot, snapshot !== own, let index = index(of: cluster, in: own),
       var newer = snapshot.clusters[index].endpoints.first(where: { $0.key == ticket.key }),
@@ -78,11 +87,11 @@ final class ClusterManager {
     return newer
   }
 
-  subscript(_ cluster: ClusterIndex) -> ClusterState? {
+  subscript(_ cluster: ClusterIndex) -> UpstreamClusterState? {
     guard clusters.indices.contains(cluster) else { return nil }
     if let state = clusters[cluster] { return state }
     guard let snapshot else { return nil }
-    let state = ClusterState(snapshot.clusters[cluster], loads.entry(cluster, of: snapshot.clusters[cluster]))
+    let state = UpstreamClusterState(snapshot.clusters[cluster], loads.entry(cluster, of: snapshot.clusters[cluster]))
     clusters[cluster] = state
     return state
   }

@@ -27,7 +27,7 @@ struct EntryResolver {
 }
 
 extension TCPRequest {
-  /// With the address in the one spelling that route tables have.
+  /// Formats the address in the canonical form that route tables use.
   public init(to address: IPAddress, port: UInt16) {
     self.init(host: Array(address.unmapped.description.utf8), port: port, address: address.unmapped.bytes)
   }

@@ -22,9 +22,9 @@ final class Mirror: ClusterCallObserver {
     let sockets = max(1, worker.overload.files.size / OverloadLimits.mirrorShare / worker.workerCount)
     guard worker.mirrors.begin(body.count, sockets: sockets) else { return worker.counters.mirrorsDropped += 1 }
     var head = exchange.original.head?.head ?? exchange.head
-    // The field for the request's own workload is not for others.
+    // Do not give the mirror the `x-forwarded-client-cert` that was added for the request's own workload.
     if let before = exchange.original.clientCertificate { ForwardedClientCert.restore(before, in: &head) }
-    // Istio traces no copies.
+    // Istio does not trace mirrored requests.
     if let span = exchange.tracing.span {
       span.context.unsampled.write(to: &head.headers, span.tracer.policy.propagation)
     }
@@ -51,7 +51,7 @@ struct MirrorBudget {
   private var count = 0
   private var bytes = 0
 
-  /// False when there is no room for a copy with a body of this size.
+  /// Reserves budget for a mirrored request with a body of this size. Returns false if the budget is exhausted.
   mutating func begin(_ size: Int, sockets: Int) -> Bool {
     guard count < min(sockets, ProxyLimits.mirrorsMax), bytes + size <= ProxyLimits.mirrorBytesMax else { return false }
     count += 1

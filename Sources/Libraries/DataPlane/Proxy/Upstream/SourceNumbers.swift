@@ -1,8 +1,8 @@
 import SnapshotModel
 import Synchronization
 
-/// Numbers workloads with their identities, once in the life of the process: an index into a snapshot means another workload
-/// in the next, and a connection must never serve another identity.
+/// Gives each workload and identity a number that is unique for the life of the process. Snapshot indices get reused, and a
+/// pooled connection must never serve another identity.
 enum SourceNumbers {
   private static let known = Mutex<[String: Int32]>([:])
 

@@ -2,7 +2,7 @@ import HTTPCodec
 import SnapshotModel
 import Traffic
 
-/// Keeps a session with one endpoint (Gateway API, `sessionPersistence`). Used only for routes whose facts say so.
+/// Implements sticky sessions (Gateway API, `sessionPersistence`), only for routes that enable them.
 struct StatefulSession {
   let exchange: Exchange
 
@@ -11,33 +11,22 @@ struct StatefulSession {
   /// The token of the session that the request belongs to.
   var token: SessionToken? { exchange.route?.session.flatMap { SessionToken(exchange.head, $0, now: second) } }
 
-  /// The destination that has the session's endpoint, whatever its share is; else the one that was drawn.
-  func join(_ drawn: ClusterIndex) -> ClusterIndex {
-    guard case .forward(let destinations)? = exchange.route?.action, destinations.count > 1, let token = token else {
-      return drawn
-    }
+  /// The destination that contains the session's endpoint, regardless of weight; nil keeps the weighted random choice.
+  var destination: (cluster: ClusterIndex, index: Int)? {
+    guard case .forward(let destinations)? = exchange.route?.action, destinations.count > 1, let token else { return nil }
     for (index, destination) in destinations.enumerated() {
-      guard let cluster = destination.cluster, exchange.snapshot.clusters.indices.contains(cluster),
-        exchange.snapshot.clusters[cluster].endpoints.contains(where: { $0.key == token.endpoint })
-      else { continue }
-      exchange.routing.plan.outcome = .forward(cluster: cluster, destination: index)
-      if let table = exchange.routeTable { exchange.routing.facts = table.facts(of: exchange.routing.plan) }
-      return cluster
+      guard let cluster = destination.cluster, exchange.snapshot.clusters.indices.contains(cluster) else { continue }
+      if exchange.snapshot.clusters[cluster].endpoints.contains(where: { $0.key == token.endpoint }) { return (cluster, index) }
     }
-    return drawn
+    return nil
   }
 
-  /// Tells the client where its session is, when that is new or has to be told anew.
-  func keep(_ token: SessionToken?, at endpoint: UInt64) {
-    guard let session = exchange.route?.session else { return }
+  /// A new session token for the response; nil if the client's token is still valid.
+  func field(after token: SessionToken?, at endpoint: UInt64) -> [UInt8]? {
     let goesOn = token?.endpoint == endpoint
-    if goesOn, session.idleTimeout == nil {
-      exchange.routing.stickyField = nil
-      return
-    }
+    guard let session = exchange.route?.session, !goesOn || session.idleTimeout != nil else { return nil }
     let now = second
-    exchange.routing.stickyField = SessionToken(session, at: endpoint, after: goesOn ? token : nil, now: now).field(
-      of: session, now: now)
+    return SessionToken(session, at: endpoint, after: goesOn ? token : nil, now: now).field(of: session, now: now)
   }
 
   /// Adds the cookie or header of the balancer or the session.

@@ -4,8 +4,8 @@ import Networking
 import Telemetry
 import Traffic
 
-/// The endpoint's side of one try: an HTTP/1 connection that carries one request at a time, or a stream of an HTTP/2
-/// connection that carries many. It tells an `UpstreamObserver` what comes back.
+/// The endpoint's side of one attempt: an HTTP/1 connection, or a stream of an HTTP/2 connection. It reports the response to an
+/// `UpstreamObserver`.
 protocol Upstream: AnyObject {
   /// Takes a request's head. Body and end follow. The head is not changed: `inout` spares the caller a copy of its property.
   func begin(_ head: inout RequestHead, for observer: any UpstreamObserver)
@@ -23,7 +23,7 @@ protocol Upstream: AnyObject {
   func resume()
   /// Bytes of the response that have come within its window during a pause.
   var heldBytes: Int { get }
-  /// The exchange gives up; the observer hears nothing more of this try.
+  /// Cancels the attempt; the observer gets no further events for it.
   func cancel()
 
   /// Where the endpoint is, for logs.
@@ -35,7 +35,7 @@ protocol Upstream: AnyObject {
   var tls: TLSSession? { get }
 }
 
-/// What a silent connection asks before it gives up a call.
+/// Lets an unresponsive connection check whether a call could go elsewhere before abandoning it.
 protocol MovableCall: AnyObject {
   /// The call's service has another healthy endpoint that its client could use.
   var hasOtherEndpoint: Bool { get }
@@ -52,9 +52,9 @@ protocol UpstreamObserver: MovableCall {
   func upstreamResponded(_ head: inout ResponseHead)
   /// Bytes of the response's body, or of a tunnel.
   func upstreamBody(_ bytes: UnsafeBufferPointer<UInt8>)
-  /// The response is complete; the upstream looks after itself.
+  /// The response is complete. The upstream releases or closes itself.
   func upstreamEnded(trailers: HeaderBlock?)
-  /// The try came to nothing; the upstream looks after itself.
+  /// The attempt has failed. The upstream releases or closes itself.
   func upstreamFailed(_ failure: UpstreamFailure)
   /// Room for more of the request body.
   func upstreamCanTakeMore()
@@ -68,7 +68,7 @@ extension UpstreamObserver {
   var toleratesLegacyResponses: Bool { false }
 }
 
-/// Why a try could not be carried to its end, and how much of it may have been seen.
+/// Why an attempt failed, and whether the server may have seen the request.
 struct UpstreamFailure: Equatable {
   enum Reason: Equatable {
     /// No connection came about: refused, unreachable, timed out, or TLS failed.
@@ -85,19 +85,20 @@ struct UpstreamFailure: Equatable {
   }
 
   var reason: Reason
-  /// A byte of the request has left, and the peer has not declared it unread. The upstream knows this; `reason` does not tell it.
+  /// Whether the server may have seen the request: bytes were sent, and it did not report them as unprocessed. This cannot be
+  /// derived from `reason`.
   let isSent: Bool
-  /// A kept connection that ended before a byte of an answer: its peer had closed it while it lay idle.
+  /// A reused connection ended before any response byte, because the peer had closed it while it was idle.
   var isStale = false
-  /// The peer gave no sign of life any more: nothing else should be sent there for now.
+  /// Whether the peer has stopped responding altogether, so that other requests should avoid it for now.
   var isSilent = false
-  /// The whole connection to another site has ended, which is more often a border's doing than the endpoint's.
+  /// Whether a whole cross-site connection ended, which is more often caused by a border node than by the endpoint.
   var isBetweenSites: Bool = false
   /// The whole connection to another node of this site has ended or is silent.
   var isNodeLost: Bool = false
   var cause: HTTP2Cause?
 
-  static let noExtendedConnect: UpstreamFailure = .init(
+  static let noExtendedConnect = UpstreamFailure(
     .malformed(MessageError(.noExtendedConnect, status: 502)), isSent: false)
 
   init(_ reason: Reason, isSent: Bool = true, isStale: Bool = false) {
@@ -106,7 +107,7 @@ struct UpstreamFailure: Equatable {
     self.isStale = isStale
   }
 
-  /// Nil for a malformed message, which another try would not mend.
+  /// Nil for a malformed message, which a retry would not fix.
   var outcome: AttemptOutcome? {
     switch reason {
     case .connect: .connectFailed

@@ -9,11 +9,11 @@ extension UpstreamConnector {
   func connectEnd(
     _ target: EndpointAddress, to address: SocketAddress, _ state: ServingState, for forwarding: TCPForwarding
   ) throws(ProxyError.ConnectFailure) -> any TCPEnd {
-    if target.key.security == .mesh, let endpoint = forwarding.endpoint {
+    if target.key.isMesh, let endpoint = forwarding.endpoint {
       return try openTunnel(target, to: address, endpoint, state, for: forwarding)
     }
     if let flow = forwarding.routeInput.flow {
-      // A private network hands out stream sockets only.
+      // Private networks support only TCP sockets.
       guard address.ip != nil, !address.isInPrivateNetwork, !worker.udp.leadsBack(to: address) else { throw .unreachable }
       do throws(SystemError) {
         return try UDPServerEnd(of: flow, to: address, worker, for: forwarding)
@@ -36,7 +36,7 @@ extension UpstreamConnector {
     return end
   }
 
-  /// A stream to the endpoint's node, on a connection of the same identity that is there, or on a new one.
+  /// Opens a stream to the endpoint's node, on an existing connection of the same identity or on a new one.
   private func openTunnel(
     _ target: EndpointAddress, to address: SocketAddress, _ endpoint: Endpoint, _ state: ServingState,
     for forwarding: TCPForwarding
@@ -59,7 +59,10 @@ extension UpstreamConnector {
     within limit: Duration, from origin: CallOrigin = .node, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) {
     if let place = http2Upstream(key, for: tunnel) { return tunnel.begin(on: place) }
-    let made = try openHTTP2Upstream(key, to: address, security, nil, nil, nil, state, within: limit, from: origin, for: tunnel)
+    var terms = UpstreamConnectionLimits(nil, nil, nil)
+    // Use the mesh default, because no cluster configures the idle timeout of a connection for tunnels.
+    terms.idleTimeout = ProxyLimits.meshIdle
+    let made = try openHTTP2Upstream(key, to: address, security, terms, state, within: limit, from: origin, for: tunnel)
     guard let made else { throw .unreachable }
     tunnel.begin(on: made)
   }
@@ -76,7 +79,7 @@ extension UpstreamConnector {
     if let service = way.service, let line = state.serviceLines[service] { head.headers.set(line) }
     let carrier = TLSCarrier(far, hasOtherEndpoint: way.hasOtherEndpoint, worker)
     let tunnel = UpstreamTunnel(head, to: address, for: carrier)
-    let key = UpstreamKey(source: state.sourceNumbers[source], endpoint: way.endpoint.key, security: .mesh)
+    let key = UpstreamKey(carryingTLSTo: way.endpoint, from: source, state)
     try carrier.open(by: tunnel)
     do throws(ProxyError.ConnectFailure) {
       try begin(tunnel, key, to: address, .mesh(route, source: source), within: way.timeout, state)

@@ -2,77 +2,30 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// The key of a connection pool: requests of different source identities, endpoints or kinds of security never share connections.
-struct UpstreamKey: Hashable {
-  enum Security: Hashable {
-    case plain, mesh
-    /// With all that it was opened with: what one cluster's settings admit, another's may not.
-    case origination(serverName: String, tls: UpstreamTLS)
-    /// With the certificate of the workload that has this number.
-    case identified(UpstreamTLS, source: Int32)
-
-    init(_ security: UpstreamSecurity) {
-      switch security {
-      case .plain, .transparent: self = .plain
-      case .identified(let tls, _, let number): self = .identified(tls, source: number)
-      case .mesh: self = .mesh
-      case .gateway(let route, _): self = .origination(serverName: route.serverName, tls: .istioMutual())
-      case .origination(let serverName, let tls), .carried(_, let serverName, let tls):
-        self = .origination(serverName: serverName, tls: tls)
-      }
-    }
-  }
-  /// A number for the source workload; −1 where the identity does not matter (an application on this node).
-  var source: Int32
-  var endpoint: UInt64
-  var security: Security
-  /// False where one connection serves one request only.
-  var allowsReuse = true
-  /// Copies of requests have connections of their own.
-  var isMirror = false
-  /// See `ProxyLimits.sharedHeadBytes`.
-  var isForLongHeads: Bool = false
-
-  /// The key by which connections to the endpoint are counted, upgraded ones with the others.
-  fileprivate var counted: UpstreamKey {
-    var key = self
-    key.allowsReuse = true
-    return key
-  }
-
-  func hash(into hasher: inout Hasher) {
-    // One word: the other parts seldom differ for one endpoint, and hashing is paid by every request.
-    hasher.combine(endpoint ^ UInt64(truncatingIfNeeded: source) &* 0x9E37_79B9_7F4A_7C15)
-  }
-
-  /// A number for an address that is no endpoint of a snapshot. Keyed by the process: clients choose the host, and no client
-  /// may find two that share connections.
-  static func endpoint(_ host: String, _ port: UInt16) -> UInt64 {
-    var hasher = Hasher()
-    for byte in host.utf8 { hasher.combine(byte) }
-    hasher.combine(port)
-    return UInt64(bitPattern: Int64(hasher.finalize()))
-  }
-}
-
-/// How long a connection lives, how much it carries, and the counters that it is in (`connectionPool`).
-struct UpstreamTerms {
+/// An upstream connection's lifetime and request limits, and the circuit breakers that count it (`connectionPool`).
+struct UpstreamConnectionLimits {
   var requestsMax = Int.max
   var idleTimeout = ProxyLimits.applicationIdle
   var maxDuration: Duration?
   /// The most streams on an HTTP/2 connection.
   var streamsMax = Int.max
   var keepAlive: HTTP2KeepAlive?
+  private(set) var tcpKeepAlive: TCPKeepAlive?
+  let clusterConnectionsMax: Int?
   /// The cluster's circuit breakers; nil for applications of this node and pass-through.
   let load: CircuitBreakers?
-  /// Set for an application of this node that is called within limits.
+  /// The inbound connection limits, if the upstream is a local application that has any.
   let limits: ApplicationLimits?
+  /// `InboundTarget.endpoint` of an application of this node, also of one that has no limits yet.
+  let application: UInt64?
 
-  init(_ policy: ConnectionPoolPolicy?, _ load: CircuitBreakers?, _ limits: ApplicationLimits?) {
+  init(_ policy: ConnectionPoolPolicy?, _ load: CircuitBreakers?, _ limits: ApplicationLimits?, application: UInt64? = nil) {
+    self.application = application
     self.load = policy == nil ? nil : load
     self.limits = limits
+    clusterConnectionsMax = policy?.maxConnections
     if let policy = policy ?? limits?.pool { use(policy) }
-    if policy != nil, let limits { narrow(by: UpstreamTerms(nil, nil, limits)) }
+    if policy != nil, let limits { narrow(by: UpstreamConnectionLimits(nil, nil, limits)) }
   }
 
   private mutating func use(_ policy: ConnectionPoolPolicy) {
@@ -81,9 +34,10 @@ struct UpstreamTerms {
     maxDuration = policy.maxConnectionDuration
     streamsMax = policy.maxConcurrentStreams ?? .max
     keepAlive = policy.http2KeepAlive
+    tcpKeepAlive = policy.keepAlive
   }
 
-  private mutating func narrow(by other: UpstreamTerms) {
+  private mutating func narrow(by other: UpstreamConnectionLimits) {
     requestsMax = min(requestsMax, other.requestsMax)
     idleTimeout = min(idleTimeout, other.idleTimeout)
     maxDuration = [maxDuration, other.maxDuration].compactMap { $0 }.min()
@@ -96,17 +50,20 @@ struct UpstreamTerms {
 final class UpstreamPool {
   private var idle: [UpstreamKey: Shelf] = [:]
 
-  /// The idle connections of one key. A class: taking one and giving it back changes no dictionary, which would allocate. There is
-  /// one while any connection of the key is open, and who takes a connection remembers it.
+  /// The idle connections of one key. It is a class, so that taking and returning one needs no allocating dictionary update. It
+  /// lives while any connection of the key is open, and connections in use keep a reference to it.
   final class Shelf {
     fileprivate var connections: [HTTP1Upstream] = []
   }
 
-  /// How long peers kept idle connections open, as far as they were seen to close one.
+  /// Each server's idle timeout, learnt from when it closed an idle connection.
   private var closedAfter: [UpstreamKey: Duration] = [:]
   private(set) var count = 0
-  /// Connections there are, busy ones included.
+  /// The number of open connections, including busy ones.
   private var open: [UpstreamKey: Int] = [:]
+  var all: [ObjectIdentifier: HTTP1Upstream] = [:]
+  /// The generation of the state in which some pool's limits changed last.
+  var limitsSince: UInt64 = 0
 
   /// An idle connection, if one is left that its peer has not closed.
   func take(_ key: UpstreamKey, now: Instant, mustBeFresh: Bool) -> HTTP1Upstream? {
@@ -143,7 +100,7 @@ final class UpstreamPool {
     return shelf
   }
 
-  /// How many may lie idle in all.
+  /// The maximum total number of idle connections.
   var capacity = ProxyLimits.idleUpstreams
 
   func give(_ connection: HTTP1Upstream) {
@@ -178,7 +135,7 @@ final class UpstreamPool {
     return shelf.connections.removeFirst()
   }
 
-  /// Takes out one in so many of each endpoint's idle connections, at least one, those first that were used longest ago.
+  /// Removes 1 in `part` of each endpoint's idle connections (at least one), least recently used first.
   func takeOldest(part: Int) -> [HTTP1Upstream] {
     var taken: [HTTP1Upstream] = []
     for shelf in idle.values where !shelf.connections.isEmpty {

@@ -5,7 +5,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// How the connection of one try is secured.
+/// How the connection of one attempt is secured.
 enum UpstreamSecurity: Equatable {
   case plain
   /// Plain text to an application of this node, from the address of its client.
@@ -14,12 +14,12 @@ enum UpstreamSecurity: Equatable {
   case mesh(Endpoint.MeshRoute, source: Int?)
   /// TLS to a server outside the mesh, which has to prove the name.
   case origination(serverName: String, tls: UpstreamTLS)
-  /// The same to a workload of another node whose application ends TLS itself: inside a stream to that node, which asks the workload's
+  /// TLS to an application on another node that terminates TLS itself, tunnelled through that node, which enforces the workload's
   /// policies.
   case carried(TLSCarrier.Way, serverName: String, tls: UpstreamTLS)
   /// mTLS to a gateway's own port, with the identity of a local workload.
   case gateway(Endpoint.GatewayRoute, source: Int?)
-  /// ISTIO_MUTUAL to a server that is no registered workload. `number` stands for the source in the keys of pools.
+  /// ISTIO_MUTUAL to a server that is not a registered workload. `number` identifies the source in pool keys.
   case identified(UpstreamTLS, source: Int?, number: Int32)
 
   var meshRoute: Endpoint.MeshRoute? { if case .mesh(let route, _) = self { route } else { nil } }
@@ -40,8 +40,8 @@ enum UpstreamSecurity: Equatable {
 }
 
 extension UpstreamTLS {
-  /// Whether the client's node ends its side of TLS for the application. Towards other nodes there is mutual TLS in any case, also where
-  /// it is disabled: only there somebody asks the workload's policies.
+  /// Whether the client's node originates TLS for the application. Traffic to other nodes always uses mTLS, even if it is
+  /// disabled, since only that path enforces the workload's policies.
   var originates: Bool {
     switch self {
     case .automatic, .istioMutual, .disabled: false
@@ -74,7 +74,7 @@ extension UpstreamTLS {
       .mutual(let written, let names, let authorities, _, _, let insecure, _):
       if insecure { return .any }
       if !names.isEmpty { return .names(names) }
-      // With `sni`, Istio checks no name at all, and so its tasks make certificates that have only a common name.
+      // With `sni`, Istio checks no name at all, so the tasks in its documentation create certificates with only a common name.
       return written != nil && authorities != nil ? .nameOrCommonName(serverName) : .names([serverName])
     default: return .any
     }
@@ -92,7 +92,7 @@ extension UpstreamConnector {
     }
     guard address.ip == nil || address.port != 0 else { throw .refused }
     let inside = origin.network.flatMap(PrivateNetworks.at)
-    // A container that has just left the mesh must not get the host's reach either.
+    // A container that has just left the mesh must not fall back to connecting from the host's network.
     if origin.network != nil, inside == nil { throw .unreachable }
     do throws(SystemError) {
       if let inside, inside.container != nil { return try inside.connect(outTo: address, from: origin.source(for: address)) }
@@ -132,7 +132,7 @@ extension UpstreamConnector {
         let stream = try ByteStream(
           socket, state.clientContext(of: source, latest: worker.state), serverName: serverName,
           expecting: names.isEmpty ? .any : .members(Set(members)))
-        // Istio's sidecars choose their filter chain by these names; other servers know only the last.
+        // Istio's sidecars select their filter chain by the `istio` ALPN names; other servers recognise only the last name.
         try stream.offer(protocols: content.protocols.map { "istio-\($0)" } + [MeshProtocol.tcp] + content.protocols)
         return stream
       case .mesh(let route, let source):
@@ -159,7 +159,7 @@ extension UpstreamConnector {
 }
 
 extension ServingState {
-  /// A call may have waited for minutes, so the certificate and the trust are the latest that its workload has.
+  /// Uses the workload's latest certificate and trust bundle, because the call may have waited for minutes.
   fileprivate func clientContext(of source: Int?, latest: ServingState) throws(TLSError) -> TLSContext {
     if let source, tls.clients.indices.contains(source) {
       let workload = snapshot.localWorkloads[source]
@@ -196,6 +196,6 @@ extension TCPKeepAlive {
 }
 
 extension Duration? {
-  /// At least one second; 0 for none.
+  /// The duration in whole seconds, at least 1; 0 if it is nil.
   fileprivate var wholeSeconds: Int32 { map { Int32(clamping: max(1, $0.components.seconds)) } ?? 0 }
 }

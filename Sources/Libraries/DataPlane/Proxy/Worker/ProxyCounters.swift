@@ -1,7 +1,7 @@
 /// Plain counts of one worker; added up over workers for `status` and metrics.
 public struct ProxyCounters: Sendable, Hashable {
   public var connectionsAccepted: UInt64 = 0
-  /// Closed at once because a worker has all it may have.
+  /// Connections closed immediately because a worker was at its limit.
   public var connectionsRefused: UInt64 = 0
   /// Idle, and closed to make room for others.
   public var connectionsEvicted: UInt64 = 0
@@ -20,7 +20,7 @@ public struct ProxyCounters: Sendable, Hashable {
   public var requestsRefused: UInt64 = 0
   public var localReplies: UInt64 = 0
   public var retries: UInt64 = 0
-  /// Copies of requests that were not sent because too many were under way.
+  /// Mirrored requests that were dropped because too many were in flight.
   public var mirrorsDropped: UInt64 = 0
   public var upstreamConnects: UInt64 = 0
   public var upstreamConnectFailures: UInt64 = 0

@@ -7,7 +7,7 @@ extension Worker {
     where connection.caller.port.isMeshInbound && connection.caller.tls?.isPeerForeign != true {
       if let leaf = connection.caller.tls?.peerChain.first, !nodes.admit(leaf) { connection.close() }
     }
-    for connection in http2Upstreams.all where connection.key.security == .mesh && connection.route == nil {
+    for connection in http2Upstreams.all where connection.key.isMesh && connection.route == nil {
       if let leaf = connection.tls?.peerChain.first, !nodes.admit(leaf) { connection.shutDown() }
     }
   }

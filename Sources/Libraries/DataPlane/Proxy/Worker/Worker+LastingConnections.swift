@@ -1,9 +1,9 @@
 import Networking
 import Primitives
 
-/// Connections that do not end by themselves: sessions of a database, links between its members, streams.
+/// Handles long-lived connections, such as database sessions, links between database members, and streams.
 extension Worker {
-  /// Without the mesh, these would break as the address leaves its host.
+  /// Ends connections to floating addresses that have moved to another host, as would happen without the mesh.
   func endConnections(toMoved addresses: [String]) {
     let moved = Set(addresses.compactMap { IPAddress($0) })
     for connection in Array(clientConnections) where connection.caller.callsWorkload {
@@ -11,8 +11,8 @@ extension Worker {
     }
   }
 
-  /// The calls at a workload of this node that are not worth waiting for.
-  func lastingCalls(to workload: String) -> Int {
+  /// Counts a local workload's long-lived calls, which draining does not wait for.
+  func longLivedStreams(to workload: String) -> Int {
     guard let local = state.localWorkload(key: workload) else { return 0 }
     func isLasting(_ admission: InboundAdmission?, since began: Instant, after limit: Duration) -> Bool {
       admission != nil && loop.now - began >= limit && admission?.localWorkload(in: state) == local
@@ -23,15 +23,15 @@ extension Worker {
           + (isLasting(forwarding.inboundAdmission, since: forwarding.began, after: ProxyLimits.lastingConnection) ? 1 : 0)
       }
       return count
-        + connection.exchanges.count { exchange in
-          let limit = exchange.phase == .tunnel ? ProxyLimits.lastingConnection : ProxyLimits.lastingResponse
-          return (exchange.phase == .tunnel || exchange.phase == .responding)
+        + connection.exchanges { exchange in
+          let limit = exchange.phase.isTunnel ? ProxyLimits.lastingConnection : ProxyLimits.lastingResponse
+          return exchange.phase.hasResponse
             && isLasting(exchange.inboundAdmission, since: exchange.info.began, after: limit)
-        }
+        }.count
     }
   }
 
-  /// Those of workloads that have been detached, as far as they can be told from others.
+  /// The number of connections of detached workloads, as far as they can be identified.
   var leftoverConnections: Int {
     clientConnections.count(where: { connection in
       if state.endings.spares(connection.caller.port.listener), connection.caller.port.isDraining { return true }

@@ -24,7 +24,7 @@ final class Worker: TurnHandler {
   private(set) var udpIfUsed: UDPFlows?
   private var synQueues: [ProxyListener: SYNQueueReader] = [:]
   /// Shared by all workers.
-  let held: HeldConnections
+  let held: DeferredAccepts
   var nameTables = NameTables()
   let nameForwarder = NameForwarder()
   var nameConnections: [ObjectIdentifier: NameConnection] = [:]
@@ -38,20 +38,20 @@ final class Worker: TurnHandler {
   private(set) var isDraining = false
 
   var readBuffers = ReadBufferPool(bytes: ProxyLimits.readBufferBytes, kept: ProxyLimits.pooledReadBuffers)
-  /// For responses, which are passed on as soon as they are read.
+  /// The large read buffers for responses, which are forwarded as soon as they are read.
   var bulkBuffers = ReadBufferPool(bytes: ProxyLimits.bulkBufferBytes, kept: ProxyLimits.pooledBulkBuffers)
-  var frameBuffers: ReadBufferPool = .init(bytes: ProxyLimits.framesPerRead, kept: 1)
+  var frameBuffers = ReadBufferPool(bytes: ProxyLimits.framesPerRead, kept: 1)
   let idleSweep: IdleSweep
   /// Where opaque bytes pass through, between one read and the writes that follow it.
   let relayScratch = UnsafeMutableRawBufferPointer.allocate(byteCount: ProxyLimits.relayReadBytes, alignment: 16)
   var pipes = SplicePipePool()
   let upstreams = UpstreamPool()
   var http2Upstreams = HTTP2UpstreamPool()
-  let clusterManager: ClusterManager = .init()
+  let clusterManager = ClusterManager()
   var connectionQueues = ConnectionQueues()
   var mirrors = MirrorBudget()
   var telemetry: RequestTelemetry
-  var intendedServices: IntendedServices = .init()
+  var intendedServices = IntendedServices()
   var dryRuns = DryRunTelemetry()
   private(set) lazy var audit = AuditTrail(of: self)
   var kept = KeptRequests()
@@ -72,7 +72,7 @@ final class Worker: TurnHandler {
   var servedRoutes = ServedRoutes()
   let inboundRequest = InboundRequest()
   var hostAddresses = HostAddresses()
-  /// The open carriers.
+  /// The open tunnels for TLS that an application on another node terminates.
   var carriers: [ObjectIdentifier: TLSCarrier] = [:]
   /// Shared by all workers.
   private let budgets: RateLimitBudgets
@@ -96,7 +96,7 @@ final class Worker: TurnHandler {
 
   init(
     loop: EventLoop, index: Int, state: ServingState, resolver: Resolver, overload: OverloadManager, budgets: RateLimitBudgets,
-    held: HeldConnections, seed: UInt64
+    held: DeferredAccepts, seed: UInt64
   ) {
     self.held = held
     self.budgets = budgets
@@ -112,7 +112,7 @@ final class Worker: TurnHandler {
 
   deinit { relayScratch.deallocate() }
 
-  /// The others, by index; nil for one that is not there.
+  /// The workers of this node, by index.
   private var peers: [LoopBound<Worker>] = []
   func meet(_ workers: [LoopBound<Worker>]) {
     peers = workers
@@ -130,21 +130,21 @@ final class Worker: TurnHandler {
     let old = state
     let known = state.knownNodes
     state = new
-    clusterManager.install(new.snapshot, new.loads)
+    connector.retireConnections(of: clusterManager.install(new.snapshot, new.loads), after: old)
     connectionQueues.removeEmpty()
     telemetry.install(new)
     dryRuns.install(new)
     filters.install(new)
     kept.forgetUsual()
     for port in ports.values { port.resolve(in: new) }
-    // Connections outlive the listeners that they came by.
+    // Connections can outlive the listener that accepted them.
     for connection in connections.values where connection.caller.port.isDraining { connection.caller.port.resolve(in: new) }
     if old.portUsers == nil, new.portUsers != nil {
       for connection in Array(connections.values) where userCheck.isForeign(connection.caller, in: new) { connection.close() }
     }
     for connection in connections.values { connection.adopt(new) }
-    if new.policyNumber != old.policyNumber || new.snapshot.revision != old.snapshot.revision {
-      // Requests that were spared because they were about to be answered have been answered by then.
+    if !connections.isEmpty, new.policyNumber != old.policyNumber || new.snapshot.revision != old.snapshot.revision {
+      // Check again later: requests that were skipped because a response seemed imminent should have it by then.
       loop.schedule(after: ProxyLimits.answerSoon) { [self] in for connection in connections.values { connection.adopt(state) }
       }
     }
@@ -154,9 +154,9 @@ final class Worker: TurnHandler {
     if new.unreachedPeers != old.unreachedPeers { for connection in http2Upstreams.all { connection.followPeer() } }
   }
 
-  /// A call that has waited for a check or for its client's first bytes may have an earlier state, whose clusters have other numbers.
-  /// Each attempt asks again: once a cluster is made anew, its earlier balancer hears of no endpoint.
-  @inline(__always) func clusterState(_ cluster: ClusterIndex, of own: ServingState) -> ClusterState? {
+  /// A call that waited may hold an older state, whose cluster indices differ. Each attempt looks the cluster up again, since the
+  /// old balancer of a recreated cluster gets no endpoint updates.
+  @inline(__always) func clusterState(_ cluster: ClusterIndex, of own: ServingState) -> UpstreamClusterState? {
     guard let index = own === state ? cluster : clusterManager.index(of: cluster, in: own.snapshot) else { return nil }
     return clusterManager[index]
   }
@@ -190,7 +190,7 @@ final class Worker: TurnHandler {
     return port.address
   }
 
-  /// Takes connections of a listener from the workers that accept them.
+  /// Registers a listener without a socket, so that this worker can receive connections that other workers accept.
   func share(_ listener: ProxyListener, at address: SocketAddress, balance: ConnectionBalancer) {
     guard ports[listener] == nil else { return }
     let port = ListeningPort(nil, at: address, for: listener, balance: balance, worker: self)
@@ -212,7 +212,7 @@ final class Worker: TurnHandler {
     endConnections(of: port, after: state.snapshot.settings.proxy.drain ?? ProxyLimits.drainOfListener)
   }
 
-  /// Connections of a listener that is gone do not last for ever (Istio, `drainDuration`).
+  /// Closes the remaining connections of a removed listener after `limit` (Istio, `drainDuration`).
   private func endConnections(of port: ListeningPort, after limit: Duration) {
     loop.schedule(after: limit) { [self] in
       for connection in Array(self.connections.values) where connection.caller.port === port { connection.close() }
@@ -225,8 +225,8 @@ final class Worker: TurnHandler {
     for listener in Array(ports.keys) + Array(names.keys) { close(listener) }
   }
 
-  /// Whether a call that came by `port` and is passed through to this address would wait at a virtual address, or come back for ever.
-  /// A gateway of this node has routes of its own: workloads call it like any other server.
+  /// Whether passing a call from `port` through to this address would hang at a virtual address or loop for ever. This node's
+  /// gateway is exempt: it has its own routes, so workloads call it like any server.
   func reachesNoServer(at address: SocketAddress, from port: ListeningPort) -> Bool {
     if port.isCapturedOutbound, address.ip?.isVirtual == true { return true }
     if port.isInContainer, let ip = address.ip?.unmapped, ip.isLoopback || ip.isUnspecified,
@@ -240,8 +240,8 @@ final class Worker: TurnHandler {
     }
   }
 
-  /// The destination of a port that `run --forward` has opened. Programs that follow `http_proxy` ask the mesh for its address like for
-  /// any other, and mean the service behind it.
+  /// The destination of a `run --forward` port. Programs that honour `http_proxy` send requests for that port's address to the
+  /// proxy, which must route them to the forwarded service.
   func forwardTarget(at address: IPAddress, port: UInt16) -> DownstreamConnectionInfo.Destination? {
     for open in ports.values where open.address.port == port {
       guard let target = open.listener.kind.forwardTarget(listeningAt: open.address, calledAt: address) else { continue }
@@ -272,7 +272,7 @@ final class Worker: TurnHandler {
   func accepted(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
     guard shedder.admits(peer, descriptor: socket.descriptor) else { return }
     let local = port.isOnAnyAddress ? socket.localAddress ?? port.address : port.address
-    // An outbound port lends its workload's identity: only programs of this host may use it.
+    // Clients of an outbound port act with its workload's identity, so only programs on this host may use it.
     if port.lendsIdentity, !port.isCapturedOutbound, !Self.isOfThisHost(peer, connectedTo: local) {
       counters.connectionsRefused += 1
       return
@@ -297,7 +297,7 @@ final class Worker: TurnHandler {
     }
   }
 
-  /// Takes a connection on which HTTP is spoken from now on: which version, TLS has agreed on, or the first bytes tell.
+  /// Serves a connection as HTTP. The version comes from ALPN, or else from the first bytes.
   ///
   /// - Parameter received: bytes that were read from it already, at most a read buffer's.
   func serveHTTP(
@@ -306,7 +306,7 @@ final class Worker: TurnHandler {
     if state.filters != nil, !isFiltered, let filters = SelectedFilters(forHTTPOf: caller, in: state) {
       return FilteredHTTPConnection(stream, from: caller, received: received, filters, self).open()
     }
-    // Bytes that were read already show their protocol themselves.
+    // Use ALPN only if nothing has been read yet. Otherwise the received bytes determine the protocol.
     if received.isEmpty, stream.applicationProtocol == "h2" {
       let connection = HTTP2DownstreamConnection(from: caller, worker: self)
       add(connection)
@@ -317,7 +317,7 @@ final class Worker: TurnHandler {
     connection.open(received: received)
   }
 
-  /// Takes a connection that is opaque, or whose first bytes have to tell.
+  /// Serves a connection that is opaque TCP, or whose protocol must be detected from its first bytes.
   ///
   /// - Parameter received: bytes that were read from it already.
   func forward(
@@ -342,7 +342,7 @@ final class Worker: TurnHandler {
   func add(_ connection: any ClientConnection) {
     connections[ObjectIdentifier(connection)] = connection
     connection.caller.port.began()
-    // Flows have a limit of their own. Their sources can be forged, and must not use up a client's share of connections.
+    // UDP flows have a separate limit: their source can be spoofed, and must not use up a client's connection quota.
     if !connection.isFlow { overload.began(from: connection.caller.address.ip) }
   }
 
@@ -380,10 +380,10 @@ final class Worker: TurnHandler {
     isTurnEndAsked = false
     accessLogs.flush()
     audit.flush()
-    // Before new requests, which would take the connection from those that have waited for it.
+    // Resume the woken requests before new ones, which would otherwise take the connections they waited for.
     let exchanges = woken
     woken = []
-    for (exchange, request) in exchanges where exchange.attempt.isWoken && exchange.serial == request {
+    for (exchange, request) in exchanges where exchange.queuePosition.isWoken && exchange.serial == request {
       exchange.endWaiting()
       exchange.client?.flush()
     }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Answers of all workers, handed on with the last of them.
+/// Collects a result from each worker, and resumes the caller when the last arrives.
 final class WorkerAnswers<Answer: Sendable>: Sendable {
   private struct State {
     var answers: [Answer?]
@@ -16,13 +16,13 @@ final class WorkerAnswers<Answer: Sendable>: Sendable {
 
   var isAwaited: Bool { state.withLock { $0.asker != nil } }
 
-  /// Returns true for the last answer to a question that was given up.
+  /// Returns true for the last result of a query that has already timed out.
   func add(_ answer: Answer, of worker: Int) -> Bool {
     state.withLock { state in
       state.answers[worker] = answer
       let known = state.answers.compactMap { $0 }
       guard known.count == state.answers.count else { return false }
-      // A worker has to copy its counters while somebody else holds them.
+      // Release the results, or the workers' counters would be copied on their next write.
       state.answers = []
       guard let asker = state.asker.take() else { return true }
       asker.resume(returning: known)
@@ -30,7 +30,7 @@ final class WorkerAnswers<Answer: Sendable>: Sendable {
     }
   }
 
-  /// Unless all have answered, calls `note` and hands on no answers.
+  /// Times out the query: unless all workers have responded, calls `note` and returns no results.
   func giveUp(_ note: () -> Void) {
     state.withLock { state in
       guard let asker = state.asker.take() else { return }

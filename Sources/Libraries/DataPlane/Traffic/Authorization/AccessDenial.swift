@@ -1,8 +1,8 @@
-/// What authorization policies refuse a call by.
+/// Why authorization policies denied a call.
 public struct AccessDenial: Sendable, Hashable {
-  /// Of the policies that decided.
+  /// The action of the policies that decided.
   public enum Action: String, Sendable, Hashable {
-    /// Some say who is allowed, and no rule of theirs matched.
+    /// ALLOW policies exist, and none of their rules matched.
     case allow = "ALLOW"
     case deny = "DENY"
     case custom = "CUSTOM"

@@ -1,8 +1,9 @@
 import Primitives
 import SnapshotModel
 
-// A client shows its cookie, token or certificate only over HTTPS, and never with a CORS preflight. So the gateway's responses to
-// those two are judged without the tests on who the client is. All other tests hold, such as those on its address.
+// Clients send cookies, tokens and certificates only over HTTPS, and never with a CORS preflight. So the gateway's HTTPS
+// redirects and preflight responses are authorized without identity conditions. All others, such as those on the address, still
+// apply.
 
 extension AuthorizationPolicies {
   var withoutIdentity: AuthorizationPolicies {
@@ -11,7 +12,7 @@ extension AuthorizationPolicies {
     return policies
   }
 
-  /// The rules as far as no login can change their verdict: a login yields claims, sets headers, and takes keys out of the query.
+  /// The policies without the conditions that a login can affect by adding claims, setting headers or removing query keys.
   var beforeLogin: AuthorizationPolicies {
     known(but: { $0.attribute.isOfIdentity || $0.attribute.isChangedByLogins }, isWide: true)
   }
@@ -36,7 +37,7 @@ extension CallAttribute {
 }
 
 extension Route {
-  /// Whether it sends the client to the same host and path over HTTPS, and so tells it nothing that it does not know.
+  /// Whether this only redirects to the same host and path over HTTPS, and so reveals nothing to the client.
   public var onlyRedirectsToHTTPS: Bool {
     guard case .redirect(let redirect) = action, redirect.scheme?.elementsEqual("https".utf8) == true else { return false }
     return redirect.authority == nil && redirect.uri == nil && redirect.prefixRewrite == nil
@@ -44,8 +45,8 @@ extension Route {
 }
 
 extension Explanation.Place {
-  /// The same without the tests on identity, where the gateway itself answers with a redirect to HTTPS or to a preflight.
-  /// A login answers at its own paths before DENY and ALLOW policies are asked, so there it is without those.
+  /// This enforcement point without identity conditions, if the gateway itself sends an HTTPS redirect or preflight response. On
+  /// a login's own paths, DENY and ALLOW policies are omitted, since the login responds before they run.
   public func forOwnResponse(at listener: GatewayListener, isHTTPS: Bool) -> Explanation.Place {
     if let head = call.request, listener.isPathOfLogin(head, isHTTPS: isHTTPS, token.claims) {
       var place = self

@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension AuthorizationPolicies {
-  /// The rules that allow and deny, without tests that cannot be made.
+  /// The ALLOW and DENY rules without the conditions that cannot be evaluated.
   ///
   /// - Parameter isWide: they are taken to let the call pass, not to keep it out.
   package func known(but isUnknown: (AttributeTest) -> Bool, isWide: Bool) -> AuthorizationPolicies {

@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension Authorizer {
-  /// Asks the dry-run policies, beside the decision that has been made.
+  /// Evaluates the dry-run policies alongside the real decision.
   ///
   /// - Parameter decision: by the policies in force. What one of them denies never gets as far as policies that allow.
   public func dryRun(_ facts: PolicyAttributes, _ request: (some RequestView)?, after decision: Decision) -> DryRunResult {
@@ -20,7 +20,7 @@ extension Authorizer {
         }
       }
     }
-    // Who is let in by a policy in force stays in when others that allow are added.
+    // Adding ALLOW policies cannot shut out a caller that an enforced ALLOW policy already admits.
     let isLetIn = policies.allow != nil && decision.isAllowed || result.allow?.isAllowed == true
     if !isLetIn, reachesAllow {
       for (number, policy) in policies.dryRun.enumerated() where policy.action == .allow { result.policies[number] = false }

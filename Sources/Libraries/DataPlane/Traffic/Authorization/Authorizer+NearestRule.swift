@@ -4,10 +4,10 @@ import SnapshotModel
 /// A rule that would have let a call pass, had it been a little different.
 public struct NearestRule: Hashable, Sendable {
   public let rule: AuthorizationRule.Origin
-  /// What the call does not meet, in the rule's order.
+  /// The rule's conditions that the call fails, in rule order.
   public let missing: [AttributeTest]
 
-  /// Who calls is harder to change than what is asked for.
+  /// Conditions on the caller weigh more, since they are harder to change than those on the request.
   fileprivate var distance: Int { missing.reduce(0) { $0 + ($1.attribute.isOfCaller ? 5 : 4) } }
 }
 
@@ -21,7 +21,7 @@ extension CallAttribute {
 }
 
 extension Authorizer {
-  /// The ALLOW rules that miss the least of a call that none of them matches, the nearest first.
+  /// For a call that no ALLOW rule matches, the rules that come closest to matching, nearest first.
   public func nearestRules(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> [NearestRule] {
     let evaluation = RuleEvaluation(facts: facts, request: request, allows: true)
     let all = withBytes(request) { bytes in
@@ -50,7 +50,7 @@ extension RuleEvaluation {
     return fewest(rule.sources) + fewest(rule.operations) + failed(rule.conditions, bytes)
   }
 
-  /// Demands and exclusions each by themselves.
+  /// The tests that fail, with required and excluded values reported separately.
   private func failed(_ tests: [AttributeTest], _ bytes: Span<UInt8>) -> [AttributeTest] {
     var failed: [AttributeTest] = []
     for test in tests {

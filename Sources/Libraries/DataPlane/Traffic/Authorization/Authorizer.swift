@@ -16,14 +16,14 @@ public final class Authorizer: Sendable {
     case none
     /// Index into `AuthorizationPolicies.external`.
     case ask(Int, rule: Origin)
-    /// Nobody knows whom to ask.
+    /// The policy's provider is unknown, so the call is denied.
     case deny(rule: Origin)
   }
 
   let policies: AuthorizationPolicies
   private let denyIndex: AuthorizationRuleIndex?
   private let allowIndex: AuthorizationRuleIndex?
-  /// These two cover all rules that allow or deny.
+  /// Whether `denyIndex` and `allowIndex` cover all DENY and ALLOW rules.
   private let isIndexed: Bool
 
   public init(_ policies: AuthorizationPolicies) {
@@ -34,7 +34,7 @@ public final class Authorizer: Sendable {
       policies.allowAtServices.isEmpty && [policies.deny, policies.allow].compactMap { $0 }.allSatisfy { $0.index != nil }
   }
 
-  /// Who has to be asked before anything else is looked at.
+  /// Finds the external authorizer that must be called before any other policy is evaluated.
   ///
   /// - Parameter answered: how many of the authorizers have agreed or need not be asked.
   public func external(_ facts: PolicyAttributes, _ request: (some RequestView)?, from answered: Int = 0) -> ExternalDecision {
@@ -57,7 +57,7 @@ public final class Authorizer: Sendable {
     return decision
   }
 
-  /// True where the indices alone show that `decide` would allow the request. False says nothing.
+  /// Fast path: true if the indices alone prove that `decide` would allow the request. False is inconclusive.
   @inline(__always) func allowsByIndex(_ request: some RequestView, from peer: PeerIdentity?) -> Bool {
     isIndexed && peer?.isGuest != true
       && request.withBytes { bytes in
@@ -98,7 +98,7 @@ public final class Authorizer: Sendable {
 }
 
 extension AuthorizationRuleIndex {
-  /// The rules for calls of this peer, without a request yet.
+  /// The candidate rules for this peer, before any request attributes are considered.
   func selection(for peer: PeerIdentity?) -> Selection {
     var selection = Selection()
     guard let peer else { return selection }

@@ -1,6 +1,6 @@
 import SnapshotModel
 
-// What rules ask of calls, in words that follow "if".
+// Describes the conditions of rules as phrases that follow "if".
 
 extension NearestRule {
   public var sentence: String {
@@ -10,12 +10,12 @@ extension NearestRule {
 }
 
 extension AuthorizationRule.Origin {
-  /// As analysis names a field of an object.
+  /// The rule's location, in the format that `analyze` uses for an object's field.
   public var place: String { "rules[\(rule)] of \(namespace)/\(policy)" }
 }
 
 extension AttributeTest {
-  /// `the method were GET or HEAD`
+  /// The condition as a phrase, such as `the method were GET or HEAD`.
   var condition: String {
     let values = any.isEmpty ? none : any
     let isPresence = values.contains(.present)
@@ -53,7 +53,7 @@ extension CallAttribute {
 }
 
 extension ValueMatch: CustomStringConvertible {
-  /// As a policy has it.
+  /// The value as it is written in a policy.
   public var description: String {
     func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
     switch self {

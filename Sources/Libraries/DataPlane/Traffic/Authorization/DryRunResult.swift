@@ -6,10 +6,10 @@ public struct DryRunResult: Sendable, Hashable {
     /// The rule that matched.
     public var rule: Authorizer.Origin?
   }
-  /// nil where no such policy was asked.
+  /// nil if no dry-run policy with this action was evaluated.
   public internal(set) var deny: Verdict?
   public internal(set) var allow: Verdict?
-  /// Whether the call would have been allowed, by the numbers of `AuthorizationPolicies.dryRun`. One that allows has no say where another
-  /// one lets the call in.
+  /// Whether each policy in `AuthorizationPolicies.dryRun` would have allowed the call. An ALLOW policy has no result if another
+  /// one admits the call.
   public internal(set) var policies: [Bool?]
 }

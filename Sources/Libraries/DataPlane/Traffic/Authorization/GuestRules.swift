@@ -2,7 +2,7 @@ import Primitives
 import SnapshotModel
 
 extension AuthorizationPolicies {
-  /// The ALLOW rules that name a guest's trust domain, each narrowed to the sources that do.
+  /// The ALLOW rules that explicitly name a guest site's trust domain, each reduced to the sources that name it.
   func rules(naming guest: PeerIdentity) -> [AuthorizationRule] {
     ([allow].compactMap(\.self) + allowAtServices).flatMap(\.rules).compactMap { rule in
       if rule.conditions.contains(where: { $0.names(guest) }) { return rule }
@@ -14,7 +14,7 @@ extension AuthorizationPolicies {
 }
 
 extension AttributeTest {
-  /// A wildcard counts where it spells the whole domain, or all but the guest's name.
+  /// Whether this names the guest site. A wildcard must spell out its whole trust domain, or all but the site's name.
   fileprivate func names(_ guest: PeerIdentity) -> Bool {
     guard attribute == .principal || attribute == .trustDomain else { return false }
     let value: [UInt8] = attribute == .principal ? guest.principal : guest.trustDomain
@@ -30,6 +30,6 @@ extension AttributeTest {
 }
 
 extension AccessPolicies {
-  /// False where no call of the guest can pass.
+  /// Whether any ALLOW rule names the guest site. If none does, all its calls are denied.
   public func name(guest: PeerIdentity) -> Bool { !requests.rules(naming: guest).isEmpty }
 }

@@ -11,7 +11,7 @@ public final class PeerIdentity: Sendable {
   /// `namespace/account`
   public let serviceAccount: [UInt8]
 
-  /// A guest is admitted only by a rule that names its trust domain.
+  /// Whether the peer is from a guest site, which only a rule that names its trust domain can admit.
   public let isGuest: Bool
 
   /// - Parameter isForeign: of a trust domain that is not the cluster's own.
@@ -40,7 +40,7 @@ public final class VerifiedClaims: Sendable {
     self.spaceDelimited = spaceDelimited + Self.alwaysSpaceDelimited
   }
 
-  /// The payload as Istio has Envoy keep it for filters: claims that are written with spaces are lists.
+  /// The payload as Istio exposes it in Envoy's filter metadata, with space-delimited claims split into lists.
   public var metadata: JSONValue {
     guard case .object(var members) = claims else { return claims }
     for name in spaceDelimited {
@@ -49,15 +49,15 @@ public final class VerifiedClaims: Sendable {
     return .object(members)
   }
 
-  /// Whether it was made with these names.
+  /// Whether the claims were parsed with this list of space-delimited claim names.
   func isRead(withSpacesIn names: [String]) -> Bool {
     names.count + Self.alwaysSpaceDelimited.count == spaceDelimited.count && spaceDelimited.starts(with: names)
   }
-  /// RFC 8693 4.2, and what Istio takes for the same.
+  /// `scope` is space-delimited by RFC 8693 4.2, and Istio treats `permission` likewise.
   private static let alwaysSpaceDelimited = ["scope", "permission"]
 }
 
-/// The attributes of a connection that policies match, with a request's claims. One value serves all calls that have the same.
+/// The connection attributes and JWT claims that policies match. Calls with equal attributes share one instance.
 public final class PolicyAttributes: Sendable {
   /// nil: the peer has shown no identity.
   public let peer: PeerIdentity?
@@ -83,7 +83,7 @@ public final class PolicyAttributes: Sendable {
     self.claims = claims
   }
 
-  /// The same of a request with a token that says this.
+  /// A copy of these attributes with a request's verified claims.
   func with(_ claims: VerifiedClaims?) -> PolicyAttributes {
     PolicyAttributes(
       peer: peer, sourceAddress: sourceAddress, remoteAddress: remoteAddress, destinationAddress: destinationAddress,

@@ -5,9 +5,9 @@ import SnapshotModel
 /// Looks for the rule that matches a call.
 struct RuleEvaluation<Request: RequestView> {
   let facts: PolicyAttributes
-  /// A connection has none; the rules for connections do not ask for it.
+  /// nil for a TCP connection, whose rules never read the request.
   let request: Request?
-  /// Whether a match lets the call pass. Where a header is sent several times, each reading of it has to allow, and any may deny.
+  /// Whether a match allows the call. For a repeated header, every interpretation must match to allow, and any one to deny.
   var allows: Bool
 
   func decision(by allow: AuthorizationRules, _ bytes: Span<UInt8>) -> Authorizer.Decision {
@@ -32,7 +32,7 @@ struct RuleEvaluation<Request: RequestView> {
     return false
   }
 
-  /// Parts of rules and tests are read one by one throughout: a copy of the whole counts references to all of them.
+  /// Rules and tests are read field by field, because copying a whole one would retain all of its parts.
   private func matches(_ rules: [AuthorizationRule], _ number: Int, _ bytes: Span<UInt8>) -> Bool {
     matches(anyOf: rules[number].sources, bytes) && matches(anyOf: rules[number].operations, bytes)
       && matches(allOf: rules[number].conditions, bytes)
@@ -72,7 +72,7 @@ struct RuleEvaluation<Request: RequestView> {
     case .host:
       guard let request else { return false }
       return hasHost(request, values, bytes)
-    // Parts of the request, which would be copied as a whole otherwise.
+    // Read individual properties to avoid copying the whole request.
     case .method: return has(request?.methodName, values, bytes)
     case .path: return has(request?.path, values, bytes)
     case .target: return has(request?.target, values, bytes)
@@ -105,7 +105,7 @@ struct RuleEvaluation<Request: RequestView> {
     values.contains { if case .block(let block) = $0 { block.contains(address) } else { false } }
   }
 
-  /// The host as it was sent, without the dot that may end its name: routes do not see that dot either.
+  /// Matches the request's host, ignoring a trailing dot as routing does.
   private func hasHost(_ request: Request, _ values: [ValueMatch], _ bytes: Span<UInt8>) -> Bool {
     let authority = request.authority
     let host = request.host
@@ -118,12 +118,12 @@ struct RuleEvaluation<Request: RequestView> {
     return has(name.span, values, ignoringCase: true)
   }
 
-  /// Whether one field's value, or an item of it where it is a list, is one that is meant: somebody may have joined several fields.
+  /// Whether a header's value, or any item of it as a list, matches. An intermediary may have joined several headers.
   private func hasItem(_ field: Span<UInt8>, _ values: [ValueMatch]) -> Bool {
     if has(field, values) { return true }
     var start = 0
     for index in 0...field.count where index == field.count || field[index] == ASCII.comma {
-      // The whole field has been looked at.
+      // The value has only one item, which was already checked as a whole.
       if start == 0 && index == field.count { return false }
       var item = start..<index
       while let first = item.first, field[first] == ASCII.space || field[first] == ASCII.tab { item.removeFirst() }

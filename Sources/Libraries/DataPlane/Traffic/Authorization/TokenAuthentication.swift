@@ -6,13 +6,13 @@ import SnapshotModel
 /// Verifies the tokens of requests to one workload, or by one listener of a gateway (Istio, RequestAuthentication; Envoy, jwt_authn).
 struct TokenAuthentication: Sendable {
   private let rules: [Rule]
-  /// Fields that only the mesh itself may write.
+  /// The headers that only the mesh itself may write.
   let ownNames: [[UInt8]]
   private let demandsTokens: Bool
 
   private struct Rule: Sendable {
     let terms: TokenRule
-    /// nil while none was ever fetched.
+    /// The JWKS; nil until the first successful fetch.
     let keys: JSONWebKeySet?
     let payloadField: HeaderName?
     let claimFields: [(name: HeaderName, claim: [String])]
@@ -32,7 +32,7 @@ struct TokenAuthentication: Sendable {
     ownNames = self.rules.flatMap(\.fields).map(\.bytes)
   }
 
-  /// What the token of a request says; nil of one that has none. The request goes on with what the rules let the application see.
+  /// Verifies a request's token and returns its claims; nil without a token. Edits the headers as the rules require.
   ///
   /// Where no rule requires a token, a request passes when all tokens that one rule finds are valid for it.
   ///
@@ -50,7 +50,7 @@ struct TokenAuthentication: Sendable {
         Self.pass(found, by: rule, in: &head)
         return found.token.claims
       } catch {
-        // Of several rules, the one that knows the issuer says most.
+        // Prefer the error from the rule that knows the issuer, as it is the most informative.
         if problem == nil || error != .issuer { problem = error }
       }
     }
@@ -58,12 +58,12 @@ struct TokenAuthentication: Sendable {
     return nil
   }
 
-  /// Where some token is required every rule has to be content, an optional one also without a token of its issuer (Envoy,
+  /// If any token is required, every rule must pass, though an optional one passes without a token from its issuer (Envoy,
   /// `requires_all`). Policies see the token of the first required rule.
   private func authenticateEach(
     _ head: inout RequestHead, at now: UInt64, _ verified: inout VerifiedTokens
   ) throws(TokenError) -> VerifiedClaims? {
-    // Rules may share a place, so that no token is taken away before all have looked.
+    // Rules may share a token location, so each reads the original head, before any token is removed.
     let received = head
     var claims: VerifiedClaims?
     for rule in rules {
@@ -80,7 +80,7 @@ struct TokenAuthentication: Sendable {
     return claims
   }
 
-  /// The first of the tokens that a rule has found, all of them valid, and where they stood.
+  /// The first token that a rule found, and the locations of all its tokens, which were all valid.
   private typealias Found = (token: VerifiedToken, places: [TokenRule.Location])
 
   private static func verifyTokens(
@@ -163,14 +163,14 @@ struct TokenAuthentication: Sendable {
     }
   }
 
-  /// Browsers ask first, without credentials (Fetch, CORS-preflight).
+  /// Browsers send a CORS preflight without credentials (Fetch, CORS-preflight).
   private static func isPreflight(_ head: borrowing RequestHead) -> Bool {
     head.method == .options && head.headers.contains(.origin) && head.headers.contains(.accessControlRequestMethod)
   }
 }
 
 extension JSONValue {
-  /// A dot leads into an object, or else belongs to a name such as `https://shop.example/tenant` or `kubernetes.io`.
+  /// Looks up a claim. A dot either selects a nested claim or is part of a name such as `kubernetes.io`.
   ///
   /// - Parameter path: a claim's name, split at its dots.
   func claim(at path: ArraySlice<String>) -> JSONValue? {

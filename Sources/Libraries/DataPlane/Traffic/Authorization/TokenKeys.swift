@@ -25,7 +25,7 @@ public struct TokenKeys: Sendable {
   subscript(source: TokenRule.KeySource) -> JSONWebKeySet? { sets[source] }
 }
 
-/// A token whose signature was right, with what policies and routes ask of it.
+/// A token with a valid signature, and the claims that policies and routes read.
 final class VerifiedToken: Sendable {
   let token: JSONWebToken
   let claims: VerifiedClaims
@@ -38,24 +38,24 @@ final class VerifiedToken: Sendable {
   }
 }
 
-/// Tokens whose signatures one worker has checked lately, so that a client's next requests cost no more than a look.
+/// One worker's cache of verified tokens, so that a client's later requests need only a lookup.
 public struct VerifiedTokens: Sendable {
-  /// Arrays hash and compare their elements one by one.
+  /// Wraps a token's bytes for fast hashing and comparison, which `Array` does element by element.
   private struct Text: Hashable {
     let bytes: [UInt8]
     static func == (a: Text, b: Text) -> Bool { Bytes.equal(a.bytes.span, b.bytes.span) }
     func hash(into hasher: inout Hasher) { unsafe bytes.withUnsafeBytes { unsafe hasher.combine(bytes: $0) } }
   }
   private var recent: [Text: VerifiedToken] = [:]
-  /// Those before; what is not asked for again goes with the next change of generations.
+  /// The previous generation. Tokens that are not used again are evicted at the next rotation.
   private var older: [Text: VerifiedToken] = [:]
-  /// The key set that did not have the key of the latest token; there may be a newer one.
+  /// The JWKS that lacked the latest token's signing key, and so may need refreshing.
   private var lacking: TokenRule.KeySource?
 
   public init() {}
 
   mutating func note(lackOfKeyIn source: TokenRule.KeySource) { lacking = source }
-  /// Says it once.
+  /// Returns and clears `lacking`.
   public mutating func takeLacking() -> TokenRule.KeySource? { lacking.take() }
 
   mutating func token(_ bytes: [UInt8], verifiedBy keys: JSONWebKeySet) -> VerifiedToken? {

@@ -2,7 +2,7 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// Where the tokens of requests stand.
+/// Finds and removes tokens at their locations in a request.
 extension TokenRule.Location {
   func tokens(in head: borrowing RequestHead) -> [[UInt8]] {
     let bytes = head.headers.bytes
@@ -33,7 +33,7 @@ extension TokenRule.Location {
   }
   private static let cookieField = Array("cookie".utf8)
 
-  /// Takes away what a token came in; a cookie stays (Envoy, jwt_authn `forward`).
+  /// Removes the header or query parameter that carried a token; a cookie stays (Envoy, jwt_authn `forward`).
   func remove(from head: inout RequestHead) {
     switch self {
     case .header(let name, _): if let name = HeaderName(bytes: name) { head.headers.remove(name) }
@@ -47,7 +47,7 @@ extension TokenRule.Location {
     }
   }
 
-  /// The prefix may stand anywhere in a field, as in `id=1,jwt=TOKEN`, and several times where a proxy has joined fields.
+  /// Finds the tokens after `prefix`, which may occur anywhere, as in `id=1,jwt=TOKEN`, or repeatedly in joined headers.
   private static func append(tokensIn text: Span<UInt8>, after prefix: [UInt8], to tokens: inout [[UInt8]]) {
     var position = 0
     while let found = end(of: prefix, in: text, from: position) {

@@ -25,7 +25,7 @@ extension ValueMatch {
     return true
   }
 
-  /// Each part is taken where it comes first, so one pass decides.
+  /// Each part is matched at its first occurrence, so a single pass is enough.
   private static func matches(_ parts: [[UInt8]], _ value: Span<UInt8>, _ ignoringCase: Bool) -> Bool {
     guard let first = parts.first, let last = parts.last else { return false }
     guard parts.count > 1 else { return Bytes.equal(value, first) }

@@ -9,7 +9,7 @@ extension VerifiedClaims {
     }
   }
 
-  /// Whether a claim, or an item of it where it is a list, is one that is meant.
+  /// Whether a claim, or any of its items if it is a list, satisfies the predicate.
   func claim(_ names: some Collection<String>, _ isMeant: (Span<UInt8>) -> Bool) -> Bool {
     var claim = claims
     for name in names {

@@ -5,7 +5,7 @@ import SnapshotModel
 public struct AcceptEncoding: Sendable, Hashable {
   private struct Element: Hashable {
     let coding: String
-    /// Thousandths.
+    /// The q-value, in thousandths.
     let weight: Int
   }
 

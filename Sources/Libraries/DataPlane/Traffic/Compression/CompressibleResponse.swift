@@ -9,7 +9,7 @@ public enum CompressibleResponse {
   private static let cacheControl = HeaderName("cache-control")
   private static let entityTag = HeaderName("etag")
   private static let vary = HeaderName("vary")
-  /// They describe the bytes before compression.
+  /// Headers that describe the uncompressed bytes, and so become invalid.
   private static let outdated = ["accept-ranges", "content-md5", "content-digest", "repr-digest", "digest"].compactMap {
     HeaderName($0)
   }
@@ -21,7 +21,7 @@ public enum CompressibleResponse {
       !has(contentRange, headers), !elements(of: cacheControl, headers).contains("no-transform")
     else { return [] }
     let type = headers.value(.contentType).map { AcceptEncoding.token(headers.copy($0).prefix { $0 != UInt8(ascii: ";") }) }
-    // Their clients read message by message.
+    // Do not compress event streams or gRPC, whose clients read message by message.
     if let type, type == "text/event-stream" || type.hasPrefix("application/grpc") { return [] }
     let length = head.status == 304 ? nil : headers.value(.contentLength).flatMap { UInt64(headers.text($0)) }
     return offered.filter { compressor in
@@ -38,7 +38,7 @@ public enum CompressibleResponse {
     headers.set(vary, headers.joined(vary) + Array((named.isEmpty ? "Accept-Encoding" : ", Accept-Encoding").utf8))
   }
 
-  /// A strong tag promises equal bytes. A weak one still lets clients revalidate (RFC 9110 8.8.1).
+  /// Weakens the ETag: a strong one promises identical bytes, and a weak one still allows revalidation (RFC 9110 8.8.1).
   public static func weakenETag(in headers: inout HeaderBlock) {
     guard let entityTag, let tag = headers.value(entityTag).map(headers.copy), !tag.starts(with: "W/".utf8) else { return }
     headers.set(entityTag, Array("W/".utf8) + tag)

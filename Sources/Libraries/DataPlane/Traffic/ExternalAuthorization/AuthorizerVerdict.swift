@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// What becomes of a call whose authorizer has answered, or has not.
+/// The outcome of an external authorization check, including one that got no response.
 public enum AuthorizerVerdict: Sendable, Hashable {
   case goesOn(CheckResponse.Changes)
   case refused(Admission.Refusal)
@@ -17,14 +17,14 @@ public enum AuthorizerVerdict: Sendable, Hashable {
     }
   }
 
-  /// The mesh has no such service, so that nobody can be asked: `failOpen` is for those that there are.
+  /// The verdict when the authorizer's service does not exist. `failOpen` applies only to services that do.
   public static func nobody(_ authorizer: ExternalAuthorizer) -> AuthorizerVerdict {
     var answer = LocalReply(.authorizerUnavailable(policy: "\(authorizer.service)"))
     answer.status = authorizer.statusOnError
     return .refused(Admission.Refusal(answer: answer))
   }
 
-  /// The request's body is longer than its authorizer may be sent. Nobody has looked at it, so `failOpen` does not matter.
+  /// The request body exceeds the authorizer's limit. The authorizer was never called, so `failOpen` does not apply.
   public static let bodyTooLarge = refused(Admission.Refusal(answer: LocalReply(.bodyTooLarge)))
 }
 

@@ -18,20 +18,20 @@ public struct CheckRequest: Sendable {
     }
   }
 
-  /// A request; a connection has none.
+  /// The attributes of an HTTP request, which are absent for a TCP connection.
   public struct HTTP: Sendable {
     public var id: [UInt8] = []
     public var method: [UInt8] = []
     /// By lower-case names, pseudo-headers among them. Repeated fields are joined with a comma.
     public var headers: [(name: [UInt8], value: [UInt8])] = []
-    /// With query.
+    /// The path, including the query string.
     public var path: [UInt8] = []
     public var host: [UInt8] = []
     public var scheme: [UInt8] = []
     public var size: Int?
     public var version = "HTTP/1.1"
     public var body: [UInt8] = []
-    /// The body need not be text.
+    /// Whether the body is sent as raw bytes rather than as UTF-8 text.
     public var packsAsBytes = false
     public init() {}
   }
@@ -39,10 +39,10 @@ public struct CheckRequest: Sendable {
   public var source: Peer
   public var destination: Peer
   public var http: HTTP?
-  /// Of the TLS handshake.
+  /// The SNI of the TLS handshake.
   public var serverName: [UInt8]?
   public var context: [String: String] = [:]
-  /// Since 1970.
+  /// The time of the request, as Unix time.
   public var time: (seconds: UInt64, nanoseconds: UInt32)
 
   public init(
@@ -101,7 +101,7 @@ extension CheckRequest.HTTP {
     self.headers.append((Self.partialBody, Array((body.isPartial ? "true" : "false").utf8)))
   }
 
-  /// Leaves out fields that the authorizer is not to be told.
+  /// Removes the headers that must not be sent to the authorizer.
   public mutating func tell(only names: [ValueMatch]) {
     if names.isEmpty { return }
     headers.removeAll { field in
@@ -111,7 +111,7 @@ extension CheckRequest.HTTP {
 
   static let partialBody = Array("x-envoy-auth-partial-body".utf8)
 
-  /// Each name once, in lower case, with all of its values.
+  /// Merges repeated headers, so that each lower-case name appears once with all its values.
   private static func joined(_ headers: HeaderBlock) -> [(name: [UInt8], value: [UInt8])] {
     var found: [(name: [UInt8], value: [UInt8])] = []
     var places: [[UInt8]: Int] = [:]
@@ -129,11 +129,11 @@ extension CheckRequest.HTTP {
   }
 }
 
-/// The part of a request's body that its authorizer is told.
+/// The part of a request's body that is sent to its authorizer.
 public struct CheckedBody: Sendable, Hashable {
   public var bytes: [UInt8]
   public var isPartial: Bool
-  /// As far as the whole of it is known.
+  /// The size of the whole body, as far as it is known.
   public var size: Int
   public var isPackedAsBytes: Bool
 
@@ -150,7 +150,7 @@ public struct CheckedBody: Sendable, Hashable {
   }
 }
 
-/// Texts in messages have to be valid UTF-8; an authorizer could not read the others.
+/// Replaces invalid UTF-8, which protobuf strings forbid and the authorizer would fail to decode.
 private func repaired(_ text: [UInt8]) -> [UInt8] {
   text.allSatisfy { $0 < 0x80 } ? text : Array(String(decoding: text, as: UTF8.self).utf8)
 }

@@ -5,7 +5,7 @@ import Protobuf
 public enum CheckResponse: Sendable, Equatable {
   case allowed(Changes)
   case denied(Answer)
-  /// The authorizer could not decide: `failOpen` does.
+  /// The authorizer could not decide, so `failOpen` determines the outcome.
   case failed(Answer)
 
   public struct Field: Sendable, Hashable {
@@ -20,12 +20,12 @@ public enum CheckResponse: Sendable, Equatable {
     }
   }
 
-  /// How a field meets those of the same name (`HeaderValueOption.HeaderAppendAction`), by its number there.
+  /// How a header combines with others of the same name, numbered as in `HeaderValueOption.HeaderAppendAction`.
   public enum Action: UInt64, Sendable {
     case append, addIfAbsent, overwrite, overwriteIfPresent
   }
 
-  /// To a request that goes on.
+  /// The changes to an allowed request.
   public struct Changes: Sendable, Hashable {
     public var requestFields: [Field] = []
     public var removedFields: [[UInt8]] = []
@@ -35,7 +35,7 @@ public enum CheckResponse: Sendable, Equatable {
     public init() {}
   }
 
-  /// To a request that does not.
+  /// The response to a denied request.
   public struct Answer: Sendable, Hashable {
     /// nil: 403, or what the provider's `statusOnError` says.
     public var status: UInt16?
@@ -97,7 +97,7 @@ extension CheckResponse.Changes {
       switch field.number {
       case 2: requestFields.append(try CheckResponse.Field(option: field.message))
       case 5:
-        // The request's host and path cannot be taken away.
+        // An authorizer may not remove the request's host or path.
         let name = (field.bytes ?? []).map(ASCII.lowercased)
         if name != Array("host".utf8), name.first != ASCII.colon { removedFields.append(name) }
       case 6: responseFields.append(try CheckResponse.Field(option: field.message, default: .append))
@@ -137,7 +137,7 @@ extension CheckResponse.Field {
     self.init(name: name, value: value)
   }
 
-  private static func pair(_ reader: ProtobufReader, lowercasesName: Bool) throws(ProtobufError) -> ([UInt8], [UInt8]) {
+  static func pair(_ reader: ProtobufReader, lowercasesName: Bool) throws(ProtobufError) -> ([UInt8], [UInt8]) {
     var name: [UInt8] = []
     var value: [UInt8] = []
     var message = reader

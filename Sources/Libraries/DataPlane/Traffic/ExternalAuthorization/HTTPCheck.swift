@@ -7,7 +7,7 @@ import Telemetry
 extension ExternalAuthorizer.HTTPForm {
   private static let always = ["authorization"].map { Array($0.utf8) }
 
-  /// The fields of the check, whose names are in lower case.
+  /// The headers of the check request, with lower-case names.
   ///
   /// - Parameter values: fill in operators such as `%REQ(:path)%` in the added fields.
   public func fields(for request: CheckRequest.HTTP, values: some CommandValues) -> [CheckResponse.Field] {
@@ -23,7 +23,7 @@ extension ExternalAuthorizer.HTTPForm {
     return fields + filled.map { CheckResponse.Field(name: $0.name, value: $0.value) }
   }
 
-  /// Not what concerns the client's own connection and body.
+  /// Headers about the client's own connection and body are not forwarded to the authorizer.
   private static func mayBeTold(_ name: [UInt8]) -> Bool {
     guard let name = HeaderName(bytes: name), !name.known.isFraming else { return false }
     switch name.known {
@@ -32,7 +32,7 @@ extension ExternalAuthorizer.HTTPForm {
     }
   }
 
-  /// What the authorizer has said by its answer.
+  /// Converts the authorizer's HTTP response into a decision.
   public func response(status: Int, _ headers: HeaderBlock, _ body: [UInt8]) -> CheckResponse {
     let all = headers.fields.filter { !$0.isRemoved }.map { field in
       CheckResponse.Field(name: headers.copy(field.name).map(ASCII.lowercased), value: headers.copy(field.value))
@@ -41,7 +41,7 @@ extension ExternalAuthorizer.HTTPForm {
     switch status {
     case 200:
       var changes = CheckResponse.Changes()
-      // What describes the answer itself would be wrong of the request, unless somebody asks for it by name.
+      // Headers that describe the authorizer's own response are copied to the request only if they are listed by name.
       let takesAll = toApplication == [.present]
       changes.requestFields = fields.filter {
         toApplication.matches($0.name) && !(takesAll && Self.describesAnswer($0.name))
@@ -69,12 +69,12 @@ extension ExternalAuthorizer.HTTPForm {
     name.starts(with: "content-".utf8) || ["date", "etag", "server", "vary"].contains { name.elementsEqual($0.utf8) }
   }
 
-  /// Lists fields that the application is not to get.
+  /// This header lists the headers to remove before the request reaches the application.
   private static let removal = Array("x-envoy-auth-headers-to-remove".utf8)
   private static let alwaysTold = ["location", "www-authenticate"].map { Array($0.utf8) }
 }
 
-/// For the mesh's own calls, of which only the head is known.
+/// Supplies `%…%` operator values for calls that the proxy originates, for which only the headers are known.
 extension CheckRequest.HTTP: CommandValues {
   public func append(_ command: CommandOperator, to out: inout [UInt8]) {
     guard case .field(.request, let name, let other, let hasQuery) = command else { return }

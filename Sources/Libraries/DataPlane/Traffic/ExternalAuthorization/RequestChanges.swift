@@ -6,7 +6,7 @@ extension CheckResponse.Changes {
     !(requestFields.isEmpty && removedFields.isEmpty && queries.isEmpty && removedQueries.isEmpty)
   }
 
-  /// Changes a request as its authorizer wants it. What says where the message ends, and what nodes tell each other, stays as it is.
+  /// Applies an authorizer's changes to a request. Framing headers and node-to-node headers cannot be changed.
   public func apply(to head: inout RequestHead) {
     for field in requestFields where field.action == .overwrite { head.headers.removeOtherSpellings(of: field.name) }
     for field in requestFields where field.action != .append && field.isDue(in: head.headers) {
@@ -20,7 +20,7 @@ extension CheckResponse.Changes {
     head.setTarget(path: head.headers.copy(head.path), query: query(after: head.query.map { head.headers.copy($0) } ?? []))
   }
 
-  /// The parameters in their order, new ones at the end.
+  /// The query string after the authorizer's changes. Parameters keep their order, and new ones are appended.
   private func query(after old: [UInt8]) -> [UInt8]? {
     var parts = old.isEmpty ? [] : old.split(separator: ASCII.ampersand, omittingEmptySubsequences: false).map { Array($0) }
     func remove(_ name: [UInt8]) { parts.removeAll { $0.prefix { $0 != ASCII.equals }.elementsEqual(name) } }
@@ -34,7 +34,7 @@ extension CheckResponse.Changes {
     return parts.isEmpty ? nil : Array(parts.joined(separator: [ASCII.ampersand]))
   }
 
-  /// What cannot stand in a parameter is escaped; escapes that are there stay.
+  /// Percent-encodes the bytes that a query parameter cannot contain, leaving existing escapes unchanged.
   private static func escaped(_ text: [UInt8]) -> [UInt8] {
     var out: [UInt8] = []
     for byte in text {
@@ -78,7 +78,7 @@ extension RequestHead {
     }
   }
 
-  /// A field that is not there stays away (Envoy, `ext_authz`).
+  /// Appending to a missing header does not create it (Envoy, `ext_authz`).
   fileprivate mutating func append(_ value: [UInt8], to name: [UInt8]) {
     guard let known = HeaderName(bytes: name), known.known.isForAuthorizers else { return }
     var cursor = 0

@@ -4,7 +4,7 @@ import Telemetry
 /// Puts the values of operators into the body of a response. They may come from the client, so they are escaped and limited.
 struct BodyValues {
   struct Escaping {
-    static let json: Escaping = .init(contentType: "application/json")
+    static let json = Escaping(contentType: "application/json")
 
     let isMarkup: Bool
     var isJSON: Bool
@@ -13,7 +13,7 @@ struct BodyValues {
     init(contentType: String) {
       let type: String = contentType.lowercased()
       let last: Substring = type.split(separator: ",").last?.prefix { $0 != ";" } ?? ""
-      // Without a type that they can read, browsers look at the body (WHATWG, MIME Sniffing 7).
+      // Without a valid content type, browsers sniff the body (WHATWG, MIME Sniffing 7).
       let parts: [Substring] = last.drop { $0 == " " }.split(separator: "/", omittingEmptySubsequences: false)
       let isReadable: Bool = parts.count == 2 && parts.allSatisfy { Self.isToken($0) } && parts[0].last != " "
       isMarkup = !isReadable || ["html", "xml", "xsl", "multipart/", "unknown", "*"].contains { type.contains($0) }
@@ -50,7 +50,7 @@ struct BodyValues {
     }
   }
 
-  /// For what is not the client's.
+  /// Appends trusted text, which does not come from the client, without escaping.
   mutating func append(unescaped bytes: [UInt8], to text: inout [UInt8]) {
     text += bytes.prefix(max(0, room))
     room -= bytes.count
@@ -60,7 +60,7 @@ struct BodyValues {
     // Invalid UTF-8 is repaired, so that the document always parses.
     let bytes: [UInt8] = escaping.isJSON ? Array(String(decoding: value, as: UTF8.self).utf8) : value
     for byte in bytes {
-      // Neither an escape nor a character is cut in two.
+      // Never truncate in the middle of an escape sequence or a UTF-8 character.
       let isContinuation: Bool = byte & 0xC0 == 0x80
       guard room >= (isContinuation ? 1 : Self.escapeBytesMax) else {
         room = 0
@@ -72,7 +72,7 @@ struct BodyValues {
     }
   }
 
-  /// `\u001f`
+  /// The length of the longest escape sequence, such as `\u001f`.
   private static let escapeBytesMax: Int = 6
 
   private func append(_ byte: UInt8, to text: inout [UInt8]) {

@@ -8,7 +8,7 @@ extension ReplyFormat {
   ///   - type: the `content-type` that is sent; a route may have replaced the format's.
   public func render(body: [UInt8], sentAs type: String, _ values: some CommandValues) -> [UInt8] {
     var escaping = BodyValues.Escaping(contentType: type)
-    // As in Envoy, only a format that is an object quotes its values, and it does so itself.
+    // As in Envoy, JSON escaping applies only to a JSON object format, which escapes its values itself.
     escaping.isJSON = false
     var filler = BodyValues(escaping, room: ErrorPage.bytesMax)
     if case .text(let text) = root { return fill(text, body, values, &filler) }
@@ -38,7 +38,7 @@ extension ReplyFormat {
       }
       return list(written, ("{", "}"))
     case .text(let text):
-      // One operator alone keeps its type.
+      // A value that consists of a single operator keeps that operator's JSON type.
       guard text.count == 1, text[0].parts.count == 1, case .command(let command, _) = text[0].parts[0] else {
         return Self.quoted(fill(text, body, values, &filler))
       }

@@ -16,6 +16,6 @@ extension OpenIDLogin {
 }
 
 extension JSONValue {
-  /// Of a user's claims. Some providers never send `email_verified`, so only one that is there and not true counts.
+  /// Whether the claims mark the email as unverified. Some providers never send `email_verified`, so its absence does not count.
   var hasUnverifiedAddress: Bool { self["email_verified"].map { $0.scalarText?.lowercased() != "true" } ?? false }
 }

@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 
 extension Explanation {
-  /// Says which login stands before the route. One that cannot work is the verdict, and so is the answer at a login's own path.
+  /// Adds the login that protects the route. A broken login, or a response on a login's own path, becomes the verdict.
   ///
   /// - Returns: false where the login answers the request, so that no later step sees it.
   public mutating func addLogin(for head: RequestHead, at listener: GatewayListener, isHTTPS: Bool, _ claims: VerifiedClaims?)
@@ -22,7 +22,7 @@ extension Explanation {
       return false
     }
     if !owners.isEmpty {
-      // An authorizer, or the verification of a token, has come first.
+      // Keep an earlier denial, because external authorization and JWT verification run before the login.
       if verdict.kind != .denied { answer(head, atPathOf: login) }
       return false
     }

@@ -1,30 +1,30 @@
 public enum LoginLimits {
-  /// Of a cookie's value. Browsers drop a cookie whose name and value have more than 4,096.
+  /// The maximum size of a cookie's value. Browsers drop a cookie whose name and value exceed 4,096 bytes.
   public static let cookieBytesMax: Int = 4_000
-  /// Cookies of one login. Proxies in front of a gateway seldom take heads above 16 to 32 KiB.
+  /// The most cookies for one session. Proxies in front of a gateway seldom accept more than 16 to 32 KiB of headers.
   public static let cookiePartsMax: Int = 4
-  /// Of a session before it is deflated; also the most that a provider's answer may have.
+  /// The maximum size of a session before compression, and of a provider's response.
   public static let sessionBytesMax: Int = 128 << 10
-  /// Of the path and query that a login returns to. They travel in `state`, and providers limit their URLs. Longer ones take a cookie.
+  /// The longest return path and query carried in `state`, since providers limit their URLs. Longer ones use a cookie.
   public static let returnBytesMax: Int = 1_200
-  /// Of the ID token in the URL of a logout. Servers commonly refuse a request line above 8 KiB.
+  /// The maximum size of the ID token in a logout URL. Servers commonly reject a request line above 8 KiB.
   public static let logoutHintBytesMax: Int = 7_500
-  /// Of a provider's `error_description`. Those of Entra ID have about 400, with the ids that its support asks for.
+  /// The limit on a provider's `error_description`. Entra ID's have about 400 bytes, with the ids that its support needs.
   public static let descriptionBytesMax: Int = 500
-  /// Of an `Authorization` header with a password. crypt takes 512 bytes, and SHA-crypt's time grows with them.
+  /// The limit on an `Authorization` header with a password. crypt accepts 512 bytes, and SHA-crypt slows with length.
   public static let credentialBytesMax: Int = 1_024
-  /// A right password is not hashed again for so long.
+  /// How long a verified password is cached, so that it need not be hashed again.
   public static let passwordMemory: Duration = .seconds(60)
-  /// Right passwords that a worker, or the node, remembers.
+  /// The most verified passwords that a worker or the node caches.
   public static let rememberedPasswordsMax: Int = 4_096
-  /// Bytes of claims and tokens of the sessions that a worker keeps opened.
+  /// Bytes of claims and tokens in a worker's cache of decrypted sessions.
   public static let openedBytesMax: Int = 512 << 10
-  /// Logouts of one policy whose cookies have not ended yet. Beyond it, those that end soonest are forgotten.
+  /// The most revoked, unexpired sessions kept per policy. Beyond that, those that expire soonest are dropped.
   public static let revokedMax: Int = 50_000
   /// Logouts in one message. They fit the 64 KiB that a worker node may send.
   public static let revokedPerMessage: Int = 2_000
   /// Policies whose events a worker counts under their own names.
   public static let countedPoliciesMax: Int = 1_000
-  /// Of a request to the dashboard; the page posts only questions for `explain`.
+  /// The maximum body size of a dashboard request. The page posts only queries for `explain`.
   public static let dashboardBodyBytesMax: Int = 64 << 10
 }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// What a browser shows where a login cannot go on by itself.
+/// The HTML pages shown when a login cannot continue automatically.
 public enum LoginPage {
   public static let headers: [(String, String)] = [
     ("content-type", "text/html; charset=utf-8"), ("referrer-policy", "no-referrer"),
@@ -19,7 +19,7 @@ public enum LoginPage {
       """
   }
 
-  /// For a user whom the policies refuse after a login.
+  /// The page for a logged-in user whom the authorization policies deny.
   public static func refusal(of user: VerifiedClaims, logoutPath: String) -> String {
     let name = ["email", "preferred_username", "sub"].compactMap { user.claims[$0]?.string }.first ?? "an unknown user"
     return html(

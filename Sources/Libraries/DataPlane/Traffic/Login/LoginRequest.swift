@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// The cookies of a request, in the order in which they were sent.
 public struct RequestCookies {
-  /// Of all cookies that logins set.
+  /// The name prefix of all cookies that logins set.
   public static let loginPrefix: String = "mesh-login-"
   private static let header: [UInt8] = Array("cookie".utf8)
   private var pairs: [ArraySlice<UInt8>] = []
@@ -27,7 +27,7 @@ public struct RequestCookies {
     return pairs.first { $0.starts(with: start) }?.dropFirst(start.count)
   }
 
-  /// Takes the cookies whose `name=value` begins so out of a request; nil where it has none.
+  /// Removes and returns the request's cookies whose `name=value` has this prefix; nil if there are none.
   @discardableResult
   public static func take(beginningWith start: some Collection<UInt8>, from head: inout RequestHead) -> RequestCookies? {
     guard head.headers.contains(.cookie) else { return nil }
@@ -39,7 +39,7 @@ public struct RequestCookies {
     return taken
   }
 
-  /// Puts those of them back whose names begin with one of these.
+  /// Adds the cookies whose names have one of these prefixes back to the request.
   public func add(beginningWith starts: [String], to head: inout RequestHead) {
     let added: [ArraySlice<UInt8>] = pairs.filter { pair in starts.contains { pair.starts(with: $0.utf8) } }
     if !added.isEmpty { Self.set(RequestCookies(of: head).pairs + added, in: &head) }
@@ -77,7 +77,7 @@ extension RequestHead {
     return isNavigation
   }
 
-  /// The path of this host from which a browser has sent a form.
+  /// The path of the page on this origin from which a browser submitted a form.
   public func referringPath(of origin: String) -> String? {
     let referrer: String? = firstHeader("referer").map { String(decoding: $0, as: UTF8.self) }
     return referrer.flatMap { $0.hasPrefix(origin + "/") ? String($0.dropFirst(origin.count)) : nil }
@@ -88,7 +88,7 @@ extension RequestHead {
     return firstHeader("accept").map { String(decoding: $0, as: UTF8.self).contains("text/html") } ?? false
   }
 
-  /// RFC 7617 2.
+  /// The credentials of HTTP Basic authentication (RFC 7617 2).
   public var basicCredentials: (user: String, password: [UInt8])? {
     guard let value = firstHeader("authorization"), value.count <= LoginLimits.credentialBytesMax,
       let encoded = Self.text(after: "basic ", in: value), let plain = Base64.decode(encoded.span),
@@ -102,7 +102,7 @@ extension RequestHead {
     return Array(value.dropFirst(scheme.utf8.count).drop { $0 == ASCII.space })
   }
 
-  /// From the first of these places that has one. A header may have `Bearer` before it.
+  /// The API key from the first location that has one. In a header it may follow `Bearer`.
   public func apiKey(in places: [TokenRule.Location]) -> [UInt8]? {
     for place in places {
       var found: [UInt8]?

@@ -5,13 +5,13 @@ import SnapshotModel
 /// Finds the login of a request at a gateway. Logins are indices for the subscript of `GatewayLogins`.
 public struct LoginSelection {
   private let logins: GatewayLogins
-  /// Those of the request's virtual host.
+  /// The routes of the request's virtual host.
   private let routes: [Route]
   private let position: Int?
   private let host: String
   /// The login that the request has to pass.
   public private(set) var required: Int?
-  /// Passing it is not enough: the application may read the path as that of a route which would treat the request differently.
+  /// Whether passing the login is not enough, since the application may read the path as that of a route with other rules.
   public private(set) var isAmbiguous: Bool = false
 
   /// - Parameter route: that the request has; nil: none fits it.
@@ -44,7 +44,8 @@ public struct LoginSelection {
 
   private func login(of route: Route?) -> Int? { logins.login(of: route?.origin, at: host) }
 
-  /// Without a route, that of a route which the request may get by its claims. Those of guests count for no route.
+  /// The route's login or, if no route matched, that of a route that might match once claims are known. The latter skips other
+  /// teams' logins.
   private var ownLogin: Int? {
     if let position { return logins.login(of: routes[position].origin, at: host) }
     return login(of: nil) ?? routes.filter(\.matchesClaims).compactMap(login(of:)).first { !logins.guests.contains($0) }
@@ -56,7 +57,7 @@ public struct LoginSelection {
     let all: [Route?] = others.references.map { routes[$0.route] } + (others.leavesRoutes ? [nil] : [])
     for other in all {
       guard let demanded = login(of: other), demanded != passed else { continue }
-      // A path that has no route is no page of a route with a login of its own.
+      // A path variant that matches no route cannot be a page of a route that has its own login.
       if other == nil, passed != nil, !others.climbs { continue }
       required = required ?? demanded
       if demanded != required || other?.forwards(like: own) != true { isAmbiguous = true }
@@ -66,9 +67,9 @@ public struct LoginSelection {
   private func isClosed(_ head: RequestHead) -> Bool {
     let name: String = head.headers.text(head.host).lowercased()
     let path: [UInt8] = head.headers.copy(head.path).map(ASCII.lowercased)
-    // A rewrite may turn any path into a closed one.
+    // A rewrite could turn any path into a blocked one.
     let rewrites: Bool = position.map { routes[$0].rewrite?.uri != nil } ?? false
-    let isPlain: Bool = PathReadings.isPlain(path.span) && !rewrites
+    let isPlain: Bool = PathVariants.isPlain(path.span) && !rewrites
     let policy: String? = required.map { logins[$0].policy }
     let namespace: String? = position.flatMap { routes[$0].origin?.namespace }
     return logins.closedPlaces.contains { place in
@@ -89,7 +90,7 @@ public struct LoginSelection {
     return named.filter { $0 == own } + named.filter { $0 != own && ofHost.contains($0) && mayAnswer($0) }
   }
 
-  /// A guest's login answers only at paths that its namespace has been given.
+  /// The login of a team that does not own the gateway may respond only on paths routed to its namespace.
   private func mayAnswer(_ index: Int) -> Bool {
     guard logins.guests.contains(index) else { return true }
     if let position { return routes[position].origin?.namespace == logins.all[index].namespace }
@@ -99,7 +100,7 @@ public struct LoginSelection {
     }
   }
 
-  /// Browsers send no credentials with a preflight, and keep no cookies without HTTPS. The gateway answers both itself.
+  /// Whether the gateway responds without a login: preflights carry no credentials, and login cookies require HTTPS.
   public func isExempt(_ outcome: RouteOutcome, isHTTPS: Bool) -> Bool {
     switch outcome {
     case .preflight, .redirectToHTTPS: true

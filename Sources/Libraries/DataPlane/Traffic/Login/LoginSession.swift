@@ -2,7 +2,7 @@ import JOSE
 import Primitives
 import SnapshotModel
 
-/// Names one login of one browser through all its refreshes.
+/// Identifies a browser's login session, and stays the same across token refreshes.
 public struct LoginID: Sendable, Hashable {
   public let high: UInt64
   public let low: UInt64
@@ -16,28 +16,28 @@ public struct LoginID: Sendable, Hashable {
 /// The content of a login's cookie. Times are seconds since 1970.
 public struct LoginSession: Sendable, Hashable {
   public let id: LoginID
-  /// From then on the provider has to confirm the login.
+  /// When the session must next be confirmed by the provider.
   public private(set) var expires: UInt64 = 0
-  /// From then on the cookie is void.
+  /// When the cookie becomes invalid.
   public private(set) var ends: UInt64 = 0
   /// The ID token's payload; empty where the token itself is kept.
   private var payload: [UInt8] = []
   public private(set) var refreshToken: String = ""
-  /// These two are kept only where they are forwarded.
+  /// The access token and the ID token are kept only if they are forwarded.
   public private(set) var accessToken: String = ""
   public private(set) var idToken: String = ""
   public var userInfo: UserInfo? { didSet { if userInfo?.isEmpty == true { userInfo = nil } } }
 
-  /// Without tokens: void until it takes some.
+  /// Creates a session without tokens, which is invalid until `take` supplies some.
   public init(id: LoginID) { self.id = id }
 
-  /// Takes the provider's answer to a code or to a refresh. Only a new ID token moves the end.
+  /// Applies the provider's response to a code exchange or a refresh. Only a new ID token extends `ends`.
   ///
   /// - Parameter verified: the answer's ID token.
   public mutating func take(_ tokens: ProviderTokens, _ verified: JSONWebToken?, for oidc: OpenIDLogin, at now: UInt64) {
     let lifetime: UInt64? = tokens.seconds ?? oidc.tokenSeconds
     expires = [lifetime.map { now + $0 }, verified?.end].compactMap(\.self).min() ?? now + Self.unknownLifetime
-    // A provider whose clock is behind would otherwise send the browser round in a loop.
+    // Enforce a minimum lifetime, or a provider whose clock is behind would cause a redirect loop.
     expires = max(expires, now + 2)
     refreshToken = oidc.refreshes ? tokens.refreshToken ?? refreshToken : ""
     accessToken = oidc.forwardsAccessToken ? tokens.accessToken : ""
@@ -49,7 +49,7 @@ public struct LoginSession: Sendable, Hashable {
     expires = min(expires, ends)
   }
 
-  /// Seconds, after a refresh that names no lifetime.
+  /// The lifetime in seconds assumed after a refresh that specifies none.
   private static let unknownLifetime: UInt64 = 300
 
   public var claims: JSONValue? {
@@ -58,7 +58,7 @@ public struct LoginSession: Sendable, Hashable {
       ? try? JSONValue(parsing: payload, limits: ProviderTokens.limits)
       : (try? JSONWebToken(parsing: Array(idToken.utf8)))?.claims
     let all: JSONValue? = ofToken.map { userInfo?.added(to: $0) ?? $0 }
-    // Providers have many words for "no", and policies compare with one.
+    // Providers spell a false `email_verified` in many ways, so normalise it for policies to compare.
     guard case .object(var claims)? = all, all?.hasUnverifiedAddress == true else { return all }
     claims["email_verified"] = .bool(false)
     return .object(claims)
@@ -76,7 +76,7 @@ public struct LoginSession: Sendable, Hashable {
     return writer.bytes
   }
 
-  /// Ignores bytes behind the fields that it knows.
+  /// Decodes a session, ignoring unknown trailing bytes.
   public init?(bytes: [UInt8]) {
     var reader = ByteReader(bytes)
     do throws(ByteError) {
@@ -99,11 +99,11 @@ public struct LoginSession: Sendable, Hashable {
 public struct LoginAttempt: Sendable, Hashable {
   /// The PKCE challenge. Its verifier is the value of the attempt's cookie, which ties the attempt to one browser.
   public let challenge: String
-  /// Seconds since 1970.
+  /// When the attempt expires, in Unix seconds.
   public let ends: UInt64
-  /// Of the request that began it, with the scheme.
+  /// The origin, including the scheme, of the request that began the login.
   public let origin: String
-  /// Its path and query.
+  /// The path and query of the request that began the login.
   public let target: String
 
   public init(challenge: String, ends: UInt64, origin: String, target: String) {
@@ -114,7 +114,7 @@ public struct LoginAttempt: Sendable, Hashable {
     self.target = candidates.first { Self.isLocal($0) && $0.utf8.count <= LoginLimits.returnBytesMax } ?? "/"
   }
 
-  /// Browsers read `//host` and `/\host` as another site, and drop blanks first.
+  /// Prevents open redirects: browsers treat `//host` and `/\host` as another site, even after leading whitespace.
   public static func isLocal(_ target: String) -> Bool {
     let start: [UInt8] = Array(target.utf8.prefix(2))
     return start.first == ASCII.slash && start != [ASCII.slash, ASCII.slash] && start != [ASCII.slash, ASCII.backslash]

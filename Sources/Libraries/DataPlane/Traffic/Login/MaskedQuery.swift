@@ -2,7 +2,7 @@ import HTTPCodec
 import Primitives
 
 extension RequestHead {
-  /// Replaces the values of these parameters in a target, which may be an earlier one of the request; nil where it has none of them.
+  /// Masks the values of these query parameters in the request's current or pre-rewrite URL. Returns nil if it has none of them.
   public func masking(_ names: [[UInt8]], in target: Range<Int>) -> (path: [UInt8], query: [UInt8])? {
     let text: [UInt8] = headers.copy(target)
     guard let mark = text.firstIndex(of: ASCII.questionMark) else { return nil }

@@ -10,7 +10,7 @@ public enum LoginFailure: Error, Sendable, Hashable {
   case unavailable(String)
   /// The policy does not fit the provider.
   case misconfigured(String)
-  /// The provider has failed at this request, and may do so for ever. Dex says so of every refusal of its own upstream.
+  /// The provider failed this request, perhaps permanently. Dex reports every refusal by its own upstream this way.
   case providerError(String)
 
   public var reason: String {
@@ -20,18 +20,18 @@ public enum LoginFailure: Error, Sendable, Hashable {
   }
 }
 
-/// A provider's OpenID configuration, under what a policy says instead (OpenID Connect Discovery 1.0).
+/// A provider's OpenID configuration, with the policy's overrides applied (OpenID Connect Discovery 1.0).
 public struct OpenIDProvider: Sendable, Hashable {
-  /// As its tokens spell it.
+  /// The issuer exactly as the provider's tokens spell it.
   public let issuer: String
   public let tokenEndpoint: HTTPURL
   public let keys: HTTPURL
   public let userInfoEndpoint: HTTPURL?
-  /// It signs ID tokens with the client's secret, and may have no keys.
+  /// Whether the provider signs ID tokens with the client secret, in which case it may have no JWKS.
   public let signsWithSecret: Bool
   private let authorizationEndpoint: HTTPURL
   private let endSessionEndpoint: HTTPURL?
-  /// It does not take the client's secret by basic authentication.
+  /// Whether the provider requires the client secret in the request body rather than by Basic authentication.
   private let wantsSecretInBody: Bool
 
   public init(parsing bytes: [UInt8], for oidc: OpenIDLogin) throws(LoginFailure) {
@@ -102,18 +102,19 @@ public struct OpenIDProvider: Sendable, Hashable {
       return (Array(Self.form(grant + [("client_id", oidc.clientID), ("client_secret", oidc.clientSecret)]).utf8), nil)
     }
     let pair: [UInt8] = Array("\(PercentEscape.encoded(oidc.clientID)):\(PercentEscape.encoded(oidc.clientSecret))".utf8)
-    // Okta refuses a request that names the client in both places.
+    // Okta rejects a request that has the client ID in both the header and the body.
     return (Array(Self.form(grant).utf8), "Basic " + Base64.encode(pair))
   }
 
-  /// What an ID token has to continue.
+  /// The earlier value that an ID token must match.
   public enum Expectation: Sendable {
     case nonce(String)
-    /// After a refresh.
+    /// After a refresh, the subject must be unchanged.
     case subject(String?)
   }
 
-  /// By one of its keys, or by the client's secret where it has said so (OpenID Connect Core 1.0, 10.1).
+  /// Whether the token is signed with a provider key, or with the client secret if the provider declares that (OpenID Connect
+  /// Core 1.0, 10.1).
   public func hasSigned(_ token: JSONWebToken, by keys: JSONWebKeySet?, for oidc: OpenIDLogin) -> Bool {
     var signers: JSONWebKeySet? = keys
     if signsWithSecret, token.algorithm.rawValue.hasPrefix("HS") {

@@ -12,13 +12,13 @@ public enum PrivateResponse {
   /// Caches obey these before `Cache-Control`, as they do `CDN-Cache-Control` and its kin (RFC 9213).
   private static let overriding: Set<String> = ["surrogate-control", "edge-control", "x-accel-expires"]
 
-  /// Leaves a response without such a cookie as it is.
+  /// Makes a response private if it sets a login cookie. Other responses are unchanged.
   public static func restrict(_ headers: inout HeaderBlock) {
     guard let setCookie, let cacheControl, let surrogateControl,
       elements(of: setCookie, headers).contains(where: { $0.hasPrefix(RequestCookies.loginPrefix) })
     else { return }
     let directives: [String] = elements(of: cacheControl, headers).compactMap(forBrowsers)
-    // `content` asks the surrogate to process the page, as for ESI.
+    // Keep the `content` directive of `Surrogate-Control`, which requests processing such as ESI rather than caching.
     let processing: [String] = elements(of: surrogateControl, headers).filter { $0.lowercased().hasPrefix("content=") }
     headers.removeAll { _, bytes in
       let name = String(decoding: bytes.indices.map { ASCII.lowercased(bytes[$0]) }, as: UTF8.self)
@@ -28,7 +28,7 @@ public enum PrivateResponse {
     if !processing.isEmpty { headers.add(surrogateControl, (["no-store"] + processing).joined(separator: ", ")) }
   }
 
-  /// Without a list of fields, to which `no-cache` would otherwise be limited.
+  /// Keeps a directive meant for browsers, dropping any header list that would limit `no-cache`.
   private static func forBrowsers(_ directive: String) -> String? {
     let parts: [String] = directive.lowercased().filter { $0 != "\"" }.split(separator: "=").map(String.init)
     guard let name = parts.first else { return nil }

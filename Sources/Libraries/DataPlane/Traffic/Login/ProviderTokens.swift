@@ -7,7 +7,7 @@ public struct ProviderTokens: Sendable, Hashable {
   public let idToken: String?
   public let seconds: UInt64?
 
-  static let limits: JSONValue.Limits = .init(bytes: LoginLimits.sessionBytesMax, depth: 16, values: 8_192)
+  static let limits = JSONValue.Limits(bytes: LoginLimits.sessionBytesMax, depth: 16, values: 8_192)
 
   public init(status: Int, body: [UInt8], isRefresh: Bool = false) throws(LoginFailure) {
     let document: JSONValue? = try? JSONValue(parsing: body, limits: Self.limits)
@@ -40,7 +40,7 @@ public struct ProviderTokens: Sendable, Hashable {
       return .misconfigured("\(described); check clientID, clientSecret and the kind of client")
     }
     guard [200, 400, 403].contains(status) else { return .unavailable(described) }
-    // Some providers refuse a grant without a body, and a refresh with an error of their own.
+    // Some providers reject a grant with an empty body, or a refresh with a non-standard error code.
     return error == nil || isRefresh ? .refused(words) : .misconfigured(described)
   }
 
@@ -51,7 +51,7 @@ public struct ProviderTokens: Sendable, Hashable {
 }
 
 extension String {
-  /// Of another party's text, for a message.
+  /// The printable beginning of untrusted text, for use in a message.
   public var printableStart: String { printable(upTo: 120) }
 
   public func printable(upTo bytes: Int) -> String {

@@ -3,7 +3,7 @@ import Primitives
 /// The logins of one policy that were ended by a logout, each until its last cookie ends. Sets only grow and expire, so nodes can
 /// merge them in any order.
 public struct RevokedLogins: Sendable, Equatable {
-  /// Seconds since 1970.
+  /// The expiry of each revoked session, in Unix seconds.
   private var ends: [LoginID: UInt64] = [:]
   private static let entryBytes: Int = 24
 
@@ -32,7 +32,7 @@ public struct RevokedLogins: Sendable, Equatable {
     return new
   }
 
-  /// Equal on nodes that know the same logins. Ids are random, so their sum will do.
+  /// A digest for comparing the set between nodes. The IDs are random, so their sum is sufficient.
   public func digest(at now: UInt64) -> [UInt8] {
     var writer = ByteWriter()
     writer.uint64(ends.reduce(0) { $1.value > now ? $0 &+ ($1.key.high ^ $1.key.low) : $0 })
@@ -45,7 +45,7 @@ public struct RevokedLogins: Sendable, Equatable {
     return writer.bytes
   }
 
-  /// `bytes`, in parts that every node may send.
+  /// `bytes`, split into messages small enough for any node to send.
   public var messages: [[UInt8]] {
     let all = bytes
     let step = LoginLimits.revokedPerMessage * Self.entryBytes
@@ -54,7 +54,7 @@ public struct RevokedLogins: Sendable, Equatable {
 
   public static let bytesMax: Int = LoginLimits.revokedMax * entryBytes
 
-  /// Reads the whole entries that are there.
+  /// Decodes all complete entries in the bytes.
   public init(bytes: [UInt8]) {
     var reader = ByteReader(bytes.prefix(Self.bytesMax))
     while let high = try? reader.uint64(), let low = try? reader.uint64(), let end = try? reader.uint64() {

@@ -6,7 +6,7 @@ public struct UserInfo: Sendable, Hashable {
   /// A JSON object; empty without such claims.
   let text: [UInt8]
 
-  /// These say what a token is good for, and so count only from the ID token.
+  /// Claims about a token's validity, which are therefore accepted only from the ID token.
   private static let ofTokens: Set<String> = ["iss", "aud", "azp", "exp", "iat", "nbf", "nonce", "acr", "amr", "auth_time"]
 
   public var isEmpty: Bool { text.isEmpty }

@@ -13,7 +13,7 @@ public struct DNSQuestion: Hashable, Sendable {
   /// Header and question as they were sent: the response repeats them, letter case included.
   private let asked: [UInt8]
 
-  /// nil for every other message, such as an UPDATE or a question of the class CHAOS: the mesh has nothing to say to it.
+  /// Returns nil unless the message is a standard query, for example for an UPDATE or a query of class CHAOS.
   public init?(_ message: [UInt8]) {
     guard Self.isRequest(message), message[2] & 0x78 == 0 else { return nil }
     func word(_ at: Int) -> UInt16 { UInt16(message[at]) << 8 | UInt16(message[at + 1]) }
@@ -26,7 +26,7 @@ public struct DNSQuestion: Hashable, Sendable {
       let length = Int(message[at])
       at += 1
       if length == 0 { break }
-      // Above 63 it would be a pointer, and there is nothing yet that it could point to.
+      // A length above 63 marks a compression pointer, which is invalid in a message's first name.
       guard length <= 63, at + length <= message.count, name.count + length < 255 else { return nil }
       if !name.isEmpty { name.append(dot) }
       for byte in message[at..<(at + length)] {
@@ -39,7 +39,7 @@ public struct DNSQuestion: Hashable, Sendable {
     kind = DNSRecord.Kind(word(at))
     asked = Array(message[..<(at + 4)])
     at += 4
-    // The record that says how long a response may be has the root's name, and stands first where others write it at all.
+    // The EDNS OPT record, which gives the maximum response size, has the root name and comes first if present.
     hasOPT =
       word(8) == 0 && word(10) > 0 && at + 11 <= message.count && message[at] == 0 && word(at + 1) == DNSRecord.Kind.opt.number
     replyBytesMax = hasOPT ? min(max(512, Int(word(at + 3))), NameLimits.replyBytesMax) : 512
@@ -100,7 +100,7 @@ public struct DNSQuestion: Hashable, Sendable {
       ?? flags(of: request, .serverFailure, isTruncated: false) + [UInt8](repeating: 0, count: 8)
   }
 
-  /// With the ID: a response with authority, which repeats the opcode and whether recursion is wanted.
+  /// The ID and flags of an authoritative response, which echo the request's opcode and RD bit.
   private static func flags(of request: [UInt8], _ code: Code, isTruncated: Bool) -> [UInt8] {
     [request[0], request[1], 0x84 | request[2] & 0x79 | (isTruncated ? 2 : 0), 0x80 | code.rawValue]
   }
@@ -108,7 +108,7 @@ public struct DNSQuestion: Hashable, Sendable {
   private static let opt: [UInt8] =
     [0] + [DNSRecord.Kind.opt.number, UInt16(NameLimits.replyBytesMax), 0, 0, 0].flatMap(DNSRecord.wire)
 
-  /// Says for how long there is nothing (RFC 2308, 3).
+  /// The SOA record that sets the negative-caching TTL (RFC 2308, 3).
   private static let authority: [UInt8] = {
     let times: [UInt16] = [1, 3600, 600, 43_200, UInt16(NameLimits.unknownSeconds)]
     let data = DNSRecord.questionName + DNSRecord.questionName + times.flatMap { [0, 0] + DNSRecord.wire($0) }

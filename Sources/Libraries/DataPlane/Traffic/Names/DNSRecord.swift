@@ -10,7 +10,7 @@ public struct DNSRecord: Hashable, Sendable {
     public static let aaaa = Kind(28), srv = Kind(33), opt = Kind(41), svcb = Kind(64), https = Kind(65)
     public static let ixfr = Kind(251), axfr = Kind(252), any = Kind(255)
 
-    /// Whether a client may take the address that it connects to from the response.
+    /// Whether a response of this type can give the client an address to connect to.
     var leadsToAddresses: Bool { [.a, .aaaa, .svcb, .https, .any].contains(self) }
   }
 
@@ -32,7 +32,7 @@ public struct DNSRecord: Hashable, Sendable {
 
   public init(_ kind: Kind, name: String, seconds: UInt32) { self.init(kind, seconds: seconds, data: Self.wire(name)) }
 
-  /// All targets have one priority and one weight.
+  /// Creates an SRV record. All targets have the same priority and weight.
   public init(serviceAt target: String, port: UInt16, seconds: UInt32) {
     self.init(.srv, seconds: seconds, data: Self.wire(0) + Self.wire(100) + Self.wire(port) + Self.wire(target))
   }

@@ -1,11 +1,11 @@
-/// A name server's response, as far as it can be put behind a CNAME of the mesh.
+/// The parts of a name server's response that can be appended after a CNAME of the mesh.
 public struct DNSResponse: Sendable {
   public let code: DNSQuestion.Code
   public let isTruncated: Bool
   /// The answers of the type that was asked for, whatever aliases led to them.
   public private(set) var records: [DNSRecord] = []
 
-  /// Bytes in front of the name in the data of those types whose names may be compressed (RFC 3597, 4).
+  /// For record types whose data contains a compressible name, the name's offset in the data (RFC 3597, 4).
   private static let namePlaces: [DNSRecord.Kind: Int] = [.ns: 0, .ptr: 0, .mx: 2, .srv: 6]
 
   public init?(_ message: [UInt8], to kind: DNSRecord.Kind) {
@@ -33,12 +33,12 @@ public struct DNSResponse: Sendable {
     }
   }
 
-  /// A name without compression, and where the message goes on behind it.
+  /// Decompresses a name, and returns it with the offset just after it in the message.
   private static func name(in message: [UInt8], at start: Int) -> (wire: [UInt8], end: Int)? {
     var wire: [UInt8] = []
     var at = start
     var end: Int?
-    // Every step takes a label or a pointer, so a loop of pointers ends, too.
+    // Bound the number of labels and pointers followed, so that a pointer loop terminates.
     for _ in 0..<256 {
       guard at < message.count, wire.count < 255 else { return nil }
       let length = Int(message[at])

@@ -3,7 +3,7 @@ import SnapshotModel
 
 /// The mesh's answer to a DNS question.
 public enum NameAnswer: Hashable, Sendable {
-  /// None: the name has no records of that type.
+  /// Empty if the name exists but has no records of that type.
   case records([DNSRecord])
   /// CNAMEs that end at a name outside the mesh.
   case alias([DNSRecord], target: String)
@@ -11,7 +11,7 @@ public enum NameAnswer: Hashable, Sendable {
   case unknown
   /// Aliases that lead to each other.
   case loop
-  /// The name servers know.
+  /// The query must be forwarded to the upstream name servers.
   case elsewhere
 }
 
@@ -40,7 +40,7 @@ public struct MeshZone: Sendable {
   private func answer(to name: String, _ kind: DNSRecord.Kind, shortened: [String], aliases: Int) -> NameAnswer {
     for candidate in [name] + shortened {
       guard let node = node(candidate, kind) else { continue }
-      // Mail, keys and the like of a name outside the mesh's domain stay where they are.
+      // For a name outside the mesh's domain, mail, key and similar records still come from the upstream servers.
       let isShared = !isInZone(name) && (node.isOutside || candidate != name && !isInZone(candidate))
       if let target = node.alias, kind.leadsToAddresses || kind == .cname || !isShared {
         return follow(target, kind, aliases: aliases)
@@ -85,21 +85,21 @@ public struct MeshZone: Sendable {
 
   // MARK: Names
 
-  /// All that the mesh has under one name.
+  /// The mesh's DNS records for one name.
   private struct Node {
     var records: [DNSRecord] = []
     var alias: String?
     var exists = true
-    /// Name servers know the name, too.
+    /// Whether the name also exists in upstream DNS.
     var isOutside = false
 
-    /// The names of endpoints exist only while these are ready.
+    /// The name exists only if it has records, since endpoints are in DNS only while they are ready.
     static func ifAny(_ records: [DNSRecord]) -> Node { Node(records: records, exists: !records.isEmpty) }
   }
 
   private func node(_ name: String, _ kind: DNSRecord.Kind) -> Node? {
     if let address = ReverseName.address(of: name) { return pointer(to: address) }
-    return service(name, kind) ?? port(name) ?? instance(name) ?? absentService(name) ?? fixed(name)
+    return service(name, kind) ?? port(name) ?? instance(name) ?? fixed(name)
   }
 
   private func service(_ name: String, _ kind: DNSRecord.Kind) -> Node? {
@@ -107,7 +107,7 @@ public struct MeshZone: Sendable {
     let own = named(name)
     if let own, let target = own.service.externalName {
       if let address = AddressForm.parse(target), routed == nil { return Node(records: Self.records([address])) }
-      // With ports it is a service of the mesh, whose rules and policies need calls to come by its virtual address.
+      // A service with ports must resolve to its virtual address, so that the mesh's routes and policies apply.
       let isCarried = routed?.host == own.host && routed?.address.isEmpty == false && kind.leadsToAddresses
       if !isCarried { return Node(alias: target) }
     }
@@ -119,13 +119,13 @@ public struct MeshZone: Sendable {
     return Node(records: Self.records(routed.virtualAddresses), isOutside: !isInZone(routed.host))
   }
 
-  /// nil unless it is headless, and where only its virtual address leads to some of its endpoints.
+  /// The endpoint records of a headless service; nil for others, or if some endpoint is reachable only by the virtual address.
   private func endpoints(of service: NamedService) -> Node? {
     guard let all = service.instances?.value.all, !all.contains(where: { address(of: $0).isEmpty }) else { return nil }
     return .ifAny(addresses(of: all))
   }
 
-  /// `_http._tcp.reviews`
+  /// Resolves an SRV name such as `_http._tcp.reviews`.
   private func port(_ name: String) -> Node? {
     guard name.utf8.first == UInt8(ascii: "_") else { return nil }
     let labels = name.split(separator: ".", maxSplits: 2)
@@ -155,7 +155,7 @@ public struct MeshZone: Sendable {
     return snapshot.services[service].ports.map { NamedService.Port(name: $0.name, transport: "tcp", number: $0.number) }
   }
 
-  /// `db-0.db`
+  /// Resolves the name of a headless service's instance, such as `db-0.db`.
   private func instance(_ name: String) -> Node? {
     let labels = name.split(separator: ".", maxSplits: 1)
     guard !names.services.isEmpty, labels.count == 2 else { return nil }
@@ -165,15 +165,7 @@ public struct MeshZone: Sendable {
     return found.isEmpty ? nil : .ifAny(addresses(of: found))
   }
 
-  /// A service whose workloads have all gone keeps its address, so that a client that resolves names only at its start can start.
-  private func absentService(_ name: String) -> Node? {
-    guard !names.unclaimed.isEmpty, let (host, namespace) = serviceHost(name), client?.sees?(host, namespace) ?? true,
-      let address = names.unclaimed[host]
-    else { return nil }
-    return Node(records: Self.records([address].parsed))
-  }
-
-  /// `dns-version.cluster.local`, and `10-0-0-1.default.pod.cluster.local`.
+  /// Resolves `dns-version.cluster.local`, and pod names such as `10-0-0-1.default.pod.cluster.local`.
   private func fixed(_ name: String) -> Node? {
     guard let labels = name.without(domain: domain)?.split(separator: ".") else { return nil }
     if labels == ["dns-version"] {
@@ -188,7 +180,7 @@ public struct MeshZone: Sendable {
   private func pointer(to address: [UInt8]) -> Node? {
     let isVirtual = AddressBlock.virtual.contains { $0.contains(address) }
     var hosts: [String] = []
-    // The written address of a ServiceEntry is a real one, and has its own name.
+    // A ServiceEntry's explicit address is a real one, with its own reverse DNS name.
     if let host = AddressForm.text(of: address).flatMap(routedService)?.host, isVirtual || isInZone(host),
       names.services[host]?.instances == nil
     {
@@ -206,7 +198,7 @@ public struct MeshZone: Sendable {
     return Node(records: records, isOutside: !isVirtual)
   }
 
-  /// The narrowest wildcard of a ServiceEntry decides, also one without addresses.
+  /// The ServiceEntry with the most specific wildcard that matches the name, even if it has no addresses.
   private func wildcard(_ name: String) -> TCPService? {
     let bytes = name.utf8
     let dots = bytes.indices.lazy.filter { bytes[$0] == UInt8(ascii: ".") }
@@ -280,7 +272,7 @@ extension MeshNames {
 }
 
 extension String {
-  /// `db` of `db.shop.lan` and `shop.lan`; nil for a name outside the domain.
+  /// Strips the domain: `db.shop.lan` without `shop.lan` is `db`. Nil for a name outside the domain.
   fileprivate func without(domain: String) -> String? {
     let rest = utf8.dropLast(domain.utf8.count)
     guard rest.count > 1, rest.last == UInt8(ascii: "."), utf8.suffix(domain.utf8.count).elementsEqual(domain.utf8)
@@ -294,7 +286,7 @@ extension [String] {
 }
 
 extension [DNSRecord] {
-  /// As they stand behind a CNAME for `name`.
+  /// The records with `name` as their owner, as they appear after a CNAME that points to it.
   public func owned(by name: String) -> [DNSRecord] {
     map { record in
       var record = record

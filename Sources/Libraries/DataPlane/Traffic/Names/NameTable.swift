@@ -1,14 +1,14 @@
 import Primitives
 import SnapshotModel
 
-/// Leads the addresses that DNS gives to one workload back to their services, where its route table alone does not.
+/// Maps the addresses that DNS gives a workload back to their services, where its route table alone cannot.
 public struct NameTable: Sendable {
   /// One endpoint of a headless service.
   public struct HeadlessEndpoint: Sendable {
     public let host: [UInt8]
     public let servicePort: UInt16
     public let key: UInt64
-    /// It is not healthy, and has its name by `publishNotReadyAddresses`: peers call it to become ready.
+    /// The endpoint is unhealthy, and is in DNS through `publishNotReadyAddresses`: peers call it in order to become ready.
     public let isPublishedUnready: Bool
     let targetPort: UInt16
     let isHealthy: Bool
@@ -34,8 +34,8 @@ public struct NameTable: Sendable {
     }
   }
 
-  /// Whether requests to an unknown address are routed by their authority. Under REGISTRY_ONLY that is also the way for clients that
-  /// have not asked the mesh for the virtual address of a ServiceEntry.
+  /// Whether requests to an unknown address are routed by authority. Under REGISTRY_ONLY, this also serves clients that resolved
+  /// a ServiceEntry's host without the mesh's DNS.
   public func routesByAuthority(_ port: UInt16) -> Bool {
     authorityPorts.contains(port) || routes.isRegistryOnly && routes.port(port)?.recognizesAuthorities == true
   }

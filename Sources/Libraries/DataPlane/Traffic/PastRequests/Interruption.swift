@@ -1,4 +1,4 @@
-/// Who broke an HTTP/2 stream off, as one node saw it.
+/// Which side aborted an HTTP/2 stream, and how, as seen by one node.
 public struct Interruption: Hashable, Sendable, Codable {
   public enum Peer: String, Hashable, Sendable, Codable { case client, server }
 
@@ -15,7 +15,7 @@ public struct Interruption: Hashable, Sendable, Codable {
     self.ownReason = ownReason
   }
 
-  /// A clause for replies and `explain`.
+  /// A description for error responses and `explain`.
   public var text: String {
     guard let ownReason else { return "the \(peer) sent \(frame ?? "no frame")" }
     guard let frame else { return "the node dropped the \(peer) for \(ownReason)" }

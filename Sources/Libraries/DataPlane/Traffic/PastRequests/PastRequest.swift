@@ -6,15 +6,15 @@ import Telemetry
 /// Nodes tell them each other: whatever is added later is optional.
 public struct PastRequest: Hashable, Sendable, Codable {
   public enum Side: String, Hashable, Sendable, Codable {
-    /// The workload that called is one of the node.
+    /// The calling workload runs on this node.
     case caller
     /// A client outside the mesh called the node's gateway.
     case gateway
-    /// The workload that was called is one of the node, and the call came from elsewhere.
+    /// The called workload runs on this node, and the call came from elsewhere.
     case workload
   }
 
-  /// Why a node has kept it.
+  /// Why the node retained this request.
   public enum Interest: String, Hashable, Sendable, Codable { case failed, slow, sampled }
 
   /// `x-request-id`; empty of an opaque connection, and where the mesh gives none.
@@ -47,37 +47,37 @@ public struct PastRequest: Hashable, Sendable, Codable {
   /// Envoy's response code details.
   public var details = ""
   public var transportFailure = ""
-  /// Set where the proxy knows more than the flags say.
+  /// The failure cause, if it is more specific than the response flags.
   public var cause: CallCause?
   public var tlsFault: TLSFault?
   /// The latest attempt that failed had lost the whole connection to its endpoint's node.
   public var isNodeLost: Bool?
-  /// Of the client's stream, or else of the latest attempt that failed.
+  /// The interruption of the client's stream, or else of the latest failed attempt.
   public var interruption: Interruption?
-  /// The request asked for another protocol, and the server's HTTP/2 has no way to do so.
+  /// The request asked for an upgrade, but the HTTP/2 server does not support extended CONNECT.
   public var lacksExtendedConnect: Bool?
   public var requestBytes: UInt64 = 0
   public var responseBytes: UInt64 = 0
-  /// Of the configuration by which it went.
+  /// The configuration revision with which the request was served.
   public var revision: UInt64
   /// nil on the workload's side.
   public var routing: Routing?
   public var tries: [Try] = []
-  /// Where the application is called, on the workload's side.
+  /// The application's address, in a server-side record.
   public var application: String?
   /// What the policies of the workload, or of the gateway, say.
   public var access: Explanation.Access?
 
-  /// How the caller's side has chosen the way.
+  /// How the caller's proxy routed the request.
   public struct Routing: Hashable, Sendable, Codable {
     /// nil: no virtual host claims its host.
     public var virtualHost: String?
     public var rules: [Explanation.Rule] = []
-    /// Further rules, before or behind those.
+    /// The number of further rules before or after those listed.
     public var rulesNotShown: Int = 0
     public var cluster: String = ""
     public var destinationRule: String?
-    /// Milliseconds that the answer may take.
+    /// The response timeout in milliseconds.
     public var timeout: UInt64?
     /// `address:port`; nil: none was chosen.
     public var endpoint: String?
@@ -85,13 +85,13 @@ public struct PastRequest: Hashable, Sendable, Codable {
     public var node: String?
     /// The endpoint's site, where that is another one.
     public var site: String?
-    /// Why that one.
+    /// Why that endpoint was chosen.
     public var choice: String = ""
-    /// What is wrong with endpoints, one by one.
+    /// A description of each endpoint problem.
     public var obstacles: [String] = []
   }
 
-  /// A try that came to nothing before the last one.
+  /// A failed attempt before the final one.
   public struct Try: Hashable, Sendable, Codable {
     public var endpoint: String
     public var workload: String
@@ -119,10 +119,10 @@ public struct PastRequest: Hashable, Sendable, Codable {
 }
 
 extension PastRequest {
-  /// When it ended, as `began`.
+  /// When the request ended, in the same unit as `began`.
   public var ended: UInt64 { began &+ duration }
 
-  /// Earlier versions tell the cause by the other fields.
+  /// Records from earlier versions have no `cause`, so it is derived from the other fields.
   public var result: CallResult {
     let ofTLS = tlsFault?.cause ?? (transportFailure.hasPrefix("TLS_error:") ? .otherTLS : nil)
     let told = has("UF") ? ofTLS : has("UC", "UR") && isNodeLost == true ? .nodeLost : nil
@@ -131,19 +131,19 @@ extension PastRequest {
       flags: ResponseFlags(shortNames: flags), cause: cause ?? told)
   }
 
-  /// Calls that have not succeeded, and those that were answered with the caller's own error.
+  /// Whether the call failed, including with a client error.
   public var hasFailed: Bool {
     let result = result
     return result.answer == .failure || result.answer == .rejection
   }
 
-  /// One of these response flags stands for how it ended.
+  /// Whether the request has any of these response flags.
   public func has(_ wanted: String...) -> Bool { flags.split(separator: ",").contains { wanted.contains(String($0)) } }
 
-  /// The application behind the proxy has answered.
+  /// Whether the response came from the upstream rather than from the proxy.
   public var isAnsweredBehind: Bool { details == "via_upstream" }
 
-  /// Bytes of memory that it takes, about.
+  /// The approximate memory size in bytes.
   var cost: Int {
     let texts = [id, source, workload, service, path, host, details, transportFailure, trace ?? ""]
     var sum = texts.reduce(850) { $0 + $1.utf8.count }

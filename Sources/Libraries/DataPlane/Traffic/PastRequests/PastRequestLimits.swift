@@ -2,46 +2,46 @@ import Primitives
 
 /// Bounds of what is kept of past requests.
 public enum PastRequestLimits {
-  /// Bytes of all requests that a node keeps: some 8,000, which lasts for minutes. A busy node reaches it soon, and then stays as large
-  /// as it is when failures come.
+  /// The memory for a node's kept requests: about 8,000, or several minutes' worth. A busy node fills it early, so failures do
+  /// not make it grow.
   public static let bytesMax = 10 << 20
-  /// Of those, the part that failed requests may take from others.
+  /// The part of `bytesMax` that failed requests may take from the others.
   public static let failedBytesMax = 6 << 20
-  /// Failed requests that a node keeps in a second, and a worker some more at once: with 10 µs each they take half a percent of a core.
+  /// The rate (per node) and burst (per worker) at which failed requests are kept. At 10 µs each, they take 0.5 % of a core.
   public static let failuresPerSecond = 500
   public static let failuresAtOnce = 1_000
-  /// Slow ones, and as many ordinary ones, so that a quiet mesh knows the whole way of a request.
+  /// Slow requests kept per second, and as many ordinary ones, so that a quiet mesh records every hop of a request.
   public static let othersPerSecond = 20
   public static let othersAtOnce = 100
-  /// Sampled ones, which take the place of ordinary ones: more would push each other out of `bytesMax` within a minute or two.
+  /// The traced requests kept per second, instead of ordinary ones. More would evict each other within a minute or two.
   public static let tracedPerSecond = 20
-  /// Requests of which rules and policies are worked out once more: that may take a millisecond where there are thousands.
+  /// Requests per second whose rules and policies are re-evaluated for the record, which can take 1 ms with thousands of them.
   public static let accountsPerSecond = 40
   public static let accountsAtOnce = 200
-  /// From here on a request is slow, whatever is usual.
+  /// A request that takes this long is always slow, whatever its destination's average.
   public static let slow: Duration = .seconds(1)
-  /// From here on it is slow when it takes so many times what is usual for its destination: people do not notice less.
+  /// Above this duration, a request is slow if it takes a multiple of its destination's average. People notice nothing shorter.
   public static let slowerThanUsualNanoseconds: UInt64 = 100_000_000
   public static let slowFactor = 5
-  /// Rules that are kept of a request.
+  /// The most routing rules recorded for one request.
   static let rulesMax = 12
-  /// Endpoints whose trouble is kept.
+  /// The most endpoint problems kept for one request.
   static let obstaclesMax = 8
-  /// Failed tries that are kept.
+  /// The most failed attempts kept for one request.
   public static let triesMax = 8
   /// Bytes of a client's text that are kept.
   public static let textBytesMax = 256
-  /// Sights of one request that a node tells: retries and fan-out take some ten.
+  /// The most records that a node reports for one request. Retries and fan-out produce about ten.
   public static let toldOfOneMax = 200
-  /// Requests in a list, and how many of the latest are looked at for it.
+  /// The most requests in a listing, and the number of recent requests searched to build it.
   public static let listedMax = 100
   static let searchedMax = 2_000
 
-  /// Requests that a node tells in a second to those who look at what passes: more than anybody reads.
+  /// The most requests per second that a node reports to taps, which is more than anyone can read.
   public static let tappedPerSecond = 200
-  /// People who look at one time.
+  /// The maximum number of concurrent taps.
   public static let tapsMax = 16
-  /// A look ends when nobody has asked for so long.
+  /// A tap ends when it has not been polled for this long.
   public static let tapLasts: Duration = .seconds(5)
 
   /// - Parameters:

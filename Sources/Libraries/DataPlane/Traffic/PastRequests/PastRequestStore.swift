@@ -19,11 +19,11 @@ public struct PastRequestStore: Sendable {
   }
 }
 
-/// Requests in the order of their ends: the oldest make room.
+/// A queue of requests in order of completion, which evicts the oldest.
 private struct PastRequestRing: Sendable {
-  /// Boxed: the array has up to four times as many places as there are requests.
+  /// The requests are boxed because the array has up to four times as many slots as requests.
   private var requests: [Shared<PastRequest>?] = []
-  /// Hashes of their ids and traces: a look for one of thousands stays short.
+  /// Hashes of the request and trace IDs, which keep a search among thousands fast.
   private var keys: [(id: Int, trace: Int)] = []
   private var first = 0
   private(set) var bytes = 0
@@ -40,7 +40,7 @@ private struct PastRequestRing: Sendable {
       requests[first] = nil
       first += 1
     }
-    // Seldom, so that a request costs the same however many there are.
+    // Compact only rarely, so that the amortised cost of a request is constant.
     if first > 64, first > requests.count / 2 {
       requests.removeFirst(first)
       keys.removeFirst(first)
@@ -63,14 +63,14 @@ private struct PastRequestRing: Sendable {
   }
 }
 
-/// Which requests to tell.
+/// A query for past requests.
 public struct PastRequestQuestion: Hashable, Sendable, Codable {
   /// `x-request-id`, or the id of a trace.
   public var id: String?
-  /// As `namespace/name`, or the name alone; a gateway by its workload.
+  /// The service, as `namespace/name` or just the name. For a gateway, this is its workload's name.
   public var service: String?
   public var isFailed: Bool
-  /// Only those that took much longer than usual; nil: others, too.
+  /// If true, selects only requests that were much slower than average.
   public var isSlow: Bool?
   public var limit: Int
 
@@ -91,11 +91,11 @@ public struct PastRequestQuestion: Hashable, Sendable, Codable {
   }
 }
 
-/// What a node has kept.
+/// The retained requests that a node returns for a query.
 public struct PastRequestReport: Hashable, Sendable, Codable {
   public var requests: [PastRequest]
 
-  /// Those of all workers, the newest first.
+  /// Merges the requests of all workers, newest first.
   public init(_ parts: [[PastRequest]], limit: Int) {
     requests = Array(parts.joined().sorted { $0.began > $1.began }.prefix(limit))
   }

@@ -26,12 +26,12 @@ extension PastRequest.Routing {
     let host = table.ports[place.port].virtualHosts[place.virtualHost]
     let routes = host.compiled.routes
     virtualHost = host.name
-    // The last ones before the decision: that is where a reader looks for the mistake.
+    // Keep the last rules up to the matching one, since that is where a reader looks for the mistake.
     let reached = routes.indices.prefix(place.route + 1)
     let shown = reached.suffix(PastRequestLimits.rulesMax)
     rules = shown.map { index in
       var rule = Explanation.rule(routes[index], request, context, isDeciding: index == place.route)
-      // What has changed since the decision says nothing about it, and of the one that decided only that counts by which it did.
+      // The request may have changed since routing, so ignore matches of other rules. For the chosen rule, show only the match.
       if index != place.route {
         rule.reasons = rule.reasons.map { $0.hasPrefix("matches") ? "did not match" : $0 }
       } else if rule.reasons.contains(where: { $0.hasPrefix("matches") }) {
@@ -42,7 +42,7 @@ extension PastRequest.Routing {
     rulesNotShown = routes.count - shown.count
   }
 
-  /// Adds where it went, and why there.
+  /// Adds the chosen endpoint and the reason for choosing it.
   ///
   /// - Parameters:
   ///   - endpoint: the last one that was chosen.
@@ -55,7 +55,7 @@ extension PastRequest.Routing {
     let chosen = endpoint?.key
     let states = cluster.endpoints.map { endpoint in
       var report = reports.first { $0.key == endpoint.key }
-      // It rests because of this very request.
+      // Hide the chosen endpoint's cooldown, which this very request caused.
       if endpoint.key == chosen { report?.isCooling = false }
       return report?.isEjected == true
         ? "ejected for its failures (outlierDetection)"

@@ -1,11 +1,11 @@
 import HTTPCodec
 import Primitives
 
-/// Which requests somebody wants to see as they pass.
+/// Selects the live requests that a tap shows.
 public struct TapFilter: Hashable, Sendable, Codable {
   /// A service, or its workload: `reviews`, `default/reviews` or `reviews-v1`.
   public var service: String?
-  /// The calling workload, in the same way.
+  /// The calling workload, in the same formats as `service`.
   public var caller: String?
   public var method: String?
   /// The beginning of the path.
@@ -23,7 +23,7 @@ public struct TapFilter: Hashable, Sendable, Codable {
     self.status = status
   }
 
-  /// Whether it may be asked for.
+  /// Whether the text is a valid status filter.
   public static func isStatus(_ text: String) -> Bool {
     if text == "failed" { return true }
     let bytes = Array(text.utf8)
@@ -31,7 +31,7 @@ public struct TapFilter: Hashable, Sendable, Codable {
     return text.hasSuffix("xx") || bytes.allSatisfy(ASCII.isDigit)
   }
 
-  /// The cheap part, before anything is copied of a request.
+  /// The cheap checks, made before any part of the request is copied.
   public func admits(method name: Span<UInt8>, path span: Span<UInt8>, status code: UInt16, isFailed: Bool) -> Bool {
     if let method {
       let wanted = Array(method.utf8)
@@ -49,13 +49,13 @@ public struct TapFilter: Hashable, Sendable, Codable {
     }
   }
 
-  /// The rest, by names as `namespace/name`.
+  /// The remaining checks, on names in the form `namespace/name`.
   public func admits(caller source: String, service called: String, workload: String) -> Bool {
     if let service, !Self.names(service, called), !Self.names(service, workload) { return false }
     return caller.map { Self.names($0, source) } ?? true
   }
 
-  /// Whether a name, with or without its namespace, is that of `namespace/name`. Versions of a workload may be left out.
+  /// Whether `wanted` matches the `namespace/name` in `full`. It may omit the namespace and a workload's version.
   static func names(_ wanted: String, _ full: String) -> Bool {
     guard !full.isEmpty else { return false }
     if wanted == full { return true }
@@ -66,9 +66,9 @@ public struct TapFilter: Hashable, Sendable, Codable {
   }
 }
 
-/// A look at what passes: the same one again and again, for as long as somebody looks.
+/// One poll of a tap. The same query is repeated for as long as the user watches.
 public struct TapQuestion: Hashable, Sendable, Codable {
-  /// Drawn by who looks.
+  /// Identifies the tap; chosen at random by its client.
   public var number: UInt64
   public var filter: TapFilter
 
@@ -78,10 +78,10 @@ public struct TapQuestion: Hashable, Sendable, Codable {
   }
 }
 
-/// What has passed since the last look.
+/// The requests seen since the tap's last poll.
 public struct TapReport: Hashable, Sendable, Codable {
   public var requests: [PastRequest]
-  /// Further ones that there was no room for.
+  /// The number of matching requests that were dropped for lack of space.
   public var missed: UInt64
 
   public init(_ requests: [PastRequest] = [], missed: UInt64 = 0) {

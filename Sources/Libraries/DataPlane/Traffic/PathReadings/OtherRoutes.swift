@@ -2,15 +2,15 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// The routes whose pages a request may reach although it takes another, because its application reads the path differently.
+/// The other routes that a request's path could match if the application normalises it differently from the proxy.
 public struct OtherRoutes {
-  /// Without the request's own.
+  /// The other routes, excluding the one that the request matched.
   public private(set) var references: [RouteReference] = []
-  /// Some reading matches no route.
+  /// Whether some variant of the path matches no route.
   private(set) var leavesRoutes: Bool = false
-  /// Some reading has the segment `..`.
+  /// Whether some variant of the path has a `..` segment.
   private(set) var climbs: Bool = false
-  /// A hidden `..` may lead to a page of the application that no route publishes.
+  /// Whether a disguised `..` segment could reach an application path that no route exposes.
   public private(set) var leavesPublishedPaths: Bool = false
   private let own: RouteReference
   private let host: HostRoutes
@@ -33,9 +33,9 @@ public struct OtherRoutes {
     addLenientReading(of: path, on: own, &search)
     if isOpenedAsWritten(path) { return }
     for start in [path, pathBehindRewrite(path)].compactMap(\.self) {
-      let readings = PathReadings(of: start)
+      let readings = PathVariants(of: start)
       climbs = climbs || readings.climbs
-      // Behind a rewrite, `..` leads to a place that the gateway has no name for.
+      // After a rewrite, `..` can reach an application path that has no equivalent at the gateway.
       if !readings.isComplete || readings.climbs && rewrites {
         addAll()
         leavesPublishedPaths = isConfined
@@ -50,7 +50,7 @@ public struct OtherRoutes {
     }
   }
 
-  /// Whether the client chooses a path within a part of the application. An exact match or a whole new path leaves it no choice.
+  /// Whether the route exposes only some of the application's paths. False if the client cannot influence the upstream path.
   private var isConfined: Bool {
     let route: Route = host.routes[own.route]
     return switch (route.pathMatch(own.match), route.rewrite?.uri) {
@@ -81,7 +81,7 @@ public struct OtherRoutes {
       }
       guard let first = Router.alternative(for: head, context, among: host) else { return nil }
       if counts(first.route) { return reference(first.route, first.match) }
-      // Whoever has been given a path has no say in the pages of other applications.
+      // Skip the routes that do not count: the owner of one path must not affect other applications' pages.
       return head.withBytes { bytes in
         for route in host.routes.indices.dropFirst(first.route + 1) where counts(route) {
           let matches = host.routes[route].matches
@@ -94,7 +94,7 @@ public struct OtherRoutes {
   }
 
   private static func hasReadings(_ path: Span<UInt8>) -> Bool {
-    if !PathReadings.isPlain(path) || path.count > 1 && path[path.count - 1] == ASCII.slash { return true }
+    if !PathVariants.isPlain(path) || path.count > 1 && path[path.count - 1] == ASCII.slash { return true }
     for index in path.indices where ASCII.lowercased(path[index]) != path[index] { return true }
     return false
   }
@@ -116,7 +116,7 @@ public struct OtherRoutes {
     }
   }
 
-  /// The number of bytes of the path that the route has spelt out.
+  /// The number of path bytes that the route matches literally.
   private func writtenBytes(of reference: RouteReference?) -> Int {
     switch reference.flatMap({ host.routes[$0.route].pathMatch($0.match) }) {
     case .exact(let text), .prefix(let text), .segmentPrefix(let text): text.count
@@ -136,16 +136,16 @@ public struct OtherRoutes {
     }
   }
 
-  /// A route for `/api/aliveness-test/%2F` means that spelling.
+  /// Whether a route names this exact encoding of the path, as with `/api/aliveness-test/%2F`.
   private func isOpenedAsWritten(_ path: [UInt8]) -> Bool {
     let written = Array(path.prefix(writtenBytes(of: own)))
-    if PathReadings.isPlain(written.span) { return false }
+    if PathVariants.isPlain(written.span) { return false }
     let rest = Array(path.dropFirst(written.count))
     let tail = rest.first == ASCII.slash && written.last != ASCII.slash ? rest : [ASCII.slash] + rest
-    return PathReadings.isPlain(tail.span) && !PathReadings(of: path).climbs
+    return PathVariants.isPlain(tail.span) && !PathVariants(of: path).climbs
   }
 
-  /// With the prefix `/app` rewritten to `/`, `/appadmin` is the page of `/app/admin`.
+  /// The equivalent path under a prefix rewrite: with `/app` rewritten to `/`, `/appadmin` equals `/app/admin`.
   private func pathBehindRewrite(_ path: [UInt8]) -> [UInt8]? {
     let route = host.routes[own.route]
     guard case .replace(let replacement)? = route.rewrite?.uri, replacement.last == ASCII.slash,
@@ -155,13 +155,13 @@ public struct OtherRoutes {
     return Array(path.prefix(prefix.count)) + [ASCII.slash] + path.dropFirst(prefix.count)
   }
 
-  /// Whether one of them refuses requests, or asks an authorizer that the request's own route does not ask.
+  /// Whether any of the other routes refuses requests, or has an authorizer that the request's own route lacks.
   public var haveStricterRoute: Bool {
     let asked = host.routes[own.route].authorizers
     let destinations = host.routes[own.route].destinations
     return references.contains { other in
       let route = host.routes[other.route]
-      // A last route that answers 404 says only that there is no such page, as no route at all does.
+      // A final route that returns 404 is not an access control: it is equivalent to having no route.
       if let status = route.refusalStatus { return status == 401 || status == 403 || other.route < own.route || climbs }
       return (route.authorizers + route.destinations.flatMap(\.authorizers)).contains { authorizer in
         !asked.contains(authorizer) && !destinations.allSatisfy { $0.authorizers.contains(authorizer) }
@@ -178,7 +178,7 @@ extension Route {
       || destinations.contains { own in other.destinations.contains { $0.clusterName == own.clusterName } }
   }
 
-  /// To the same applications, with the same headers.
+  /// Whether both routes forward to the same applications with the same headers.
   func forwards(like other: Route) -> Bool {
     func ends(_ route: Route) -> [String: HeaderOperations] {
       Dictionary(route.destinations.map { ($0.clusterName, $0.requestHeaders) }) { first, _ in first }
@@ -188,12 +188,12 @@ extension Route {
 }
 
 extension RequestHead {
-  /// Keeps the query.
+  /// Replaces the path, keeping the query.
   mutating func setTarget(_ path: [UInt8]) -> Bool { setTarget(path: path, query: query.map { headers.copy($0) }) }
 }
 
 extension Admission.Refusal {
-  /// For a path that may lead to a page whose access control the request has not passed.
+  /// The rejection of an ambiguous path that could bypass another route's access control.
   public static var ambiguousPath: Admission.Refusal {
     let text = "the application may read this path as another one, which has its own access control\n"
     return Admission.Refusal(answer: LocalReply(status: 400, body: text, flags: [], details: "path_denied_ambiguous"))
@@ -201,8 +201,8 @@ extension Admission.Refusal {
 }
 
 extension Explanation {
-  /// Makes the refusal the verdict where the path can be read as that of a stricter route.
-  public mutating func addPathReadings(
+  /// Changes the verdict to a denial if a variant of the path matches a route with stricter access controls.
+  public mutating func addPathVariants(
     of head: RequestHead, at listener: GatewayListener, isHTTPS: Bool, _ claims: VerifiedClaims?
   ) {
     var context = RequestContext(port: listener.port, isHTTPS: isHTTPS)
@@ -220,7 +220,7 @@ extension Explanation {
 }
 
 extension GatewayListener {
-  /// Whether a reading leaves what the gateway publishes, or has a route of a Gateway with policies that the request's own lacks.
+  /// Whether a path variant escapes what the gateway publishes, or matches a Gateway with policies that the request's own lacks.
   public func refuses(_ others: OtherRoutes, beside own: RouteReference) -> Bool {
     if others.leavesPublishedPaths { return true }
     if accessByGateway.isEmpty { return false }

@@ -1,24 +1,24 @@
 import SnapshotModel
 
 extension Explanation {
-  /// A rate limit of the whole mesh, as one request meets it.
+  /// A global rate limit as it applies to one request.
   public struct RateLimitView: Hashable, Sendable, Codable {
-    /// The gateway or workload where it counts.
+    /// The gateway or workload that enforces the limit.
     public var place: String
     public var domain: String
-    /// By which requests are told apart: `PATH=/productpage`.
+    /// The descriptor by which requests are grouped, such as `PATH=/productpage`.
     public var descriptor: String
-    /// nil where a service decides.
+    /// nil if an external rate limit service decides.
     public var requests: UInt32?
     public var unit: String?
-    /// What the node knows to be left, and for how many seconds.
+    /// The remaining quota as known to this node, and the seconds until it resets.
     public var remaining: Int?
     public var resetSeconds: Int?
-    /// The node that keeps the budget for the others, or the service that is asked.
+    /// The node that owns the budget, or the external rate limit service.
     public var keeper: String?
   }
 
-  /// Adds the limits of one place, each by its name.
+  /// Adds the rate limits of one gateway or workload.
   public mutating func add(_ limits: [RateLimitView]) {
     rateLimits = (rateLimits ?? []) + limits
     for limit in limits where !policies.contains(where: { $0.value == limit.sentence }) {

@@ -8,7 +8,7 @@ public final class LocalLimiter: Sendable {
   private let usual: SharedTokenBucket
   /// Parallel to the policy's descriptors.
   private let buckets: [SharedTokenBucket]
-  /// For descriptors without a value, a bucket for each value that requests have had, the latest last.
+  /// For each descriptor without a fixed value, one bucket per value seen, with the most recently used last.
   private let byValue: Mutex<[[(descriptor: RateLimitDescriptor, bucket: SharedTokenBucket)]]>
 
   public init(_ policy: LocalRateLimit) {
@@ -19,7 +19,7 @@ public final class LocalLimiter: Sendable {
   }
 
   public enum Verdict {
-    /// With the headers for the response.
+    /// The request is allowed. The value holds the headers to add to the response.
     case passes([HeaderOperations.Field])
     case refused(Admission.Refusal)
   }
@@ -30,7 +30,7 @@ public final class LocalLimiter: Sendable {
     let own = descriptors.isEmpty ? [] : descriptors.compactMap(bucket).sorted { $0.tokensPerSecond < $1.tokensPerSecond }
     var empty = own.first { !$0.take(at: now) }
     if empty == nil, own.isEmpty || policy.alwaysTakesUsualToken, !usual.take(at: now) { empty = usual }
-    let fields = policy.addsStanding ? (empty ?? own.first ?? usual).standingFields(at: now) : []
+    let fields = policy.addsRateLimitHeaders ? (empty ?? own.first ?? usual).standingFields(at: now) : []
     guard empty != nil else { return .passes(fields) }
     guard Self.isChosen(policy.enforcedPartsPerMillion, &random) else { return .passes(fields + policy.responseHeaders) }
     var refusal = Admission.Refusal(.rateLimited)
@@ -39,7 +39,7 @@ public final class LocalLimiter: Sendable {
     return .refused(refusal)
   }
 
-  /// Whether a new limiter would decide alike.
+  /// Whether the limiter is in the same state as a new one.
   fileprivate func isUnused(at now: Instant) -> Bool {
     ([usual] + buckets + byValue.withLock { $0.joined().map(\.bucket) }).allSatisfy { $0.isFull(at: now) }
   }

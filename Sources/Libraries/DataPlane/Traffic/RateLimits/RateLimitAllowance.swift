@@ -1,14 +1,14 @@
 import Primitives
 import Synchronization
 
-/// What this node has borrowed of one budget. All workers take from it without a lock.
+/// This node's quota from one global budget. All workers draw on it without a lock.
 public final class RateLimitAllowance: Sendable {
   public enum Outcome: Sendable, Hashable {
     case admitted
     case refused
-    /// Until the owner has answered.
+    /// The request must wait for a response from the budget's owner.
     case waits
-    /// The owner cannot be reached, and nothing may pass without it.
+    /// The budget's owner is unreachable, and the limit fails closed.
     case unavailable
   }
 
@@ -17,11 +17,11 @@ public final class RateLimitAllowance: Sendable {
   private let seconds: Int
   private let state: Atomic<UInt64>
   private let isAsking = Atomic(false)
-  /// The size of the last loan: when half of it is gone, the next one is asked for.
+  /// The size of the last quota grant. The next is requested when half of it is used.
   private let batch = Atomic(0)
-  /// What may pass in a new window before anything is lent.
+  /// How many requests may pass in a new window before any quota is granted.
   private let credit: Atomic<Int>
-  /// What passes in a window without the owner.
+  /// How many requests may pass in a window while the owner is unreachable.
   private let share: Atomic<Int>
   /// Milliseconds on the node's clock before which an owner that has failed is not asked again.
   private let restsUntil = Atomic<UInt64>(0)
@@ -29,13 +29,13 @@ public final class RateLimitAllowance: Sendable {
   private let last = Mutex<(endsAt: UInt64, loan: RateLimitLoan)?>(nil)
   private let alone = Mutex(Alone())
 
-  /// What passes without the owner's knowledge in one window, so that it can be told.
+  /// Tracks the requests admitted in one window without the owner's knowledge, so that they can be reported.
   private struct Alone {
     var endsAt: UInt64 = 0
     var share = 0
-    /// Passed before the owner answered last, and more than it lent then.
+    /// Requests admitted before the owner's last response, beyond the quota that it granted.
     var owed = 0
-    /// Of all that has passed, in the question that is under way.
+    /// How many admitted requests the quota request in flight reports.
     var told = 0
   }
 
@@ -48,14 +48,14 @@ public final class RateLimitAllowance: Sendable {
     self.seconds = max(1, seconds)
     credit = Atomic(limit / (RateLimitLimits.batchesMin * max(1, nodes)))
     share = Atomic(limit / max(1, nodes))
-    // As if the last window had just ended: the first request begins the present one.
+    // Start with an expired window, so that the first request opens the current one.
     let since = UInt64(max(0, wallClock) % (self.seconds * 1000))
     let start = max(now.milliseconds, since) - since
     state = Atomic(Holding(endsAt: start).bits)
     ownersClock = Mutex(OwnersClock(ahead: Int(clamping: start) - (wallClock - Int(since))))
   }
 
-  /// Whether the owner's answer is still to come.
+  /// Whether a quota request to the budget's owner is in flight.
   public var isWaitingForLoan: Bool { isAsking.load(ordering: .acquiring) }
 
   /// Decides on one request.
@@ -78,26 +78,26 @@ public final class RateLimitAllowance: Sendable {
     }
   }
 
-  /// Gives a request's place to another one, as something else has refused it.
+  /// Refunds a request's quota, because another check has rejected it.
   public func putBack(at now: Instant) { change { if now.milliseconds < $0.endsAt { $0.count += 1 } } }
 
-  /// What is left of loans, for others.
+  /// Releases the unused quota for other nodes, and returns the amount.
   public func giveBack(at now: Instant) -> Int {
     var returned = 0
     change { holding in
       returned = 0
       guard now.milliseconds < holding.endsAt, holding.source == .owner || holding.source == .ownerWithoutMore else { return }
       returned = holding.count
-      // It may ask again: others may have given back more than is needed.
+      // Allow asking for quota again, since the nodes may have returned more than is needed.
       holding = Holding(endsAt: holding.endsAt)
     }
     return returned
   }
 
-  public func ask(at now: Instant, waiting: Int) -> RateLimitAsk {
+  public func ask(at now: Instant, waiting: Int) -> QuotaRequest {
     let holding = current(Holding(bits: state.load(ordering: .acquiring)), at: now.milliseconds)
     let endsAt = holding.endsAt
-    var ask = RateLimitAsk(budget: budget, limit: limit, seconds: seconds)
+    var ask = QuotaRequest(budget: budget, limit: limit, seconds: seconds)
     if let last = last.withLock({ $0 }) {
       ask.lent = last.loan.lent
       ask.window = last.loan.window
@@ -117,7 +117,7 @@ public final class RateLimitAllowance: Sendable {
 
   public func received(_ loan: RateLimitLoan, at now: Instant) {
     let endsAt = ownersClock.withLock { $0.end(of: loan, at: now.milliseconds) }
-    // It came too late to be of use.
+    // The grant arrived after its window had ended.
     guard now.milliseconds < endsAt else { return isAsking.store(false, ordering: .releasing) }
     last.withLock { $0 = (endsAt, loan) }
     batch.store(loan.count, ordering: .relaxed)
@@ -128,7 +128,7 @@ public final class RateLimitAllowance: Sendable {
     change { holding in
       let isSame = isSameWindow(holding.endsAt, endsAt)
       let rest = isSame && holding.source == .owner ? holding.count : 0
-      // What has passed since the question was sent is paid back.
+      // Deduct the requests admitted since the quota request was sent.
       let debt = isSame ? max(0, untold(own, holding) - own.told) : 0
       owed = max(0, debt - rest - loan.count)
       let count = max(0, rest + loan.count - debt)
@@ -138,14 +138,14 @@ public final class RateLimitAllowance: Sendable {
     isAsking.store(false, ordering: .releasing)
   }
 
-  /// The owner has not answered.
+  /// Handles a quota request that got no response from the budget's owner.
   public func failed(at now: Instant, denies: Bool) {
     restsUntil.store(now.milliseconds + RateLimitLimits.ownerRestMilliseconds, ordering: .relaxed)
     goOnAlone(at: now, denies: denies)
     isAsking.store(false, ordering: .releasing)
   }
 
-  /// Decides without the owner until that answers.
+  /// Falls back to local decisions until the budget's owner responds.
   ///
   /// - Parameter denies: nothing passes then but what was borrowed before; else what this node had of the window before.
   public func goOnAlone(at now: Instant, denies: Bool) {
@@ -161,7 +161,7 @@ public final class RateLimitAllowance: Sendable {
       let loan = last.flatMap { isSameWindow($0.endsAt, holding.endsAt) ? $0.loan : nil }
       let owed = isSameWindow(before.endsAt, holding.endsAt) ? before.owed : 0
       let share = share.load(ordering: .relaxed)
-      // Its part of what there was for all when the owner was heard last.
+      // This node's share of the budget that remained at the owner's last response.
       let left = Int(clamping: Int128(share) * Int128(max(0, limit - (loan?.lent ?? 0))) / Int128(max(1, limit)))
       let rest = max(0, min(left, share - (loan?.borrowed ?? 0) - owed))
       own = Alone(endsAt: holding.endsAt, share: rest, owed: owed)
@@ -170,16 +170,16 @@ public final class RateLimitAllowance: Sendable {
     if let own { alone.withLock { $0 = own } }
   }
 
-  /// How many requests this node has let through that the owner has not heard of.
+  /// How many requests this node has admitted without reporting them to the owner.
   private func untold(_ own: Alone, _ holding: Holding) -> Int {
     let isSame = isSameWindow(own.endsAt, holding.endsAt)
     let owed = isSame ? own.owed : 0
     if holding.source != .ownShare { return owed }
-    // In the windows after the one in which the owner was lost there is nothing but the share.
+    // In the windows after the owner was lost, only the node's fallback share is available.
     return owed + max(0, (isSame ? own.share : share.load(ordering: .relaxed)) - holding.count)
   }
 
-  /// Until the window ends, and what this node knows to be left.
+  /// The remaining quota as far as this node knows, and the seconds until the window ends.
   public func standing(at now: Instant) -> (remaining: Int, resetSeconds: Int) {
     let holding = current(Holding(bits: state.load(ordering: .acquiring)), at: now.milliseconds)
     let lent = last.withLock { $0.flatMap { isSameWindow($0.endsAt, holding.endsAt) ? $0.loan.lent : nil } } ?? 0
@@ -199,7 +199,7 @@ public final class RateLimitAllowance: Sendable {
     return !isAsking.exchange(true, ordering: .acquiringAndReleasing)
   }
 
-  /// What there is now: a window that is over leaves nothing to the next one.
+  /// The quota for the current window. Nothing carries over from an expired one.
   private func current(_ holding: Holding, at now: UInt64) -> Holding {
     if now < holding.endsAt { return holding }
     let length = UInt64(seconds) * 1000
@@ -211,7 +211,7 @@ public final class RateLimitAllowance: Sendable {
     }
   }
 
-  /// Clocks and messages are not exact.
+  /// Compares window ends with a tolerance for clock skew and message delay.
   private func isSameWindow(_ a: UInt64, _ b: UInt64) -> Bool { max(a, b) - min(a, b) < UInt64(seconds) * 500 }
 
   private func change(_ body: (inout Holding) -> Void) {
@@ -226,20 +226,20 @@ public final class RateLimitAllowance: Sendable {
   }
 }
 
-/// When the windows of a budget end on this node's clock, as its owner counts them by another one.
+/// Converts the ends of a budget's windows from its owner's clock to this node's.
 private struct OwnersClock {
   /// Milliseconds from the owner's clock to this node's.
   var ahead: Int
   var askedAt: UInt64 = 0
-  /// What the answer took that `ahead` is from; before the first, the two clocks are taken to be this close. Quick answers tell the time
-  /// best (NTP's clock filter).
+  /// The delay of the response from which `ahead` was estimated; initially, the assumed clock skew. Fast responses give the best
+  /// estimate (NTP's clock filter).
   private var delay = 100
 
   init(ahead: Int) { self.ahead = ahead }
 
   mutating func end(of loan: RateLimitLoan, at now: UInt64) -> UInt64 {
     let took = Int(clamping: now - min(now, askedAt))
-    // Clocks drift: an old answer counts for less and less.
+    // Age the estimate to allow for clock drift, so that a newer response eventually replaces it.
     delay += 1 + delay / 16
     if took <= delay {
       ahead = Int(clamping: now) - took / 2 + loan.millisecondsLeft - loan.window
@@ -249,7 +249,7 @@ private struct OwnersClock {
   }
 }
 
-/// An allowance's state in one number.
+/// An allowance's state, packed into one integer for atomic updates.
 private struct Holding {
   enum Source: UInt64 {
     case owner, ownerWithoutMore, ownShare, nobody
@@ -265,7 +265,7 @@ private struct Holding {
 
   private static let countBits: UInt64 = 22
 
-  /// Milliseconds on the node's clock.
+  /// The end of the window, in milliseconds on this node's clock.
   var endsAt: UInt64
   var source: Source
   var count: Int

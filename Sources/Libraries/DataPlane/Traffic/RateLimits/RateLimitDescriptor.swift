@@ -2,14 +2,14 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// What of a request is counted together with others that say the same (Envoy, `RateLimitDescriptor`).
+/// The key under which a request is counted for rate limiting (Envoy, `RateLimitDescriptor`).
 public struct RateLimitDescriptor: Hashable, Sendable {
   public typealias Entry = RateLimitDomain.Level.Entry
   public var entries: [Entry]
   public init(_ entries: [Entry]) { self.entries = entries }
 }
 
-/// What rate limits ask of a call beside its request.
+/// The attributes of a call, other than its request, that rate limits use.
 public struct RateLimitCall {
   /// 4 or 16 bytes; empty when not known.
   public var remoteAddress: [UInt8]
@@ -20,7 +20,7 @@ public struct RateLimitCall {
   public var context: RequestContext
   /// The dynamic metadata at a path.
   public var metadata: ([String]) -> [UInt8]? = { _ in nil }
-  /// Writes an address as people do.
+  /// Formats an address as text.
   let addressText: ([UInt8]) -> String
 
   public init(
@@ -56,7 +56,7 @@ extension RateLimitDescriptorRule {
 extension RateLimitAction {
   fileprivate enum Outcome {
     case entry(RateLimitDescriptor.Entry)
-    /// The descriptor does without it.
+    /// The entry is omitted from the descriptor.
     case skipped
     case missing
   }
@@ -107,7 +107,7 @@ extension RateLimitAction {
 }
 
 extension RateLimitCondition {
-  /// A header that is missing fails every condition but the inverted one that it be there.
+  /// A missing header fails every condition except an inverted presence match.
   func holds(for request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>) -> Bool {
     let isPresent = FieldMatch(name: field.name, match: .present).matchesHeader(of: request, context, bytes)
     guard isPresent else { if case .present = field.match { return isInverted } else { return false } }

@@ -1,30 +1,30 @@
-/// One budget at the node that keeps it for the mesh and lends it to the others in batches.
+/// One global budget at its owner node, which grants quota to the other nodes in batches.
 ///
 /// Counts that nodes tell each other come too late for a limit, and equal parts leave out whoever gets the load; what is lent is exact
 /// wherever the load is.
 public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
   public enum Answer: Sendable, Hashable {
     case loan(RateLimitLoan)
-    /// Everything is lent: these nodes may have some left. To be asked again with what they give back.
+    /// The budget is fully granted, but these nodes may have unused quota. Retry after recalling it.
     case recall([Node])
   }
 
   private let keeper: Node
-  /// In milliseconds since 1970.
+  /// The end of the current window, in Unix milliseconds.
   private(set) var endsAt = 0
-  /// To all nodes, in this window.
+  /// The total quota granted to all nodes in this window.
   private var lent = 0
   private var loans: [Node: Int] = [:]
-  /// Nodes whose loans have not been called back since they got one.
+  /// The nodes whose quota has not been recalled since their last grant.
   private var holders: Set<Node> = []
   private var loansBefore: [Node: Int] = [:]
   private var lentBefore = 0
 
   init(of keeper: Node) { self.keeper = keeper }
 
-  mutating func lend(_ ask: RateLimitAsk, to node: Node, among count: Int, mayRecall: Bool, at now: Int) -> Answer {
+  mutating func lend(_ ask: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool, at now: Int) -> Answer {
     turn(to: now, seconds: ask.seconds)
-    // Another one has kept the budget until now.
+    // Another node owned the budget until now, so continue from the total that the requester last saw.
     if loans.isEmpty && ask.window == endsAt { lent = max(lent, ask.lent) }
     lent = min(lent + ask.credit, RateLimitLoan.countMax)
     loans[node] = min((loans[node] ?? 0) + ask.credit, RateLimitLoan.countMax)
@@ -47,13 +47,13 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
         lent: lent, borrowed: loans[node] ?? 0, share: share(of: node, ask.limit, among: nodes), nodes: nodes))
   }
 
-  /// Of what a node had in the window before. Where more had passed than may, all have less.
+  /// A node's fallback share: its quota in the previous window, scaled down if the total exceeded the limit.
   private func share(of node: Node, _ limit: Int, among nodes: Int) -> Int {
     guard let before = loansBefore[node] else { return limit / nodes }
     return min(limit, lentBefore > limit ? Int(Int128(before) * Int128(limit) / Int128(lentBefore)) : before)
   }
 
-  /// Takes back what a node has not used of its loans.
+  /// Returns a node's unused quota to the budget.
   mutating func takeBack(_ count: Int, from node: Node, at now: Int) {
     guard now < endsAt else { return }
     let returned = max(0, min(count, loans[node] ?? 0, lent))
@@ -61,7 +61,7 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
     loans[node, default: 0] -= returned
   }
 
-  /// What the budget's owner has lent: told to the node that follows it.
+  /// On the owner's successor, records how much quota the owner has granted.
   mutating func note(_ note: RateLimitNote, at now: Int) {
     turn(to: now, seconds: note.seconds)
     if loans.isEmpty && note.window == endsAt { lent = note.lent }
@@ -69,7 +69,7 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
 
   private mutating func turn(to now: Int, seconds: Int) {
     let length = max(1, seconds) * 1000
-    // After a clock was set back, the window would last until the clock has caught up.
+    // Also start a new window if the clock was set back, or the current one would last until the clock caught up.
     guard now >= endsAt || endsAt - now > 2 * length else { return }
     let followsOn = (0..<length).contains(now - endsAt)
     loansBefore = followsOn ? loans : [:]

@@ -15,7 +15,7 @@ public struct RateLimitLedgers<Node: Hashable & Sendable>: Sendable {
   ///   - mayRecall: false once that has been done for this ask.
   ///   - now: in milliseconds since 1970.
   public mutating func lend(
-    _ ask: RateLimitAsk, to node: Node, among count: Int, mayRecall: Bool = true, at now: Int
+    _ ask: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool = true, at now: Int
   ) -> RateLimitLedger<Node>.Answer {
     let key = key(of: ask.budget, at: now)
     let new = RateLimitLedger(of: keeper)
@@ -33,8 +33,8 @@ public struct RateLimitLedgers<Node: Hashable & Sendable>: Sendable {
     ledgers[key, default: new].note(note, at: now)
   }
 
-  /// Clients choose how many there are. Past the limit new ones share budgets by chance: whoever sends much is limited still, and what is
-  /// known of others stays.
+  /// Clients control the number of budgets. Beyond the limit, new keys share budgets by hash, so heavy senders are still limited
+  /// and existing budgets are kept.
   private mutating func key(of budget: [UInt8], at now: Int) -> [UInt8] {
     if ledgers.count < capacity || ledgers[budget] != nil { return budget }
     if now - sweptAt >= 1000 || now < sweptAt {

@@ -1,26 +1,26 @@
 /// Limits on what rate limits themselves cost. Each value has its unit and its reason.
 public enum RateLimitLimits {
-  /// Bytes of one value by which requests are told apart; longer ones that begin alike count together. A path or a token's subject is
-  /// shorter, and what clients write is kept for each budget.
+  /// Bytes of one descriptor value; longer values with the same beginning count together. Paths and token subjects are shorter,
+  /// and each budget stores this client-supplied text.
   static let countedBytesMax = 1024
-  /// Bytes of all values in the descriptors of one request, each of which may copy a header: with hundreds of actions, values are cut
-  /// to an equal share, but no shorter than an address or a name.
+  /// The total size of one request's descriptor values, each of which may copy a header. With hundreds of actions, values are
+  /// truncated equally, but never below the length of an address or name.
   static let descriptorBytesMax = 4 << 20
   static let valueBytesMin = 128
-  /// Loans in which a whole budget is lent, at least: a node whose load goes elsewhere keeps no more than a twentieth from the others.
+  /// A budget is granted in at least this many batches, so a node whose load moves away strands at most a twentieth.
   static let batchesMin = 20
-  /// The same of those to the owner itself, which asks at less cost: what it holds is lost when it dies.
+  /// The owner grants itself smaller batches: asking is cheaper for it, and the quota it holds is lost if it dies.
   static let ownBatchesMin = 50
-  /// Requests in one loan: what an allowance counts, and a second's worth of a very busy node.
+  /// The most requests in one quota grant: what `RateLimitAllowance` can store, and one second of a very busy node.
   static let batchMax = 1_000_000
-  /// Before an owner that has not answered is asked again: it is back, or has a successor, within about this time.
+  /// The pause before retrying an unresponsive owner. It recovers or has a successor within about this time.
   static let ownerRestMilliseconds: UInt64 = 100
-  /// Budgets that one node keeps: as many clients as a limit of their own may have in one window, at some 250 bytes each.
+  /// The most budgets that one node owns, which bounds individually limited clients in a window. Each takes about 250 bytes.
   public static let budgetsMax = 100_000
-  /// For a node to give back what it has not used: a message over any distance.
+  /// The time allowed for a node to return unused quota, enough for a message over any distance.
   public static let recallTime: Duration = .milliseconds(100)
-  /// Before the node that follows an owner is asked instead. One that is only slow has lent already, and both would lend the same.
+  /// How long to wait for a budget's owner before asking its successor. If the owner is only slow, both grant the same quota.
   public static let answerTime: Duration = .seconds(1)
-  /// That requests wait at least for a loan, whatever the filter's time limit for a service is.
+  /// The minimum time that requests wait for quota, whatever the filter's timeout for an external service.
   public static let waitingTime: Duration = .milliseconds(250)
 }

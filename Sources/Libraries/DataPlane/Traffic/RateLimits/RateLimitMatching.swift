@@ -1,10 +1,10 @@
 import Primitives
 import SnapshotModel
 
-/// A limit that a descriptor meets, and by which name requests are counted for it.
+/// A limit that matches a descriptor, with the key under which its requests are counted.
 public struct RateLimitMatch: Sendable, Hashable {
   public var limit: RateLimit
-  /// Differs from that of every other budget of the mesh.
+  /// The budget's key, unique across the mesh.
   public var budget: [UInt8]
 
   /// The bytes with which all budgets of a domain begin.
@@ -23,7 +23,8 @@ extension RateLimitDomain {
     return found
   }
 
-  /// Entry by entry: the value itself, then the first wildcard that covers it, then the key alone. A limit counts only for the last entry.
+  /// Matches each descriptor entry by exact value, then by the first wildcard, then by key alone. Only the last entry's limit
+  /// applies.
   private func limit(for descriptor: RateLimitDescriptor) -> RateLimitMatch? {
     var level = root
     var budget = Budget(name)
@@ -48,7 +49,7 @@ extension RateLimitDomain {
     return nil
   }
 
-  /// Each part stands behind its length, so that none can be taken for two.
+  /// Builds a budget key. Each part is length-prefixed, so that the encoding is unambiguous.
   fileprivate struct Budget {
     private var bytes: [UInt8] = []
     var prefix: [UInt8] { bytes }

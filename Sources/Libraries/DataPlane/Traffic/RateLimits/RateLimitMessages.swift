@@ -1,50 +1,50 @@
-/// A node's question to the one that keeps a budget for the mesh.
-public struct RateLimitAsk: Codable, Sendable, Hashable {
+/// A node's request for quota from the owner of a global budget.
+public struct QuotaRequest: Codable, Sendable, Hashable {
   public var budget: [UInt8]
-  /// In a window of so many seconds.
+  /// The number of requests allowed in each window.
   public var limit: Int
   public var seconds: Int
-  /// Requests that this node may have let through in this window before anything was lent to it.
+  /// The requests that this node may already have admitted in this window before it was granted any quota.
   public var credit = 0
-  /// What had been lent to all nodes when this one last heard, and in which window: a new owner begins with it.
+  /// The total granted to all nodes at this node's last update, and its window. A new owner starts from it.
   public var lent = 0
   public var window = 0
-  /// Requests that wait for the answer.
+  /// The number of requests waiting for this quota.
   public var waiting = 0
-  /// The node that borrows, where another one asks for it.
+  /// The node that receives the quota, if another node requests it on its behalf.
   public var borrower: String?
-  /// Whoever is asked lends, whether it keeps the budget or not: its owner does not answer.
+  /// The owner is not responding, so the receiver must grant quota whether or not it owns the budget.
   public var isLastTry = false
 }
 
-/// Requests that a node may let through in what is left of a window.
+/// A quota grant: the number of requests that a node may admit in the rest of a window.
 public struct RateLimitLoan: Codable, Sendable, Hashable {
-  /// Where counts of one window stop: far above the largest limit, which has 32 bits.
+  /// The cap on a window's counts, far above the largest limit, which has 32 bits.
   public static let countMax = 1 << 40
 
   public var count: Int
-  /// There is no more until the window ends.
+  /// Whether the budget is exhausted until the window ends.
   public var isLast: Bool
   /// The end of the window, in milliseconds since 1970.
   public var window: Int
   public var millisecondsLeft: Int
-  /// In this window, to all nodes, and to this one.
+  /// The quota granted in this window to all nodes, and to this one.
   public var lent: Int
   public var borrowed: Int
-  /// What this node had of the window before: its part when it is left alone.
+  /// This node's quota in the previous window, which is its share if the owner becomes unreachable.
   public var share: Int
-  /// Among which the budget is divided.
+  /// The number of nodes among which the budget is divided.
   public var nodes: Int
 }
 
-/// How much of a budget is lent, for the node that keeps it when its owner is gone.
+/// Tells an owner's successor how much of a budget has been granted.
 public struct RateLimitNote: Codable, Sendable, Hashable {
   public var budget: [UInt8]
   public var seconds: Int
   public var window: Int
   public var lent: Int
 
-  public init(_ ask: RateLimitAsk, _ loan: RateLimitLoan) {
+  public init(_ ask: QuotaRequest, _ loan: RateLimitLoan) {
     budget = ask.budget
     seconds = ask.seconds
     window = loan.window

@@ -1,9 +1,9 @@
 import Primitives
 
-/// The owner of a budget is the node with the highest hash of both (Thaler and Ravishankar, rendezvous hashing). When a node goes, only its
-/// budgets move, each to the one that is next here.
+/// Assigns each budget to a node by rendezvous hashing (Thaler and Ravishankar). When a node leaves, only its budgets move, each
+/// to the node with the next highest hash.
 public enum RateLimitOwners {
-  /// The owner, and the node that follows it.
+  /// The budget's owner and its successor.
   public static func of<Node: Comparable & CustomStringConvertible>(
     _ budget: [UInt8], among nodes: [Node]
   ) -> (owner: Node, next: Node?)? {
@@ -18,7 +18,7 @@ public enum RateLimitOwners {
     return order.first.map { ($0.node, order.dropFirst().first?.node) }
   }
 
-  /// The finaliser of MurmurHash3: the last bytes, by which nodes differ, reach every bit.
+  /// MurmurHash3's finaliser, which spreads differences in the last bytes of node names across all bits.
   private static func mixed(_ hash: UInt64) -> UInt64 {
     var hash = hash
     hash = (hash ^ (hash >> 33)) &* 0xFF51_AFD7_ED55_8CCD

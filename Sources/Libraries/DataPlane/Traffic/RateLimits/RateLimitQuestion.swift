@@ -1,11 +1,11 @@
 import SnapshotModel
 
-/// Whether a request is within its limits, as whoever keeps them is asked.
+/// A query to the rate limit service or the mesh's own limiter: is this request within its limits?
 public struct RateLimitQuestion: Sendable, Hashable {
   public var filter: RateLimitFilter
   public var service: CalledService?
   public var descriptors: [RateLimitDescriptor]
-  /// Those that the mesh itself would keep; nil: nobody has said any.
+  /// The limits that the mesh itself would enforce; nil if none are configured.
   public var limits: [RateLimitMatch]?
 }
 

@@ -2,7 +2,7 @@ import Primitives
 import Protobuf
 import SnapshotModel
 
-/// The question to a rate-limit service (`envoy.service.ratelimit.v3.RateLimitRequest`).
+/// A request to a rate limit service (`envoy.service.ratelimit.v3.RateLimitRequest`).
 public struct RateLimitRequest {
   public static let method = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit"
 
@@ -26,16 +26,16 @@ public struct RateLimitRequest {
   }
 }
 
-/// What whoever keeps the limits has said about a request: a service (`envoy.service.ratelimit.v3.RateLimitResponse`), or the mesh.
+/// A rate limit decision, from an external service (`envoy.service.ratelimit.v3.RateLimitResponse`) or from the mesh.
 public struct RateLimitResponse: Sendable, Equatable {
   public var isOverLimit = false
-  public var standings: [Standing] = []
+  public var standings: [DescriptorStatus] = []
   public var responseFields: [CheckResponse.Field] = []
   public var requestFields: [CheckResponse.Field] = []
   public var body: [UInt8] = []
 
-  /// How one descriptor stands to its limit.
-  public struct Standing: Sendable, Hashable {
+  /// The usage of one descriptor against its limit.
+  public struct DescriptorStatus: Sendable, Hashable {
     public var limit: Int
     public var seconds: Int
     public var name: [UInt8] = []
@@ -54,7 +54,7 @@ public struct RateLimitResponse: Sendable, Equatable {
     while let field = try message.next() {
       switch field.number {
       case 1: isOverLimit = field.unsigned == 2
-      case 2: if let standing = try Standing(field.message) { standings.append(standing) }
+      case 2: if let standing = try DescriptorStatus(field.message) { standings.append(standing) }
       case 3: responseFields.append(try Self.field(field.message, .append))
       case 4: requestFields.append(try Self.field(field.message, .overwrite))
       case 5: body = Array(field.bytes ?? [])
@@ -66,21 +66,12 @@ public struct RateLimitResponse: Sendable, Equatable {
   private static func field(_ reader: ProtobufReader, _ action: CheckResponse.Action) throws(ProtobufError)
     -> CheckResponse.Field
   {
-    var name: [UInt8] = []
-    var value: [UInt8] = []
-    var message = reader
-    while let field = try message.next() {
-      switch field.number {
-      case 1: name = (field.bytes ?? []).map(ASCII.lowercased)
-      case 2, 3: if let bytes = field.bytes, !bytes.isEmpty { value = Array(bytes) }
-      default: break
-      }
-    }
+    let (name, value) = try CheckResponse.Field.pair(reader, lowercasesName: true)
     return CheckResponse.Field(name: name, value: value, action: action)
   }
 }
 
-extension RateLimitResponse.Standing {
+extension RateLimitResponse.DescriptorStatus {
   /// Nil for a descriptor without a limit.
   fileprivate init?(_ reader: ProtobufReader) throws(ProtobufError) {
     var limit: Int?
@@ -130,7 +121,7 @@ extension RateLimit.Unit {
 }
 
 extension RateLimitFilter {
-  /// What becomes of a request.
+  /// Converts a rate limit response, or its absence, into the decision on the request.
   ///
   /// - Parameter response: nil when nobody could say.
   public func verdict(on response: RateLimitResponse?) -> AuthorizerVerdict {
@@ -140,7 +131,7 @@ extension RateLimitFilter {
         Admission.Refusal(
           answer: LocalReply(status: failureStatus, body: "", flags: .rateLimitServiceError, details: "rate_limiter_error")))
     }
-    let standing = addsStanding ? Self.fields(of: response.standings) : []
+    let standing = addsRateLimitHeaders ? Self.fields(of: response.standings) : []
     guard response.isOverLimit else {
       var changes = CheckResponse.Changes()
       changes.requestFields = response.requestFields
@@ -159,11 +150,11 @@ extension RateLimitFilter {
 
   private static let mark = HeaderOperations.Field(name: Array("x-envoy-ratelimited".utf8), value: Array("true".utf8))
 
-  /// The tightest limit, then each with its window (draft-polli-ratelimit-headers-03).
-  private static func fields(of standings: [RateLimitResponse.Standing]) -> [CheckResponse.Field] {
+  /// Builds the rate limit headers: the tightest limit, then every limit's window (draft-polli-ratelimit-headers-03).
+  private static func fields(of standings: [RateLimitResponse.DescriptorStatus]) -> [CheckResponse.Field] {
     guard let tightest = standings.min(by: { $0.remaining < $1.remaining }) else { return [] }
     let policies = standings.map { standing in
-      // A quoted text of a field's value.
+      // Keep only the characters that are safe in a quoted header value.
       let shown = standing.name.filter {
         (ASCII.space..<ASCII.delete).contains($0) && $0 != ASCII.quote && $0 != ASCII.backslash
       }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Applies the state of a peer to one connection, and gathers the evidence for that state.
+/// Applies a peer's reachability to one connection, and reports late responses as evidence for it.
 ///
 /// A PING tells a slow application from a silent node. A connection that answers is never given up, whatever is said of its peer.
 public struct ConnectionReach: Sendable {
@@ -29,13 +29,13 @@ public struct ConnectionReach: Sendable {
 
   @inline(__always) public mutating func hear() { askedAt = nil }
 
-  /// Notes that a client waits. Returns the time until the next check, if that has to come sooner than planned.
+  /// Records that a request is waiting. Returns the delay until the next check if that must be brought forward.
   @inline(__always) public mutating func noteCall(at now: Instant) -> Duration? {
     calledAt = now
     return exchange(&isCheckNear, with: true) ? nil : shortestInterval
   }
 
-  /// Starts the wait anew, with a PING that the caller sends.
+  /// Restarts the response timer. The caller must send a PING.
   public mutating func ask(at now: Instant) { askedAt = now }
 
   public mutating func check(
@@ -46,7 +46,7 @@ public struct ConnectionReach: Sendable {
       isCheckNear = verdict.again.map { $0 <= shortestInterval } ?? false
       checkDueAt = verdict.again.map { now + $0 }
     }
-    // The time in which this node stood still does not count.
+    // Time during which this node itself was stalled does not count against the peer.
     if let checkDueAt, now > checkDueAt { askedAt = askedAt.map { min(now, $0 + (now - checkDueAt)) } }
     guard isAwaited else { return verdict }
     guard let askedAt else {

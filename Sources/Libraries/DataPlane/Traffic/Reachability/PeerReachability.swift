@@ -3,20 +3,20 @@ import Primitives
 /// Whether this node gets through to the proxy of another.
 public enum Reach: Sendable, Comparable {
   case reached
-  /// Calls go elsewhere if they can, and otherwise wait.
+  /// The peer is unresponsive. Requests go to other endpoints if possible, and otherwise wait.
   case silent
   /// The silence has lasted so long that calls stop waiting.
   case lost
 }
 
-/// Decides whether this node reaches one peer. A connection whose answer is late raises a doubt, and probes settle it.
+/// Decides whether one peer is reachable. A late response on a connection raises a suspicion (`doubt`), which probes resolve.
 ///
 /// A probe is a new TCP connection. Several of them lose their packets independently, whereas one connection backs off.
 public struct PeerReachability: Sendable {
   public enum Input: Sendable {
-    /// A connection with this round-trip time waits for the peer.
+    /// The peer's response is overdue on a connection with this round-trip time.
     case doubt(roundTrip: Duration)
-    /// A connection that had raised a doubt has received something.
+    /// A connection that reported an overdue response has received data.
     case traffic
     case probeAnswered(roundTrip: Duration)
     case probeRefused
@@ -26,7 +26,7 @@ public struct PeerReachability: Sendable {
   }
 
   public private(set) var reach: Reach = .reached
-  /// The beginning of the present doubt or silence.
+  /// When the peer was first suspected or became unresponsive.
   public private(set) var silentSince: Instant?
   /// The end of the latest outage.
   public private(set) var returnedAt: Instant?
@@ -70,7 +70,7 @@ public struct PeerReachability: Sendable {
     }
     if reach == .silent, let silentSince, now - silentSince >= ReachLimits.lostAfter { reach = .lost }
     guard let due = nextProbe, now >= due else { return false }
-    // Probes are counted instead of time, since this node may have been the one that stood still.
+    // Count probes instead of time, since this node itself may have been stalled.
     if unansweredProbes >= ReachLimits.probes { reach = max(reach, .silent) }
     unansweredProbes += 1
     lastProbe = now
@@ -79,7 +79,7 @@ public struct PeerReachability: Sendable {
   }
 
   private var pauseAfterProbe: Duration? {
-    // Gossip announces the return of a dead peer.
+    // A peer that gossip reports as dead needs no probes, because gossip announces its return.
     guard reach == .reached else { return isLive ? ReachLimits.silentProbeInterval : nil }
     return ReachLimits.probeInterval + (unansweredProbes < ReachLimits.probes ? .zero : roundTrip * 2)
   }

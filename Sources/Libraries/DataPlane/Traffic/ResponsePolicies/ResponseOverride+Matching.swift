@@ -25,13 +25,13 @@ extension ResponseOverride {
 }
 
 extension ErrorPage {
-  /// They describe the body that is replaced. All others stay, such as `www-authenticate`, `retry-after` and those of CORS.
+  /// Headers that describe the replaced body. All others stay, such as `www-authenticate`, `retry-after` and CORS headers.
   private static let outdated = [
     "content-type", "content-encoding", "content-language", "content-location", "content-range", "content-disposition",
     "content-md5", "content-digest", "repr-digest", "digest", "etag", "last-modified", "accept-ranges", "trailer",
   ].compactMap { HeaderName($0) }
 
-  /// Makes a response's head that of a page with so many bytes.
+  /// Rewrites a response's head for a replacement page of this length.
   public func announce(length: Int, in head: inout ResponseHead) {
     for name in Self.outdated { head.headers.remove(name) }
     if let status { head.rewrite(status: Int(status)) }
@@ -43,7 +43,7 @@ extension ErrorPage {
     if length > 0, let name = HeaderName(.contentType) { head.headers.add(name, contentType ?? "text/plain") }
   }
 
-  /// The filled body, which is no longer than a written one may be.
+  /// The body with its operators substituted, capped at the maximum size of a configured page.
   ///
   /// - Parameter type: the `content-type` that is sent; the page's headers may have replaced `contentType`.
   public func text(with values: some CommandValues, sentAs type: String) -> [UInt8] {

@@ -8,13 +8,13 @@ public struct TraceStart: Hashable, Sendable {
   /// The span that the request comes from; nil: it begins a trace.
   public var parent: TraceContext?
   public var isSampled: Bool
-  /// nil: somebody before has decided.
+  /// nil if an earlier hop has made the sampling decision.
   public var reason: TraceReason?
 }
 
-/// Who is traced: as was decided before, where the request began; otherwise a share of all (Envoy).
+/// Decides which requests are traced: it follows an earlier hop's decision, or else samples a percentage (Envoy).
 public struct TraceSampling: Hashable, Sendable {
-  /// Envoy's share of requests: so many of 10,000.
+  /// The denominator of the sampling rate, as in Envoy.
   private static let all: UInt64 = 10_000
   private let share: UInt64
   private let decidesByRequestID: Bool
@@ -62,7 +62,7 @@ public struct TraceSampling: Hashable, Sendable {
     if headers.contains(.forceTrace) { return .forcedByServer }
     if share == 0 { return .notTraced }
     if share == Self.all { return .sampled }
-    // By the id's own digits, so that all proxies on the way decide alike, even where an application passes on nothing else.
+    // Sample by the request ID's digits, so that all proxies decide alike even if an application propagates nothing else.
     var drawn: UInt64?
     if decidesByRequestID, let id, told != nil {
       drawn = headers.bytes[id].prefix(8).reduce(0) { $0 << 4 | UInt64(ASCII.hexValue($1) ?? 0) } % Self.all
@@ -89,7 +89,7 @@ extension B3Context {
 }
 
 extension TraceContext {
-  /// Writes the headers by which others take part in the trace. Those of a request that is not sampled say no more than that.
+  /// Writes the trace context headers. For an unsampled request, they carry only the decision not to sample.
   public func write(to headers: inout HeaderBlock, _ propagation: TracingPolicy.Propagation) {
     if propagation.contains(.w3c), let name = Names.traceparent {
       headers.generate(name, atMost: Self.traceparentBytes) { writeTraceparent(to: &$0) }
@@ -125,7 +125,7 @@ extension TraceContext {
     }
   }
 
-  /// An id of 64 bits stays one: tracers that make those compare the text.
+  /// A 64-bit trace ID keeps its short form, because the tracers that create such IDs compare them as text.
   private func writeB3TraceID(to out: inout ByteCursor) {
     if traceIDHigh != 0 { out.write(hex: traceIDHigh) }
     out.write(hex: traceIDLow)

@@ -17,7 +17,7 @@ public struct DatagramCapsules: Sendable {
     return [0] + (0..<size).reversed().map { UInt8(truncatingIfNeeded: (length | mark) >> (8 * $0)) } + [0]
   }
 
-  /// Take all payloads before the next call: then at most one capsule is held.
+  /// Buffers stream bytes. Read all payloads with `next` before calling it again, so that at most one capsule is held.
   public mutating func append(_ more: some Sequence<UInt8>) { bytes.append(contentsOf: more) }
 
   /// The next whole payload. Capsules of other types and contexts are skipped.

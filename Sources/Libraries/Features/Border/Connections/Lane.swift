@@ -11,12 +11,12 @@ final class Lane: WireOwner, HTTP2Events {
   let session: HTTP2Session
   var opened: () -> Void = {}
   var heard: () -> Void = {}
-  /// On the server's side.
+  /// Called on the server's side for each incoming CONNECT.
   var requested: (StreamEnd, SiteRoute) -> Void = { end, _ in end.refuse(.notExported) }
   var closed: () -> Void = {}
 
   private let loop: EventLoop
-  /// That side pings: only its packets pass a NAT that has forgotten the connection, and only it can replace the lane.
+  /// Whether this side dialled. It then sends the PINGs, as only it can get through an expired NAT mapping or reconnect.
   private let isDialler: Bool
   private var heardAt: Instant
   private var hasPinged: Bool = false
@@ -38,7 +38,7 @@ final class Lane: WireOwner, HTTP2Events {
   var streamCount: Int { session.openStreams }
 
   func open(_ route: SiteRoute) -> StreamEnd? {
-    // The port is in the host's name; CONNECT demands one all the same.
+    // The real port is encoded in the host name, but CONNECT requires one, so use a dummy.
     let text: [UInt8] = Array("CONNECT \(route.host):1 HTTP/1.1\r\nhost: \(route.host):1\r\n\r\n".utf8)
     var parser = RequestParser()
     var head = RequestHead()
@@ -53,7 +53,7 @@ final class Lane: WireOwner, HTTP2Events {
 
   func tick() {
     let silence: Duration = loop.now - heardAt
-    if silence > SilentLine.pauseMax { return wire.close("no answer") }
+    if silence > TCPUserTimeout.pauseMax { return wire.close("no answer") }
     guard isDialler, silence > BorderLimits.keepAlive, !hasPinged else { return }
     hasPinged = true
     session.ping(0)
@@ -66,7 +66,8 @@ final class Lane: WireOwner, HTTP2Events {
     wire.flush()
   }
 
-  /// Its link has ended, or its node is silent. Streams that may carry calls wait for the line, as TCP would; the others try another way.
+  /// Called when the link ends or the node is silent. Streams that may carry calls wait for the network, as TCP would; the rest
+  /// try another path.
   func outliveLink() {
     for case let end as StreamEnd in session.owners where !end.hasReceived { end.giveUp() }
     guard streamCount > 0 else { return wire.close("its link has ended") }

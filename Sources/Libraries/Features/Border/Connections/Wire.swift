@@ -6,9 +6,9 @@ protocol WireOwner: AnyObject {
   /// The TLS handshake is done.
   func wireOpened()
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>)
-  /// Asked after `Wire.flush`, once all earlier bytes are written.
+  /// Requests more output after `Wire.flush`, once all earlier bytes are written.
   func wireHasRoom(in output: inout [UInt8], for count: Int)
-  /// Told once, at the end of a turn.
+  /// Called once, at the end of an event loop iteration.
   func wireClosed(_ reason: String)
 }
 
@@ -16,7 +16,7 @@ protocol WireOwner: AnyObject {
 final class Wire: EventHandler, TurnHandler {
   private enum Phase { case connecting, handshake, open, closed }
 
-  /// Held until the end.
+  /// The owner, which is retained until the connection closes.
   var owner: (any WireOwner)?
   let session: TLSSession?
   /// While set, bytes stay in the socket.
@@ -47,13 +47,13 @@ final class Wire: EventHandler, TurnHandler {
     self.loop = loop
     self.preface = preface ?? []
     phase = preface == nil ? .handshake : .connecting
-    if let stall { SilentLine.end(descriptor, after: stall) }
+    if let stall { TCPUserTimeout.end(descriptor, after: stall) }
     registration = try loop.register(descriptor, self)
   }
 
   deinit { if phase != .closed { Glibc.close(descriptor) } }
 
-  func outlastPause() { if phase != .closed { SilentLine.outlastPause(descriptor) } }
+  func outlastPause() { if phase != .closed { TCPUserTimeout.outlastPause(descriptor) } }
 
   var isOpen: Bool { phase == .open }
   var isClosed: Bool { phase == .closed }
@@ -154,7 +154,7 @@ final class Wire: EventHandler, TurnHandler {
       if unwritten == 0 {
         let room: Int = backlog.room(in: descriptor)
         guard room > 0 else { return }
-        // The owner may call `send` meanwhile.
+        // Use a separate buffer, because the owner may call `send` from its callback.
         var more: [UInt8] = []
         swap(&more, &output)
         more.removeAll(keepingCapacity: more.capacity <= BorderLimits.readBytes)

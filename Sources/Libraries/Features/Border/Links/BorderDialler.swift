@@ -11,7 +11,7 @@ final class BorderDialler {
   private var underWay: [BorderHello.Lane: Int] = [:]
   private var backoff: Backoff = BorderLimits.redialling
   private var nextAttempt: Instant = .zero
-  /// Chooses among the addresses of a name; an address that has worked stays.
+  /// The failure count selects among a name's addresses, so an address that works is kept.
   private var failures: Int = 0
   private var loop: EventLoop { site.driver.loop }
 
@@ -100,7 +100,7 @@ final class BorderDialler {
 
   private func failed(_ reason: String, isRefused: Bool = false) {
     let pause: Duration = backoff.next()
-    // The other border may hear of an invitation a moment after the token was printed.
+    // Do not treat early rejections as permanent: the remote border may learn of a new invitation slightly late.
     let isLasting: Bool = isRefused && pause >= backoff.limit
     nextAttempt = loop.now + (isLasting ? BorderLimits.redialAfterRefusal : pause)
     site.failed(at: address, reason, isRefused: isLasting)

@@ -5,7 +5,7 @@ import Sites
 /// The one port that other sites dial.
 final class BorderPort {
   private(set) var problem: String?
-  /// They stay when accepting ends: the next process may have inherited their sockets.
+  /// The acceptors are kept after accepting stops, since the next process may have inherited their sockets.
   private var acceptors: [SocketAddress: Acceptor] = [:]
   private var greetings: [Greeting] = []
 

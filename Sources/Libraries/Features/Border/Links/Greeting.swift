@@ -5,11 +5,11 @@ import Sites
 final class Greeting: WireOwner {
   let wire: Wire
   private let opened: (PairProof) -> Void
-  /// Gives the wire its next owner, or ends it.
+  /// Hands the connection to its next owner, or closes it.
   private let greeted: (_ frame: [UInt8], PairProof) -> Void
   private let failed: (String) -> Void
   private var proof: PairProof?
-  private var frames: FrameBuffer = .init()
+  private var frames = FrameBuffer()
 
   @discardableResult
   init(

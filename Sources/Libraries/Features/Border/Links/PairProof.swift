@@ -2,8 +2,8 @@ import Networking
 import Primitives
 import Sites
 
-/// Proves that a border knows the key of its pair of sites, for one TLS session (RFC 9266). Certificates play no part, so that
-/// borders find each other after a cut of any length.
+/// Proves that a border node knows the key shared by two sites, bound to one TLS session (RFC 9266). It uses no certificates, so
+/// sites can reconnect after a partition of any length.
 struct PairProof {
   /// The session's exported keying material.
   let binding: [UInt8]
@@ -14,7 +14,7 @@ struct PairProof {
     case refused(BorderRefusal)
   }
 
-  /// Each wrapping key seals one message.
+  /// A fixed nonce is safe, because each wrapping key encrypts only one message.
   private static let nonce: [UInt8] = .init(repeating: 0, count: AEAD.nonceBytes)
 
   private func proof(by side: String, of hello: BorderHello, _ key: [UInt8]) -> [UInt8] {
@@ -34,7 +34,7 @@ struct PairProof {
     constantTimeEqual(shown, proof(by: "listener", of: hello, key))
   }
 
-  /// The joining site chooses the key, so that a token is worth nothing once it is used.
+  /// Authenticates a remote border's hello. The joining site picks the shared key, so a used token is worthless.
   func judge(_ hello: BorderHello, of peer: BorderPlan.Peer, takenDomains: Set<String>, atMilliseconds now: UInt64) -> Verdict {
     guard peer.record.addresses.isEmpty, peer.record.trustDomain ?? hello.trustDomain == hello.trustDomain else {
       return .refused(.unknownSite)

@@ -10,7 +10,7 @@ final class PeerSite {
   var peer: BorderPlan.Peer
   var enrolment: BorderObservation.Enrolment?
   private(set) var links: [SiteLink] = []
-  /// Those whose lanes still have streams.
+  /// The ended links whose lanes still have streams.
   private var endedLinks: [SiteLink] = []
   private(set) var isRemoved: Bool = false
   private var diallers: [BorderAddress: BorderDialler] = [:]
@@ -19,7 +19,7 @@ final class PeerSite {
   private var heardAtMilliseconds: UInt64 = 0
   private var overflowedAt: Instant?
 
-  /// How long the refusal of a stream stays a problem.
+  /// How long a refused stream is reported as a problem.
   private static let overflowShown: Duration = .seconds(60)
 
   init(_ peer: BorderPlan.Peer, of driver: BorderDriver) {
@@ -85,7 +85,7 @@ final class PeerSite {
 
   var hasLastingLink: Bool { links.contains { $0.count(.client) > 0 && !$0.isLastResort } }
 
-  /// Links whose peer stays and is in service come first, then those that have missed no ping, then those with the fewest streams.
+  /// Orders the links: first those whose peer is not leaving or draining, then those with no missed PING, then by fewest streams.
   func ways(to route: SiteRoute) -> [Relay.Way] {
     func rank(_ link: SiteLink) -> (Int, Int, Int) {
       let isLate: Bool = driver.loop.now - link.channel.heardAt > SiteLimits.silence / 2
@@ -96,7 +96,7 @@ final class PeerSite {
     }
   }
 
-  /// A stream of the other site leads to an exported port of this one, and nowhere else.
+  /// Accepts a stream from the remote site, which may connect only to an exported port of this site.
   func receive(_ client: StreamEnd, for route: SiteRoute) {
     guard !isRemoved, driver.exported.contains(route), let domain = peer.record.trustDomain else {
       return client.refuse(.notExported)
@@ -117,7 +117,7 @@ final class PeerSite {
     let whole: [SiteLink] = links.filter(\.isWhole)
     let staying: [SiteLink] = whole.filter { !$0.channel.isPeerLeaving }
     seen.enrolment = enrolment
-    // A process that was replaced tells nothing new.
+    // Prefer the advertisements of peers that are staying, since a replaced process sends no updates.
     seen.news = (staying.isEmpty ? whole : staying).compactMap(\.channel.news).max { $0.knowsLess(than: $1) }
     seen.status.isConnected = !whole.isEmpty
     seen.status.paths = whole.filter { !$0.isLastResort }.reduce(0) { $0 &+ $1.id }

@@ -4,8 +4,8 @@ import Primitives
 import Sites
 import SnapshotModel
 
-/// The connections between this border and one of another site: one for news, and lanes in both directions. Lanes with open
-/// streams outlive it.
+/// The connections between this border and one of another site: one for advertisements, and HTTP/2 lanes in both directions.
+/// Lanes with open streams outlive the link.
 final class SiteLink: WireOwner {
   let id: UInt64
   private(set) var channel: AdvertisementChannel
@@ -28,7 +28,7 @@ final class SiteLink: WireOwner {
   }
 
   var isClosed: Bool { wire.isClosed }
-  /// Calls can cross in both directions.
+  /// Whether the link is fully established, so that calls can cross in both directions.
   var isWhole: Bool { !isClosed && channel.news != nil && channel.roundTrip != nil && count(.client) > 0 && count(.server) > 0 }
   /// One of its ends is leaving or draining, so new streams take it only where there is no other way.
   var isLastResort: Bool { site.driver.isLeaving || channel.isDraining || channel.isPeerLeaving || channel.isPeerDraining }
@@ -37,7 +37,7 @@ final class SiteLink: WireOwner {
   func count(_ role: HTTP2Role) -> Int { lanes.count { $0.session.role == role } }
 
   func addLane(_ role: HTTP2Role, over wire: Wire) {
-    // The dialler replaces a lane whose end this side may not have seen.
+    // Close an old connection if there are too many: the dialler may be replacing one whose failure went unnoticed here.
     if count(role) >= 2 * BorderLimits.lanes {
       lanes.first { $0.session.role == role && !$0.wire.isClosed }?.wire.close("replaced")
     }
@@ -78,7 +78,7 @@ final class SiteLink: WireOwner {
 
   func tick() {
     closeIfSilent()
-    // The calls on this link wait until it ends, so that must not depend on the next tick.
+    // Close a silent link exactly on time rather than at the next tick, because its calls wait until it closes.
     let rest: Duration = channel.heardAt + SiteLimits.silence - loop.now
     if !isClosed, rest < BorderLimits.tick { loop.schedule(after: rest) { [self] in closeIfSilent() } }
     for lane in lanes { lane.tick() }

@@ -1,13 +1,13 @@
-/// One side of a relayed connection. The bytes are TLS, which has its own end, so neither side stays half open.
+/// One side of a relayed connection. It carries TLS, which signals its own closure, so half-close is not needed.
 protocol RelayEnd: AnyObject {
-  /// Set while bytes pass.
+  /// The opposite end, set while the relay is running.
   var peer: (any RelayEnd)? { get }
-  /// On the side towards the server: told once whether it has taken the connection.
+  /// On the server-facing end: called once with whether the server accepted the connection.
   var answer: ((_ isOpen: Bool) -> Void)? { get set }
   var isGone: Bool { get }
 
   func start(with peer: any RelayEnd)
-  /// On the client's side, instead of `start`.
+  /// Rejects the connection. Called on the client-facing end instead of `start`.
   func refuse(_ refusal: StreamRefusal)
   /// Takes all bytes; false when the peer has to wait for `resume` before it sends more.
   func send(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool
@@ -24,9 +24,9 @@ enum StreamRefusal: Int {
   case noWay = 503
 }
 
-/// Tries one way after another for a client, which sends nothing until one is open.
+/// Tries each path in turn for a client, which sends nothing until one is open.
 enum Relay {
-  /// Nil where the way is gone by the time that it is tried.
+  /// Opens one path; returns nil if the path is gone by the time it is tried.
   typealias Way = () -> (any RelayEnd)?
 
   static func connect(_ client: any RelayEnd, by ways: ArraySlice<Way>) {

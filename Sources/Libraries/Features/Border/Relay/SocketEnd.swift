@@ -39,7 +39,7 @@ final class SocketEnd: RelayEnd, WireOwner {
   }
 
   func wireOpened() {
-    // From now on it may carry calls, which cannot take another way.
+    // From now on the socket may carry calls that cannot be rerouted, so it must survive a network pause.
     wire.outlastPause()
     answer.take()?(true)
   }

@@ -1,15 +1,15 @@
 import HTTP2
 import HTTPCodec
 
-/// A stream of a lane as one side of a relay.
+/// An HTTP/2 stream as one side of a relay.
 final class StreamEnd: RelayEnd {
   private(set) var peer: (any RelayEnd)?
   var answer: ((Bool) -> Void)?
   private let lane: Lane
   private var stream: HTTP2Stream?
-  /// Bytes that keep the stream's window closed until the peer has room again.
+  /// Received bytes whose flow-control credit is withheld until the opposite end can take more.
   private var unconsumed: Int = 0
-  /// Until then its TLS handshake is not over, so no call has used it.
+  /// Until data arrives, the TLS handshake inside the stream is incomplete, so no call has used it.
   private(set) var hasReceived: Bool = false
 
   init(_ stream: HTTP2Stream, on lane: Lane) {

@@ -1,15 +1,15 @@
 import Primitives
 import Telemetry
 
-/// A set of calls: their classes, and how long they took.
+/// The response class counts and the latency histogram of a set of calls.
 public struct AnswerCounts: Hashable, Sendable, Codable {
   public var successes: UInt64 = 0
   public var redirects: UInt64 = 0
   public var rejections: UInt64 = 0
-  /// All other calls, also those whose caller gave up.
+  /// The calls in no other response class, including those that the caller cancelled.
   public var failures: UInt64 = 0
-  /// Of the calls that are no failures.
-  public var durations: DurationCounts = .init()
+  /// The durations of the calls that did not fail.
+  public var durations = DurationCounts()
 
   public init(
     successes: UInt64 = 0, redirects: UInt64 = 0, rejections: UInt64 = 0, failures: UInt64 = 0,
@@ -40,8 +40,10 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
     self.init(result.answer, count: isCall ? count : 0, durations: result.kind == .request ? durations : DurationCounts())
   }
 
-  /// Of calls about which no more is known.
-  public init(_ tally: Tally) { self.init(successes: tally.inverse.failures, failures: tally.failures) }
+  /// Creates counts from a tally that distinguishes only successes and failures.
+  public init(_ tally: Tally) {
+    self.init(successes: tally.requests - min(tally.requests, tally.failures), failures: tally.failures)
+  }
 
   /// Nodes of earlier versions send no `failures`.
   public init(from decoder: any Decoder) throws {
@@ -55,7 +57,11 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
 
   public var total: UInt64 { successes &+ redirects &+ rejections &+ failures }
 
-  /// The same calls if none had failed.
+  func isTwiceAsSlow(as other: AnswerCounts) -> Bool {
+    durations.percentile(0.5) ?? 0 >= 2 * (other.durations.percentile(0.5) ?? .infinity)
+  }
+
+  /// These counts as they would be if no call had failed.
   var withoutFailures: AnswerCounts {
     AnswerCounts(successes: successes &+ failures, redirects: redirects, rejections: rejections, durations: durations)
   }
@@ -76,18 +82,18 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
       + (baseline.durations.percentile(0.5).map { ", \(text($0)) \(otherPlace)" } ?? "")
   }
 
-  /// What is worse than in the baseline by more than chance makes usual, however little; each with `; ` before it.
+  /// Lists the statistically significant regressions from the baseline, however small, each preceded by `; `.
   public func differences(_ place: String, beside baseline: AnswerCounts, _ otherPlace: String) -> String {
     var sentences: [String] = []
     for kind in Regression.allCases {
       let (own, usual) = kind.tallies(self, baseline)
       let sentence = "; \(kind.sentence(self, place, beside: baseline, otherPlace))"
-      if own.evidence(beside: usual) >= Judge.stepDoubtMax, !sentences.contains(sentence) { sentences.append(sentence) }
+      if own.evidence(beside: usual) >= Tally.weakEvidence, !sentences.contains(sentence) { sentences.append(sentence) }
     }
     return sentences.joined()
   }
 
-  /// Without `failures`, which a record has in another place.
+  /// Omits `failures`, which the release record stores elsewhere.
   func encode(to writer: inout ByteWriter) {
     for count in [successes, redirects, rejections] { writer.varint(count) }
     writer.count(durations.counts.count)
@@ -99,8 +105,7 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
     successes = try reader.varint()
     redirects = try reader.varint()
     rejections = try reader.varint()
-    var counts: [UInt64] = []
-    for _ in 0..<(try reader.count(max: reader.remaining)) { counts.append(try reader.varint()) }
+    let counts: [UInt64] = try reader.list(max: reader.remaining) { reader throws(ByteError) in try reader.varint() }
     durations = DurationCounts(counts)
   }
 }

@@ -1,73 +1,77 @@
 import Primitives
 
-/// Decides whether a candidate, such as a canary, fails more often than its baseline and than a limit.
+/// Decides whether a candidate, such as a canary, keeps failing more often than its baseline and than a limit.
 ///
-/// It is a sequential test (CUSUM): each closed step adds the log-likelihood ratio of "the candidate is `r` times worse" to a sum
-/// that never falls below 0. A fixed limit for each interval is a lottery at few requests; these sums wait for evidence instead.
+/// It applies `Tally.evidence`, the test of `top`, to the calls since the candidate became worse.
 public struct Judge: Hashable, Sendable, Codable {
-  /// The most that one step adds, so that one hiccup takes nothing back. Below it the judge has no objection.
-  public static let stepDoubtMax: Double = 1.75
-  /// Four bad steps.
-  public static let takeBackDoubt: Double = 7
   /// The share of requests that may fail unless a release says otherwise.
   public static let defaultLimit: Double = 0.01
-  /// The alternatives that are tested: so many times the failures.
-  private static let ratios: [Double] = [2, 10, 100]
+  /// The failure limit has no sampling error, unlike the baseline, so four standard deviations from it count as five.
+  private static let limitWeight: Double = 1.6
+  /// One standard deviation. An interval that improves by no more than this is chance, and does not lower `ceiling`.
+  private static let chanceEvidence: Double = 0.5
 
-  private struct Sums: Hashable, Sendable, Codable {
-    /// Evidence that the candidate is worse than the baseline.
-    var worse: Double = 0
-    /// Evidence that the candidate is worse than the limit.
-    var over: Double = 0
-  }
-
-  private var sums: [Sums] = ratios.map { _ in Sums() }
-  /// All steps so far.
-  public private(set) var candidate: Tally = .init()
-  public private(set) var baseline: Tally = .init()
+  /// The candidate's calls over all analysis intervals.
+  public private(set) var candidate = Tally()
+  public private(set) var baseline = Tally()
+  /// The calls since the candidate became worse.
+  private var suspect = Tally()
+  private var control = Tally()
+  /// A cap on `doubt` that rises with each bad interval, so that a single burst of failures cannot cause a rollback.
+  private var ceiling: Double = 0
+  /// The statistical evidence that the candidate is worse. An outage that also hits the baseline adds none.
+  public private(set) var doubt: Double = 0
 
   public init() {}
 
-  /// Takes one closed step.
-  ///
   /// - Parameter limit: the share of requests that may fail, from 0 to 1.
   public mutating func observe(candidate: Tally, baseline: Tally, limit: Double = Judge.defaultLimit) {
     self.candidate.add(candidate)
     self.baseline.add(baseline)
-    let failed = Double(candidate.failures)
-    let othersFailed = Double(baseline.failures)
-    let requests = candidate.size
-    let others = baseline.size
-    guard requests > 0 else { return }
-    let share = requests / (requests + others)
-    for (index, ratio) in zip(sums.indices, Self.ratios) {
-      let evidence = failed * Tally.logarithm(ratio)
-      let worse = evidence - (failed + othersFailed) * Tally.logarithm(1 - share + ratio * share)
-      let over = evidence - requests * limit * (ratio - 1)
-      sums[index].worse = max(0, sums[index].worse + min(Self.stepDoubtMax, worse))
-      sums[index].over = max(0, sums[index].over + min(Self.stepDoubtMax, over))
-    }
+    func isWorse(_ own: Tally, _ other: Tally) -> Bool { own.share > limit && own.isFarAbove(other) }
+    let isBad = isWorse(candidate, baseline) && candidate.share > suspect.share / 4
+    let change = isBad ? Tally.weakEvidence : min(0, Self.chanceEvidence - suspect.evidence(beside: candidate))
+    ceiling = min(Tally.clearEvidence, ceiling + change)
+    suspect.add(candidate)
+    control.add(baseline)
+    guard ceiling > 0, isWorse(suspect, control) else { return acquit() }
+    let allowed = Tally(requests: 1_000_000_000, failures: UInt64(limit * 1e9))
+    doubt = min(ceiling, suspect.evidence(beside: control), Self.limitWeight * suspect.evidence(beside: allowed))
   }
 
-  /// High only if the candidate is worse than both baseline and limit: an outage that hits both sides is no fault of a release.
-  public var doubt: Double { min(sums.map(\.worse).max() ?? 0, sums.map(\.over).max() ?? 0) }
-
-  mutating func limitDoubt(to most: Double) {
-    sums = sums.map { Sums(worse: min($0.worse, most), over: min($0.over, most)) }
+  mutating func acquit() {
+    suspect = Tally()
+    control = Tally()
+    ceiling = 0
+    doubt = 0
   }
 
+  /// - Parameter needed: the requests that the candidate must have had before it may go on.
+  func verdict(needing needed: UInt64, _ names: (baseline: String, candidate: String), failed: String = "failed") -> Verdict {
+    let (own, other) = doubt >= Tally.weakEvidence ? (suspect, control) : (candidate, baseline)
+    let counts = "\(own.failedText) requests \(failed) on \(names.candidate), \(other.failedText) on \(names.baseline)"
+    if doubt >= Tally.clearEvidence { return Verdict(.takeBack, counts) }
+    if doubt >= Tally.weakEvidence { return Verdict(.wait, "inconclusive: \(counts)") }
+    return candidate.requests < needed ? Verdict(.wait, "\(candidate.requests) of \(needed) requests") : Verdict(.goOn, counts)
+  }
+
+  /// Release 0.4.0 reads the first six words as `Double` scores at half this scale, so it sees the counts as almost 0.
   func encode(to writer: inout ByteWriter) {
-    for sum in sums.flatMap({ [$0.worse, $0.over] }) { writer.uint64(sum.bitPattern) }
+    for score in [doubt, ceiling] { writer.uint64((score / 2).bitPattern) }
+    for count in [suspect, control].flatMap({ [$0.requests, $0.failures] }) { writer.uint64(count) }
     for count in [candidate, baseline].flatMap({ [$0.requests, $0.failures] }) { writer.varint(count) }
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
-    for index in sums.indices {
-      let worse = Double(bitPattern: try reader.uint64())
-      let over = Double(bitPattern: try reader.uint64())
-      sums[index] = Sums(worse: worse.isFinite ? worse : 0, over: over.isFinite ? over : 0)
-    }
+    var words: [UInt64] = []
+    for _ in 0..<6 { words.append(try reader.uint64()) }
     candidate = Tally(requests: try reader.varint(), failures: try reader.varint())
     baseline = Tally(requests: try reader.varint(), failures: try reader.varint())
+    let scores = words.map(Double.init(bitPattern:)).map { $0.isNormal && $0 > 0 ? min(2 * $0, Tally.clearEvidence) : 0 }
+    ceiling = max(scores[1], scores[3], scores[5])
+    doubt = min(ceiling, max(scores[0], scores[2], scores[4]))
+    let hasCounts = scores[2...].allSatisfy { $0 == 0 }
+    suspect = hasCounts ? Tally(requests: words[2], failures: words[3]) : candidate
+    control = hasCounts ? Tally(requests: words[4], failures: words[5]) : baseline
   }
 }

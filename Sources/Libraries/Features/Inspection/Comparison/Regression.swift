@@ -1,45 +1,42 @@
-import Primitives
 import Telemetry
 
 /// The ways in which one set of calls can be worse than another. `top`, releases and trials all look for these.
 ///
 /// The record of a release has its sums in the order of the cases.
 public enum Regression: CaseIterable, Sendable {
-  /// Rejections and failures together, so that a 500 that becomes a 400 is no loss.
+  /// Rejections and failures combined, so that a 500 that turns into a 400 is not a regression.
   case errors
   /// A few calls are far slower than nearly all of the baseline.
   case slowTail
-  /// Errors and redirects.
+  /// Fewer successful responses, because of errors or redirects.
   case lostSuccesses
-  /// Most calls are slower.
+  /// The median latency has doubled.
   case slowness
 
   /// The share of requests that may differ, such as those of a rare path with a new redirect.
   public static let tolerance: Double = 0.05
-  /// Where the baseline has many such calls, the sides have to differ by this factor, too: their clients are never quite the same.
-  private static let factorMin: Double = 1.4
 
-  /// A response is slow at so many times a percentile of the baseline, and never below some time.
+  /// A response is slow above `factor` times a percentile of the baseline, but never below `millisecondsMin`.
   private var slow: (factor: Double, percentile: Double, millisecondsMin: Double)? {
     switch self {
     case .errors, .lostSuccesses: nil
     case .slowTail: (5, 0.99, 1_000)
-    case .slowness: (2, 0.9, HealthRules.quickMilliseconds)
+    case .slowness: (1, 0.5, HealthRules.quickMilliseconds)
     }
   }
 
   public var isAboutTime: Bool { slow != nil }
 
-  /// The least difference of the shares that matters. Slowness has to concern most requests: hosts are busy now and then.
+  /// The smallest difference between the two rates that counts as a regression.
   var margin: Double {
     switch self {
     case .errors, .slowTail: Judge.defaultLimit
     case .lostSuccesses: Self.tolerance
-    case .slowness: HealthRules.majority
+    case .slowness: 0.25
     }
   }
 
-  /// The bound of a bucket; nil for the kinds that are not about time.
+  /// The latency threshold, as a histogram bucket bound; nil for kinds that are not about latency.
   public func slowMilliseconds(beside baseline: AnswerCounts) -> Double? {
     guard let slow else { return nil }
     let wanted = max(slow.millisecondsMin, slow.factor * (baseline.durations.percentile(slow.percentile) ?? 0))
@@ -47,8 +44,9 @@ public enum Regression: CaseIterable, Sendable {
     return bounds.first { $0 >= wanted } ?? bounds.last
   }
 
-  /// The calls of this kind are the `failures`, and `worse` is the candidate's side.
+  /// Tallies both sets, counting the calls that show this regression as `failures`. `worse` is the candidate's tally.
   public func tallies(_ candidate: AnswerCounts, _ baseline: AnswerCounts) -> (worse: Tally, better: Tally) {
+    guard self != .slowness || candidate.isTwiceAsSlow(as: baseline) else { return (Tally(), Tally()) }
     let bound = slowMilliseconds(beside: baseline)
     return (tally(of: candidate, slowAbove: bound), tally(of: baseline, slowAbove: bound))
   }
@@ -58,7 +56,7 @@ public enum Regression: CaseIterable, Sendable {
     return Tally(requests: side.total, failures: side.failures &+ side.rejections &+ (self == .errors ? 0 : side.redirects))
   }
 
-  /// Whether the difference is large and no chance.
+  /// Whether the difference is both large and statistically significant.
   public func isClear(_ candidate: AnswerCounts, beside baseline: AnswerCounts) -> Bool {
     let (worse, better) = tallies(candidate, baseline)
     return isClear(worse, beside: better)
@@ -68,28 +66,26 @@ public enum Regression: CaseIterable, Sendable {
     isLarge(candidate, beside: baseline) && candidate.evidence(beside: baseline) >= Tally.clearEvidence
   }
 
-  /// Whether the difference is large and hardly chance: enough to withhold a promotion, also where many pairs are looked at.
+  /// Whether the difference is large and significant enough to block a promotion, even when many pairs are compared.
   ///
   /// - Parameter allowed: a share that may differ in any case.
   public func isLikely(_ candidate: AnswerCounts, beside baseline: AnswerCounts, allowing allowed: Double = 0) -> Bool {
     let (worse, better) = tallies(candidate, baseline)
     return worse.share - better.share >= allowed && isLarge(worse, beside: better)
-      && worse.evidence(beside: better) >= Judge.takeBackDoubt
+      && worse.evidence(beside: better) >= Tally.notableEvidence
   }
 
-  /// Whether the difference would matter if it were no chance.
+  /// Whether the difference is large enough to matter, regardless of statistical significance.
   public func isLarge(_ candidate: AnswerCounts, beside baseline: AnswerCounts) -> Bool {
     let (worse, better) = tallies(candidate, baseline)
     return isLarge(worse, beside: better)
   }
 
   private func isLarge(_ candidate: Tally, beside baseline: Tally) -> Bool {
-    let own = candidate.share
-    let usual = baseline.share
-    return own - usual >= margin && (own >= Self.factorMin * usual || 1 - usual >= Self.factorMin * (1 - own))
+    candidate.share - baseline.share >= margin && candidate.isFarAbove(baseline)
   }
 
-  /// Names the class of answers that has grown most, or the time.
+  /// Describes the response class that has grown most, or the latency.
   ///
   /// - Parameter place: `on v2`
   public func sentence(_ candidate: AnswerCounts, _ place: String, beside baseline: AnswerCounts, _ otherPlace: String)

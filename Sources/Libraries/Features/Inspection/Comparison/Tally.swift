@@ -1,7 +1,13 @@
 /// Requests, and those among them that failed.
 public struct Tally: Hashable, Sendable, Codable {
-  /// Five standard deviations. By chance, two equal sides differ so much once in three million looks.
+  /// Five standard deviations: two equal sides differ this much by chance once in three million comparisons.
   public static let clearEvidence: Double = 12.5
+  /// The evidence needed to block a promotion, or to report the scope and start of a fault.
+  public static let notableEvidence: Double = clearEvidence / 2
+  /// The evidence at which a comparison is inconclusive and waits for more calls.
+  public static let weakEvidence: Double = clearEvidence / 4
+  /// The minimum ratio between two failure rates, since the compared groups never have exactly the same clients.
+  private static let factorMin: Double = 1.4
 
   public var requests: UInt64
   public var failures: UInt64
@@ -19,13 +25,10 @@ public struct Tally: Hashable, Sendable, Codable {
   /// `3 of 120`
   public var failedText: String { "\(failures) of \(requests)" }
 
-  /// Of the failures, from 0 to 1.
+  /// The fraction of requests that failed, from 0 to 1.
   public var share: Double { Double(failures) / max(1, size) }
 
-  /// The same requests, with the others counted.
-  var inverse: Tally { Tally(requests: requests, failures: requests - min(requests, failures)) }
-
-  /// A connection may fail in a later step than it was opened in.
+  /// The sample size. Failures can exceed requests, as a connection may fail in a later interval than it opened in.
   var size: Double { Double(max(requests, failures)) }
 
   /// The log-likelihood ratio of "this share is higher" against "both are the same". It is 0 if it is not higher or a side is empty.
@@ -36,8 +39,9 @@ public struct Tally: Hashable, Sendable, Codable {
     return max(0, pooled - apart)
   }
 
-  public func isClearlyWorse(than other: Tally, by margin: Double) -> Bool {
-    share - other.share >= margin && evidence(beside: other) >= Self.clearEvidence
+  /// Whether the failures are far more frequent than on the other side, or the successes far rarer.
+  func isFarAbove(_ other: Tally) -> Bool {
+    share > Self.factorMin * other.share || 1 - other.share > Self.factorMin * (1 - share)
   }
 
   /// The negative log-likelihood of the counts at their own share.
@@ -47,8 +51,8 @@ public struct Tally: Hashable, Sendable, Codable {
     return failures * logarithm(size / failures) + rest * logarithm(size / rest)
   }
 
-  /// The natural logarithm of a number from 1 on. Basic arithmetic alone gives the same bits on every host, which libm does not
-  /// promise, and a successor has to reach the sums of its predecessor.
+  /// The natural logarithm of a value of at least 1. Unlike libm, basic arithmetic gives identical results on every host, so a
+  /// node that takes over an analysis computes the same sums.
   static func logarithm(_ value: Double) -> Double {
     let ratio = (value.significand - 1) / (value.significand + 1)
     var series = 0.0

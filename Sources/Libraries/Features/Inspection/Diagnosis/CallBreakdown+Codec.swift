@@ -23,7 +23,7 @@ extension CallBreakdown {
     return writer.bytes
   }
 
-  /// Bytes behind the last field are those of a later version.
+  /// Decodes a breakdown, ignoring trailing bytes that a later release may add.
   public init(decoding bytes: [UInt8]) throws(ByteError) {
     self.init()
     var reader = ByteReader(bytes)
@@ -37,7 +37,7 @@ extension CallBreakdown {
     }
     for _ in 0..<(try reader.count(max: InspectionLimits.breakdownRowsMax)) {
       let pair = CallPair(caller: try CallParty(from: &reader), called: try CallParty(from: &reader))
-      var known = UsualCalls()
+      var known = CallBaseline()
       known.answers.successes = try reader.number()
       known.answers.redirects = try reader.number()
       known.answers.rejections = try reader.number()
@@ -84,6 +84,6 @@ extension CallParty {
 extension ByteReader {
   fileprivate mutating func name() throws(ByteError) -> String { try string(max: remaining) }
 
-  /// Far from an overflow in the sums over all nodes.
+  /// Clamps the number, so that sums over all nodes cannot overflow.
   fileprivate mutating func number() throws(ByteError) -> UInt64 { min(try varint(), 1 << 36) }
 }

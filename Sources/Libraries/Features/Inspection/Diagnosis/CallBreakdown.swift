@@ -4,23 +4,23 @@ import Telemetry
 public struct CallBreakdown: Hashable, Sendable {
   /// The calls with one source and one result.
   public struct Row: Hashable, Sendable {
-    /// The step under way and those before it, which make about a minute.
+    /// The current time step and those before it, which cover about a minute.
     static let minute: Int = CallSeriesSteps.minute + 1
-    /// The step under way may have only just begun, so the one before it counts as now, too.
+    /// The two periods that count as the present, since the current one may have only just begun.
     static let latest: Range<Int> = 0..<2
-    /// One more period has the rest of the 15 minutes.
+    /// The periods of the last minute, plus one that aggregates the rest of the 15 minutes.
     static let periodCount: Int = minute + 1
 
     public var source: CallSource
     public var result: CallResult
-    /// The newest first.
+    /// The latency histogram of each period, newest first.
     var periods: [DurationCounts] = Array(repeating: DurationCounts(), count: periodCount)
 
     func durations(inLast count: Int) -> DurationCounts { periods.prefix(count).reduce(into: DurationCounts()) { $0.add($1) } }
   }
 
   public internal(set) var rows: [Row] = []
-  var usual: [CallPair: UsualCalls] = [:]
+  var usual: [CallPair: CallBaseline] = [:]
   /// The nodes whose rows are here.
   var nodes: Set<String> = []
   /// The time that the last minute's periods cover.
@@ -29,7 +29,7 @@ public struct CallBreakdown: Hashable, Sendable {
   public init() {}
 
   public mutating func add(_ other: CallBreakdown, of node: String) {
-    // A node speaks only of the calls that have passed it.
+    // Accept a node's rows only for calls that passed through it.
     rows += other.rows.filter { $0.source.link.map { $0.from == node || $0.to == node } ?? true }
     usual.merge(other.usual) { $0.adding($1) }
     nodes.insert(node)
@@ -46,7 +46,7 @@ public struct CallBreakdown: Hashable, Sendable {
   /// The last minute as the callers' nodes saw it.
   public func sums<Key: Hashable>(by key: (CallSource) -> Key?) -> [Key: CallTotals] {
     var sums: [Key: CallTotals] = [:]
-    for row in rows where !row.source.isReceived && row.result.kind != .handshake && row.result.kind != .waiting {
+    for row in rows where !row.source.isReceived && ![.handshake, .waiting, .roundTrip].contains(row.result.kind) {
       let durations = row.durations(inLast: Row.minute)
       guard durations.total > 0, !row.source.isAtGateway, let key = key(row.source) else { continue }
       sums[key, default: CallTotals()].add(row.result, durations)
@@ -59,10 +59,10 @@ public struct CallTotals: Hashable, Sendable {
   /// Connections count as requests.
   public private(set) var requests: UInt64 = 0
   public private(set) var attempts: UInt64 = 0
-  /// Of the attempts.
+  /// The number of failed attempts.
   public private(set) var failures: UInt64 = 0
   public private(set) var rejections: UInt64 = 0
-  public private(set) var durations: DurationCounts = .init()
+  public private(set) var durations = DurationCounts()
 
   public init() {}
 

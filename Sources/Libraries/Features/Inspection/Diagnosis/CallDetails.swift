@@ -1,7 +1,7 @@
 import Primitives
 import Telemetry
 
-/// One node's calls of the last 15 minutes by source and result, and what is usual for each pair.
+/// One node's calls of the last 15 minutes by source and result, with a baseline for each caller and service.
 ///
 /// Other nodes ask only for the services that have trouble, so a healthy mesh sends none of this.
 public struct CallDetails: Sendable {
@@ -15,14 +15,14 @@ public struct CallDetails: Sendable {
     var durations: DurationCounts
   }
 
-  /// Beyond the last minute, so many steps are kept as one.
+  /// Beyond the last minute, this many steps are merged into one block.
   private static let stepsOfBlock: UInt64 = 30
 
   /// Oldest first.
   private var counts: [Name: [Counted]] = [:]
   private var waiting: [Name: DurationCounts] = [:]
-  private var learners: [CallPair: UsualLearner] = [:]
-  /// The last step in which each service had a failure, and in which it had anything else that is worth a look.
+  private var learners: [CallPair: BaselineEstimator] = [:]
+  /// The last time step in which each service had a failure, and the last in which it had any other anomaly.
   private var failed: [CallParty: UInt64] = [:]
   private var odd: [CallParty: UInt64] = [:]
   private var step: UInt64
@@ -34,16 +34,20 @@ public struct CallDetails: Sendable {
   /// - Parameter start: when the earliest of these calls began, in milliseconds since 1970.
   public mutating func add(_ source: CallSource, _ result: CallResult, _ durations: DurationCounts, start: UInt64) {
     if source.caller.kind == .gateway, result.kind == .request, !source.isAtGateway, !source.isReceived {
-      // What a gateway answers itself, such as a redirect, is judged as a share of all that it gets.
-      let isOwn = source.called.kind == .nowhere && result.answer != .failure
+      // Count the request in the gateway's total. A failure counts as a success here, as it is reported at its service.
       let entrance = CallSource(ServiceCall(source.caller, to: source.caller))
-      add(entrance, isOwn ? result : CallResult(.request, status: 200), DurationCounts([durations.total]), start: start)
+      add(
+        entrance, result.answer == .failure ? CallResult(.request, status: 200) : result, DurationCounts([durations.total]),
+        start: start)
+    }
+    if result.isOpaque, result.kind != .roundTrip, result.status == 200 {
+      add(source, CallResult(.roundTrip, status: 200), durations, start: start)
     }
     guard source.called.kind != .nowhere, result.kind != .connectionUsed else { return }
     if !source.isReceived { learn(source.pair, result, durations, start: start) }
     var name = Name(source: source, result: result)
     if result.answer == .success, result.status != 0 { name.result.status = 200 }
-    guard result.kind != .waiting else { return waiting[name, default: DurationCounts()].add(durations) }
+    guard !result.isWaiting else { return waiting[name, default: DurationCounts()].add(durations) }
     if counts.count >= InspectionLimits.factRowsMax, counts[name] == nil {
       name.source = source.withoutWay
       guard counts.count < 2 * InspectionLimits.factRowsMax || counts[name] != nil else { return }
@@ -57,7 +61,7 @@ public struct CallDetails: Sendable {
 
   private mutating func learn(_ pair: CallPair, _ result: CallResult, _ durations: DurationCounts, start: UInt64) {
     if learners.count < InspectionLimits.seriesCallsMax || learners[pair] != nil {
-      learners[pair, default: UsualLearner(at: start)].add(result, durations, start: start)
+      learners[pair, default: BaselineEstimator(at: start)].add(result, durations, start: start)
     }
     guard result.answer != .success || durations.count(above: HealthRules.quickMilliseconds) > 0 else { return }
     if result.answer == .failure || isDoubtful(pair) { failed[pair.called] = step } else { odd[pair.called] = step }
@@ -66,10 +70,10 @@ public struct CallDetails: Sendable {
   /// Whether the pair's calls are worse than usual, or may turn out so.
   public func isDoubtful(_ pair: CallPair) -> Bool { learners[pair]?.isDoubtful ?? true }
 
-  /// The workers count the requests that wait anew each time.
+  /// Clears the counts of waiting requests, which the workers report afresh each time.
   public mutating func forgetWaiting() { waiting = [:] }
 
-  /// Follows the steps of a `CallSeries`, which go back only if the clock was set back by far.
+  /// Advances to a time step of `CallSeries`. Steps go backwards only after a large backward clock jump.
   public mutating func advance(to number: UInt64) {
     if number < step { self = CallDetails(step: number) }
     guard number > step else { return }
@@ -105,8 +109,10 @@ public struct CallDetails: Sendable {
     var rows: [Name: CallBreakdown.Row] = [:]
     func add(_ steps: [Counted], to counted: Name) {
       var name = counted
-      if ranks[name.source.called] == nil {
-        guard !name.source.isReceived, !name.source.toNode.isEmpty else { return }
+      // Also keep the round-trip samples of the TCP services that a suspect service calls.
+      let isSample = name.result.kind == .roundTrip
+      if ranks[name.source.called] == nil, !isSample || ranks[name.source.caller] == nil {
+        guard !isSample, !name.source.isReceived, !name.source.toNode.isEmpty else { return }
         name.source = name.source.onlyNodes
       }
       var row = rows.removeValue(forKey: name) ?? CallBreakdown.Row(source: name.source, result: name.result)
@@ -119,7 +125,7 @@ public struct CallDetails: Sendable {
     breakdown.seconds = Double(CallSeriesSteps.minute) * CallSeriesSteps.seconds + elapsed
     var room = max(InspectionLimits.breakdownRowsMin, InspectionLimits.breakdownRowsMax / max(1, nodeCount))
     let byService = Dictionary(grouping: rows.values) { ranks[$0.source.called] ?? .max }
-    // Some rows of a service without the others would give wrong shares.
+    // Include each service whole or not at all, since partial rows would give wrong shares.
     for (_, all) in byService.sorted(by: { $0.key < $1.key }) {
       let told = all.count <= room ? all : Self.withoutWays(all)
       guard told.count <= room else { continue }
@@ -145,7 +151,7 @@ public struct CallDetails: Sendable {
 public struct Suspects: Hashable, Sendable, Codable {
   /// Calls to these have failed, or are worse than usual.
   private var failing: [String]
-  /// Calls to these were slow or no success, as they usually are.
+  /// Services whose calls were slow or unsuccessful, but no more so than usual.
   private var odd: [String]
 
   public init(failing: [String] = [], odd: [String] = []) {
@@ -158,7 +164,7 @@ public struct Suspects: Hashable, Sendable, Codable {
     odd += other.odd
   }
 
-  /// The failing ones first.
+  /// All suspect services, with the failing ones first.
   public var services: [String] {
     Array((Set(failing).sorted() + Set(odd).subtracting(failing).sorted()).prefix(InspectionLimits.suspectsMax))
   }

@@ -1,16 +1,25 @@
 import Primitives
 import Telemetry
 
-/// Bad calls to one service, with the place to which they are confined.
+/// A group of failed or slow calls to one service, with the scope, such as a replica or route, that contains them.
 struct CallFinding: Sendable {
+  enum Impact: Sendable {
+    /// The calls may be harmless, so they are reported only as another finding's cause.
+    case unproven
+    case degraded
+    /// Inner callers get 3xx or 4xx instead of successes. If they cannot cope with that, they have an error of their own.
+    case innerLoss
+    case loss
+  }
+
   let service: CallParty
   let symptom: Symptom
-  /// Nil where they are spread over the service.
-  let place: FaultPlace?
+  /// Nil if the bad calls are spread over the whole service.
+  let place: FaultScope?
   let rows: [JudgedRow]
   let periods: Range<Int>
   let tally: Tally
-  /// The service's calls outside the place.
+  /// The service's calls outside that scope.
   let elsewhere: Tally
   /// Other endpoints serve the same routes, and could take over.
   let hasSubstitutes: Bool
@@ -18,15 +27,16 @@ struct CallFinding: Sendable {
   let badRows: [JudgedRow]
   /// The most frequent result of the bad calls.
   let result: CallResult
-  /// The same callers' calls in their last good time, if these are clearly worse.
+  /// The same callers' baseline, if the current calls are clearly worse.
   var usual: Tally?
   /// The calls are lost or delayed between their nodes.
   var isOfNetwork: Bool
   /// The index of the finding from which this one follows.
   var cause: Int?
+  var impact: Impact = .loss
 
-  /// Nil for too few bad calls, and where they have ended.
-  init?(_ symptom: Symptom, at place: FaultPlace?, among all: [JudgedRow]) {
+  /// Returns nil if too few calls show the symptom, or if it has stopped.
+  init?(_ symptom: Symptom, at place: FaultScope?, among all: [JudgedRow]) {
     rows = all.filter { place?.contains($0.source) ?? true }
     let periods = rows.present
     tally = rows.tally(periods)
@@ -52,35 +62,36 @@ struct CallFinding: Sendable {
     rows.filter(isMeant).tally(periods ?? self.periods).failures
   }
 
+  /// The other parties that have made the bad calls.
+  var callers: Set<CallParty> { Set(badRows.map(\.source.caller)).subtracting([service]) }
+
   /// The bad calls that no retry has hidden.
   var noticed: UInt64 { badCalls { $0.result.kind != .retriedAttempt } }
 
-  /// Retries are there to hide a moment's failures, and every host is busy for a moment.
+  /// Whether the bad calls persist. Retries exist to hide brief failures, and every host is briefly busy at times.
   var isLasting: Bool { periods.count { rows.tally($0..<($0 + 1)).failures > 0 } > CallBreakdown.Row.latest.count }
 
-  /// Findings are ordered by the calls that they have cost in the last minute.
+  /// The number of calls affected in the last minute, by which findings are sorted.
   var weight: UInt64 { badCalls(in: 0..<CallBreakdown.Row.minute) { $0.result.kind != .retriedAttempt } }
 
   var isOpaque: Bool { rows.allSatisfy { $0.result.kind != .request && $0.result.kind != .waiting } || result.isOpaque }
 
-  /// Anybody can send requests to a gateway, and have them rejected.
-  var isOfStrangers: Bool { result.answer != .failure && badRows.allSatisfy { $0.source.caller.kind != .service } }
-
-  /// A failover ends all sessions at once. Those that replace them stay open, and so are too few calls to show that it is over.
+  /// Whether TCP failures have stopped. A failover ends all sessions at once, and their replacements stay open, so there are too
+  /// few calls to show a recovery.
   var hasPaused: Bool { result.isOpaque && rows.tally(CallBreakdown.Row.latest).failures == 0 }
 
-  var level: HealthLevel {
-    let isHarmless = symptom.isSlowness || noticed < HealthRules.failuresMin || hasPaused
-    // A rejection is the service's fault only for certain if it gives hardly anything else, and did before.
-    let isUncertain =
-      symptom == .regression(.lostSuccesses)
-      && (tally.share < HealthRules.majority || usual == nil && result.answer != .failure)
-    return isHarmless || isUncertain ? .atRisk : .failing
+  /// Whether the bad calls have failed or were given up, rather than being slow or hidden by retries.
+  var losesCalls: Bool {
+    (!symptom.isSlowness || result.kind == .connectionEnded) && noticed >= HealthRules.failuresMin && !hasPaused
   }
 
-  /// If time is what is wrong with the bad calls, the bound of a bucket above which most of them lie, in milliseconds.
+  var level: HealthLevel { impact == .loss ? .failing : .atRisk }
+
+  /// For a latency problem, the bucket bound in milliseconds that most of the bad calls exceed.
   var milliseconds: Double? {
-    guard symptom.isSlowness || [.timeout, .callerLeft, .stalled, .heldByNode].contains(result.reason), !result.isOpaque else {
+    guard symptom.isSlowness || [.timeout, .callerLeft, .stalled, .heldByNode].contains(result.reason),
+      result.kind != .connectionEnded
+    else {
       return nil
     }
     return RequestMetrics.durationScale.shownBounds.last(where: mostlyLasts)
@@ -91,7 +102,7 @@ struct CallFinding: Sendable {
     return counts.reduce(0, +) > tally.failures / 2
   }
 
-  /// Whether the application may have passed on what happened to its own calls.
+  /// Whether the application may only be propagating failures or delays of its own upstream calls.
   var mayBeInherited: Bool {
     let isOfService = result.reason.isOfApplication || [.overflow, .heldByNode].contains(result.reason)
     return !isOfNetwork && isOfService && !result.flags.contains(.delayInjected)

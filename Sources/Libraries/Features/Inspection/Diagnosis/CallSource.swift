@@ -6,21 +6,16 @@ public struct CallPair: Hashable, Sendable {
   public var called: CallParty
 }
 
-/// The way from one node to another.
+/// The network path from one node to another.
 public struct NodeLink: Hashable, Sendable {
   public var from: String
   public var to: String
-
-  public init(from: String, to: String) {
-    self.from = from
-    self.to = to
-  }
 }
 
-/// All by which calls are told apart, besides their result. An empty text is unknown.
+/// The dimensions by which calls are grouped, besides their result. An empty string means unknown.
 public struct CallSource: Hashable, Sendable {
   public var caller: CallParty
-  /// `nowhere` in a row that sums up the remaining calls between two nodes.
+  /// The called service; `nowhere` in a row that aggregates all other calls between two nodes.
   public var called: CallParty
   public var version: String
   public var fromNode: String
@@ -28,10 +23,10 @@ public struct CallSource: Hashable, Sendable {
   public var replica: String
   public var route: String
   public var path: String
-  /// The node of the called workload has counted it, and not that of the caller.
+  /// Whether the call was counted on the server's node rather than on the caller's.
   public var isReceived: Bool
 
-  public init(_ call: ServiceCall, _ way: CallWay = CallWay(), isReceived: Bool = false) {
+  public init(_ call: ServiceCall, _ way: CallPath = CallPath(), isReceived: Bool = false) {
     caller = call.caller
     called = call.called
     version = call.version
@@ -53,7 +48,7 @@ public struct CallSource: Hashable, Sendable {
   /// `namespace/name@node`; nil where the endpoint is no workload.
   public var workload: String? { replica.isEmpty || toNode.isEmpty ? nil : "\(called.namespace)/\(replica)@\(toNode)" }
 
-  /// It stands for all requests of a gateway, which other sources count too.
+  /// Whether this is the aggregate of all a gateway's requests, which are also counted under other sources.
   var isAtGateway: Bool { caller.kind == .gateway && caller == called }
 
   var withoutWay: CallSource { CallSource(ServiceCall(caller, to: called), isReceived: isReceived) }

@@ -4,7 +4,7 @@ import Telemetry
 /// Finds the smallest things that explain the bad calls of a mesh: a replica, a version, a route, a caller, a node, a link, or the
 /// deepest service of a chain.
 struct Diagnosis: Sendable {
-  /// Findings of several services that have their nodes in common.
+  /// Findings for several services that involve the same nodes.
   struct Shared: Sendable {
     /// Empty where calls from any node, or to any node, are concerned.
     var from: Set<String>
@@ -12,19 +12,22 @@ struct Diagnosis: Sendable {
     var findings: [Int]
   }
 
-  /// A cause is about as frequent as its consequence, at least. Calls that are under way keep the counts from being equal.
+  /// The share of a finding's bad calls that one node must have to be blamed for it.
   private static let most: Double = 0.75
 
   private(set) var findings: [CallFinding] = []
   private(set) var shared: [Shared] = []
-  private let services: [CallParty: ServiceDiagnosis]
-  private let callees: [CallParty: [CallParty]]
 
-  init(_ breakdown: CallBreakdown) {
-    services = Dictionary(grouping: breakdown.rows, by: \.source.called).mapValues { ServiceDiagnosis($0, of: breakdown) }
-    let pairs = Set(breakdown.rows.filter { !$0.source.isReceived }.map(\.source.pair))
-    callees = Dictionary(grouping: pairs, by: \.caller).mapValues { $0.map(\.called).sorted() }
-    findings = services.filter { $0.key != .nowhere }.sorted { $0.key < $1.key }.flatMap(\.value.findings)
+  /// - Parameter inner: the services that have callers, and so may pass the requests of strangers on.
+  init(_ breakdown: CallBreakdown, inner: Set<CallParty> = []) {
+    let services = Dictionary(grouping: breakdown.rows, by: \.source.called).filter { $0.key != .nowhere }
+    findings = services.sorted { $0.key < $1.key }.flatMap { ServiceDiagnosis($1, of: breakdown, inner: inner).findings }
+    followChains()
+    let reported = Set(
+      findings.indices.filter { findings[$0].impact != .unproven }.flatMap {
+        sequence(first: $0) { [findings] in findings[$0].cause }
+      })
+    findings = reported.sorted().map { findings[$0] }
     followChains()
     joinLinks()
     joinNodes(breakdown.rows.filter { !$0.source.isReceived })
@@ -34,29 +37,23 @@ struct Diagnosis: Sendable {
   // MARK: Chains
 
   private mutating func followChains() {
-    var byService = Dictionary(grouping: findings.indices) { findings[$0].service }
-    var index = 0
-    while index < findings.count {
-      defer { index += 1 }
-      let finding = findings[index]
-      guard finding.mayBeInherited else { continue }
-      let below = (callees[finding.service] ?? []).filter { $0 != finding.service }
-      // A service that was always too slow for its caller's timeout has no finding of its own.
-      for callee in below where byService[callee] == nil && !finding.symptom.isRegressionInTime {
-        let slow = finding.milliseconds.flatMap { services[callee]?.findings(of: .slowerThan($0)).first }
-        guard let slow, share(of: finding, explainedBy: slow) >= Self.most else { continue }
-        byService[callee] = [findings.count]
-        findings.append(slow)
-      }
-      let shares = below.flatMap { byService[$0] ?? [] }.filter { root(of: $0) != index }
+    var byCaller: [CallParty: [Int]] = [:]
+    for index in findings.indices {
+      findings[index].cause = nil
+      for caller in findings[index].callers { byCaller[caller, default: []].append(index) }
+    }
+    for (index, finding) in findings.enumerated() where finding.mayBeInherited {
+      let shares = (byCaller[finding.service] ?? []).filter { root(of: $0) != index }
         .map { (index: $0, share: share(of: finding, explainedBy: findings[$0])) }
-      findings[index].cause = shares.filter { $0.share >= Self.most }.max { $0.share < $1.share }?.index
+      findings[index].cause = shares.filter { $0.share >= HealthRules.majority }.max { $0.share < $1.share }?.index
     }
   }
 
   private func share(of finding: CallFinding, explainedBy cause: CallFinding) -> Double {
     // A slow call cannot be the cause of a quick failure.
     if cause.symptom.isSlowness, !finding.mostlyLasts(longerThan: HealthRules.quickMilliseconds) { return 0 }
+    // Any number of requests may queue for a few stuck connections.
+    if cause.symptom == .silence, cause.result.isOpaque { return HealthRules.majority }
     let nodes = Set(finding.badRows.map(\.source.toNode))
     let count = cause.badCalls(in: finding.periods) { row in
       row.source.caller == finding.service && row.result.kind != .retriedAttempt
@@ -67,7 +64,7 @@ struct Diagnosis: Sendable {
 
   private func root(of index: Int) -> Int { findings[index].cause.map(root) ?? index }
 
-  /// One fault often has several symptoms: some callers wait, some give up, and a circuit breaker turns the rest away.
+  /// Merges a service's findings, since one fault often causes hangs, cancellations and circuit breaker overflow at once.
   private mutating func foldWithinServices() {
     let joined = Set(shared.flatMap(\.findings))
     func rank(_ index: Int) -> (Int, Int, HealthLevel, UInt64) {
@@ -109,10 +106,10 @@ struct Diagnosis: Sendable {
     }
   }
 
-  /// Blames a node or a link where several services fail there alone and alike, and hardly any call there is spared.
+  /// Blames a node or link if several services fail only there, in the same way, and almost all calls there fail.
   private mutating func joinNodes(_ rows: [CallBreakdown.Row]) {
     var open = findings.indices.filter { !findings[$0].isOfNetwork && findings[$0].symptom != .refusal }
-    for dimension in [FaultPlace.Dimension.node, .callersNode, .link] where open.count > 1 {
+    for dimension in [FaultScope.Dimension.node, .callersNode, .link] where open.count > 1 {
       let calls = Dictionary(grouping: rows) { dimension.value(of: $0.source) }
       let groups = Dictionary(grouping: open) { soleValue(of: dimension, in: findings[$0]) }
       for (value, group) in groups.sorted(by: { $0.key < $1.key }) where !value.isEmpty {
@@ -129,14 +126,14 @@ struct Diagnosis: Sendable {
   }
 
   /// The value that most of the bad calls have, or else an empty one.
-  private func soleValue(of dimension: FaultPlace.Dimension, in finding: CallFinding) -> String {
+  private func soleValue(of dimension: FaultScope.Dimension, in finding: CallFinding) -> String {
     let parts = Dictionary(grouping: finding.badRows) { dimension.value(of: $0.source) }
     return parts.first { Double($0.value.tally(finding.periods).failures) >= Self.most * Double(finding.tally.failures) }?.key
       ?? ""
   }
 
   private func isShared(by group: [CallFinding], among calls: [CallBreakdown.Row]) -> Bool {
-    // Unless a service works elsewhere, nothing speaks for the place.
+    // Blame a node or link only if some affected service works elsewhere.
     let independent = group.filter { $0.cause == nil || $0.place != nil }
     guard Set(independent.map(\.service)).count > 1, group.contains(where: { $0.cause == nil }),
       group.contains(where: { ![nil, .route, .path].contains($0.place?.dimension) }),
@@ -149,9 +146,4 @@ struct Diagnosis: Sendable {
     let sum = group.reduce(into: Tally()) { $0.add($1.tally) }
     return sum.evidence(beside: spared.tally(group[0].periods)) < Tally.notableEvidence
   }
-}
-
-extension Symptom {
-  /// What has become slow cannot be the doing of what is as slow as ever.
-  fileprivate var isRegressionInTime: Bool { if case .regression = self { isSlowness } else { false } }
 }

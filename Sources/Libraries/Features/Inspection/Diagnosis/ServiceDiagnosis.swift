@@ -2,17 +2,19 @@ import Telemetry
 
 /// Finds what is wrong with the calls to one service, and where.
 struct ServiceDiagnosis: Sendable {
-  /// Nobody reads more of one symptom at one service.
+  /// The most scopes reported for one symptom of one service; nobody reads more.
   private static let placesMax: Int = 3
-  /// The first long polls of a service get so long to succeed. It is the bound of a bucket.
+  /// The time that a service's first long polls get to succeed. It must be a histogram bucket bound.
   private static let patienceSeconds: Double = 30
 
-  /// As the callers' nodes have counted them, and as the service's own nodes have.
-  let sent: [CallBreakdown.Row]
+  /// The calls as counted by the callers' nodes, and as counted by the service's own nodes.
+  private let sent: [CallBreakdown.Row]
   private let received: [CallBreakdown.Row]
   private let breakdown: CallBreakdown
+  private let inner: Set<CallParty>
 
-  init(_ rows: [CallBreakdown.Row], of breakdown: CallBreakdown) {
+  init(_ rows: [CallBreakdown.Row], of breakdown: CallBreakdown, inner: Set<CallParty>) {
+    self.inner = inner
     sent = rows.filter { !$0.source.isReceived }
     received = rows.filter(\.source.isReceived)
     self.breakdown = breakdown
@@ -20,13 +22,13 @@ struct ServiceDiagnosis: Sendable {
 
   var findings: [CallFinding] {
     Symptom.all.reduce(into: []) { found, symptom in
-      // Calls that are slow in one way are mostly so in the others.
+      // Report only one slowness symptom, since they mostly overlap.
       if symptom.isSlowness, found.contains(where: \.symptom.isSlowness) { return }
       found += findings(of: symptom)
     }
   }
 
-  func findings(of symptom: Symptom) -> [CallFinding] {
+  private func findings(of symptom: Symptom) -> [CallFinding] {
     var known: [CallPair: [CallResult: Double?]] = [:]
     let bounds = sent.map { row -> Double? in
       let pair = row.source.pair
@@ -44,12 +46,12 @@ struct ServiceDiagnosis: Sendable {
     var found: [CallFinding] = []
     for _ in 0..<Self.placesMax where rest.tally(0..<CallBreakdown.Row.minute).failures > 0 {
       let periods = rest.present
-      let place = FaultPlace(explaining: rest.map { ($0.source, $0.tally(periods)) })
+      let place = FaultScope(explaining: rest.map { ($0.source, $0.tally(periods)) })
       if let finding = CallFinding(symptom, at: place, among: rest).flatMap({ confirmed($0, among: all) }) {
         found.append(finding)
       }
       guard let place else { break }
-      // Calls whose place is unknown may lie there too: those of older nodes, and those from before a path was known to fail.
+      // Also drop calls of unknown scope, which may lie in it: those from older nodes, or from before a path was known to fail.
       rest.removeAll { place.contains($0.source) || place.dimension.value(of: $0.source).isEmpty }
     }
     return found
@@ -57,73 +59,112 @@ struct ServiceDiagnosis: Sendable {
 
   private func confirmed(_ suspected: CallFinding, among all: [JudgedRow]) -> CallFinding? {
     var finding = suspected
-    switch finding.symptom {
-    case .refusal, .slowerThan: break
-    case .failure, .networkFailure, .noEndpoint:
-      guard finding.noticed >= HealthRules.failuresMin || finding.isLasting else { return nil }
-      if finding.hasPaused, finding.symptom == .noEndpoint, finding.tally.share < 1 { return nil }
-    case .silence: guard hasNoSuccess(finding) || hasFallenSilent(finding) else { return nil }
-    case .regression(let regression):
-      guard regression != .slowness || finding.isLasting else { return nil }
+    if case .regression(let regression) = finding.symptom {
       finding.usual = usual(ifWorse: finding, by: regression, among: all)
-      guard finding.usual != nil || regression == .lostSuccesses && hasNoSuccess(finding) else { return nil }
     }
-    if isAnsweredInTime(finding) { finding.isOfNetwork = true }
+    guard let impact = impact(of: finding, among: all) else { return nil }
+    finding.impact = impact == .unproven || finding.losesCalls ? impact : .degraded
+    if !finding.result.isOpaque, isAnsweredInTime(finding) { finding.isOfNetwork = true }
     return finding
   }
 
-  /// Compares each caller's calls with its own past. That is not known by route or replica, so all of its calls count.
+  /// Returns nil for calls that are no fault.
+  private func impact(of finding: CallFinding, among all: [JudgedRow]) -> CallFinding.Impact? {
+    switch finding.symptom {
+    case .refusal: finding.service.kind != .gateway || hasDisplacedSuccesses(finding, among: all) ? .loss : .unproven
+    case .noEndpoint where finding.hasPaused && finding.tally.share < 1: nil
+    case .failure, .networkFailure, .noEndpoint: finding.noticed >= HealthRules.failuresMin || finding.isLasting ? .loss : nil
+    case .silence: hasNoSuccess(finding) || hasFallenSilent(finding) ? .loss : finding.result.isOpaque ? .unproven : nil
+    case .regression(.lostSuccesses): impact(ofUnsuccessful: finding, among: all)
+    case .regression(.slowness) where !finding.isLasting || finding.tally.share < HealthRules.majority: nil
+    case .regression: finding.usual == nil ? nil : .degraded
+    }
+  }
+
+  /// Weighs 3xx, 4xx and cancelled calls, which a healthy service has too.
+  private func impact(ofUnsuccessful finding: CallFinding, among all: [JudgedRow]) -> CallFinding.Impact? {
+    guard finding.usual != nil || hasNoSuccess(finding) else { return nil }
+    let isFrequent = finding.tally.share >= HealthRules.rejectedShareMax
+    if finding.result.answer == .failure { return isFrequent ? .loss : .degraded }
+    guard finding.usual != nil else { return .degraded }
+    let mayBeScan = finding.callers.allSatisfy { $0.kind != .service || inner.contains($0) }
+    if mayBeScan, finding.place?.dimension.isOfServers != true, !hasDisplacedSuccesses(finding, among: all) {
+      return finding.result.status == 429 ? .degraded : .unproven
+    }
+    guard isFrequent else { return .degraded }
+    return finding.service.kind != .gateway && finding.callers.isSubset(of: inner) ? .innerLoss : .loss
+  }
+
+  /// Compares each caller's calls with its baseline. Baselines are not kept by route or replica, so all its calls count.
   private func usual(ifWorse finding: CallFinding, by regression: Regression, among all: [JudgedRow]) -> Tally? {
     let pairs = Set(finding.badRows.map(\.source.pair))
     var sum = Tally()
     for (pair, rows) in Dictionary(grouping: all, by: \.source.pair) where pairs.contains(pair) {
       guard let usual = breakdown.usual[pair] else { continue }
-      let before = regression.tallies(usual.answers, usual.answers).better
+      let before = regression.tally(of: usual.answers, slowAbove: regression.isAboutTime ? rows.compactMap(\.bound).max() : nil)
       let now = rows.tally(finding.periods)
-      // That the bad calls lie at a few servers is half of the evidence.
+      // If the bad calls are confined to a few servers, half the usual evidence is enough.
       let isConfined = finding.place?.dimension.isOfServers == true && regression.isClear(finding.tally, after: before)
       guard regression.isClear(now, after: before) || isConfined && now.evidence(beside: before) >= Tally.notableEvidence else {
         continue
       }
-      let mayBeScan = regression == .lostSuccesses && finding.isOfStrangers && finding.result.status != 429
-      if !mayBeScan || hasDisplacedSuccesses(now, in: finding.periods, usual) { sum.add(before) }
+      sum.add(before)
     }
     return sum.requests > 0 ? sum : nil
   }
 
-  /// A scanner adds rejected requests to the usual ones, whereas a fault turns the usual ones into those.
-  private func hasDisplacedSuccesses(_ now: Tally, in periods: Range<Int>, _ usual: UsualCalls) -> Bool {
-    let seconds = breakdown.seconds + Double(periods.count - CallBreakdown.Row.minute) * CallSeriesSteps.seconds
-    return Double(now.requests - now.failures) < Double(usual.successesAnHour) * seconds / 3600 * (1 - now.share / 2)
+  /// A scanner adds rejected requests on top of the usual successes, whereas a fault replaces successes with rejections.
+  private func hasDisplacedSuccesses(_ finding: CallFinding, among all: [JudgedRow]) -> Bool {
+    let pairs = Set(finding.badRows.map(\.source.pair))
+    let rows = all.filter { pairs.contains($0.source.pair) }
+    let usual = pairs.compactMap { breakdown.usual[$0] }.reduce(CallBaseline()) { $0.adding($1) }
+    // The pair's first period has calls for only a part of its time.
+    let isNew = rows.tally(finding.periods.count..<CallBreakdown.Row.periodCount).requests == 0
+    let end = min(CallBreakdown.Row.minute, finding.periods.count - (isNew ? 1 : 0))
+    // No success is lost after all callers have left.
+    let periods = (0..<end).drop { rows.tally($0..<($0 + 1)).requests == 0 }
+    let tally = rows.tally(periods)
+    let successes = Double(rows.filter { $0.result.answer == .success }.tally(periods).requests)
+    guard usual.answers.successes > 0 else { return successes == 0 && tally.failures >= HealthRules.requestsMin }
+    let unfinished = periods.contains(0) ? Double(CallBreakdown.Row.minute) * CallSeriesSteps.seconds - breakdown.seconds : 0
+    let seconds = Double(periods.count) * CallSeriesSteps.seconds - unfinished
+    let expected = Double(usual.successesAnHour) * seconds / 3600
+    let added = Double(tally.requests) - successes - (usual.callsASecond * seconds - expected)
+    let lost = expected - successes
+    let least = max(expected * max(HealthRules.lostShareMin, tally.share * 0.75), 3 * expected.squareRoot())
+    return lost > least && added > lost / 4
   }
 
-  /// A service or replica that has never worked has no good time to be compared with.
+  /// A service or replica that has never worked has no baseline to compare with.
   private func hasNoSuccess(_ finding: CallFinding) -> Bool {
     guard !finding.result.isOpaque, finding.result.answer != .redirect,
       finding.rows.allSatisfy({ $0.result.answer != .success || $0.tally(finding.periods).requests == 0 })
     else { return false }
     if let place = finding.place { return place.dimension.isOfServers }
     guard finding.rows.allSatisfy({ breakdown.usual[$0.source.pair]?.answers.successes ?? 0 == 0 }) else { return false }
-    guard finding.symptom != .silence else { return overdueCalls(of: finding) > 0 }
+    guard finding.symptom != .silence else {
+      return finding.badRows.contains { $0.row.periods[0].count(above: Self.patienceSeconds * 1000) > 0 }
+    }
     let earlier = (Int(Self.patienceSeconds / CallSeriesSteps.seconds) + 1)..<CallBreakdown.Row.periodCount
-    // A denylist may rightly answer 404 to every call, and a stream may have nothing to say.
+    // Constant 404s may be normal, as for a denylist lookup, and so may an idle stream.
     return [0, 429].contains(finding.result.status) && finding.result.kind == .request
       && finding.tally.failures >= HealthRules.requestsMin
       && finding.rows.tally(earlier).failures > 0
   }
 
-  /// A pair with few and slow calls would take minutes to show a regression.
+  /// Whether a server that used to answer in time now leaves its callers waiting, and answers none of them.
   private func hasFallenSilent(_ finding: CallFinding) -> Bool {
-    overdueCalls(of: finding) >= HealthRules.failuresMin
-      && finding.badRows.allSatisfy { breakdown.usual[$0.source.pair]?.hasLongPolls == false }
-      && finding.rows.filter { $0.result.kind == .request }.tally(CallBreakdown.Row.latest).requests == 0
+    let waits = finding.badRows.reduce(into: DurationCounts()) { $0.add($1.row.periods[0]) }
+    let idle = finding.result.isOpaque ? waits.count(above: HealthRules.idleConnectionMilliseconds) : 0
+    let overdue = waits.count(above: Double(CallOutcome.unansweredAfterSeconds) * 1000) - idle
+    let answers = finding.rows.filter { [.request, .roundTrip].contains($0.result.kind) && $0.result.status != 0 }
+    return (overdue >= HealthRules.failuresMin || finding.isLasting) && answers.tally(CallBreakdown.Row.latest).requests == 0
+      && finding.badRows.allSatisfy {
+        breakdown.usual[$0.source.pair].map { $0.answers.successes > 0 && !$0.hasLongPolls } == true
+      }
   }
 
-  private func overdueCalls(of finding: CallFinding) -> UInt64 {
-    finding.badRows.reduce(0) { $0 + $1.row.periods[0].count(above: Self.patienceSeconds * 1000) }
-  }
-
-  /// Whether the far nodes have seen hardly any of the calls that were late at the near ones take even a part of that time.
+  /// Whether the servers' nodes saw quick responses to nearly all the calls that the callers' nodes saw as slow.
   private func isAnsweredInTime(_ finding: CallFinding) -> Bool {
     guard let time = finding.milliseconds, !received.isEmpty, finding.result.cause != .heldByNode,
       finding.badRows.allSatisfy({ $0.source.link != nil && breakdown.nodes.contains($0.source.toNode) })
@@ -131,6 +172,6 @@ struct ServiceDiagnosis: Sendable {
     let nodes = Set(finding.badRows.map(\.source.toNode))
     let there = received.filter { $0.source.toNode.isEmpty || nodes.contains($0.source.toNode) }
     let late: UInt64 = there.reduce(0) { $0 + $1.durations(inLast: finding.periods.count + 1).count(above: time / 2) }
-    return !there.isEmpty && Double(late) * FaultPlace.contrast < Double(finding.tally.failures)
+    return !there.isEmpty && Double(late) * FaultScope.contrast < Double(finding.tally.failures)
   }
 }

@@ -2,23 +2,21 @@ import Telemetry
 
 /// A way in which calls can be bad.
 enum Symptom: Hashable, Sendable {
-  /// These are bad whatever was before.
+  /// These symptoms are bad regardless of the baseline.
   case failure, networkFailure, noEndpoint, refusal
-  /// Requests wait for a response.
+  /// Requests or connections wait for an answer.
   case silence
-  /// The calls are worse than those of the pair's last good time.
+  /// The calls are worse than the pair's baseline.
   case regression(Regression)
-  /// The calls take about as many milliseconds as those that their caller fails to answer in time.
-  case slowerThan(Double)
 
-  /// Of two that concern the same calls, the first is told.
+  /// If two symptoms concern the same calls, the earlier in this list is reported.
   static let all: [Symptom] =
     [.networkFailure, .refusal, .failure, .noEndpoint] + Regression.ofPairs.map(Symptom.regression) + [.silence]
 
   var isSlowness: Bool { ![.failure, .networkFailure, .noEndpoint, .refusal, .regression(.lostSuccesses)].contains(self) }
 
   /// The milliseconds above which a call of the row is bad: 0 if each is, and nil if none is.
-  func bound(for result: CallResult, _ usual: UsualCalls?) -> Double? {
+  func bound(for result: CallResult, _ usual: CallBaseline?) -> Double? {
     let isRefusal = result.cause == .refusedByMesh
     let failure = isRefusal ? nil : result.outcome.failure
     let isWaiting = result.kind == .waiting
@@ -27,19 +25,26 @@ enum Symptom: Hashable, Sendable {
     case .noEndpoint: return failure == .noEndpoint ? 0 : nil
     case .networkFailure: return failure?.isOfNetwork == true ? 0 : nil
     case .refusal: return isRefusal ? 0 : nil
-    case .silence: return isWaiting ? 0 : nil
-    case .slowerThan(let milliseconds): return milliseconds
+    case .silence:
+      guard result.isOpaque else { return isWaiting ? 0 : nil }
+      guard let usual, usual.hasAnswered else { return nil }
+      if result.outcome == .abandoned {
+        return Double(usual.answers.failures) < Regression.tolerance * Double(usual.answers.total) ? 0 : nil
+      }
+      return result.isWaiting ? Regression.slowTail.slowMilliseconds(beside: usual.answers) : nil
+    case .regression where result.isOpaque: return nil
     case .regression(.lostSuccesses): return result.answer != .success && failure == nil && !isRefusal && !isWaiting ? 0 : nil
     case .regression(let regression):
       guard let before = usual?.answers else { return nil }
       guard isWaiting ? usual?.hasLongPolls == false : result.answer != .failure else { return nil }
-      let least = before.total < UsualCalls.enoughCalls ? HealthRules.busyHostMilliseconds : 0
-      return regression.slowMilliseconds(beside: before).map { max($0, least) }
+      let least = before.total < CallBaseline.enoughCalls ? HealthRules.busyHostMilliseconds : 0
+      let wanted = max(least, 2 * (before.durations.percentile(0.5) ?? 0), regression.slowMilliseconds(beside: before) ?? 0)
+      return RequestMetrics.durationScale.shownBounds.first { $0 >= wanted }
     }
   }
 }
 
-/// A row of a breakdown under one symptom: in each period its calls, and the bad ones among them.
+/// A `CallBreakdown` row evaluated for one symptom: the total and affected calls in each period.
 struct JudgedRow: Sendable {
   let row: CallBreakdown.Row
   let bound: Double?
@@ -49,7 +54,14 @@ struct JudgedRow: Sendable {
   var result: CallResult { row.result }
 
   init(_ row: CallBreakdown.Row, _ symptom: Symptom, badAbove bound: Double?) {
-    let isCounted = row.result.kind == .waiting ? symptom.isSlowness : row.result.kind != .connectionEnded
+    let isCounted =
+      switch row.result.kind {
+      case .waiting: symptom.isSlowness
+      case .roundTrip: symptom == .silence
+      case .connectionOpened: symptom != .silence
+      case .connectionEnded: symptom == .silence && bound != nil
+      default: true
+      }
     self.row = row
     self.bound = bound
     tallies = row.periods.map { durations in
@@ -67,13 +79,19 @@ extension [JudgedRow] {
     return Tally(requests: Swift.max(sum.requests, sum.failures), failures: sum.failures)
   }
 
-  /// The periods since the share of bad calls last changed (binary segmentation). A fault is thus judged on all of its calls and on
-  /// no others, at any rate, and it has ended once its end is more than chance. The latest two periods always count.
+  /// The periods since the rate of bad calls last changed (binary segmentation), always including the latest two. A fault is thus
+  /// evaluated on exactly its own calls at any traffic level, and ends once the recovery is significant.
   var present: Range<Int> {
     let minute = CallBreakdown.Row.minute
     let tallies = (0..<CallBreakdown.Row.periodCount).map { tally($0..<($0 + 1)) }
     func sum(_ periods: Range<Int>) -> Tally { tallies[periods].reduce(into: Tally()) { $0.add($1) } }
-    var end = sum(0..<minute).failures >= HealthRules.requestsMin ? minute : tallies.count
+    // Exclude calls from before the fault, which would dilute it. For a rare fault, older calls stabilise the rate.
+    let recent = sum(0..<minute)
+    let isRare =
+      recent.failures < HealthRules.failuresMin
+      || recent.failures < HealthRules.requestsMin && recent.share < tallies[minute].share
+    let oldest = tallies.lastIndex { $0.failures > 0 } ?? 0
+    var end = Swift.max(CallBreakdown.Row.latest.count, Swift.min(oldest + 1, isRare ? tallies.count : minute))
     while true {
       let cuts = (CallBreakdown.Row.latest.count..<end).map { cut -> (at: Int, evidence: Double) in
         let newer = sum(0..<cut)
@@ -87,4 +105,8 @@ extension [JudgedRow] {
       end = best.at
     }
   }
+}
+
+extension CallResult {
+  var isWaiting: Bool { kind == .waiting || kind == .roundTrip && status == 0 }
 }

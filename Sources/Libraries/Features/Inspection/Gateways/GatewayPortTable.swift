@@ -1,6 +1,6 @@
 import SnapshotModel
 
-/// The listeners of one version of the cluster's gateways, by the places at which clients reach them.
+/// The gateway listeners of one configuration version, keyed by where clients connect to them.
 struct GatewayPortTable {
   struct Place: Hashable, Comparable {
     let node: Int

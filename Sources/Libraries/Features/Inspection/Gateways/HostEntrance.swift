@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// One host at one port of a gateway. It asks the proxy's own router, logins and patches what a request meets there.
+/// One host at one gateway port. It uses the proxy's own router, logins and patches to find how a request is handled.
 final class HostEntrance {
   let listener: GatewayListener
   let routes: [Route]
@@ -11,10 +11,10 @@ final class HostEntrance {
   private let host: String
   private let workload: LocalWorkload
   private let virtualHost: (index: Int, content: VirtualHost)?
-  private var head: RequestHead = .init()
-  private var routesByCondition: [RouteMatch: (routes: HostRoutes, places: [(route: Int, match: Int?)])] = [:]
+  private var head = RequestHead()
+  private lazy var router = ProbeRouter(routes, RequestContext(port: listener.port, isHTTPS: listener.role.isTLS))
   private var policiesByOwner: [Int?: [PageGuard]] = [:]
-  /// The routes and rules that it has looked at.
+  /// The number of routes and rules examined so far.
   private(set) var work: Int = 0
 
   init(_ host: String, at listener: GatewayListener, in snapshot: MeshSnapshot) {
@@ -28,7 +28,7 @@ final class HostEntrance {
     routes = virtualHost?.content.compiled.routes ?? []
   }
 
-  /// For a wildcard, a name that no more precise one covers.
+  /// A sample host name. For a wildcard, it is a name that no more specific host matches.
   private static func sample(of host: String) -> [UInt8] { Array((host.hasPrefix("*") ? "_" + host.dropFirst() : host).utf8) }
 
   private var authority: String { listener.port == (listener.role.isTLS ? 443 : 80) ? host : "\(host):\(listener.port)" }
@@ -40,10 +40,13 @@ final class HostEntrance {
     "Gateway\(listener.classes.isEmpty ? "" : ".gateway.networking.k8s.io") \(listener.gateways[0])"
   }
 
-  /// As in `GatewayComparison.Holder`.
+  /// Patches select routes by this name.
+  var virtualHostName: String? { virtualHost?.content.name }
+
+  /// The Gateway (with TLS) or route that owns the host on this port; see `GatewayComparison.Holder`.
   var holder: String? { listener.role.isTLS ? listener.gateways.first : routes.last?.origin?.object }
 
-  /// A plain port for all names is so common that it counts only where it would serve this one.
+  /// Whether only a wildcard serves the host. A plaintext `*` listener that only redirects to HTTPS does not count.
   var isOfWildcard: Bool {
     let names = listener.hostNames
     if names.contains(host) { return false }
@@ -61,7 +64,7 @@ final class HostEntrance {
       let owner = "Gateway \(passed[0])"
       return Page(route: owner, gateways: passed, domain: domain, guards: [PageGuard(.https, of: owner)])
     }
-    guard let (position, match) = route(under: probe.condition) else { return nil }
+    guard let (position, match) = router.route(head, under: probe.condition, work: &work) else { return nil }
     let route = routes[position]
     let owner = listener.owners.indices.contains(index) ? listener.owners[index][position] : nil
     var page = Page(route: route.origin?.object ?? gateway, gateways: listener.gateways(ofOwner: owner), domain: domain)
@@ -94,7 +97,7 @@ final class HostEntrance {
     return page
   }
 
-  /// What a request meets that no route takes; nil where nothing guards it, or the guards are not meant for this very name.
+  /// How an unrouted request is handled; nil if no access control applies, or none is meant for this exact host.
   var unroutedPage: Page? {
     guard listener.hostNames.contains(host) else { return nil }
     var page = Page(route: gateway, gateways: listener.gateways(ofOwner: nil), domain: host)
@@ -108,31 +111,9 @@ final class HostEntrance {
     return page.guards.isEmpty ? nil : page
   }
 
-  private func route(under condition: RouteMatch) -> (route: Int, match: Int?)? {
-    let known = routesByCondition[condition] ?? alternatives(under: condition)
-    routesByCondition[condition] = known
-    let context = RequestContext(port: listener.port, isHTTPS: listener.role.isTLS)
-    return Router.alternative(for: head, context, among: known.routes).map { known.places[$0.route] }
-  }
-
-  /// A route for each alternative that a request with this condition can meet, which asks only for its path.
-  private func alternatives(under condition: RouteMatch) -> (routes: HostRoutes, places: [(route: Int, match: Int?)]) {
-    var found: [Route] = []
-    var places: [(route: Int, match: Int?)] = []
-    for (index, route) in routes.enumerated() {
-      for match in route.matches.isEmpty ? [nil] : route.matches.indices.map(Int?.some) {
-        work += 1
-        guard let rest = (match.map { route.matches[$0] } ?? RouteMatch()).assuming(condition) else { continue }
-        found.append(Route(name: "", origin: nil, matches: [rest], action: route.action))
-        places.append((index, match))
-      }
-    }
-    return (HostRoutes(found), places)
-  }
-
   // MARK: Guards
 
-  /// Whether they refuse everyone for the lack of a claim that no token can bring.
+  /// Whether the access controls deny every client, by requiring a claim that no token can supply.
   private static func demandClaims(_ guards: [PageGuard]) -> Bool {
     var demands = false
     for found in guards {

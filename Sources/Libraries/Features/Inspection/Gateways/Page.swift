@@ -5,10 +5,10 @@ struct Page {
   /// As `Kind namespace/name`.
   let route: String
   let gateways: [String]
-  /// Of its virtual host.
+  /// The domain of the request's virtual host.
   var domain: String = ""
   var guards: [PageGuard] = []
-  /// The SecurityPolicy that guards or opens it.
+  /// The SecurityPolicy that requires or waives a login for the page.
   var login: String?
   /// False where the gateway only refuses or redirects.
   var isServed: Bool = false
@@ -22,7 +22,7 @@ struct Page {
     return conditions.isEmpty ? "everyone" : "everyone \(conditions.joined(separator: " and "))"
   }
 
-  /// The page with the guards that it would need at another path.
+  /// Returns this result with its access controls adjusted to another path.
   func moved(from old: Probe, to new: Probe) -> Page {
     let shared = zip(old.shownPath.reversed(), new.shownPath.reversed()).prefix { $0 == $1 }.count
     let prefix = Array(new.shownPath.dropLast(shared))
@@ -31,13 +31,13 @@ struct Page {
     return page
   }
 
-  /// The guards of an earlier page that this one lacks.
+  /// The access controls that applied to the request before the change, and no longer do.
   func losses(since old: Page) -> [GatewayComparison.Loss] {
     guard isServed, guards != old.guards else { return [] }
     let same = Set(guards)
     var told: Set<GatewayComparison.Loss> = []
     return old.guards.filter { lost in
-      // A wildcard's refusal or redirect is for the names that nobody has published.
+      // Ignore a lost rejection or redirect of a wildcard host, which was meant only for unpublished names.
       if !old.isServed, old.domain != domain, lost.owner == old.route { return false }
       return !same.contains(lost) && !guards.contains(where: lost.isKept)
     }.map(\.loss).filter { told.insert($0).inserted }

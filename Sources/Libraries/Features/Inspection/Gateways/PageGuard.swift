@@ -1,12 +1,11 @@
 import Primitives
 import SnapshotModel
-import Traffic
 
-/// One thing that a request has to pass on its way through a gateway.
+/// An access control or processing step that a gateway applies to a request.
 struct PageGuard: Hashable {
   enum Check: Hashable {
     case https
-    /// With only the settings that concern clients.
+    /// A client certificate requirement, with only the TLS settings that concern client verification.
     case clientCertificate(ServerTLS)
     case login(Login)
     case denial(AuthorizationRule)
@@ -21,7 +20,7 @@ struct PageGuard: Hashable {
     case listener(ListenerSetting)
   }
 
-  /// More would hide the rest of the sentence.
+  /// The most values listed in a message; more would obscure the rest of the sentence.
   private static let valuesShownMax: Int = 5
 
   let check: Check
@@ -33,14 +32,14 @@ struct PageGuard: Hashable {
     self.owner = owner
   }
 
-  /// Whether the other one lets nobody pass whom this one refuses.
+  /// Whether the other guard rejects everyone that this one rejects.
   func isKept(by other: PageGuard) -> Bool {
     switch (check, other.check) {
     case (.login(let old), .login(let new)): new.admitsNoMore(than: old)
     case (.denial(let old), .denial(let new)): old.isWithin(new)
     case (.allowance(let old), .allowance(let new)): Set(new).subtracting(old).allSatisfy { old.contains(where: $0.isWithin) }
     case (.provider(let name, let old), .provider(let same, let new)): name == same && old.isWithin(new)
-    // What an edited script or limit lets pass cannot be told.
+    // Assume that an edited script or rate limit still protects the page, since its effect cannot be analysed.
     case (.filter(let old, _), .filter(let new, _)) where owner == other.owner: old == new
     case (.responses, .responses): owner == other.owner
     default: check == other.check
@@ -76,7 +75,7 @@ struct PageGuard: Hashable {
     return GatewayComparison.Loss(kind, owner: owner, name: name)
   }
 
-  /// Whom it admits, in words that follow "everyone"; empty where it admits all.
+  /// Phrases that follow "everyone" to describe who is admitted; empty if all clients are.
   var conditions: [String] {
     switch check {
     case .clientCertificate: return ["with a client certificate"]

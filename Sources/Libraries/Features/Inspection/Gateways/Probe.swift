@@ -1,19 +1,26 @@
 import Primitives
 import SnapshotModel
 
-/// Stands for all the requests that the routes of a host treat alike.
+/// A sample request that represents all the requests which a host's routes treat in the same way.
 struct Probe: Hashable {
-  /// Marks the rest of a path. No rule spells it.
+  /// A placeholder for the rest of a path, which no rule matches literally.
   private static let rest: [UInt8] = [ASCII.asterisk]
 
   let path: [UInt8]
-  /// What the requests meet besides: a method, headers, a query or a regular expression.
+  /// The other conditions that the requests meet: a method, headers, a query or a regular expression.
   let condition: RouteMatch
 
   /// A probe at and below the path of each rule, with each condition that can hold there; nil for more than `limit`.
-  static func all(for routes: [Route], after earlier: [Route] = [], limit: Int) -> [Probe]? {
-    let matches = Set((earlier + routes).flatMap(\.matches) + [RouteMatch()])
-    let ordered = Set(matches.flatMap(paths)).sorted { $0.lexicographicallyPrecedes($1) }
+  ///
+  /// - Parameter changed: leaves out the paths that none of these rules can match.
+  static func all(for routes: [Route], after earlier: [Route] = [], below changed: [RouteMatch]? = nil, limit: Int) -> [Probe]?
+  {
+    let starts = Set((changed ?? [RouteMatch()]).map(\.literalStart))
+    func mayOverlap(_ start: [UInt8]) -> Bool { starts.contains { $0.starts(with: start) || start.starts(with: $0) } }
+    let matches = Set([earlier, routes].joined().flatMap(\.matches).filter { mayOverlap($0.literalStart) } + [RouteMatch()])
+    let ordered = Set(matches.flatMap(paths)).filter { path in starts.contains { path.starts(with: $0) } }.sorted {
+      $0.lexicographicallyPrecedes($1)
+    }
     var probes = ordered.map { Probe(path: $0, condition: RouteMatch()) }
     for match in matches where match.condition != RouteMatch() {
       let start = match.literalStart
@@ -23,7 +30,7 @@ struct Probe: Hashable {
     }
     let mounts = Set(routes.flatMap(mounts)).subtracting(earlier.flatMap(mounts))
     guard mounts.count * probes.count <= limit else { return nil }
-    // Behind a rewrite, each page of the application has a second path.
+    // With a rewrite, each page of the application is also reachable by a second path.
     let mounted = mounts.flatMap { mount in
       probes.filter { $0.path.starts(with: mount.inner) }.map {
         Probe(path: mount.outer + $0.path.dropFirst(mount.inner.count), condition: $0.condition)
@@ -32,7 +39,7 @@ struct Probe: Hashable {
     return probes + mounted
   }
 
-  /// For people, who know that a path stands for those below it.
+  /// The path for display, where it is understood to include the paths below it.
   var shownPath: [UInt8] {
     let bare = path.suffix(2) == [ASCII.slash, ASCII.asterisk] ? path.dropLast() : path[...]
     return Array(bare.count > 1 && bare.last == ASCII.slash ? bare.dropLast() : bare)
@@ -60,8 +67,8 @@ struct Probe: Hashable {
 }
 
 extension RouteMatch {
-  /// What a probe's path cannot show.
-  fileprivate var condition: RouteMatch {
+  /// The parts of the match that a probe's path cannot represent.
+  var condition: RouteMatch {
     var rest = self
     rest.name = nil
     rest.ignorePathCase = false
@@ -92,7 +99,7 @@ extension RouteMatch {
     return Array(literal.dropLast(isLastOptional ? 1 : 0).utf8)
   }
 
-  /// What it asks of the path of a request that meets `condition` and nothing else; nil where such a request cannot match.
+  /// This match reduced to its path, for a request that meets only `condition`; nil if such a request cannot match.
   func assuming(_ condition: RouteMatch) -> RouteMatch? {
     guard method ?? condition.method == condition.method, scheme ?? condition.scheme == condition.scheme,
       authority ?? condition.authority == condition.authority, headers.allSatisfy(condition.headers.contains),

@@ -3,15 +3,16 @@ import SnapshotModel
 
 /// Compares who can reach each host and path before and after a change. `expose` and `apply` both go by it.
 public struct ReachComparer {
-  private typealias Entrances = [GatewayPortTable.Place: HostEntrance]
+  private typealias Place = GatewayPortTable.Place
+  private typealias Entrances = [Place: HostEntrance]
 
-  /// For each place, parallel to the probes.
-  private typealias Pages = [GatewayPortTable.Place: [Page?]]
+  /// The result of each probe request at each listening address and port, in the order of the probes.
+  private typealias Pages = [Place: [Page?]]
 
-  /// A request that has led to a destination before.
-  private typealias Way = (place: GatewayPortTable.Place, probe: Probe, page: Page)
+  /// A request that reached a destination before the change.
+  private typealias Way = (place: Place, probe: Probe, page: Page)
 
-  /// The pages of one host before and after the change.
+  /// The results of the probe requests for one host, before and after the change.
   private struct Survey {
     let host: String
     let old: Entrances
@@ -21,23 +22,30 @@ public struct ReachComparer {
     let newPages: Pages
   }
 
-  /// The routes, rules and guards that one comparison looks at, since other changes wait for it. A host of `expose` takes
+  /// The most routes, rules and guards that one comparison examines, since other changes wait for it. An `expose` host takes
   /// about fifty.
   private static let workMax: Int = 500_000
-  /// A service may be guarded under hundreds of names.
+  /// The most probe results of one host that are kept in memory at once, at about 1 kB each.
+  private static let pagesMax: Int = 40_000
+  /// The most other hosts that a message lists, since a service may be protected under hundreds of host names.
   private static let otherHostsShownMax: Int = 3
 
-  public private(set) var result: GatewayComparison = .init()
+  public private(set) var result = GatewayComparison()
   private let before: GatewayPortTable
   private let after: GatewayPortTable
   private let hosts: [String]
   private let ignored: Set<String>
+  private let changedRoutes: Set<String>?
   private var work: Int = 0
 
   /// - Parameters:
   ///   - concerned: the names and wildcards that the change can bear on.
   ///   - ignored: namespaces whose routes have no say in it.
-  public init(_ versions: [GatewayVersions], hosts concerned: [String], ignoring ignored: Set<String> = []) {
+  ///   - onlyRoutes: the objects of a change that has nothing but routes.
+  public init(
+    _ versions: [GatewayVersions], hosts concerned: [String], ignoring ignored: Set<String> = [], onlyRoutes: Set<String>? = nil
+  ) {
+    changedRoutes = onlyRoutes
     self.ignored = ignored
     before = GatewayPortTable(versions, \.before)
     after = GatewayPortTable(versions, \.after)
@@ -50,17 +58,34 @@ public struct ReachComparer {
     let old = before.entrances(of: host)
     let new = after.entrances(of: host)
     addHolders(of: host, old, new)
-    // A guard in front of no route counts where the name passes to another Gateway, whose routes it would have kept closed.
+    // Access controls without routes matter if the host moves to another Gateway, whose routes they would have covered.
     let unrouted = old.filter { $0.value.listener.gateways != new[$0.key]?.listener.gateways }.compactMapValues(\.unroutedPage)
-    let earlier = old.filter { !routes(at: [$0.value]).isEmpty || $0.value.routes.isEmpty && unrouted[$0.key] != nil }
+    let earlier = old.filter { $0.value.routes.contains(where: counts) || $0.value.routes.isEmpty && unrouted[$0.key] != nil }
     if earlier.isEmpty { return }
-    guard let probes = Probe.all(for: routes(at: new.values), after: routes(at: earlier.values), limit: Self.workMax - work),
+    let oldRoutes = routes(at: earlier.values)
+    let newRoutes = routes(at: new.values)
+    let changed = changedMatches(among: oldRoutes + newRoutes, earlier, new)
+    guard
+      let probes = Probe.all(
+        for: newRoutes, after: oldRoutes, below: changed, limit: Self.pagesMax / (earlier.count + new.count)),
       let oldPages = pages(at: earlier, probes, orElse: unrouted),
-      let newPages = pages(at: new.filter { earlier[$0.key] != nil || !routes(at: [$0.value]).isEmpty }, probes)
+      let newPages = pages(at: new.filter { earlier[$0.key] != nil || $0.value.routes.contains(where: counts) }, probes)
     else { return result.isComplete = false }
     let survey = Survey(host: host, old: old, new: new, probes: probes, oldPages: oldPages, newPages: newPages)
     addClosedPages(survey)
     addGains(survey)
+  }
+
+  /// The changed route matches. Nil if other requests may be affected too, or if a rewrite links their paths.
+  private func changedMatches(among all: [Route], _ old: Entrances, _ new: Entrances) -> [RouteMatch]? {
+    guard let changedRoutes else { return nil }
+    func isChanged(_ route: Route) -> Bool { changedRoutes.contains(route.origin?.object ?? "") }
+    func others(_ entrance: HostEntrance?) -> [RouteOrigin?] { entrance?.routes.filter { !isChanged($0) }.map(\.origin) ?? [] }
+    guard old.allSatisfy({ $0.value.virtualHostName == new[$0.key]?.virtualHostName }) else { return nil }
+    guard Set(old.keys).union(new.keys).allSatisfy({ others(old[$0]) == others(new[$0]) }),
+      all.allSatisfy({ $0.rewrite?.uri == nil })
+    else { return nil }
+    return all.filter(isChanged).flatMap { $0.matches.isEmpty ? [RouteMatch()] : $0.matches }
   }
 
   private mutating func addClosedPages(_ survey: Survey) {
@@ -98,35 +123,37 @@ public struct ReachComparer {
         urls[gain, default: []].insert(entrance.url(probe.shownPath))
       }
     }
-    add(urls)
+    let gains = urls.map { found, own in
+      var gain = found
+      gain.urls = own.sorted()
+      return gain
+    }
+    result.gains += gains.sorted { ($0.pages, $0.audience) < ($1.pages, $1.audience) }
   }
 
-  /// The plain pages whose clients are now redirected to HTTPS.
+  /// The plain HTTP pages that redirect to HTTPS after the change.
   private static func redirected(at index: Int, _ survey: Survey) -> [Page] {
     let redirecting = survey.newPages.filter { $0.value[index]?.guards.first?.check == .https }
     return redirecting.compactMap { survey.oldPages[$0.key]?[index] }.filter(\.isServed)
   }
 
-  /// A further path or port to a page must not be more open than all that led there before. Returns one of those if it is.
+  /// Returns an earlier path to the page if the new path or port is less protected than all the earlier ones.
   private static func bypassed(_ ways: [Way], by page: Page, at probe: Probe) -> ArraySlice<Page> {
     let needed = ways.map { $0.page.moved(from: $0.probe, to: probe) }
     return needed.allSatisfy { !page.losses(since: $0).isEmpty } ? needed.prefix(1) : []
   }
 
-  private static func listed(_ pages: Pages) -> [(place: GatewayPortTable.Place, index: Int, page: Page)] {
+  private static func listed(_ pages: Pages) -> [(place: Place, index: Int, page: Page)] {
     pages.sorted { $0.key < $1.key }.flatMap { place, all in
       all.enumerated().compactMap { index, page in page.map { (place, index, $0) } }
     }
   }
 
-  private func routes(at entrances: some Sequence<HostEntrance>) -> [Route] {
-    entrances.flatMap(\.routes).filter { !ignored.contains($0.origin?.namespace ?? "") }
-  }
+  private func routes(at entrances: some Sequence<HostEntrance>) -> [Route] { entrances.flatMap(\.routes).filter(counts) }
+  private func counts(_ route: Route) -> Bool { !ignored.contains(route.origin?.namespace ?? "") }
 
-  /// Nil where that takes too much work.
-  private mutating func pages(at entrances: Entrances, _ probes: [Probe], orElse unrouted: [GatewayPortTable.Place: Page] = [:])
-    -> Pages?
-  {
+  /// Evaluates the probe requests at each listener. Returns nil if that exceeds the work limit.
+  private mutating func pages(at entrances: Entrances, _ probes: [Probe], orElse unrouted: [Place: Page] = [:]) -> Pages? {
     var found: Pages = [:]
     for (place, entrance) in entrances {
       for probe in probes {
@@ -138,24 +165,13 @@ public struct ReachComparer {
     return found
   }
 
-  /// The places that the host leaves while it comes to this one. It has to bring their guards along.
-  private static func abandoned(for place: GatewayPortTable.Place, _ old: Entrances, _ new: Entrances) -> [GatewayPortTable
-    .Place]
-  {
+  /// The ports from which the host has moved to this one. Their access controls must still apply here.
+  private static func abandoned(for place: Place, _ old: Entrances, _ new: Entrances) -> [Place] {
     guard let listener = new[place]?.listener, listener.gateways != old[place]?.listener.gateways else { return [] }
     return old.filter { other, former in
       other != place && former.listener.role.isTLS == listener.role.isTLS
         && (listener.role.isTLS ? former.listener.gateways != new[other]?.listener.gateways : new[other] == nil)
     }.map(\.key)
-  }
-
-  private mutating func add(_ urls: [GatewayComparison.Gain: Set<String>]) {
-    let gains = urls.map { found, own in
-      var gain = found
-      gain.urls = own.sorted()
-      return gain
-    }
-    result.gains += gains.sorted { ($0.pages, $0.audience) < ($1.pages, $1.audience) }
   }
 
   private mutating func addHolders(of host: String, _ old: Entrances, _ new: Entrances) {
@@ -169,7 +185,7 @@ public struct ReachComparer {
 
   // MARK: Other hosts
 
-  /// The result with what takes a look at the routes of all hosts.
+  /// The result, including the checks that need the routes of all hosts.
   public var resultAmongAllHosts: GatewayComparison {
     var whole = result
     whole.withdrawnRoutes = before.routes.subtracting(after.routes).sorted()
@@ -180,7 +196,7 @@ public struct ReachComparer {
     var sentences: Set<String> = []
     for other in after.hosts.subtracting(hosts) where !open.isEmpty {
       for (service, page) in pages(of: other, leadingTo: Set(open.keys)) {
-        // A host with a guard of its own is meant to differ.
+        // Skip a host that has its own access controls, since the difference is intentional.
         guard let (host, shared) = open[service], shared.allSatisfy({ $0.conditions.isEmpty || page.guards.contains($0) }),
           let lacking = page.guards.first(where: { !$0.conditions.isEmpty && !shared.contains($0) })
         else { continue }
@@ -194,7 +210,7 @@ public struct ReachComparer {
   private func pages(of host: String, leadingTo services: Set<String>?) -> [(service: String, page: Page)] {
     after.entrances(of: host).sorted { $0.key < $1.key }.flatMap { _, entrance -> [(service: String, page: Page)] in
       let routes = routes(at: [entrance]).filter { services?.isDisjoint(with: $0.services) != true }
-      let probes = routes.isEmpty ? [] : Probe.all(for: routes, limit: Self.workMax) ?? []
+      let probes = routes.isEmpty ? [] : Probe.all(for: routes, limit: Self.pagesMax) ?? []
       return probes.compactMap(entrance.page).flatMap { page in page.services.map { ($0, page) } }
     }
   }

@@ -5,7 +5,7 @@ import Traffic
 // Compares authorization rules by the calls that they match. Where it cannot tell, it says that one is not within the other.
 
 extension AuthorizationRule {
-  /// The rule without the tests whose outcome is known; nil where it cannot match then.
+  /// Simplifies the rule by removing conditions with a known outcome. Returns nil if it can then never match.
   func given(_ outcome: (AttributeTest) -> Bool?) -> AuthorizationRule? {
     func remaining(_ tests: [AttributeTest]) -> [AttributeTest]? {
       tests.contains { outcome($0) == false } ? nil : tests.filter { outcome($0) == nil }
@@ -16,7 +16,7 @@ extension AuthorizationRule {
       sources: sources, operations: possible.contains([]) ? [] : possible, conditions: conditions, origin: origin)
   }
 
-  /// Whether it judges only those whom a provider has logged in.
+  /// Whether the rule applies only to users whom an identity provider has logged in.
   var isListOfUsers: Bool {
     conditions.contains { $0.attribute == .requestPrincipal && $0.any == [.present] && !$0.none.isEmpty }
   }

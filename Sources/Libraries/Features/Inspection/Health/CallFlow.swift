@@ -5,13 +5,13 @@ import Telemetry
 public struct CallFlow: Sendable {
   public private(set) var latest = CallNumbers()
   public private(set) var minute = CallNumbers()
-  /// A second.
+  /// Requests per second.
   private var latestRate = 0.0
   private var minuteRate = 0.0
-  /// In 15 minutes.
+  /// The number of requests in the last 15 minutes.
   public private(set) var requests: UInt64 = 0
   public private(set) var failures: UInt64 = 0
-  /// When it began to fail, in milliseconds since 1970, if it does.
+  /// When the calls began to fail, in milliseconds since 1970; nil if they are not failing.
   public private(set) var failingSince: UInt64?
   public private(set) var fault: CallFault?
 
@@ -29,7 +29,7 @@ public struct CallFlow: Sendable {
     fault = call.fault
     failingSince = call.stepsFailing.map { steps in
       let (now, _) = CallSeriesSteps.step(at: milliseconds)
-      return (now - min(now, steps)) * UInt64(CallSeriesSteps.seconds * 1000)
+      return (now - min(now, steps)) * CallSeriesSteps.milliseconds
     }
   }
 
@@ -47,7 +47,7 @@ public struct CallFlow: Sendable {
 
   // MARK: As shown
 
-  /// A few seconds say enough of what is called often; of others the last minute does.
+  /// Whether there is enough traffic to use the last few seconds rather than the last minute.
   var isBusy: Bool { latest.requests >= HealthRules.requestsMin || minute.requests >= HealthRules.requestsMin * 3 }
   public var numbers: CallNumbers { isBusy ? latest : minute }
   /// Requests a second.
@@ -56,7 +56,7 @@ public struct CallFlow: Sendable {
   public var p50: Double? { numbers.durations.percentile(0.5) }
   public var p99: Double? { numbers.durations.percentile(0.99) }
 
-  /// The sums in place of a breakdown that is missing.
+  /// Rows made from the totals, for when no breakdown is available.
   func rows(of source: CallSource) -> [CallBreakdown.Row] {
     guard let fault else { return [] }
     let sums = [CallNumbers(), latest, minute, CallNumbers(requests: requests, failures: failures)]
@@ -79,19 +79,25 @@ public enum HealthLevel: Int, Sendable, Comparable, Codable {
   public static func < (a: HealthLevel, b: HealthLevel) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// From when on something is worth a word.
+/// The thresholds above which something is reported as a problem.
 enum HealthRules {
-  /// Fewer requests say nothing of a share.
+  /// With fewer requests than this, a failure rate is not meaningful.
   static let requestsMin: UInt64 = 20
   static let failuresMin: UInt64 = 3
   static let failedShareMin = 0.02
-  /// From this share on, what happens to calls is the rule and no exception.
+  /// The fraction of calls from which an outcome counts as typical rather than exceptional.
   static let majority: Double = 0.5
-  /// What a busy host may add, which a short past has not seen.
+  /// The smallest significant drop in successful calls. Smaller drops are normal variation in traffic.
+  static let lostShareMin: Double = 0.2
+  /// A drop in successful calls is an error once this fraction of the responses is 3xx or 4xx.
+  static let rejectedShareMax: Double = 0.4
+  /// A TCP connection that is unanswered for longer probably idles after a message that needs no answer.
+  static let idleConnectionMilliseconds: Double = 300_000
+  /// The latency that a busy host may add, and that a short baseline may not include.
   static let busyHostMilliseconds: Double = 250
-  /// Nobody waits for less.
+  /// Latencies below this are too short to notice.
   static let quickMilliseconds: Double = 100
-  /// Refusals are a problem for so long after the last one, which is known up to a step late.
+  /// How long refusals are reported after the last one.
   static let refusalMilliseconds: UInt64 = 40_000
 }
 
@@ -101,7 +107,7 @@ public struct MeshCalls: Sendable {
 
   public init() {}
 
-  /// Adds what a node has told.
+  /// Adds the calls that one node has reported.
   ///
   /// - Parameters:
   ///   - names: by place, as it told them with these calls or before.

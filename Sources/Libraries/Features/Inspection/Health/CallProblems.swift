@@ -5,8 +5,9 @@ import Telemetry
 /// Turns the diagnosis of the calls into problems, with what the cluster knows of their circumstances.
 struct CallProblems {
   let diagnosis: Diagnosis
-  /// The indices of the findings, by that of their cause.
+  /// Maps the index of each causing finding to the indices of the findings that it causes.
   private let byCause: [Int?: [Int]]
+  private let tcpPairsByCaller: [CallParty: [CallPair]]
   private let graph: MeshGraph
   private let facts: MeshHealth.Facts
 
@@ -14,7 +15,7 @@ struct CallProblems {
     self.graph = graph
     self.facts = facts
     var breakdown = facts.breakdown
-    // Nodes of earlier versions tell only sums, and so does a node beyond its limits.
+    // Nodes of earlier versions report only totals, as does a node that has exceeded its limits.
     let told = Set(
       breakdown.rows.filter { !$0.source.isReceived && ($0.result.answer == .failure || $0.result.cause == .refusedByMesh) }
         .map(\.source.pair))
@@ -22,7 +23,9 @@ struct CallProblems {
       let source = CallSource(ServiceCall(graph.services[line.from].party, to: graph.services[line.to].party))
       if !told.contains(source.pair) { breakdown.rows += line.flow.rows(of: source) }
     }
-    diagnosis = Diagnosis(breakdown)
+    tcpPairsByCaller = Dictionary(
+      grouping: breakdown.rows.filter { $0.result.kind == .roundTrip }.map(\.source.pair), by: \.caller)
+    diagnosis = Diagnosis(breakdown, inner: Set(graph.services.filter { !$0.callers.isEmpty }.map(\.party)))
     let findings = diagnosis.findings
     byCause = Dictionary(grouping: findings.indices) { findings[$0].cause }
   }
@@ -33,8 +36,8 @@ struct CallProblems {
     diagnosis.findings[index].cause.map(hasEnded) ?? facts.links.haveEnded(diagnosis.findings[index], at: facts.now)
   }
 
-  /// The lines of the graph on which a finding has bad calls.
-  func lines(of finding: CallFinding) -> [Int] {
+  /// The edges of the graph on which a finding has bad calls.
+  private func lines(of finding: CallFinding) -> [Int] {
     let callers = Set(finding.badRows.map(\.source.caller))
     let all = graph.index(of: finding.service.id).map { graph.services[$0].callers } ?? []
     return all.filter { callers.contains(graph.services[graph.lines[$0].from].party) }
@@ -44,7 +47,9 @@ struct CallProblems {
     let finding = diagnosis.findings[index]
     let party = finding.service
     let host = party.kind == .outside ? node(called: party.name) : nil
-    let words = FindingWords(finding: finding, name: host.map { "\(party.name) (the host of \($0))" } ?? party.name)
+    let words = FindingText(
+      finding: finding, name: host.map { "\(party.name) (the host of \($0))" } ?? party.name,
+      hasEjected: facts.ejected.keys.contains { $0.service == party.id })
     let since = start(of: finding)
     let change = change(before: finding)
     var problem = MeshProblem(
@@ -57,9 +62,19 @@ struct CallProblems {
     problem.explainedFindings = consequences(of: index)
     problem.isOfSomeRequests = [.route, .path, .caller].contains(finding.place?.dimension) && finding.symptom == .failure
     problem.weight = finding.weight
+    problem.callers = Set(finding.callers.map(\.id))
+    problem.holdsPromotions = finding.impact == .innerLoss
+    if finding.cause == nil, finding.mayBeInherited {
+      let dependencies = Set(tcpPairsByCaller[party]?.map(\.called) ?? []).subtracting([party]).sorted()
+      problem.unjudged = dependencies.map(\.id)
+      problem.text += surge(at: party)
+      if !dependencies.isEmpty {
+        problem.text += "; the mesh cannot see errors inside its TCP calls to \(MeshHealth.list(dependencies.map(\.name)))"
+      }
+    }
     let isOfServers = [.replica, .version, .node].contains(finding.place?.dimension)
     if isOfServers { problem.workloads = Set(finding.badRows.compactMap(\.source.workload)).sorted() }
-    // The members of a cluster go on calling a lost one by its address, while their other connections work.
+    // Replicas of a clustered service keep calling a lost peer by address, while their other connections work.
     let lost = problem.failure?.isOutOfReach == true ? facts.deadHosts[party.id] ?? [] : []
     let blamed = isOfServers || finding.isOfNetwork ? finding.badRows.map(\.source.toNode).filter { !$0.isEmpty } : []
     problem.nodes = host.map { [$0] } ?? Set(lost + blamed).sorted()
@@ -68,6 +83,21 @@ struct CallProblems {
       problem.remedy = "to go back: mesh-node rollout undo \(party.name)\(party.namespaceOption)"
     }
     return problem
+  }
+
+  /// Describes a traffic surge. Empty unless the service gets at least twice its usual requests.
+  private func surge(at party: CallParty) -> String {
+    let lines = graph.index(of: party.id).map { graph.services[$0].callers.map { graph.lines[$0] } } ?? []
+    let usual = lines.compactMap { facts.breakdown.usual[CallPair(caller: graph.services[$0.from].party, called: party)] }
+    // Count only baselines at least half as long as the longest, since a new caller's just reflects its current rate.
+    let longest = usual.map(\.seconds).max() ?? 0
+    let before = usual.filter { $0.seconds > longest / 2 }.reduce(0) { $0 + $1.callsASecond }
+    let rate = lines.reduce(0) { $0 + $1.flow.rate }
+    guard before >= 1, rate >= 2 * before, rate < 1e9, let busiest = lines.max(by: { $0.flow.rate < $1.flow.rate }) else {
+      return ""
+    }
+    return
+      "; it gets \(Int(rate)) calls a second instead of \(Int(before.rounded())), most from \(graph.services[busiest.from].party.name)"
   }
 
   func problem(of shared: Diagnosis.Shared) -> MeshProblem {
@@ -90,7 +120,9 @@ struct CallProblems {
     } else if findings.contains(where: \.result.reason.isOfNetwork) {
       text = "The network from \(from) to \(to) loses connections: \(seen)"
     } else {
-      text = "The network from \(from) to \(to) delays or loses calls: \(seen), although what reaches \(to) is answered in time"
+      text =
+        "Calls to \(to) are late or lost: \(seen), although its applications answer in time; "
+        + "the delay lies in a node or in the network from \(from) to \(to)"
     }
     let nodes = (shared.to.isEmpty ? shared.from : shared.to).sorted()
     let tests =
@@ -109,25 +141,31 @@ struct CallProblems {
     return problem
   }
 
-  /// The node whose address or name a party outside the mesh has.
+  /// The node whose name or address matches the name of a caller or server outside the mesh.
   private func node(called name: String) -> String? {
     let label = String(name.prefix { $0 != "." })
     return facts.addresses[name] ?? (facts.addresses.values.contains(label) ? label : nil)
   }
 
-  /// In milliseconds since 1970, and known only to a step.
+  /// When the bad calls began, in milliseconds since 1970, accurate to one time step.
   private func start(of finding: CallFinding) -> UInt64 {
+    // Waiting calls are counted anew in each step, so only the previous evaluation knows when they began.
+    if finding.result.isWaiting,
+      let since = facts.earlierStart(where: { $0.code == .serviceSlow && $0.service == finding.service.id })
+    {
+      return since
+    }
     let known =
       finding.usual == nil
       ? lines(of: finding).compactMap { graph.lines[$0].flow.failingSince }
       : finding.badRows.compactMap { facts.breakdown.usual[$0.source.pair]?.worseSince }
     let age = UInt64(finding.periods.last { finding.rows.tally($0..<($0 + 1)).failures > 0 } ?? 0)
     let step = CallSeriesSteps.step(at: facts.now).number
-    // Beyond the last minute, only the sums know.
+    // Before the last minute, only the totals show when the failures began.
     return (age >= CallSeriesSteps.minute ? known.min() : nil) ?? (step - min(step, age)) * CallSeriesSteps.milliseconds
   }
 
-  /// The change with which the bad calls may have begun.
+  /// The change that may have triggered the finding's bad calls.
   func change(before finding: CallFinding) -> MeshHealth.Facts.Change? {
     let moment = start(of: finding)
     let callers = Set(finding.badRows.map(\.source.caller))
@@ -136,7 +174,7 @@ struct CallProblems {
       (moment - min(moment, step)...moment + step).contains(change.time)
         && callers.contains { change.concerns($0, finding.service) }
     }
-    // A change within that step may as well have ended them.
+    // A change within the same time step may have ended the bad calls rather than caused them.
     return latest.flatMap {
       $0.time <= moment || facts.now >= moment + 2 * step && finding.rows.tally(CallBreakdown.Row.latest).failures > 0
         ? $0 : nil

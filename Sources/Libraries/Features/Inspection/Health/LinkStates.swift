@@ -1,13 +1,13 @@
-/// What each node says about reaching the others. Failed calls only show what has been, and this shows what is.
+/// Each node's report of which others it can reach. Failed calls show only the past; this shows the current state.
 public struct LinkStates: Sendable {
-  /// How long a return matters: bad calls are judged for about a minute.
+  /// How long a link's recovery is remembered, since bad calls are evaluated for about a minute.
   public static let memory: Duration = .seconds(90)
-  /// Calls from before a return may still fail after it, when TCP next retransmits.
+  /// Calls begun before a link recovered may still fail afterwards, when TCP next retransmits.
   private static let settlingMilliseconds: UInt64 = 5_000
 
-  /// By node, those that do not reach it although it runs.
+  /// For each running node, the nodes that cannot reach it.
   public private(set) var unreached: [String: [String]] = [:]
-  /// In milliseconds since 1970.
+  /// When each link recovered, in milliseconds since 1970.
   private var returns: [NodeLink: UInt64] = [:]
 
   public init() {}

@@ -6,17 +6,17 @@ extension MeshGraph {
     /// Where the numbers of one call are added.
     struct Slot {
       var line: Int
-      /// Among the versions of all services.
+      /// An index into the versions of all services.
       var version: Int?
     }
 
-    /// By node and place, as are `slots`.
+    /// Indexed like `slots`: by node, then by the call's position in that node's name table.
     let names: [[ServiceCall?]]
     private(set) var slots: [[Slot?]] = []
     private(set) var services: [Service]
     private(set) var lines: [Line] = []
     let places: [CallParty: Int]
-    /// Where the versions of each service begin, and at last how many there are.
+    /// The index of each service's first version, followed by the total number of versions.
     private(set) var versionStarts = [0]
     private(set) var shape: UInt32 = 0
 
@@ -29,7 +29,7 @@ extension MeshGraph {
           all.append(Service(party))
         }
       }
-      // Services are large, so only their places are sorted.
+      // Services are large values, so sort their indices instead.
       services = all.indices.sorted { all[$0].party < all[$1].party }.map { all[$0] }
       places = Dictionary(services.enumerated().map { ($1.party, $0) }) { first, _ in first }
       for service in services { versionStarts.append(versionStarts[versionStarts.count - 1] + service.versions.count) }

@@ -5,7 +5,7 @@ public struct MeshGraph: Sendable {
     /// The number of endpoints that answer.
     public var endpointsUp: Int
     public var endpoints: Int
-    /// In their order, with endpoints that answer.
+    /// The service's versions in order, each with its number of responding endpoints.
     public var versions: [(name: String, endpointsUp: Int)]
     /// Indices into `lines`.
     public internal(set) var callers: [Int] = []
@@ -27,9 +27,9 @@ public struct MeshGraph: Sendable {
     public var from: Int
     public var to: Int
     public var flow = CallFlow()
-    /// Some of it travels in the clear.
+    /// Whether some traffic on this edge is plaintext.
     public internal(set) var isOpen = false
-    /// All of it goes to a server outside the mesh, by TLS that the proxy has begun.
+    /// Whether all traffic on this edge goes to an external server over TLS that the proxy originates.
     public internal(set) var isTLS: Bool = true
   }
 
@@ -64,7 +64,7 @@ public struct MeshGraph: Sendable {
     }
   }
 
-  /// A number for what stands on the map, but not for what flows there.
+  /// A number that identifies the graph's services and edges, independent of their traffic.
   public var shape: UInt32 { layout.shape }
 
   /// - Parameter id: `namespace/name`

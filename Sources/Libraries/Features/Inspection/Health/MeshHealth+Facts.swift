@@ -6,11 +6,11 @@ extension MeshHealth {
     public struct Node: Sendable {
       public var name: String
       public var isVoter: Bool
-      /// Since when it is dead, in milliseconds since 1970; nil: it is not.
+      /// When the node died, in milliseconds since 1970; nil if it is not dead.
       public var deadSince: UInt64?
-      /// Services whose last endpoint it had, by id.
+      /// The ids of the services whose last endpoint was on this node.
       public var orphans: [String] = []
-      /// Why its numbers are missing.
+      /// Why the node's metrics are missing.
       public var silence: String?
 
       public init(_ name: String, isVoter: Bool, deadSince: UInt64? = nil, orphans: [String] = [], silence: String? = nil) {
@@ -64,7 +64,7 @@ extension MeshHealth {
       public var object: String
       public var reason: String
       public var remedy: String
-      /// Those that would serve it.
+      /// The dead nodes that would otherwise serve it.
       public var deadNodes: [String]
 
       public init(object: String, reason: String, remedy: String, deadNodes: [String]) {
@@ -92,55 +92,58 @@ extension MeshHealth {
     public var now: UInt64
     public var nodes: [Node] = []
     public var hostProblems: [HostProblem] = []
-    /// Too few voters live to decide anything.
+    /// Whether too few Raft voters are alive to form a quorum.
     public var isQuorumLost = false
-    /// Set while the node that judges hears no other.
+    /// Set while the node that evaluates health has no contact with any other.
     public var isolation: (cause: String, remedy: String)?
     public var links = LinkStates()
     public var hasRefusedVoters: Bool = false
     /// Voters that are not among `nodes`, because they were stopped or have not been seen.
     public var absentVoters: [String] = []
     public var missing: [MissingDestination] = []
-    /// By the node that does not send to it.
+    /// For each ejected endpoint, the nodes that have ejected it.
     public var ejected: [EjectedEndpoint: [String]] = [:]
     /// The node that has each address.
     public var addresses: [String: String] = [:]
-    /// When each live node became so, in milliseconds since 1970.
+    /// When each live node last came up, in milliseconds since 1970.
     public var aliveSince: [String: UInt64] = [:]
     /// By node, the ids of the services whose last workload there has stopped lately.
     public var stoppedServices: [String: [String]] = [:]
     /// By the id of a service, the dead nodes on which it has endpoints.
     public var deadHosts: [String: [String]] = [:]
-    /// The same for drained nodes.
+    /// For each service id, the drained nodes on which the service has endpoints.
     public var drainedHosts: [String: [String]] = [:]
     /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
     public var openGuards: [(object: String, reason: String)] = []
     public var closedGateways: [ClosedGateway] = []
-    /// By host, the ids of the services that have no object and whose workloads have all gone.
-    public var absentServices: [String: String] = [:]
     /// The namespaces of the services that `discoverySelectors` leave out, by host.
     public var undiscoveredHosts: [String: String] = [:]
-    public var breakdown: CallBreakdown = .init()
+    public var breakdown = CallBreakdown()
     /// By the id of a service, its replicas that fail their health checks, as `api-3 on n2`.
     public var unhealthyReplicas: [String: [String]] = [:]
-    /// The same for those that have failed them repeatedly, whatever they do now.
+    /// By service id, the replicas that have repeatedly failed their health checks, whatever their current state.
     public var flappingReplicas: [String: [String]] = [:]
-    /// The nodes of the services that lack some of their endpoints, by id.
+    public var crashedReplicas: [String: [String]] = [:]
+    /// For each service that is missing some endpoints, the nodes that it runs on, keyed by service id.
     public var hosts: [String: [String]] = [:]
-    /// The ids of the services whose workloads have all just begun.
+    /// The ids of the services whose workloads have all just started.
     public var youngServices: Set<String> = []
     /// The selectors of the Services that have no endpoint, by id.
     public var emptySelectors: [String: String] = [:]
     /// The latest release of each service, if that was promoted.
     public var promotions: [String: (version: String, time: UInt64)] = [:]
-    /// Of the trial that runs, in milliseconds since 1970.
+    /// When the running trial began, in milliseconds since 1970.
     public var trialBegan: UInt64?
     public var refusals: [RecentRefusal] = []
     /// Oldest first.
     public var changes: [Change] = []
-    /// The problems of the previous judgement. A problem without a known start keeps the start that it had there.
+    /// The problems of the previous evaluation. A problem without a known start keeps the start that it had there.
     public var before: [MeshProblem] = []
 
     public init(now: UInt64) { self.now = now }
+
+    func earlierStart(where isSame: (MeshProblem) -> Bool) -> UInt64? {
+      before.lazy.flatMap { [$0] + $0.consequences }.first(where: isSame)?.since
+    }
   }
 }

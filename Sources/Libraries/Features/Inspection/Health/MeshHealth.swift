@@ -4,7 +4,7 @@ import Telemetry
 
 /// The problems of the mesh, one for each cause. Every node comes to the same judgement of the same facts.
 public struct MeshHealth: Sendable {
-  /// In the order of the graph's services and lines.
+  /// The health levels, in the order of the graph's services and edges.
   public private(set) var services: [HealthLevel]
   public private(set) var lines: [HealthLevel]
   public private(set) var problems: [MeshProblem] = []
@@ -12,8 +12,6 @@ public struct MeshHealth: Sendable {
   private let graph: MeshGraph
   private let facts: Facts
   private let calls: CallProblems
-  /// The ids of the services that are already reported as gone.
-  private var absent: Set<String> = []
 
   public init(_ graph: MeshGraph, _ facts: Facts) {
     self.graph = graph
@@ -44,8 +42,7 @@ public struct MeshHealth: Sendable {
       code: code, level: level, since: facts.now, text: text, remedy: code.entry.remedy, link: link,
       service: service.map { graph.services[$0].party.id })
     complete(&problem)
-    problem.since =
-      since ?? facts.before.lazy.flatMap { [$0] + $0.consequences }.first { $0.key == problem.key }?.since ?? facts.now
+    problem.since = since ?? facts.earlierStart { [key = problem.key] in $0.key == key } ?? facts.now
     problems.append(problem)
   }
 
@@ -55,9 +52,7 @@ public struct MeshHealth: Sendable {
 
   public static func list(_ names: [String]) -> String {
     guard names.count > 1, let last = names.last else { return names.first ?? "" }
-    return names.count > 4
-      ? "\(names.prefix(3).joined(separator: ", ")) and \(names.count - 3) more"
-      : "\(names.dropLast().joined(separator: ", ")) and \(last)"
+    return names.count > 4 ? names.listed(atMost: 3) : "\(names.dropLast().joined(separator: ", ")) and \(last)"
   }
 
   // MARK: Nodes
@@ -139,7 +134,7 @@ public struct MeshHealth: Sendable {
   private var stoppedNodes: [String] { facts.hostProblems.filter { $0.problem.code == .nodeDown }.flatMap(\.nodes) }
 
   private mutating func judgeGateways() {
-    // A stopped node has withdrawn its gateways, so nobody knows which those were.
+    // A stopped node has deregistered its gateways, so it is unknown which ones it ran.
     let suspects = graph.services.contains { $0.party.kind == .gateway && $0.endpointsUp > 0 } ? [] : stoppedNodes
     for closed in facts.closedGateways {
       say(
@@ -154,7 +149,7 @@ public struct MeshHealth: Sendable {
 
   private static func short(_ id: String) -> String { id.split(separator: "/").last.map(String.init) ?? id }
 
-  /// In the last 15 minutes.
+  /// Whether the service was called in the last 15 minutes.
   private func isCalled(_ service: Int) -> Bool { !graph.services[service].callers.isEmpty }
 
   // MARK: Services
@@ -162,14 +157,10 @@ public struct MeshHealth: Sendable {
   private mutating func judgeDestinations() {
     for one in facts.missing {
       let hidden = facts.undiscoveredHosts[one.destination]
-      if hidden == nil, let id = facts.absentServices[one.destination] {
-        sayAbsent(id)
-        continue
-      }
       let service = graph.index(of: one.service)
       let share = one.percent < 100 ? "\(one.percent) % of its requests" : "its requests"
       let cause = hidden.map { "whose namespace \($0) the discoverySelectors do not select" } ?? "which is not defined"
-      // A host that is no service is not on the map, and is reported only while requests fail for it.
+      // A host that is not a service is absent from the graph, and is reported only while requests to it fail.
       say(
         .missingDestination, service.map(isCalled) ?? true ? .failing : .atRisk,
         "\(Self.short(one.service)): \(one.object) sends \(share) to \(one.destination), \(cause)",
@@ -180,60 +171,46 @@ public struct MeshHealth: Sendable {
     }
   }
 
-  /// Without an object, a service is gone with its last workload, and calls fail as for an unknown name.
-  private mutating func sayAbsent(_ id: String, calledAs service: Int? = nil) {
-    guard absent.insert(id).inserted else { return }
-    let text = "\(Self.short(id)) has no workload any more"
-    let hosts = facts.stoppedServices.filter { $0.value.contains(id) }.keys.sorted()
-    let nodes = hosts.isEmpty ? stoppedNodes : hosts
-    let findings = calls.diagnosis.findings
-    let lost = Set(findings.indices.filter { findings[$0].result.reason == .missingDestination && service == nil })
-    say(.noEndpoint, .failing, text, Self.link("services", "name", id), service: service) {
-      $0.nodes = nodes
-      $0.remedy = hosts.isEmpty ? "start it again" : "start it again on \(Self.list(hosts))"
-      // Calls may have failed while its last workload was leaving.
-      $0.dependents = [id]
-      $0.explainedFindings = lost
-    }
-  }
-
-  /// The ids of the services that callers may mean by a name such as `db` or `db.shop`.
-  private static func services(called name: String, by callers: [CallParty]) -> [String] {
-    let labels = name.split(separator: ".")
-    guard labels.count <= 2 || labels[2] == "svc" else { return [] }
-    let namespaces = labels.count > 1 ? [String(labels[1])] : callers.map(\.namespace)
-    return namespaces.map { "\($0)/\(labels.first ?? "")" }
-  }
-
   private mutating func judgeEndpoints() {
     for (index, service) in graph.services.enumerated() where service.party.kind == .service && service.endpointsUp == 0 {
       let flow = service.flow
       let party = service.party
+      let crash = facts.crashedReplicas[party.id].map { ": \(Self.list($0)) crashed" }
       // A service without endpoints is drained or was removed, and a young one is starting. That matters only while its calls fail.
-      let shouldServe = service.endpoints > 0 && !facts.youngServices.contains(party.id)
+      let shouldServe = crash != nil || service.endpoints > 0 && !facts.youngServices.contains(party.id)
       guard shouldServe || isCalled(index) && flow.numbers.failures > 0 else { continue }
       // A caller without endpoints is a client that nobody can call.
-      if service.callers.isEmpty, !service.calls.isEmpty { continue }
+      if service.callers.isEmpty, !service.calls.isEmpty, crash == nil { continue }
       let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.change)
       let since = change.map { ", since revision \($0.revision)" } ?? ""
       let selector = facts.emptySelectors[party.id].map { ": its selector \($0) matches no workload" }
-      let advice =
-        selector == nil ? "start a workload, or repair its health check" : "correct the selector, or start such a workload"
+      let former = facts.stoppedServices.filter { $0.value.contains(party.id) }.keys.sorted()
+      let hasStopped = service.endpoints == 0 && selector == nil
+      var advice =
+        selector == nil ? "find out why its health check fails" : "correct the selector, or start such a workload"
+      if hasStopped { advice = former.isEmpty ? "start it again" : "start it again on \(Self.list(former))" }
+      let state = hasStopped ? "has no workload any more" : "has no healthy endpoint\(since)"
+      let nodes = hasStopped ? former.isEmpty ? stoppedNodes : former : []
       let remedy = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node node undrain \($0)" }
       say(
         .noEndpoint, isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
-        "\(party.name) has no healthy endpoint\(since)\(selector ?? "")", Self.link("service", "name", party.id), service: index
+        "\(party.name) \(state)\(crash ?? selector ?? "")", Self.link("service", "name", party.id), service: index
       ) { [hosts = facts.hosts[party.id] ?? []] in
         $0.remedy = remedy ?? "\(advice); see \(Self.describing(party))"
         $0.hosts = hosts
+        $0.nodes = nodes
       }
     }
-    for (endpoint, nodes) in facts.ejected.sorted(by: { ($0.key.service, $0.key.address) < ($1.key.service, $1.key.address) }) {
+    for (id, ejected) in Dictionary(grouping: facts.ejected, by: \.key.service).sorted(by: { $0.key < $1.key }) {
+      let nodes = Set(ejected.flatMap(\.value)).sorted()
+      let count = graph.index(of: id).map { graph.services[$0].endpoints } ?? 0
+      let replicas =
+        count > 1 && ejected.count >= count ? "all \(count) replicas" : Self.list(ejected.map(\.key.address).sorted())
       say(
         .endpointEjected, .atRisk,
-        "\(Self.list(nodes.sorted())) \(nodes.count == 1 ? "sends" : "send") nothing to \(endpoint.address) of "
-          + "\(Self.short(endpoint.service)) for a while: it failed too often (outlier detection)",
-        Self.link("service", "name", endpoint.service), service: graph.index(of: endpoint.service))
+        "\(Self.list(nodes)) \(nodes.count == 1 ? "sends" : "send") nothing to \(replicas) of \(Self.short(id)) for a while: "
+          + "outlier detection has ejected \(ejected.count == 1 ? "it" : "them") after too many failures",
+        Self.link("service", "name", id), service: graph.index(of: id))
     }
   }
 
@@ -242,6 +219,13 @@ public struct MeshHealth: Sendable {
   }
 
   private mutating func judgeReplicas() {
+    for (id, crashed) in facts.crashedReplicas.sorted(by: { $0.key < $1.key }) {
+      if let index = graph.index(of: id), graph.services[index].endpointsUp == 0 { continue }
+      say(
+        .replicaUnhealthy, .atRisk, "\(Self.short(id)): \(Self.list(crashed)) crashed", Self.link("service", "name", id),
+        service: graph.index(of: id)
+      ) { $0.remedy = "start it again, or run mesh-node workload withdraw on its node" }
+    }
     for id in Set(facts.unhealthyReplicas.keys).union(facts.flappingReplicas.keys).sorted() {
       guard let index = graph.index(of: id), graph.services[index].endpointsUp > 0, isCalled(index) else { continue }
       let service = graph.services[index]
@@ -250,7 +234,7 @@ public struct MeshHealth: Sendable {
       let text =
         lost.count > flapping.count
         ? "\(service.party.name) has lost \(lost.count) of \(service.endpoints) replicas: the health check fails for \(Self.list(lost.sorted()))"
-        : "\(service.party.name) keeps losing replicas: \(Self.list(flapping)) failed the health check several times in two minutes"
+        : "\(service.party.name) keeps losing replicas: \(Self.list(flapping)) crashed or failed the health check several times in two minutes"
       say(.replicaUnhealthy, .atRisk, text, Self.link("service", "name", id), service: index) {
         $0.remedy = "see \(Self.describing(service.party))"
       }
@@ -280,16 +264,16 @@ public struct MeshHealth: Sendable {
     problems += calls.diagnosis.shared.filter { !$0.findings.allSatisfy(calls.hasEnded) }.map(calls.problem)
     for (index, finding) in calls.diagnosis.findings.enumerated() where !calls.hasEnded(index) {
       guard let service = graph.index(of: finding.service.id) else { continue }
-      // The called node has the problem, since it knows the policy.
+      // The called node reports refusals, since it knows the policy.
       guard finding.symptom != .refusal else {
         guard let told = problems.firstIndex(where: { $0.refusal != nil && $0.service == finding.service.id }) else { continue }
         problems[told].explainedFindings.formUnion(calls.consequences(of: index))
         continue
       }
-      guard !judgeAsMissingName(finding, at: service) else { continue }
-      services[service] = max(services[service], finding.level)
-      for line in calls.lines(of: finding) { lines[line] = max(lines[line], finding.level) }
-      problems.append(calls.problem(of: index))
+      let problem = calls.problem(of: index)
+      services[service] = max(services[service], problem.level)
+      for line in problem.lines ?? [] { lines[line] = max(lines[line], problem.level) }
+      problems.append(problem)
     }
     // Nobody calls a gateway, so its row shows the requests that it sends.
     for (index, service) in graph.services.enumerated() where service.party.kind == .gateway {
@@ -297,22 +281,6 @@ public struct MeshHealth: Sendable {
         services[index] = .failing
       }
     }
-  }
-
-  /// The name of a service without workloads is looked up outside the mesh. True if that service is back.
-  private mutating func judgeAsMissingName(_ finding: CallFinding, at service: Int) -> Bool {
-    guard finding.result.reason == .dns, finding.service.kind == .outside else { return false }
-    let meant = Self.services(called: finding.service.name, by: finding.badRows.map(\.source.caller))
-    if let id = meant.first(where: facts.absentServices.values.contains) {
-      sayAbsent(id, calledAs: service)
-      if let told = problems.firstIndex(where: { $0.code == .noEndpoint && $0.dependents.contains(id) }) {
-        problems[told].dependents.insert(finding.service.id)
-      }
-      return false
-    }
-    // Calls to a port that the service lacks fail in the same way, and go on failing.
-    return graph.services[service].flow.latest.failures == 0
-      && meant.compactMap(graph.index).contains { graph.services[$0].party.kind == .service }
   }
 
   private func index(of party: RefusedCall.Party) -> Int? {
@@ -331,16 +299,24 @@ public struct MeshHealth: Sendable {
   // MARK: Refusals
 
   private mutating func judgeRefusals() {
+    // Anybody can be refused at a gateway. That matters only if it costs successes, or has begun with a change.
+    let losses = calls.diagnosis.findings.filter { $0.symptom == .refusal && $0.service.kind == .gateway }
+    let gateways = Set(losses.map(\.service.id))
+    let outages = losses.filter { facts.breakdown.usual[$0.badRows[0].source.pair]?.answers.successes ?? 0 > 0 }.map(
+      \.service.id)
     let refusals = facts.refusals.filter { $0.lastMinute > 0 && $0.sinceLast <= HealthRules.refusalMilliseconds }
-      .filter { !judgeAsEffectOfStop($0) }
+      .filter { !$0.isOfStrangers || gateways.contains($0.call.service.id) || hasBegunWithChange($0) }
+      .filter { !hasEndedWithChange($0) && !judgeAsEffectOfStop($0) }
     let findings = RefusalFinding.all(in: refusals)
     for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
       let service = index(of: finding.service)
+      let isOutage = outages.contains(finding.service.id) && finding.reason != .rateLimited
       say(
-        .callsRefused, finding.level, since: facts.now - min(facts.now, finding.age), finding.sentence,
+        .callsRefused, isOutage ? .failing : finding.level, since: facts.now - min(facts.now, finding.age), finding.sentence,
         service.map { Self.link("service", "name", graph.services[$0].party.id) } ?? "map", service: service
       ) {
         $0.refusal = finding.reason
+        $0.callers = Set(finding.refusals.map(\.call.caller.id))
         $0.weight = finding.refusals.reduce(0) { $0 &+ $1.lastMinute }
         $0.remedy = finding.remedy
       }
@@ -357,6 +333,30 @@ public struct MeshHealth: Sendable {
         lines[line] = max(lines[line], level)
       }
     }
+  }
+
+  private func hasBegunWithChange(_ refusal: RecentRefusal) -> Bool {
+    refusal.lastMinute >= HealthRules.requestsMin / 2
+      && hasChange(for: refusal) { $0 >= refusal.sinceFirst && $0 - refusal.sinceFirst <= CallSeriesSteps.milliseconds * 3 / 2 }
+  }
+
+  private func hasEndedWithChange(_ refusal: RecentRefusal) -> Bool {
+    // A change takes a moment to reach all nodes.
+    let margin: UInt64 = 2000
+    // A caller that calls rarely may only be pausing.
+    let pause = min(60_000, refusal.sinceFirst - min(refusal.sinceFirst, refusal.sinceLast)) / (max(2, refusal.lastMinute) - 1)
+    return refusal.sinceLast > 2 * max(margin, pause)
+      && hasChange(for: refusal) { $0 + margin < refusal.sinceFirst && $0 < refusal.sinceLast + margin }
+  }
+
+  /// Whether a change of a fitting age in milliseconds concerns the refused calls.
+  private func hasChange(for refusal: RecentRefusal, aged fits: (UInt64) -> Bool) -> Bool {
+    guard let service = index(of: refusal.call.service).map({ graph.services[$0].party }) else { return false }
+    let ends: (caller: CallParty, called: CallParty)? =
+      refusal.isOfStrangers
+      ? (service, .nowhere) : graph.index(of: refusal.call.caller.id).map { (graph.services[$0].party, service) }
+    guard let ends else { return false }
+    return facts.changes.contains { fits(facts.now - min(facts.now, $0.time)) && $0.concerns(ends.caller, ends.called) }
   }
 
   /// Calls go in plain text while the caller's node or the called workload is stopped. Turning off STRICT would not help, so

@@ -15,31 +15,37 @@ public struct MeshProblem: Sendable, Hashable {
   public var link: String
   /// `namespace/name`
   public var service: String?
-  /// Those that have it, or at whose address calls fail.
+  /// The nodes that have the problem, or at whose address calls fail.
   public var nodes: [String] = []
-  /// The problems that follow from it.
+  /// The problems that this one causes.
   public var consequences: [MeshProblem] = []
   /// The replicas to which it is confined, as `namespace/name@node`.
   public var workloads: [String] = []
   public var networkLink: NodeLink?
   public var isReportedByNode: Bool = false
 
-  /// Indices into the findings of the `Diagnosis`: the one that it tells, and those that follow from it.
+  /// The ids of TCP dependencies that may cause this problem, but whose errors the mesh cannot see.
+  public var unjudged: [String] = []
+  /// The ids of the services that have made its bad calls.
+  var callers: Set<String> = []
+  /// Whether this warning delays promotions, because a release or trial may have caused it.
+  var holdsPromotions: Bool = false
+  /// Indices into the findings of the `Diagnosis`: the one that this problem reports, and its consequences.
   var finding: Int?
   var explainedFindings: Set<Int> = []
-  /// The lines of the graph that have its bad calls; nil where it may concern every caller.
+  /// The graph edges with the problem's bad calls; nil if it may affect every caller.
   var lines: [Int]?
-  /// The calls that it has cost in the last minute.
+  /// The number of calls lost to this problem in the last minute.
   var weight: UInt64 = 0
   /// The nodes of a service that has no healthy endpoint.
   var hosts: [String] = []
-  /// It is confined to a route, a path or a caller.
+  /// Whether the problem is confined to one route, path or caller.
   var isOfSomeRequests: Bool = false
-  /// A node that lives has not answered.
+  /// Whether the problem is that a live node has not responded.
   var isSilence: Bool = false
   var failure: CallCause?
   var refusal: RefusedCall.Reason?
-  /// The services whose problems follow from it.
+  /// The services whose problems are caused by this one.
   var dependents: Set<String> = []
 
   var key: String { "\(code) \(link) \(service ?? "")" }
@@ -62,7 +68,7 @@ public struct MeshProblem: Sendable, Hashable {
     case .missingDestination: return other.failure == .missingDestination
     case .networkFailing:
       let isAtAnEnd = isAtSameNode || networkLink.map { other.nodes.contains($0.from) } == true
-      // Only a node's own word that it does not reach another has no findings.
+      // A network problem without findings is a node's own report that it cannot reach another.
       if explainedFindings.isEmpty, isOutOfReach, !Set(nodes).isDisjoint(with: other.nodes + other.hosts) { return true }
       return isAtAnEnd && (other.isSilence || [.gossipFailure, .nodeLagging].contains(other.code))
     case .nodeDown where isSilence: return false
@@ -102,13 +108,13 @@ extension CallCause {
 }
 
 extension [MeshProblem] {
-  /// One problem for each cause, with its consequences under it. Errors come first, and among them what costs most calls.
+  /// One problem for each cause, with its consequences under it. Errors come first, nodes before services, and a service before its callers.
   ///
   /// - Parameter leading: so many problems are of the nodes themselves, and keep their order before the others.
   func folded(leading: Int) -> [MeshProblem] {
     var causes: [Int: Int] = [:]
     func root(of index: Int) -> Int { causes[index].map(root) ?? index }
-    // A mesh may have thousands of these, which explain only what depends on them.
+    // Skip per-service problems without dependents: a mesh may have thousands, and they explain only what depends on them.
     let general = indices.filter {
       ![.noEndpoint, .serviceFailing, .serviceSlow].contains(self[$0].code) || !self[$0].dependents.isEmpty
     }
@@ -130,10 +136,26 @@ extension [MeshProblem] {
       all[cause].consequences.append(consequence)
       all[cause].level = Swift.max(all[cause].level, consequence.level)
       all[cause].weight = Swift.max(all[cause].weight, consequence.weight)
+      all[cause].callers.formUnion(consequence.callers)
     }
     func rank(_ index: Int) -> (HealthLevel, UInt64, Int) {
-      (all[index].level, index < leading ? .max : all[index].weight, -index)
+      (
+        all[index].level, index < leading || all[index].service == nil && !all[index].nodes.isEmpty ? .max : all[index].weight,
+        -index
+      )
     }
-    return indices.filter { causes[$0] == nil }.sorted { rank($0) > rank($1) }.map { all[$0] }
+    let roots = indices.filter { causes[$0] == nil }.sorted { rank($0) > rank($1) }
+    let callees = Dictionary(roots.flatMap { index in all[index].callers.map { ($0, [index]) } }, uniquingKeysWith: +)
+    var seen: Set<Int> = []
+    func afterCallees(_ index: Int) -> [MeshProblem] {
+      guard seen.insert(index).inserted else { return [] }
+      let own = all[index]
+      // A dependency that fails now and then does not explain a service that fails far more often.
+      let deeper = (callees[own.service ?? ""] ?? []).filter {
+        all[$0].level == own.level && (own.finding == nil || all[$0].finding == nil || all[$0].weight >= own.weight / 2)
+      }
+      return deeper.flatMap(afterCallees) + [own]
+    }
+    return roots.flatMap(afterCallees)
   }
 }

@@ -72,7 +72,7 @@ public struct CallerPolicy: Sendable {
     return rules != before
   }
 
-  /// Of the rules that `admit` writes.
+  /// The principals in the rules that `admit` writes.
   public var principals: Set<String> { Set(rules.compactMap(CallerRule.init).flatMap(\.principals)) }
 }
 

@@ -6,12 +6,12 @@ import Telemetry
 ///
 /// An address has joined when a workload was attached there, or has first called with its identity, after the address's last plain call.
 public struct EarlierCalls: Sendable {
-  /// A workload that may have made the calls of an address.
+  /// A workload that joined the mesh and may be the source of earlier calls from one of its addresses.
   public struct Attachment: Sendable {
     /// `namespace/name`
     let workload: String
     let principal: String
-    /// Its own, and those of its host.
+    /// The workload's own addresses, and those of its host.
     let addresses: [String]
     /// In milliseconds since 1970.
     let time: UInt64
@@ -43,14 +43,14 @@ public struct EarlierCalls: Sendable {
     }
   }
 
-  /// Why a call is taken for an earlier one; nil for a call that may still come.
+  /// Why a call is considered to predate its caller's joining the mesh; nil if such calls may still come.
   public func reason(for call: RecordedCall) -> String? {
     guard call.caller.isEmpty, !call.isGateway, let sources = call.sources, !sources.isEmpty else { return nil }
     let called = "\(call.namespace)/\(call.workload)"
     var joined: Set<String> = []
     for (address, last) in sources {
       let candidates = (attachments[address] ?? []).filter { $0.workload != called }
-      // A unit is registered before its restart, and calls in plain text until then.
+      // A systemd unit is registered before it restarts, and its calls stay plaintext until then.
       let callers = candidates.filter { firstCalls[Pair(caller: $0.principal, workload: called, port: call.port)] ?? 0 >= last }
       let later = callers.isEmpty ? candidates.filter { $0.time > last } : callers
       if later.isEmpty { return nil }

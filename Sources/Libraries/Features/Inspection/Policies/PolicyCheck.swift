@@ -3,14 +3,14 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Asks policies about calls of the record, by the same rules as about real ones.
+/// Evaluates policies against recorded calls, by the same rules as for live ones.
 ///
 /// The record does not hold all that rules may ask for: headers, tokens and addresses are missing, and values in paths. Rules are asked
 /// twice, once as if those were as the rule wants them, and once as if not. Where both answers agree, they are certain.
 public struct PolicyCheck {
   public enum Answer: Hashable, Sendable {
     case allowed
-    /// With the policy, or the nearest rule.
+    /// Names the denying policy, or the rule that came closest to allowing the call.
     case refused(by: String)
     /// The result depends on attributes that the record lacks.
     case open(because: String)
@@ -50,7 +50,7 @@ public struct PolicyCheck {
     let facts = PolicyAttributes(
       peer: peer, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: call.port)
     let request = isRequest ? RecordedRequest(call) : nil
-    let unknown = UnknownAttributes(of: call)
+    let unknown = UnknownAttributes(call: call)
     let wide = Authorizer(policies.known(but: unknown.contains, isWide: true))
     let decision = wide.decide(facts, request)
     if !decision.isAllowed {
@@ -70,7 +70,6 @@ public struct PolicyCheck {
 /// The attributes of a call that the record lacks.
 private struct UnknownAttributes {
   let call: RecordedCall
-  init(of call: RecordedCall) { self.call = call }
 
   func contains(_ test: AttributeTest) -> Bool {
     switch test.attribute {
@@ -84,7 +83,7 @@ private struct UnknownAttributes {
     }
   }
 
-  /// Whether it takes the values in the call's path to know if one of these matches.
+  /// Whether matching these values depends on the variable path segments that the record omits.
   private func isOpen(_ values: [ValueMatch]) -> Bool {
     let path = Array(call.path.utf8)
     return !values.contains { $0.matches(path.span) } && values.contains { $0.dependsOnValue(in: path) }
@@ -101,7 +100,7 @@ private struct UnknownAttributes {
 }
 
 extension ValueMatch {
-  /// Whether it may match some of the paths that a recorded one with a value in it stands for, where it does not match all.
+  /// Whether this may match some, but not all, of the paths that a recorded path with a placeholder stands for.
   fileprivate func dependsOnValue(in path: [UInt8]) -> Bool {
     guard let mark = path.firstIndex(of: ASCII.leftBrace) else { return false }
     func reaches(_ text: [UInt8]) -> Bool { text.count > mark && text.starts(with: path[..<mark]) }

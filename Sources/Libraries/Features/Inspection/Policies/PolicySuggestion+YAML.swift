@@ -1,8 +1,7 @@
 import Primitives
-import Telemetry
 
 extension PolicySuggestion {
-  /// As `apply` takes it. Comments say what each rule stands for.
+  /// The policies as YAML for `apply`, with comments on the calls that each rule covers.
   ///
   /// - Parameters:
   ///   - remarks: lines that stand before all else.
@@ -22,7 +21,7 @@ extension PolicySuggestion {
     lines += policy.selector.sorted { $0.key < $1.key }.map { "      \(quoted($0.key)): \(quoted($0.value))" }
     lines += ["  action: ALLOW", "  rules:"]
     for rule in policy.rules {
-      lines.append("  # \(rule.calls) call\(rule.calls == 1 ? "" : "s"), the last at \(time(rule.last))")
+      lines.append("  # \(rule.calls) call\(rule.calls == 1 ? "" : "s"), the last at \(UTCTime.text(milliseconds: rule.last))")
       // Callers without an identity are matched by the lack of a principal.
       let source = rule.principals.isEmpty ? "notPrincipals: [\"*\"]" : "principals: \(list(rule.principals))"
       lines += ["  - from:", "    - source:", "        \(source)"]
@@ -37,15 +36,9 @@ extension PolicySuggestion {
     return lines.joined(separator: "\n") + "\n"
   }
 
-  public static func time(_ milliseconds: UInt64) -> String {
-    var text: [UInt8] = []
-    UTCTime.append(milliseconds: milliseconds / 1000 * 1000, to: &text)
-    return String(decoding: text, as: UTF8.self).replacing(".000", with: "")
-  }
-
   private static func list(_ values: [String]) -> String { "[\(values.map(quoted).joined(separator: ", "))]" }
 
-  /// Plain where YAML reads it as this text and nothing else.
+  /// Quotes the text, unless YAML would read it unquoted as exactly this string.
   private static func quoted(_ text: String) -> String {
     let isPlain =
       text.utf8.first.map { ASCII.lowerA...ASCII.lowerZ ~= $0 } ?? false

@@ -3,28 +3,28 @@ import Telemetry
 
 /// The AuthorizationPolicies that admit the calls of a record, and no others.
 public struct PolicySuggestion: Hashable, Sendable {
-  /// For all workloads that one selector finds.
+  /// The suggested policy for all workloads that one selector matches.
   public struct Policy: Hashable, Sendable, Codable {
     public var namespace: String
     public var name: String
     public var selector: [String: String]
     public var rules: [Rule]
-    /// Set where a rule is for all other ports.
+    /// The declared ports. Set only if a rule applies to all other ports.
     public var declaredPorts: [UInt16]?
   }
 
   public struct Rule: Hashable, Sendable, Codable {
-    /// Without scheme; empty: callers that have no identity.
+    /// SPIFFE IDs without the scheme. An empty list stands for callers without an identity.
     public var principals: [String]
     /// Empty: any.
     public var operations: [Operation]
-    /// The calls that it stands for, and when the last of them came, in milliseconds since 1970.
+    /// The number of calls that the rule covers, and the time of the last one in milliseconds since 1970.
     public var calls: UInt64
     public var last: UInt64
   }
 
   public struct Operation: Hashable, Sendable, Codable {
-    /// 0 stands for the undeclared ones, which may be others next time.
+    /// 0 stands for the undeclared ports, whose numbers may differ next time.
     public var port: UInt16
     /// Empty: any.
     public var methods: [String] = []
@@ -32,7 +32,7 @@ public struct PolicySuggestion: Hashable, Sendable {
   }
 
   public private(set) var policies: [Policy] = []
-  /// Workloads that no label tells from others, with the calls to them.
+  /// The workloads that no label can select on their own, with the number of calls to each.
   public private(set) var unselectable: [String: UInt64] = [:]
   /// Calls at gateways: their clients have no identity that a policy could ask for.
   public private(set) var callsAtGateways: UInt64 = 0
@@ -75,7 +75,7 @@ public struct PolicySuggestion: Hashable, Sendable {
     static func < (a: Target, b: Target) -> Bool { (a.namespace, a.value, a.label) < (b.namespace, b.value, b.label) }
   }
 
-  /// A label's value may have characters that names have not.
+  /// Derives an object name from a label value, which may contain characters that are invalid in names.
   static func objectName(_ value: String) -> String {
     let bytes = value.utf8.map { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) ? ASCII.lowercased($0) : ASCII.hyphen }
     return String(decoding: bytes.prefix(50), as: UTF8.self)
@@ -83,7 +83,8 @@ public struct PolicySuggestion: Hashable, Sendable {
 
   // MARK: Rules
 
-  /// The calls by which members elect a leader or recover are not seen in calm times, and nor are their ports.
+  /// Rules for calls among a service's own members. Their election and recovery calls, and those ports, are not seen in normal
+  /// operation.
   private static func rules(ofMembers calls: [RecordedCall]) -> [Rule] {
     guard let last = calls.map(\.last).max() else { return [] }
     return [
@@ -94,8 +95,8 @@ public struct PolicySuggestion: Hashable, Sendable {
     ]
   }
 
-  /// Callers that do the same share a rule, but for those without an identity. Connections have rules of their own: one with a word on
-  /// requests admits none.
+  /// Callers with the same operations share a rule, except those without an identity. TCP connections get separate rules, since a
+  /// rule with HTTP conditions admits none.
   private static func rules(_ calls: [RecordedCall]) -> [Rule] {
     struct Side: Hashable {
       var caller: String

@@ -8,7 +8,7 @@ struct RefusalFinding {
   /// Sorted by caller.
   let refusals: [RecentRefusal]
 
-  /// The gravest first, and otherwise in an order that does not move with the numbers.
+  /// Groups refusals into findings, most severe first. The order is otherwise independent of the counts.
   static func all(in refusals: [RecentRefusal]) -> [RefusalFinding] {
     let groups = Dictionary(grouping: refusals.filter { $0.lastMinute > 0 }) {
       RefusedCall(from: .other, to: $0.call.service, $0.call.reason)
@@ -27,13 +27,12 @@ struct RefusalFinding {
 
   /// Rate limits and gateways turn clients away as a matter of course.
   static func level(of refusal: RecentRefusal) -> HealthLevel {
-    let call = refusal.call
-    let isExpected = call.reason == .rateLimited || call.caller == .unknown && call.reason != .filterFailed
+    let isExpected = refusal.call.reason == .rateLimited || refusal.isOfStrangers
     return isExpected || refusal.lastMinute < HealthRules.failuresMin ? .atRisk : .failing
   }
 
   private var detail: String { refusals.min { $0.sinceLast < $1.sinceLast }?.detail ?? "" }
-  /// Envoy's form of the detail, which access logs have, too.
+  /// Whether no ALLOW rule matched. The detail has Envoy's format, as in access logs.
   private var lacksAllowRule: Bool { detail.hasSuffix("[none]") }
 
   var sentence: String {
@@ -55,7 +54,7 @@ struct RefusalFinding {
     }
   }
 
-  /// Nil where the sentence has one.
+  /// Nil if the message already includes a remedy.
   var remedy: String? {
     switch reason {
     case .mutualTLSRequired, .registryOnly: nil
@@ -70,7 +69,7 @@ struct RefusalFinding {
     }
   }
 
-  /// Empty where a caller has no identity.
+  /// The suggested command; empty if a caller has no identity.
   private var command: String {
     let callers = refusals.map(\.call.caller)
     guard service.isInMesh, callers.allSatisfy(\.isInMesh), callers.count <= 4 else { return "" }
@@ -79,4 +78,8 @@ struct RefusalFinding {
   }
 
   private func name(_ caller: RefusedCall.Party) -> String { caller.namespace == service.namespace ? caller.name : caller.id }
+}
+
+extension RecentRefusal {
+  var isOfStrangers: Bool { call.caller == .unknown && call.reason != .filterFailed }
 }

@@ -19,23 +19,27 @@ public struct RefusalHistory: Sendable {
 
   public init() {}
 
-  public mutating func add(_ counts: RefusalCounts, at now: UInt64) {
+  public mutating func add(_ counts: RefusalCounts, at now: UInt64, monotonic: Instant = .zero) {
+    func time(of instant: Instant?) -> UInt64 {
+      now - min(now, UInt64(max(0, (monotonic - (instant ?? monotonic)).nanosecondsClamped)) / 1_000_000)
+    }
     let step = CallSeriesSteps.step(at: now).number
     expire(at: step)
     for (call, new) in counts.calls {
       let key = call.key(in: entries)
-      var entry = entries[key] ?? Entry(began: now, last: now)
-      if now - min(now, entry.last) > Self.minute { entry.began = now }
+      let first = time(of: new.times?.lowerBound)
+      var entry = entries[key] ?? Entry(began: first, last: first)
+      if first - min(first, entry.last) > Self.minute { entry.began = first }
       entry.total &+= new.count
       entry.detail = new.detail
-      entry.last = now
+      entry.last = time(of: new.times?.upperBound)
       if entry.steps.last?.number != step { entry.steps.append((step, 0)) }
       entry.steps[entry.steps.count - 1].count &+= new.count
       entries[key] = entry
     }
   }
 
-  /// Steps in the future are those of a clock that was set back.
+  /// Drops expired time steps, and any that lie in the future because the clock was set back.
   private mutating func expire(at step: UInt64) {
     let kept = (step - min(step, UInt64(CallSeriesSteps.count)))...step
     entries = entries.compactMapValues { entry in
@@ -74,16 +78,16 @@ public struct RefusalHistory: Sendable {
 /// Refused calls as nodes report them to each other.
 public struct RecentRefusal: Hashable, Sendable, Codable {
   public var call: RefusedCall
-  /// Of the latest refusal.
+  /// The detail of the latest refusal.
   public var detail: String
-  /// In 15 minutes.
+  /// The number of refusals in the last 15 minutes.
   public var count: UInt64
   public var lastMinute: UInt64
   /// Milliseconds since the first refusal after a minute without any, and since the last one. Ages need no common clock.
   public var sinceFirst: UInt64
   public var sinceLast: UInt64
 
-  /// Adds up the same calls. Those that are refused most now come first, and the rest beyond the limit is left out.
+  /// Sums the refusals of identical calls, sorts the currently most refused first, and truncates to the limit.
   public static func merged(_ all: [RecentRefusal]) -> [RecentRefusal] {
     let sums = Dictionary(all.map { ($0.call, $0) }) { a, b in
       var (latest, earlier) = a.sinceLast <= b.sinceLast ? (a, b) : (b, a)

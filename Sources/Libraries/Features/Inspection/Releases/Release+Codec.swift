@@ -14,11 +14,11 @@ extension Release {
     return writer.bytes
   }
 
-  /// Bytes behind the last field are those of a later version.
+  /// Ignores trailing bytes, which hold fields added by a later version.
   public init(decoding bytes: [UInt8]) throws(ByteError) {
     var reader = ByteReader(bytes)
     self.init(canary: try reader.text(), selector: [:])
-    // A phase of a later version gives the candidate no requests.
+    // An unknown phase from a later version is read as failed, so the candidate gets no requests.
     phase = Phase(rawValue: try reader.text()) ?? .failed
     message = try reader.text()
     let request = try reader.text()
@@ -57,7 +57,7 @@ extension ByteWriter {
 extension ByteReader {
   fileprivate mutating func text() throws(ByteError) -> String { try string(max: remaining) }
 
-  /// Far from an overflow in whatever is added to it.
+  /// Bounds the timestamp, so that adding to it cannot overflow.
   fileprivate mutating func moment() throws(ByteError) -> UInt64 { UInt64(try count(max: 1 << 56)) }
 
   fileprivate mutating func selector() throws(ByteError) -> Release.Selector {

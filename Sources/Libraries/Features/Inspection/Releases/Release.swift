@@ -21,28 +21,28 @@ public struct Release: Hashable, Sendable {
   /// The name of the Canary.
   public var canary: String
   public internal(set) var phase: Phase
-  /// The Service's selector as it was last seen: another one begins a release.
+  /// The last observed selector of the Service. Changing it starts a release.
   public var written: Selector
   /// The promoted workloads when the latest release began.
   public internal(set) var baseline: Selector
-  /// Those of the latest release; empty before the first.
+  /// The selector of the latest release's new workloads; empty before the first release.
   public internal(set) var candidate: Selector = [:]
   /// Percent of the requests that go to the candidate.
   public internal(set) var weight: Int = 0
-  /// Why it waits, or why it has ended.
+  /// Why the release is waiting, or why it ended.
   public var message: String = ""
   /// The id of a request that failed at the candidate.
   public var failedRequest: String?
-  /// In milliseconds since 1970, as all moments here. It tells this release from others of the Service.
+  /// The start time, which also identifies the release within its Service. All times are milliseconds since 1970.
   public internal(set) var began: UInt64 = 0
-  /// Of the last change of phase or weight, or the last stop of a workload of the candidate.
+  /// The time of the last change of phase or weight, or of the last stop of a candidate workload.
   public internal(set) var changed: UInt64 = 0
   /// Since when the candidate has no healthy endpoint.
   public internal(set) var unhealthySince: UInt64?
-  /// The sums up to and with the step `judged`.
-  public internal(set) var judges: ReleaseJudges = .init()
+  /// The test statistics up to and including the step `judged`.
+  public internal(set) var judges = ReleaseJudges()
   public internal(set) var judged: UInt64 = 0
-  /// The attempts of those steps, by the node that made them.
+  /// The number of attempts in the evaluated time steps, by calling node.
   public internal(set) var callers: [String: UInt64] = [:]
   /// The Service went back to the promoted selector after the release had failed.
   public internal(set) var isReverted: Bool = false
@@ -79,7 +79,7 @@ public struct Release: Hashable, Sendable {
       + "apply the Service with the selector {\(labels)}"
   }
 
-  /// This phase and weight with the counts and the sentence of a later judgement, which the log may never get.
+  /// Returns a copy with the counts and message of a later evaluation, which may never reach the Raft log.
   public func counted(as judged: Release) -> Release {
     var release = self
     release.judges = judged.judges
@@ -95,10 +95,10 @@ public struct Release: Hashable, Sendable {
     case nothing
     /// There is no selector to compare with.
     case resets
-    /// It is the promoted one.
+    /// The new selector is the promoted one.
     case returns
-    /// It is wider than the promoted or the failed one, as the selector in files is after `rollout start`. A release would give
-    /// requests to old and failed versions, so none begins.
+    /// The new selector is wider than the promoted or failed one, as the selector in manifests is after `rollout start`. No
+    /// release starts, since it would send requests to old and failed versions.
     case isHeldBack
     case begins
   }
@@ -114,7 +114,7 @@ public struct Release: Hashable, Sendable {
 
   // MARK: Transitions
 
-  /// Replaces a release that is under way.
+  /// Starts a release, replacing any that is in progress.
   public mutating func begin(_ selector: Selector, at now: UInt64) {
     var next = Release(canary: canary, selector: primary)
     next.written = written

@@ -6,20 +6,20 @@ public struct ReleaseDecision: Sendable {
   public struct Facts: Sendable {
     /// In milliseconds since 1970.
     public var now: UInt64
-    /// The Service's; empty where there is none.
+    /// The Service's selector; empty if there is none.
     public var selector: Release.Selector
     public var hasHealthyCandidate: Bool = true
-    /// As far as the judging node has seen them.
+    /// The workload stops on each side, as far as the evaluating node has seen them.
     public var stops: (baseline: WorkloadStops, candidate: WorkloadStops) = (WorkloadStops(), WorkloadStops())
-    /// What the forecast has against a promotion, and against going back.
+    /// The damage to calls that `SelectorForecast` predicts for a promotion, and for a rollback.
     public var harmOfPromotion: String?
     public var harmOfRollback: String?
-    /// Those of `top`; they matter only to a promotion.
-    public var errors: [StandingError] = []
+    /// The errors that `top` shows. They matter only for a promotion.
+    public var errors: [ActiveError] = []
     /// The Service and the candidate's workloads, as errors name them.
     public var service: String = ""
     public var candidates: Set<String> = []
-    /// By node; the steps after `Release.judged`.
+    /// Each node's counts for the time steps after `Release.judged`.
     public var reports: [String: ReleaseReport] = [:]
     /// Members that were asked and have not answered.
     public var silent: Set<String> = []
@@ -30,9 +30,9 @@ public struct ReleaseDecision: Sendable {
     }
   }
 
-  /// With the sums and the sentence of this moment.
+  /// The release with its current statistics and status message.
   public private(set) var release: Release
-  /// Whether `release` has to go into the log, on condition that the record is still the one that was judged.
+  /// Whether `release` must be written to the Raft log, provided that the stored record is still the one evaluated.
   public private(set) var needsEntry: Bool = false
 
   private let plan: ReleasePlan
@@ -43,7 +43,7 @@ public struct ReleaseDecision: Sendable {
     self.plan = plan
     self.facts = facts
     followSelector()
-    // The facts are of the stored candidate: a new one is judged in the next round.
+    // The facts describe the stored candidate, so a new candidate is not evaluated until the next round.
     if release.phase.isUnderWay, release.began == stored.began {
       addSteps()
       judge()
@@ -94,7 +94,7 @@ public struct ReleaseDecision: Sendable {
       guard let harm = facts.harmOfRollback else { return release.end(isPromoted: false, because: reason, at: facts.now) }
       return release.message = "the rollback waits: \(harm); \(reason)"
     }
-    // A version has to run for a whole interval.
+    // The candidate must run for a whole interval without stopping.
     if facts.stops.candidate.count > facts.stops.baseline.count {
       release.changed = max(release.changed, facts.stops.candidate.latest)
     }
@@ -121,22 +121,25 @@ public struct ReleaseDecision: Sendable {
     }
   }
 
-  /// A new error further down may be the candidate's doing, unless it shows in calls by which the versions were compared.
-  private func concernsCandidate(_ error: StandingError) -> Bool {
+  /// A new error in a dependency may be the candidate's fault, unless it shows in calls on which the versions were compared.
+  private func concernsCandidate(_ error: ActiveError) -> Bool {
     let compared = release.judges.peers.sharedServices.union([facts.service])
     return !error.workloads.isEmpty && error.workloads.isSubset(of: facts.candidates)
       || error.follows(release.began, at: [facts.service]) && error.failing.isDisjoint(with: compared)
   }
 
-  /// What differs too little to hold the release, and what nobody has compared.
+  /// Describes the differences too small to block the release, and what was not compared.
   private var reservations: String {
     let (old, new) = release.names
     let sums = release.judges.regressions
-    // The verdict begins with the failures.
+    // Leave out the failures, since the verdict already begins with them.
     var text = sums.candidate.withoutFailures.differences("on \(new)", beside: sums.baseline, "on \(old)")
     for direction in ReleasePeers.Direction.allCases {
       let names = release.judges.peers.untried(direction)
       if !names.isEmpty { text += "; only \(old) \(direction == .inbound ? "was called by" : "called") \(Self.list(names))" }
+    }
+    for (name, factor) in release.judges.peers.amplified(at: release.weight).prefix(InspectionLimits.namedNodesMax) {
+      text += "; \(new) calls \(name) about \(factor) times as often for each request"
     }
     return "\(text); bodies were not compared"
   }
@@ -176,12 +179,12 @@ public struct ReleaseDecision: Sendable {
       return "no counts from \(silent), which made a fifth of the requests or more; forget nodes that are gone for good"
     }
     if verdict.decision == .wait { return verdict.sentence }
-    // Judgements are a step apart, give or take: without the allowance, every other interval would take a step longer.
+    // Evaluations are only roughly a step apart. Without this tolerance, every other interval would take a step longer.
     guard elapsed(since: release.changed) + .seconds(CallSeriesSteps.seconds / 5) < plan.interval else { return nil }
     return "the interval of \(plan.interval.components.seconds) s has not passed; \(verdict.sentence)"
   }
 
-  /// The names of the callers among some nodes, if these made a fifth of the attempts.
+  /// Names those of the given nodes that made calls, if together they made at least a fifth of the attempts.
   private func weighty(_ nodes: Set<String>) -> String? {
     let own = release.callers.filter { nodes.contains($0.key) }
     let part = own.values.reduce(0.0) { $0 + Double($1) }
@@ -191,8 +194,5 @@ public struct ReleaseDecision: Sendable {
 
   private func elapsed(since moment: UInt64) -> Duration { .milliseconds(facts.now - min(facts.now, moment)) }
 
-  private static func list(_ nodes: [String]) -> String {
-    let more = nodes.count - InspectionLimits.namedNodesMax
-    return nodes.sorted().prefix(InspectionLimits.namedNodesMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
-  }
+  private static func list(_ nodes: [String]) -> String { nodes.sorted().listed(atMost: InspectionLimits.namedNodesMax) }
 }

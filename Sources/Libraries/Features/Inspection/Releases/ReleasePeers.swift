@@ -5,7 +5,7 @@ import Primitives
 /// A difference here holds a release and never takes it back: among many peers, one often differs by chance.
 public struct ReleasePeers: Hashable, Sendable, Codable {
   public enum Direction: UInt8, Sendable, Codable, CaseIterable {
-    /// The peer calls the versions.
+    /// The peer is a client of the service being released.
     case inbound
     case outbound
   }
@@ -14,18 +14,18 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
     let direction: Direction
     /// `namespace/name`, or a host.
     let name: String
-    var candidate: AnswerCounts = .init()
-    var baseline: AnswerCounts = .init()
+    var candidate = AnswerCounts()
+    var baseline = AnswerCounts()
 
-    /// At a service that only the new version calls, nothing but failures can be held against it.
+    /// The counts to compare with. For a service that only the new version calls, only failures count as regressions.
     var expected: AnswerCounts { direction == .outbound && baseline.total == 0 ? candidate.withoutFailures : baseline }
   }
 
-  /// In each direction, so that a node's 15 minutes of steps fit into one remote call. Further peers are not told apart.
+  /// The most peers tracked separately per direction, so that a node's 15 minutes of history fit into one remote call.
   private static let peersMax: Int = 48
-  /// So many calls of the new version that are no worse end a doubt. Harm at the tolerance would nearly always show in them.
+  /// A suspected regression is cleared after this many normal calls, which would nearly always reveal one at the tolerance.
   private static let recoveryCalls: UInt64 = 100
-  /// Of a DNS name. A client may choose the host that it calls.
+  /// The maximum length of a DNS name. The limit is needed because clients choose the hosts that they call.
   private static let nameBytesMax: Int = 253
 
   /// Sorted, so that the order of the nodes' answers does not matter.
@@ -74,7 +74,7 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
   func objection(_ plan: ReleasePlan, _ place: String, _ otherPlace: String) -> String? {
     let allowed = max(Regression.tolerance, plan.failureLimit)
     for peer in peers {
-      // In these sums a slow start would pass for a slow tail. How long its own calls take is a version's affair.
+      // Skip the slow-tail test, which would mistake a warm-up here. The latency of a version's outbound calls is not compared.
       let kinds: [Regression] = [.errors, .lostSuccesses] + (peer.direction == .inbound ? [.slowness] : [])
       for kind in kinds where plan.compares(kind) && kind.isLikely(peer.candidate, beside: peer.expected, allowing: allowed) {
         let counts = kind.sentence(peer.candidate, place, beside: peer.baseline, otherPlace)
@@ -87,6 +87,14 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
   /// The peers that only the old version has had calls with.
   func untried(_ direction: Direction) -> [String] {
     peers.filter { $0.direction == direction && $0.candidate.total == 0 && $0.baseline.successes > 0 }.map(\.name)
+  }
+
+  /// The services that the new version calls at least twice as often for each request, at a weight in percent.
+  func amplified(at weight: Int) -> [(name: String, factor: Int)] {
+    peers.filter { $0.direction == .outbound && $0.candidate.total >= Self.recoveryCalls && $0.baseline.total > 0 }.compactMap {
+      let factor = Double($0.candidate.total) * Double(100 - weight) / Double($0.baseline.total) / Double(max(1, weight))
+      return factor >= 2 ? ($0.name, Int(min(factor, 1e6).rounded())) : nil
+    }
   }
 
   func encode(to writer: inout ByteWriter) {

@@ -1,4 +1,4 @@
-/// How a release goes: the analysis of a Canary.
+/// The schedule and thresholds of a release, from the `analysis` of a Canary.
 public struct ReleasePlan: Hashable, Sendable {
   /// Percent of the requests that the canary gets, one after another; not empty.
   public var weights: [Int]
@@ -20,7 +20,7 @@ public struct ReleasePlan: Hashable, Sendable {
     self.interval = interval
   }
 
-  /// A limit of the user's says how slow is too slow.
+  /// A latency limit set by the user replaces the latency comparison with the baseline.
   func compares(_ kind: Regression) -> Bool { !kind.isAboutTime || slowAfter == nil }
 
   /// The requests that the canary must have had when it leaves a weight. Without a failure in 3/L of them, its share of failures is

@@ -1,12 +1,12 @@
 import SnapshotModel
 
-/// The attempts that callers made at both sides of a release in one step of `CallSeriesSteps`.
+/// The request attempts sent to a release's baseline and candidate during one time step (`CallSeriesSteps`).
 public struct ReleaseStep: Hashable, Sendable, Codable {
   public struct Side: Hashable, Sendable, Codable {
     public var attempts: UInt32
     public var failed: UInt32
     public var slow: UInt32
-    /// Without the failures. Nil from nodes before 0.3.0.
+    /// Response counts, excluding failures. Nil from nodes before 0.3.0.
     public var answers: AnswerCounts?
 
     public init(attempts: UInt32 = 0, failed: UInt32 = 0, slow: UInt32 = 0, answers: AnswerCounts? = nil) {
@@ -70,13 +70,13 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
   }
 }
 
-/// The judges of a release's two metrics, and of its comparison with the baseline.
+/// The sequential tests for a release's two metrics, and for its comparison with the baseline.
 public struct ReleaseJudges: Hashable, Sendable, Codable {
-  public private(set) var failures: Judge = .init()
-  public private(set) var slowness: Judge = .init()
-  public internal(set) var regressions: RegressionJudges = .init()
-  var peers: ReleasePeers = .init()
-  var latestPeers: ReleasePeers = .init()
+  public private(set) var failures = Judge()
+  public private(set) var slowness = Judge()
+  public internal(set) var regressions = RegressionJudges()
+  var peers = ReleasePeers()
+  var latestPeers = ReleasePeers()
 
   public init() {}
 
@@ -97,14 +97,14 @@ public struct ReleaseJudges: Hashable, Sendable, Codable {
 
   public var doubt: Double { max(failures.doubt, slowness.doubt, regressions.doubt) }
 
-  var takesBack: Bool { max(failures.doubt, slowness.doubt) >= Judge.takeBackDoubt || regressions.reasonToTakeBack != nil }
+  var takesBack: Bool { max(failures.doubt, slowness.doubt) >= Tally.clearEvidence || regressions.reasonToTakeBack != nil }
 }
 
 /// What one node has counted for one release.
 public struct ReleaseReport: Hashable, Sendable, Codable {
-  /// The closed steps with calls, oldest first.
+  /// The completed time steps that had calls, oldest first.
   public var steps: [ReleaseStep]
-  /// The node's own counts have reached `Judge.takeBackDoubt`, and it sends the canary nothing.
+  /// Whether the node has stopped routing to the canary because its own counts reached `Tally.clearEvidence`.
   public var hasStopped: Bool
 
   public init(steps: [ReleaseStep] = [], hasStopped: Bool = false) {
@@ -113,31 +113,28 @@ public struct ReleaseReport: Hashable, Sendable, Codable {
   }
 }
 
-/// One node's last 15 minutes of a release, and its own judgement, which needs no leader.
+/// One node's counts for the last 15 minutes of a release, and its local evaluation, which needs no leader.
 public struct ReleaseCounters: Sendable {
-  private var report: ReleaseReport = .init()
-  private var judges: ReleaseJudges = .init()
+  public private(set) var hasStopped: Bool = false
+  private var steps: [ReleaseStep] = []
+  private var judges = ReleaseJudges()
 
   public init() {}
 
-  public var hasStopped: Bool { report.hasStopped }
-
   public mutating func close(_ step: ReleaseStep, failureLimit: Double) {
     guard step.attempts > 0 || step.peers?.count ?? 0 > 0 else { return }
-    report.steps = report.steps.suffix(CallSeriesSteps.count - 1) + [step]
+    steps = steps.suffix(CallSeriesSteps.count - 1) + [step]
     judges.observe(step, failureLimit: failureLimit)
-    if judges.takesBack { report.hasStopped = true }
+    if judges.takesBack { hasStopped = true }
   }
 
-  /// At a new weight: the counts of all nodes outweigh those of one.
+  /// Resumes this node's canary traffic at a new weight, since the counts of all nodes outweigh those of one.
   public mutating func resume() {
-    if report.hasStopped {
-      report.hasStopped = false
-      judges = ReleaseJudges()
-    }
+    if hasStopped { judges = ReleaseJudges() }
+    hasStopped = false
   }
 
   public func report(after step: UInt64) -> ReleaseReport {
-    ReleaseReport(steps: report.steps.filter { $0.number > step }, hasStopped: report.hasStopped)
+    ReleaseReport(steps: steps.filter { $0.number > step }, hasStopped: hasStopped)
   }
 }

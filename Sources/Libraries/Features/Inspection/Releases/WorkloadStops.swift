@@ -1,6 +1,6 @@
 /// Counts how often the workloads of one side of a release have stopped. A version that crashes between two requests fails none of them.
 public struct WorkloadStops: Sendable, Equatable {
-  /// Every workload may be restarted so often on purpose.
+  /// The number of stops per workload that are tolerated as deliberate restarts.
   private static let restartsAllowed: Int = 2
 
   private var serving: Set<String> = []

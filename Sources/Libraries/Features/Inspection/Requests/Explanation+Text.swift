@@ -12,11 +12,7 @@ extension Explanation {
         "service       \(virtualHost ?? "none")",
       ]
       : ["\(method) \(target) for \(authority), port \(port)", "virtual host  \(virtualHost ?? "none")"]
-    for rule in rules {
-      let origin = rule.origin.map { " (\($0))" } ?? ""
-      lines.append("  \(rule.isDeciding ? "✓" : "✗") route \(rule.name)\(origin)")
-      for reason in rule.reasons { lines.append("      \(reason)") }
-    }
+    lines += rules.flatMap(Self.lines(of:))
     if rulesNotReached > 0 { lines.append("    \(rulesNotReached) more not reached") }
     var verdictLine = "verdict       \(verdict.sentence)"
     if let status = verdict.status { verdictLine += ", status \(status), flags \(verdict.flags)" }
@@ -29,10 +25,14 @@ extension Explanation {
     return lines.map(Self.oneLine).joined(separator: "\n") + "\n"
   }
 
-  /// Users' text stays within its line: a line end in a match value would begin a line that looks like one of these.
+  /// Keeps user-supplied text on one line, so that a newline in a match value cannot forge a line of output.
   static func oneLine(_ text: String) -> String {
-    guard text.unicodeScalars.contains(where: \.steersTerminals) else { return text }
-    return text.unicodeScalars.map { $0.steersTerminals ? $0.escaped(asASCII: true) : String($0) }.joined()
+    text.unicodeScalars.map { $0.steersTerminals ? $0.escaped(asASCII: true) : String($0) }.joined()
+  }
+
+  static func lines(of rule: Rule) -> [String] {
+    let origin = rule.origin.map { " (\($0))" } ?? ""
+    return ["  \(rule.isDeciding ? "✓" : "✗") route \(rule.name)\(origin)"] + rule.reasons.map { "      \($0)" }
   }
 
   private static func lines(_ cluster: ClusterView) -> [String] {

@@ -12,34 +12,29 @@ public struct RequestCause: Hashable, Sendable, Codable {
   public var kind: Kind
   public var sentence: String
   public var next: String
-  /// The index in the story of the call that decided.
+  /// The index in the request tree of the call that caused the failure or delay.
   public var hop: Int
 
   /// nil where nothing went wrong.
-  public init?(of story: RequestStory) {
+  public init?(of story: RequestTree) {
     guard let index = story.failure ?? story.delay else { return nil }
-    if let slow = story.slowCall(below: index) {
-      let above = HopWords(story.hops[index], story.hops[index].failing).failure
-      let below = HopWords(story.hops[slow], story.hops[slow].request).delay
-      kind = above.kind
-      sentence = "\(below.sentence) As a result: \(above.sentence)"
-      next = below.next
-      hop = slow
+    let words = HopWords(story.hops[index], story.hops[index].failing)
+    guard let slow = story.slowCall(below: index) else {
+      (kind, sentence, next) = words.request.hasFailed ? words.failure : words.delay
+      hop = index
       return
     }
-    let hop = story.hops[index]
-    let telling = hop.failing
-    let words = HopWords(hop, telling)
-    let (kind, sentence, next) = telling.hasFailed ? words.failure : words.delay
-    self.kind = kind
-    self.sentence = sentence
-    self.next = next
-    self.hop = index
+    let above = words.failure
+    let below = HopWords(story.hops[slow], story.hops[slow].request).delay
+    kind = above.kind
+    sentence = "\(below.sentence) As a result: \(above.sentence)"
+    next = below.next
+    hop = slow
   }
 }
 
-extension RequestStory {
-  /// The call at which a failure began. One that an application has answered itself may come of a call below it.
+extension RequestTree {
+  /// The call where the failure originated. An application's own error may be caused by one of its child calls.
   fileprivate var failure: Int? {
     guard var index = hops.indices.first(where: { hops[$0].isFault(countingRejection: hops[$0].depth == 0) }) else {
       return nil
@@ -59,7 +54,7 @@ extension RequestStory {
     hops.indices.first { hops[$0].request.interest == .slow }.map(slowest)
   }
 
-  /// The same below a call whose time has run out; nil where the time was its own.
+  /// The slow descendant of a call that timed out; nil if the call spent the time itself.
   fileprivate func slowCall(below index: Int) -> Int? {
     hops[index].failing.has("UT", "DC") && slowest(from: index) != index ? slowest(from: index) : nil
   }
@@ -80,8 +75,8 @@ extension RequestStory {
   }
 }
 
-extension RequestStory.Hop {
-  /// An application's 404 or the like, which is how a cache or a denylist says no.
+extension RequestTree.Hop {
+  /// Whether this is an application's 404 or similar, the normal negative response of a cache or denylist.
   fileprivate var isPlainRejection: Bool {
     request.hasFailed && failing.isAnsweredBehind && failing.result.outcome == .succeeded
   }
@@ -89,7 +84,7 @@ extension RequestStory.Hop {
   /// - Parameter countingRejection: whether a plain rejection has reached the client.
   fileprivate func isFault(countingRejection: Bool) -> Bool { isPlainRejection ? countingRejection : request.hasFailed }
 
-  /// The side that knows why it failed: the workload's where it refused the call, or could not reach its application.
+  /// The record that explains the failure: the server side's if it refused the call or could not reach its application.
   var failing: PastRequest {
     if let caller, caller.request.has("UT", "DC", "UO", "NR", "NC", "UH", "FI") { return caller.request }
     let own = workload.last { $0.request.hasFailed && !$0.request.isAnsweredBehind && !$0.request.has("DC") }
@@ -97,19 +92,19 @@ extension RequestStory.Hop {
   }
 }
 
-/// The words for one call. Beyond those of `CauseWords`, it has the policies, rules and frames that only a kept request tells.
+/// Describes one call. It adds to `CauseText` the policies, rules and frames that only a recorded request has.
 private struct HopWords {
-  typealias Words = CauseWords.Words
+  typealias Words = CauseText.Words
 
-  let hop: RequestStory.Hop
+  let hop: RequestTree.Hop
   let request: PastRequest
-  /// Short names, as people call them.
+  /// Short display names.
   let caller: String
   let service: String
   let workload: String
   let took: String
 
-  init(_ hop: RequestStory.Hop, _ request: PastRequest) {
+  init(_ hop: RequestTree.Hop, _ request: PastRequest) {
     self.hop = hop
     self.request = request
     func short(_ name: String) -> String { String(name.split(separator: "/").last ?? "") }
@@ -131,14 +126,13 @@ private struct HopWords {
     return denial ?? limit ?? route ?? otherSite ?? answer
   }
 
-  private var common: CauseWords {
-    var words = CauseWords(request.result, workload: workload, service: service)
+  private var common: CauseText {
     let cluster = ClusterName(routing?.cluster ?? "")
+    let host = request.has("NC") ? cluster?.host ?? request.host : request.host
+    var words = CauseText(
+      result: request.result, workload: workload, service: service, rule: rule, destinationRule: destinationRule, host: host)
     words.caller = request.has("DC") && (request.source.isEmpty || request.side == .gateway) ? "the client" : caller
     words.node = request.side == .workload && !hop.targetNode.isEmpty ? hop.targetNode : hop.told.node
-    words.rule = rule
-    words.destinationRule = destinationRule
-    words.host = request.has("NC") ? cluster?.host ?? request.host : request.host
     words.subset = cluster?.subset ?? ""
     words.address = request.has("NC") ? cluster.map { "\($0.host), port \($0.port)" } ?? "" : request.application ?? endpoint
     words.detail = request.transportFailure.replacing("_", with: " ").replacing("delayed connect error: ", with: "")
@@ -149,7 +143,7 @@ private struct HopWords {
     return words
   }
 
-  /// Nil where no frame tells who broke the call off, and for a client that has merely left.
+  /// Describes an aborted call. Nil if no frame shows who aborted it, or if the client simply disconnected.
   private var interrupted: Words? {
     guard let interruption = request.interruption else { return nil }
     let isOwn = interruption.ownReason != nil
@@ -227,13 +221,11 @@ private struct HopWords {
   }
 
   private var limit: Words? {
-    if request.has("RL") {
-      return (
-        .rateLimit, "\(workload.isEmpty ? service : workload) had more requests than its rate limit lets in.",
-        "Ask less often, or raise the limit: mesh-node get envoyfilter -A"
-      )
-    }
-    return nil
+    guard request.has("RL") else { return nil }
+    return (
+      .rateLimit, "\(workload.isEmpty ? service : workload) had more requests than its rate limit lets in.",
+      "Ask less often, or raise the limit: mesh-node get envoyfilter -A"
+    )
   }
 
   // MARK: The way
@@ -245,24 +237,20 @@ private struct HopWords {
         "Apply a ServiceExport in the site that runs the service. mesh-node site list lists what this site imports."
       )
     }
-    if request.has("NR") {
-      let asked = "\(request.method) \(request.path)"
-      guard let host = routing?.virtualHost else {
-        var words = CauseWords(CallResult(.request, cause: .noRoute), workload: workload, service: service)
-        words.host = request.host
-        return words.words
-      }
-      return (
-        .noRoute, "No rule for \(host) matches \(asked).",
-        "The rules are listed below, each with what did not fit. Correct the request or a rule, or add one without conditions."
-      )
+    guard request.has("NR") else { return nil }
+    guard let host = routing?.virtualHost else {
+      return CauseText(result: CallResult(.request, cause: .noRoute), workload: workload, service: service, host: request.host)
+        .words
     }
-    return nil
+    return (
+      .noRoute, "No rule for \(host) matches \(request.method) \(request.path).",
+      "The rules are listed below, each with what did not fit. Correct the request or a rule, or add one without conditions."
+    )
   }
 
   // MARK: The other end
 
-  /// This site has no record of the way beyond its borders, so it cannot tell the application from the mesh there.
+  /// This site has no records from the other site, so it cannot tell whether the application or the mesh failed there.
   private var otherSite: Words? {
     guard let site = routing?.site, !request.has("UT") else { return nil }
     let there: String = "On site \(site), mesh-node explain \(request.id)"

@@ -4,7 +4,7 @@ import Telemetry
 /// Durations of requests, in the buckets of `istio_request_duration_milliseconds`. Counts of workers, nodes and steps can be
 /// added up; percentiles cannot.
 public struct DurationCounts: Hashable, Sendable {
-  /// Inline: a mesh has thousands of these, and each look at it adds them up anew.
+  /// Stored inline, because a mesh has thousands of histograms and every query sums them again.
   var buckets = InlineArray<20, UInt32>(repeating: 0)
 
   public init() {}
@@ -25,7 +25,7 @@ public struct DurationCounts: Hashable, Sendable {
     count(from: RequestMetrics.durationScale.shownBounds.firstIndex { $0 > milliseconds } ?? buckets.count - 1)
   }
 
-  /// A diagnosis asks for thousands of these, and a range is very slow in the demo's unoptimised build.
+  /// Avoids ranges, which are very slow in the demo's unoptimised build: a diagnosis calls this thousands of times.
   private func count(from first: Int) -> UInt64 {
     var sum: UInt64 = 0
     var index = first
@@ -73,7 +73,7 @@ extension DurationCounts: Codable {
 public struct CallNumbers: Hashable, Sendable {
   public var requests: UInt64
   public var failures: UInt64
-  /// All their durations together.
+  /// The total duration of the requests.
   public var microseconds: UInt64
   public var durations: DurationCounts
 
@@ -96,7 +96,7 @@ public struct CallNumbers: Hashable, Sendable {
   /// The share of requests that failed, from 0 to 1.
   public var failedShare: Double { requests == 0 ? 0 : min(1, Double(failures) / Double(requests)) }
 
-  /// The good and the failed calls of a sum that has kept no more than its latest fault.
+  /// Splits the counts into successes and failures. Only the latest fault is kept, so all failures get that one.
   public func results(failingBy fault: CallFault, isOpaque: Bool? = nil) -> [(result: CallResult, durations: DurationCounts)] {
     let isOpaque = isOpaque ?? (durations.total == 0)
     let good = isOpaque ? CallResult(.connectionOpened) : CallResult(.request, status: 200)
@@ -109,7 +109,7 @@ public struct CallNumbers: Hashable, Sendable {
 
   // MARK: Packed
 
-  // Some 12 bytes for a step of a call, in memory and between nodes.
+  // The counts of one call for one time step take about 12 bytes, in memory and on the wire.
 
   public func encode(to writer: inout ByteWriter) {
     writer.varint(requests)

@@ -1,5 +1,4 @@
 import Primitives
-import Telemetry
 
 /// Counts by name for the last 15 minutes, in steps of 10 s.
 ///
@@ -8,7 +7,7 @@ import Telemetry
 public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   private struct Slot: Sendable {
     var name: Name
-    /// The step in which it was last counted.
+    /// The last time step in which this name was counted.
     var last: UInt64
     var fault: CallFault?
     /// The counts of the current step.
@@ -22,13 +21,13 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   private var slots: [Slot?] = []
   private var places: [Name: Int] = [:]
   private var free: [Int] = []
-  /// Another one whenever a place has another name.
+  /// Changes whenever the name in a slot changes.
   public private(set) var version: UInt64 = 0
   /// The closed steps in which anything was counted, oldest first.
   private var closed: [Step] = []
-  /// The step under way.
+  /// The number of the current time step.
   public private(set) var step: UInt64
-  /// A summary of the closed steps for each place, valid until another step closes.
+  /// A cached summary of the completed time steps for each slot, valid until another step completes.
   private var past: [Past]?
 
   public init(step: UInt64) { self.step = step }
@@ -55,8 +54,8 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     return place
   }
 
-  /// Closes the step under way when it is over. A clock that was set back goes on in the same step, unless it was set back by more
-  /// than is kept.
+  /// Closes the current step once it is over. If the clock is set back, the step continues, unless the jump exceeds the retained
+  /// history.
   public mutating func advance(to number: UInt64) {
     guard number != step, number > step || step - number > UInt64(CallSeriesSteps.count) else { return }
     if number < step {
@@ -86,7 +85,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
 
   private static func read(_ step: Step, _ body: (Int, CallNumbers) -> Void) {
     var reader = ByteReader(step.packed)
-    // This process packed these bytes itself.
+    // Decoding cannot fail, since this process encoded the bytes itself.
     while !reader.isAtEnd, let place = try? reader.count(max: .max), let numbers = try? CallNumbers(from: &reader) {
       body(place, numbers)
     }
@@ -94,7 +93,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
 
   // MARK: Looking
 
-  /// Names by place; nil where there is none now.
+  /// The name in each slot; nil for a free slot.
   public var names: [Name?] { slots.map { $0?.name } }
 
   /// - Parameter elapsed: seconds of the step under way.
@@ -114,12 +113,10 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
       call.minute.add(now)
       call.requests = before.requests + now.requests
       call.failures = before.failures + now.failures
-      if let since = before.failingSince {
-        call.stepsFailing = step - since
-      } else if now.failures > 0 {
-        call.stepsFailing = 0
+      if now.failures > 0 || before.failingSince != nil {
+        call.stepsFailing = step - (before.failingSince ?? step)
+        call.fault = slots[place]?.fault
       }
-      if call.stepsFailing != nil { call.fault = slots[place]?.fault }
       recent.calls.append(call)
     }
     return recent
@@ -160,7 +157,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     return all
   }
 
-  /// The closed steps of all names that are wanted together, oldest first.
+  /// The counts of each completed time step, summed over the matching names, oldest first.
   public func history(of isWanted: (Name) -> Bool) -> [CallNumbers] {
     let wanted = slots.map { $0.map { isWanted($0.name) } ?? false }
     var history = [CallNumbers](repeating: CallNumbers(), count: CallSeriesSteps.count)
@@ -173,7 +170,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   }
 }
 
-/// How finely the last minutes are told apart.
+/// The time resolution of the recent call history.
 public enum CallSeriesSteps {
   public static let seconds = 10.0
   static let milliseconds: UInt64 = 10_000
@@ -181,7 +178,7 @@ public enum CallSeriesSteps {
   public static let count = 90
   static let minute = 5
 
-  /// The step of a moment, and its seconds until then.
+  /// The step that contains a timestamp, and the seconds elapsed within that step.
   public static func step(at milliseconds: UInt64) -> (number: UInt64, elapsed: Double) {
     (milliseconds / 10_000, Double(milliseconds % 10_000) / 1000)
   }
@@ -191,7 +188,7 @@ public enum CallSeriesSteps {
 public struct CallFault: Hashable, Sendable {
   public var flags: ResponseFlags
   public var status: UInt16
-  /// That of a failed gRPC call, which is below 16.
+  /// The status code of a failed gRPC call, which is below 16.
   public var grpcStatus: UInt8?
 
   public init(flags: ResponseFlags, status: UInt16, grpcStatus: UInt8? = nil) {

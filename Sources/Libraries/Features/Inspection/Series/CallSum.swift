@@ -1,19 +1,19 @@
-/// The recent calls of several nodes, with those of the same names added up. It comes to the same graph as its parts.
+/// The recent calls of several nodes, summed by name. It yields the same service graph as the separate reports.
 public struct CallSum: Sendable {
   /// Calls that cover the same time, so that their rates add up as their counts do.
   public struct Part: Sendable {
-    /// Which of `tables` has its names.
+    /// The index of this part's name table in `tables`.
     public let table: Int
     public fileprivate(set) var recent: RecentCalls
     fileprivate var indexByPlace: [Int: Int] = [:]
   }
 
-  /// Each no longer than a node's own. The same tables of the nodes, in the same order, give the same ones.
+  /// The merged name tables, each no longer than a node's. The same inputs in the same order give the same tables.
   public private(set) var tables: [[ServiceCall?]] = []
   public private(set) var parts: [Part] = []
   private var numbers: [ServiceCall: Int] = [:]
 
-  /// Nodes that answer one question differ by its way to them, unless one has just started or its clock is off.
+  /// The nodes' time windows differ only by the query's latency, unless a node has just started or its clock is off.
   private static let tolerance: Double = 0.01
 
   public init() {}

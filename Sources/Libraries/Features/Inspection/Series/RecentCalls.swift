@@ -1,21 +1,21 @@
 import Primitives
 
-/// The last seconds and minutes of all calls that a node makes, as it tells them to others.
+/// The recent counts of all calls that a node makes, as reported to other nodes.
 public struct RecentCalls: Hashable, Sendable {
   /// The time that `latest` covers.
   public var seconds: Double
   public var calls: [Call] = []
 
   public struct Call: Hashable, Sendable {
-    /// In the table of names.
+    /// The call's index in the table of names.
     public var place: Int
     public var latest = CallNumbers()
-    /// About the last minute.
+    /// The counts for roughly the last minute.
     public var minute = CallNumbers()
-    /// In 15 minutes.
+    /// The number of requests in the last 15 minutes.
     public var requests: UInt64 = 0
     public var failures: UInt64 = 0
-    /// Steps since it began to fail, if it does.
+    /// The number of time steps since the call began to fail; nil if it is not failing.
     public var stepsFailing: UInt64?
     public var fault: CallFault?
 

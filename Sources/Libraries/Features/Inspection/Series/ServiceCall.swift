@@ -4,7 +4,7 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
     case service, gateway
     /// Not in the mesh.
     case outside
-    /// Requests that no route leads anywhere.
+    /// The placeholder destination of requests that were not routed to any service.
     case nowhere
   }
 
@@ -33,7 +33,7 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
     self.init(.service, namespace: String(namespace), name: String(id.dropFirst(namespace.count + 1)))
   }
 
-  /// For a command in a remedy.
+  /// The `-n` option for a suggested command; empty for the default namespace.
   var namespaceOption: String { namespace == "default" ? "" : " -n \(namespace)" }
 
   /// `default/reviews`
@@ -55,7 +55,7 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
 public struct ServiceCall: Hashable, Sendable, Codable {
   public enum Protection: UInt8, Sendable, Codable {
     case none, mutualTLS
-    /// Nobody was reached.
+    /// The call reached no endpoint.
     case unknown
   }
 

@@ -1,19 +1,19 @@
 import Primitives
 import SnapshotModel
 
-/// One end of the connection by which two borders tell each other their sites' news, and that they are there: bytes in, bytes out.
+/// One end of the connection on which two borders exchange advertisements and heartbeats. It does no I/O itself.
 ///
 /// News goes as the difference from what was sent, and only when the driver has room. So a slow peer costs no memory.
 public struct AdvertisementChannel: Sendable {
   private enum Kind: UInt8 { case ping, pong, service, noService, authority, noAuthority, commit, leaving, removed, draining }
 
   public let isDialler: Bool
-  /// As of the peer's last commit.
+  /// The peer's advertisement as of its last commit message.
   public private(set) var news: SiteAdvertisement?
-  /// The least of the last few, in milliseconds.
+  /// The minimum of the last few samples, in milliseconds.
   public private(set) var roundTrip: Int?
   public private(set) var heardAt: Instant
-  /// The peer's process ends, and wants no new streams.
+  /// Whether the peer's process is shutting down and wants no new streams.
   public private(set) var isPeerLeaving: Bool = false
   /// The peer's node is out of service, and may come back.
   public private(set) var isPeerDraining: Bool = false
@@ -22,9 +22,9 @@ public struct AdvertisementChannel: Sendable {
   public var own: SiteAdvertisement { didSet { hasUnsent = true } }
   public var isDraining: Bool = false
 
-  private let limits: NewsLimits
-  private var frames: FrameBuffer = .init()
-  private var staged: SiteAdvertisement = .init()
+  private let limits: AdvertisementLimits
+  private var frames = FrameBuffer()
+  private var staged = SiteAdvertisement()
   private var serviceSizes: [String: Int] = [:]
   private var serviceBytes: Int = 0
   private var authorityBytes: Int = 0
@@ -40,7 +40,7 @@ public struct AdvertisementChannel: Sendable {
   private static let samplesKept: Int = 8
 
   /// - Parameter limits: of the peer's news.
-  public init(isDialler: Bool, own: SiteAdvertisement, limits: NewsLimits, at now: Instant) {
+  public init(isDialler: Bool, own: SiteAdvertisement, limits: AdvertisementLimits, at now: Instant) {
     self.isDialler = isDialler
     self.own = own
     self.limits = limits
@@ -48,7 +48,7 @@ public struct AdvertisementChannel: Sendable {
     pingAt = now
   }
 
-  /// Bytes on another connection of the same link count, too: a full line delays pings.
+  /// Bytes on any connection of the link count as a sign of life, since a saturated network delays pings.
   public mutating func heard(at now: Instant) { heardAt = now }
 
   public func isSilent(at now: Instant) -> Bool { now - heardAt >= SiteLimits.silence }
@@ -84,7 +84,7 @@ public struct AdvertisementChannel: Sendable {
 
   // MARK: Receiving
 
-  /// After an error the connection has to end; `tooLong` says that the news is above its limits.
+  /// The connection must be closed after an error; `tooLong` means that the advertisement exceeds its limits.
   public mutating func receive(_ bytes: some Sequence<UInt8>, at now: Instant) throws(ByteError) {
     heardAt = now
     frames.append(bytes)

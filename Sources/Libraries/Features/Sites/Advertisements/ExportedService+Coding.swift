@@ -21,19 +21,19 @@ extension ExportedService {
     var reader = ByteReader(bytes)
     let namespace = try reader.dnsLabel()
     let name = try reader.dnsLabel()
-    let ports: [Service.Port] = try reader.items(max: SiteLimits.portsMax) { reader throws(ByteError) in
+    let ports: [Service.Port] = try reader.list(max: SiteLimits.portsMax) { reader throws(ByteError) in
       Service.Port(
         number: try reader.uint16(), name: try reader.plainText(max: DNSLabel.bytesMax),
         protocol: PortProtocol(rawValue: try reader.plainText()) ?? .tcp)
     }
     guard Set(ports.map(\.number)).subtracting([0]).count == ports.count else { throw .malformed }
-    let workloads: [Workload] = try reader.items(max: bytes.count) { reader throws(ByteError) in
+    let workloads: [Workload] = try reader.list(max: bytes.count) { reader throws(ByteError) in
       try Workload(decoding: try reader.lengthPrefixed(max: SiteLimits.workloadBytesMax), portCount: ports.count)
     }
     self.init(namespace: namespace.string, name: name.string, ports: ports, workloads: workloads)
   }
 
-  /// The same service several times, with as many of the workloads each as fit into a row.
+  /// Splits the service into copies, each with as many of its workloads as fit into one registry entry.
   var parts: [ExportedService] {
     let empty = ExportedService(namespace: namespace, name: name, ports: ports, workloads: [])
     let capacity: Int = SiteLimits.rowBytesMax - empty.bytes.count

@@ -1,20 +1,20 @@
 import Primitives
 import SnapshotModel
 
-/// All that one site tells another.
+/// Everything that one site advertises to another.
 public struct SiteAdvertisement: Sendable, Equatable {
-  public var trust: SiteTrust = .init()
-  /// Of its live borders that listen.
+  public var trust = SiteTrust()
+  /// The addresses of the site's live borders that accept connections.
   public var addresses: [BorderAddress] = []
   /// By `ExportedService.id`.
   public internal(set) var services: [String: ExportedService] = [:]
 
   public init() {}
 
-  /// Takes the services that the other site would accept. Returns a sentence for each of the rest.
+  /// Adds the services that fit the other site's limits, and returns a message for each one left out.
   ///
   /// - Parameter exports: in the order in which they get room.
-  public mutating func export(_ exports: [ExportedService], within limits: NewsLimits) -> [String] {
+  public mutating func export(_ exports: [ExportedService], within limits: AdvertisementLimits) -> [String] {
     let before: [String: ExportedService] = services
     var room = limits.serviceBytes
     var problems: [String] = []
@@ -36,7 +36,7 @@ public struct SiteAdvertisement: Sendable, Equatable {
     return problems
   }
 
-  /// Of two borders that disagree, the one that is cut off from its site knows less.
+  /// Whether this advertisement is less complete than the other, as when a border is partitioned from its site.
   public func knowsLess(than other: SiteAdvertisement) -> Bool {
     (trust.version, healthyCount) < (other.trust.version, other.healthyCount)
   }
@@ -44,7 +44,7 @@ public struct SiteAdvertisement: Sendable, Equatable {
   private var healthyCount: Int { services.values.reduce(0) { $0 + $1.healthyCount } }
 }
 
-/// A site's trust bundle, with what it takes to judge a `NodeMark` of that site.
+/// A site's trust bundle, with the data needed to verify a `NodeMark` of that site.
 public struct SiteTrust: Sendable, Equatable {
   public var version: UInt64 = 0
   public var authorities: Set<SiteAuthority> = []
@@ -56,7 +56,7 @@ public struct SiteAuthority: Sendable, Hashable {
   public enum Holder: Sendable, Hashable {
     case controlNode
     case `operator`
-    /// Its CA signs nothing that another site accepts.
+    /// A worker node's CA. Other sites accept no certificate that it signs.
     case workerNode(NodeName, grant: [String])
   }
 

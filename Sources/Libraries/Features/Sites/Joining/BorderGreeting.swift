@@ -4,7 +4,7 @@ import Primitives
 public struct BorderHello: Sendable, Hashable {
   public enum Lane: UInt8, Sendable, Hashable {
     case news
-    /// HTTP/2, in which only the client opens streams.
+    /// HTTP/2 connections, one for each direction, since only the client can open streams.
     case callsOfDialler, callsOfListener
   }
 
@@ -13,7 +13,7 @@ public struct BorderHello: Sendable, Hashable {
   /// The same on all connections of one link.
   public let link: UInt64
   public let lane: Lane
-  /// While the site joins: the key of the pair, sealed by the token's secret and this TLS session.
+  /// Set only during a join: the two sites' shared key, encrypted using the token's secret and this TLS session.
   public var wrappedKey: [UInt8] = []
   public var proof: [UInt8] = []
 
@@ -24,7 +24,7 @@ public struct BorderHello: Sendable, Hashable {
     self.lane = lane
   }
 
-  /// The part that proofs cover.
+  /// The bytes of the greeting that the authentication proofs cover.
   public var claims: [UInt8] {
     ByteWriter.bytes { writer in
       writer.string(site.string)
@@ -65,13 +65,13 @@ public enum BorderWelcome: Sendable, Hashable {
   }
 }
 
-/// A refusal is not authenticated, so it is a number and never changes a site that has joined.
+/// Why a border refused a connection. Being unauthenticated, it is only a code and never alters a joined site.
 public enum BorderRefusal: UInt8, Sendable, Hashable, Error {
-  /// Also for a wrong key: a stranger does not learn which sites there are.
+  /// Also sent for a wrong key, so that an unauthenticated peer cannot discover which sites exist.
   case unknownSite
   case expired, domainTaken, enrolling, unknownLink, tooManyLinks
 
-  /// Asking again soon would not help.
+  /// Whether the refusal is persistent, so that an early retry would not help.
   public var isLasting: Bool { self == .unknownSite || self == .expired || self == .domainTaken }
 
   public var words: String {

@@ -1,21 +1,21 @@
 import Primitives
 import SnapshotModel
 
-/// What the log has of another site.
+/// The Raft log's record of another site.
 public struct SiteRecord: Sendable, Hashable {
   public let name: DNSLabel
   public let relation: RemoteSite.Relation
-  /// Nil until an invited site has said it.
+  /// Nil until the invited site has reported its trust domain.
   public var trustDomain: String?
-  /// Of its borders; empty where that site dials.
+  /// The addresses of the other site's borders; empty if that site dials this one.
   public var addresses: [BorderAddress] = []
-  /// The services that the guest of the two may export, as `namespace/name`.
+  /// The services that the guest site may export, as `namespace/name`.
   public var guestExports: [String] = []
   /// The key by which the borders of the pair prove themselves, sealed like a Secret; empty until an invited site has brought it.
   public var sealedKey: [UInt8] = []
   /// The token's secret, sealed; empty once it is used.
   public var sealedSecret: [UInt8] = []
-  /// Of an invitation, in milliseconds since 1970.
+  /// When the invitation expires, in milliseconds since 1970.
   public var expiresAt: UInt64 = 0
 
   public init(name: DNSLabel, relation: RemoteSite.Relation, trustDomain: String?) {
@@ -26,8 +26,8 @@ public struct SiteRecord: Sendable, Hashable {
 
   public var isInvited: Bool { sealedKey.isEmpty }
   public var hasJoined: Bool { sealedSecret.isEmpty }
-  /// For the news that it sends.
-  public var limits: NewsLimits { relation == .guest ? .guest : .site }
+  /// The limits on the other site's advertisements.
+  public var limits: AdvertisementLimits { relation == .guest ? .guest : .site }
 
   public var bytes: [UInt8] {
     ByteWriter.bytes { writer in
@@ -49,7 +49,7 @@ public struct SiteRecord: Sendable, Hashable {
     relation = try reader.choice()
     trustDomain = try reader.bool() ? try reader.trustDomain() : nil
     addresses = try reader.borderAddresses()
-    guestExports = try reader.plainTexts(max: NewsLimits.guest.services)
+    guestExports = try reader.plainTexts(max: AdvertisementLimits.guest.services)
     sealedKey = try reader.secret()
     sealedSecret = try reader.secret()
     expiresAt = try reader.varint()
@@ -58,7 +58,7 @@ public struct SiteRecord: Sendable, Hashable {
 
 /// Which trust domain a site may have.
 public enum DomainRule {
-  /// In policies it means the site that reads them.
+  /// In a policy, this trust domain refers to whichever site evaluates the policy.
   public static let standard: String = "cluster.local"
 
   /// - Parameter taken: this site's names and aliases, and the domains of the others that it trusts.

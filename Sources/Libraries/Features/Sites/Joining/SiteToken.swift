@@ -50,7 +50,7 @@ public struct SiteToken: Sendable, Hashable {
     hostDomain = try reader.trustDomain()
     addresses = try reader.borderAddresses()
     invited = try reader.dnsLabel()
-    guestExports = try reader.bool() ? try reader.plainTexts(max: NewsLimits.guest.services) : nil
+    guestExports = try reader.bool() ? try reader.plainTexts(max: AdvertisementLimits.guest.services) : nil
     secret = Array(try reader.bytes(count: SiteLimits.keyBytes))
   }
 
@@ -68,6 +68,6 @@ public struct SiteToken: Sendable, Hashable {
 
   public var text: String { Self.prefix + Base64.encode(Self.checked(bytes), .url) }
 
-  /// Tells a slip in copying from a refusal by the other site.
+  /// Appends a checksum, to distinguish a copying mistake from a refusal by the other site.
   private static func checked(_ bytes: [UInt8]) -> [UInt8] { bytes + ByteWriter.bytes { $0.uint64(FNV1a.hash(bytes)) } }
 }

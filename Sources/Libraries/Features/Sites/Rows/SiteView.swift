@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// Another site as one node sees it, from the rows of its own site's borders.
+/// One node's view of a remote site, built from the registry entries of the local site's border nodes.
 public struct SiteView: Sendable, Equatable {
   public enum State: String, Sendable { case invited, expired, joining, connected, silent, refused }
 
@@ -9,11 +9,11 @@ public struct SiteView: Sendable, Equatable {
   public struct Report: Sendable {
     public let border: NodeName
     public let isLive: Bool
-    var status: LinkStatus = .init()
+    var status = LinkStatus()
     var services: [String: ExportedService] = [:]
 
     /// - Parameter rows: in the order of their keys.
-    public init(of border: NodeName, isLive: Bool, rows: [BorderRow]) {
+    public init(of border: NodeName, isLive: Bool, rows: [BorderEntry]) {
       self.border = border
       self.isLive = isLive
       for row in rows {
@@ -29,17 +29,17 @@ public struct SiteView: Sendable, Equatable {
   }
 
   public let record: SiteRecord
-  /// The live borders that reach it, those that are about to stop last.
+  /// The live borders that reach the site. Borders that are about to stop come last.
   public let ways: [NodeName]
   public private(set) var status: LinkStatus
   /// The live borders that do not reach it although others do, each with its reason.
   public let idleBorders: [NodeName: String]
   /// In the order of their ids.
   public let services: [ExportedService]
-  /// Its nodes that have exported workloads, and that its borders reach.
+  /// The remote site's nodes that run exported workloads and are reachable from that site's borders.
   public let reachableNodes: Set<NodeName>
 
-  /// Round trips that differ by less mostly count as equally near.
+  /// Sites whose round-trip times differ by less than this usually count as equally near.
   private static let distanceMilliseconds: Int = 10
 
   /// - Parameters:
@@ -71,7 +71,7 @@ public struct SiteView: Sendable, Equatable {
     return status.isConnected ? .connected : status.isRefused ? .refused : record.hasJoined ? .silent : .joining
   }
 
-  /// Nil for a site that was never heard.
+  /// Nil if nothing was ever received from the site.
   public func newsAge(atMilliseconds now: UInt64) -> Duration? {
     status.isConnected ? .zero : status.heardAt == 0 ? nil : .milliseconds(now - min(now, status.heardAt))
   }
@@ -84,7 +84,7 @@ public struct SiteView: Sendable, Equatable {
     return services.map { ImportedService($0, from: site) }
   }
 
-  /// A guest that is away is no problem.
+  /// A disconnected guest site is not reported as a problem.
   public func problems(atMilliseconds now: UInt64) -> [String] {
     let name = record.name
     let reason: String = status.problem.isEmpty ? "" : ": \(status.problem)"

@@ -107,11 +107,11 @@ public enum AdminAPI {
   // MARK: The process and its other servers
 
   public static let version = Route<NoBody, VersionInfo>("GET", "/v1/version", .read)
-  /// A workload with a private network hands its sockets to this process alone.
+  /// Identifies the node's process. A workload with a private network passes its sockets only to that process.
   public static let process = Route<NoBody, NodeProcessInfo>("GET", "/v1/process", .register)
   public static let reload = Route<ReloadRequest, ReloadReply>("POST", "/v1/reload", .administer)
   public static let followReload: Route<ReplacedReport, ReplacedUpdate> = Route("POST", "/v1/reload/follow", .administer)
-  /// The page changes the configuration only for a client that may administer.
+  /// The dashboard can change the configuration only if this client has the `administer` permission.
   public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .read)
   public static let kubernetesAccess = Route<KubernetesAccessRequest, KubernetesAccess>(
     "POST", "/v1/kubernetes/access", .administer)

@@ -3,7 +3,7 @@ import Transport
 
 /// Any failure of the admin API.
 public struct AdminFailure: Codable, Sendable, Error, CustomStringConvertible {
-  /// A stable word to act on; nodes of other versions may know more of them.
+  /// A stable, machine-readable error code. Nodes of other versions may know more codes.
   public struct Code: RawRepresentable, Codable, Sendable, Hashable {
     public let rawValue: String
     public init(rawValue: String) { self.rawValue = rawValue }

@@ -16,6 +16,16 @@ struct AnalysisSource {
       (try? MeshObject.decode(canonical: stored.bytes))?.yaml
     }
     let reachable = await NodeInspection(node: node).reachablePorts(ofAllNodes: query["hosts"] == "all")
+    var live = await facts()
+    live.objects = objects.joined(separator: "---\n")
+    live.reachablePorts = reachable.ports
+    live.missing = reachable.missing
+    live.sharedAccounts = await node.sharedAccounts()
+    return live
+  }
+
+  /// Returns the facts about the objects that only a running node knows.
+  func facts() async -> LiveConfiguration {
     // Analyzers find the conflicts among Istio's Gateways by themselves.
     let here: [Finding] = await node.snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts } ?? []
     let anywhere: [Finding] = await ConfigurationReader(node: node).gatewayStatus()?.displacements ?? []
@@ -28,24 +38,24 @@ struct AnalysisSource {
     let selectors: [Finding] =
       await node.snapshots.serving.map { ServiceSelector.findings(in: $0.snapshot, node.cluster.view.control) } ?? []
     return LiveConfiguration(
-      objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
+      objects: "", registry: await registeredObjects(),
       isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,
       credentialProblems: credentialProblems(),
-      reachablePorts: reachable.ports, sharedAccounts: await node.sharedAccounts(), missing: reachable.missing,
       teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames) + closed + logins
         + selectors,
-      guardFacts: guards.facts(in: node.cluster.view.control))
+      guardFacts: guards.facts(in: node.cluster.view.control), compilerFindings: await node.compilerWarnings,
+      domain: await node.snapshots.serving?.snapshot.settings.domain)
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.
-  func registeredObjects() async -> String {
+  private func registeredObjects() async -> String {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return "" }
     var imported: [String: Set<String>] = [:]
     for workload in snapshot.workloads where workload.site != nil {
       imported[ExportedService.host(workload.service ?? "", in: workload.namespace), default: []].insert(
         Self.mapping(workload.labels))
     }
-    let services = snapshot.services.filter { !$0.isUnlisted }.filter {
+    let services = snapshot.services.filter { !$0.isUnlisted && !$0.isBareName }.filter {
       $0.origin == .registration || $0.origin == .serviceImport && ExportedService.wholeHost(of: $0.host) == nil
     }.sorted {
       $0.precedes($1)
@@ -53,7 +63,7 @@ struct AnalysisSource {
     return (snapshot.workloads.ofThisSite.map(Self.pod) + services).joined(separator: "---\n")
   }
 
-  func credentialProblems() -> [String: String] {
+  private func credentialProblems() -> [String: String] {
     var problems: [String: String] = [:]
     for (key, stored) in node.cluster.view.control.objects where key.kind == ObjectKind.secret.rawValue {
       guard let object = try? MeshObject.decode(canonical: stored.bytes, opening: node.cluster.secrets.open),

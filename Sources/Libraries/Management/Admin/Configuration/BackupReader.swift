@@ -26,7 +26,7 @@ struct BackupReader {
 
   private func catchUp() async throws {
     do {
-      // A node that has begun a cluster of its own has a quorum there.
+      // A quorum is not enough: a node that has formed a separate cluster has one too.
       if let reason = node.cluster.view.apart { throw MeshError(.noQuorum, reason) }
       try await node.configuration.reachDecided(deadline: .now + ControlLog.timeout, includingAuxiliary: true)
     } catch {
@@ -41,7 +41,7 @@ struct BackupReader {
   }
 
   private func requireState() throws {
-    guard node.cluster.view.control.applied.index == .zero else { return }
+    guard !node.cluster.view.control.hasHistory else { return }
     throw MeshError(
       .noQuorum, "no backup was taken, since node \(node.name) has never had the cluster's state; take it on another node")
   }

@@ -76,6 +76,9 @@ struct ConfigurationChanges {
     async let forecast = access?.forecast(on: node)
     if wait {
       report.take(await node.serving.wait(for: reply.revision, deadline: deadline))
+      let written = Set(reply.changes.map { "\($0.kind) \($0.namespace)/\($0.name)" })
+      let dropped = await node.compilerWarnings.filter { written.contains($0.object) || written.contains($0.label) }
+      report.findings += dropped.beyond(reply.findings).map(FindingInfo.init)
     }
     report.elapsedMilliseconds = started.duration(to: .now).inMilliseconds
     report.recordedCalls = await forecast
@@ -84,7 +87,7 @@ struct ConfigurationChanges {
 }
 
 extension FindingInfo {
-  /// Whether it says that a document was skipped, which the list of changes says, too.
+  /// Whether the finding reports a skipped document, which the list of changes already shows.
   public var isOfSkipped: Bool { code == Finding.Code.skipped }
 
   init(_ finding: Finding) {

@@ -25,7 +25,7 @@ public struct ObjectEvent: Codable, Sendable, Hashable {
     case deleted = "DELETED"
   }
   public var type: Kind
-  /// As it is now; as it was last when it is deleted.
+  /// The current object, or its last version if it was deleted.
   public var object: StoredObjectInfo
 }
 
@@ -42,27 +42,30 @@ public struct RollbackRequest: Codable, Sendable {
   }
 }
 
-/// The live configuration and what stands behind it, for `mesh-node analyze`.
+/// The live configuration and the related runtime state, for `mesh-node analyze`.
 public struct LiveConfiguration: Codable, Sendable {
   /// Every object, as YAML documents.
   public var objects: String
   /// Registered workloads as Pods, and the Services that they imply.
   public var registry: String
-  /// Whether tenants are isolated; nil from nodes that do not know this.
+  /// Whether tenants are isolated; nil from older nodes.
   public var isolatesTenants: Bool?
-  /// Problems of the certificates in Secrets, by `namespace/name`: the objects lack their values. nil from nodes that do not
-  /// report them.
+  /// Certificate problems in Secrets, by `namespace/name`, reported here because `objects` omits Secret values. Nil from older
+  /// nodes.
   public var credentialProblems: [String: String]?
-  /// Ports of applications on the node's host, or on all hosts; nil from nodes that do not look.
+  /// The reachable application ports on this host, or on all hosts; nil from older nodes.
   public var reachablePorts: [ReachablePort]?
-  /// nil from nodes that do not look.
+  /// Nil from nodes whose version does not check for shared service accounts.
   public var sharedAccounts: [SharedAccount]?
-  /// Nodes whose ports are missing.
+  /// The nodes that did not report their ports.
   public var missing: [MissingNode]?
-  /// Of objects that reach beyond a team's namespace or that this node leaves out; nil from nodes that know no teams.
+  /// Findings on objects that exceed a team's namespace or that this node ignores; nil from versions without teams.
   public var teamFindings: [Finding]?
-  /// nil from nodes that do not tell them.
+  /// Nil from nodes whose version does not report these facts.
   public var guardFacts: LiveGuardFacts?
+  /// Findings on configuration that this node's compiler skipped. This and the domain are nil from older nodes.
+  public var compilerFindings: [Finding]?
+  public var domain: String?
 }
 
 /// `mesh-node describe`.
@@ -82,14 +85,14 @@ public struct DescriptionInfo: Codable, Sendable, Hashable {
 public struct ApplyRequest: Codable, Sendable {
   public var sources: [ConfigSource]
   public var dryRun: Bool
-  /// Refuse the change for a warning, too.
+  /// Whether warnings also cause the change to be rejected.
   public var strict: Bool
   /// Wait until every live node serves the revision.
   public var wait: Bool
   public var timeoutMilliseconds: Int
   /// Namespace of objects that name none.
   public var namespace: String
-  /// Refuse objects that name another namespace; nil from programs that do not know this.
+  /// Whether to reject objects that specify another namespace; nil from older clients.
   public var namespaceIsFixed: Bool?
   /// Refuse the change if the configuration is at another revision. Nodes before 0.3.0 ignore it.
   public var expectedRevision: UInt64?
@@ -110,13 +113,13 @@ public struct ApplyRequest: Codable, Sendable {
 public struct DeleteRequest: Codable, Sendable {
   /// Objects to delete, as `kind/name`, in `namespace`.
   public var objects: [String]
-  /// Or everything that these files name.
+  /// Files whose objects are all deleted, as an alternative to `objects`.
   public var sources: [ConfigSource]
   public var namespace: String
-  /// Refuse objects of `sources` that name another namespace; nil from programs that do not know this.
+  /// Whether to reject objects in `sources` that specify another namespace; nil from older clients.
   public var namespaceIsFixed: Bool?
   public var dryRun: Bool
-  /// Leave out what does not exist.
+  /// Whether to skip objects that do not exist.
   public var ignoreNotFound: Bool
   public var wait: Bool
   public var timeoutMilliseconds: Int
@@ -147,10 +150,10 @@ public struct ApplyReport: Codable, Sendable, Hashable {
   public var serving: [String]
   public var lagging: [String]
   public var elapsedMilliseconds: Double
-  /// With `wait`: why nodes of `lagging` will not serve it soon, and members that nobody waited for.
+  /// Set with `wait`: the ports that lagging nodes failed to open, and the members that were not waited for.
   public var unopened: [UnopenedPortInfo]?
   public var unreached: [UnreachedNode]?
-  /// The recorded calls that pass before the change and not after it; nil for a change without policies.
+  /// The recorded calls that the change would newly deny; nil if it touches no policy.
   public var recordedCalls: PolicyCheckAnswer?
 }
 

@@ -5,7 +5,7 @@ import Synchronization
 final class GatewayConditions: Sendable {
   private let times = Mutex(GatewayAPI.ConditionTimes())
 
-  /// Has a status computed with the times of the one before, and keeps its own.
+  /// Computes a status from the previous condition timestamps, and stores the new timestamps.
   func follow(_ status: (GatewayAPI.ConditionTimes) -> GatewayAPI.Status) -> GatewayAPI.Status {
     let next = status(times.withLock { $0 })
     times.withLock { $0 = next.times }

@@ -2,7 +2,7 @@ import MeshActors
 import MeshObjects
 
 extension MigrationVerdict {
-  /// With the checks that a node on this host would make: scripts are compiled, and plug-ins need their runtime.
+  /// Assesses the files with this host's checks: scripts must compile, and plug-ins need their runtime.
   public static func onThisHost(_ sources: [ConfigSource], namespace: String, adopting classes: [String], nodePorts: NodePorts)
     -> MigrationVerdict
   {

@@ -32,7 +32,7 @@ struct ObjectWatch {
 private struct ToldObjects {
   private var objects: [RecordKey: StoredObjectInfo] = [:]
   private var revision: LogIndex?
-  /// Addresses come to hosts without a revision.
+  /// Tracked separately, because allocating an address to a host creates no revision.
   private var addresses = AddressTable()
 
   func isBehind(_ control: ControlState) -> Bool { revision != control.revision || addresses != control.addresses }
@@ -61,7 +61,7 @@ private struct ToldObjects {
     }
   }
 
-  /// Objects whose hosts were given addresses, or have other ones, since they were told.
+  /// The objects whose allocated addresses are new or have changed since they were sent to the watcher.
   private mutating func addressed(with control: ControlState, _ status: ObjectStatus) -> [ObjectEvent] {
     var events: [ObjectEvent] = []
     for key in objects.keys.sorted() where key.kind == ObjectKind.serviceEntry.rawValue {
@@ -89,7 +89,7 @@ private struct ToldObjects {
       if known?.resourceVersion == stored.version.number { continue }
       guard let object = StoredObjectInfo(key, stored, status) else { continue }
       objects[key] = object
-      // Deleted and made anew between two looks: both are told.
+      // The object was deleted and recreated between two checks, so send both events.
       if let known, known.creationIndex != object.creationIndex {
         events.append(ObjectEvent(type: .deleted, object: known))
         events.append(ObjectEvent(type: .added, object: object))

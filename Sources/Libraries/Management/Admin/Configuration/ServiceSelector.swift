@@ -23,7 +23,7 @@ struct ServiceSelector: CustomStringConvertible {
 
   var description: String { labels.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: ", ") }
 
-  /// Finds those that select nothing. Labels alone do not tell, as a workload is also selected by the service it is registered for.
+  /// Reports selectors that match no workload. A workload also matches by its registered service, not only by labels.
   static func findings(in snapshot: MeshSnapshot, _ control: ControlState) -> [Finding] {
     let served = Set(snapshot.clusters.filter { !$0.endpoints.isEmpty }.compactMap(\.service))
     let workloads = Dictionary(grouping: snapshot.workloads.ofThisSite, by: \.namespace)

@@ -13,11 +13,11 @@ public actor StartupCatchUp: NodeComponent {
     case late
   }
 
-  /// How long those who ask for the configuration wait after the start: several elections.
+  /// How long reads of the configuration wait for the catch-up after a start: enough for several elections.
   private static let timeout: Duration = .seconds(2)
-  /// For each attempt: a leader that all nodes ask at once is slow, and no quicker for being asked again.
-  private static let attempts: Backoff = .init(from: timeout, upTo: .seconds(16))
-  /// Between two attempts while nobody leads.
+  /// The timeout of each attempt grows: a leader that all nodes query at once is slow, and retries do not help.
+  private static let attempts = Backoff(from: timeout, upTo: .seconds(16))
+  /// The pause between attempts while there is no leader.
   private static let interval: Duration = .milliseconds(100)
 
   private let configuration: ConfigurationClient
@@ -26,7 +26,7 @@ public actor StartupCatchUp: NodeComponent {
 
   public init(_ configuration: ConfigurationClient) { self.configuration = configuration }
 
-  /// Asks until somebody who leads has said what is decided, and this node has it.
+  /// Retries until a leader has reported what is committed and this node has caught up with it.
   public func run() async {
     let timer = Task {
       try? await Task.sleep(for: Self.timeout)
@@ -49,7 +49,7 @@ public actor StartupCatchUp: NodeComponent {
     waiters = []
   }
 
-  /// True once what this node shows is at least what it ever showed; false when that took too long.
+  /// True once this node's state is at least as new as any it has served before; false on timeout.
   public func isDone() async -> Bool {
     if state == .going { await withCheckedContinuation { waiters.append($0) } }
     return state == .done

@@ -6,9 +6,9 @@ import MeshObjects
 /// The form in which the client will show objects. The other forms are not made.
 public enum ObjectForm: String, Sendable {
   case row, yaml, json
-  /// A row with the addresses that the mesh gave.
+  /// A table row that includes the virtual addresses allocated by the mesh.
   case wide
-  /// JSON with the time of creation, for the columns of its kind.
+  /// JSON plus the creation time, from which the client fills the kind-specific table columns.
   case columns
 }
 

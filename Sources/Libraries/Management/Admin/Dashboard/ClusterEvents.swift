@@ -4,7 +4,7 @@ import Membership
 import MeshActors
 import Primitives
 
-/// Finds the events between two views of the cluster, for the dashboard's record.
+/// Derives events for the dashboard's history by comparing two views of the cluster.
 public enum ClusterEvents {
   /// - Parameters:
   ///   - isNew: this node was just started: whom it meets now was there before.

@@ -27,11 +27,11 @@ public final class Dashboard: Sendable {
     sessions.withLock { $0.restore(stored, at: .now, clock.milliseconds()) }
   }
 
-  /// Where its server listens; nil when it could not.
+  /// The dashboard's listening address; nil if it could not listen.
   var address: SocketAddress? { place.withLock { $0 } }
 
-  /// Listens for this host alone: on the address of a node that has one of the host's own, as in the demo, else on
-  /// 127.0.0.1. A port that is taken, perhaps by another node of the host, is replaced by any free one.
+  /// Listens for local clients only: on the node's address if that is host-local, as in the demo, else on 127.0.0.1. If the port
+  /// is taken, perhaps by another node on the host, any free port is used.
   public func listen(nodeAddress: String) throws -> Listener {
     let host = IPAddress(nodeAddress).flatMap { $0.isLoopback ? $0 : nil } ?? .loopback
     let listener: Listener
@@ -72,9 +72,9 @@ public final class Dashboard: Sendable {
   }
 }
 
-/// The answer to who asks for the page.
+/// The response to a request to open the dashboard.
 public struct DashboardAccess: Codable, Sendable, Hashable {
-  /// With a code that opens it once.
+  /// The URL includes a one-time login code.
   public var url: String
   public var address: String
   public var port: UInt16

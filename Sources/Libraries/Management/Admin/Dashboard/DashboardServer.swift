@@ -3,7 +3,7 @@ import HTTPCodec
 import Networking
 import Primitives
 
-/// The dashboard's server: the files of the page for everybody who reaches it, and data for sessions.
+/// The dashboard's HTTP server. Static files are public, while data requires a session.
 public struct DashboardServer: Sendable {
   let node: NodeServices
 
@@ -15,7 +15,7 @@ public struct DashboardServer: Sendable {
     return response
   }
 
-  /// For a request that has passed a gateway's login and policies. Its user may look, and change nothing.
+  /// Handles a request that has passed a gateway's login and policies. The user gets read-only access.
   public func answerBehindLogin(_ request: HTTPRequest) async -> HTTPResponse {
     var response: HTTPResponse
     if !Self.isOfThisPage(request, schemes: ["http", "https"]) {
@@ -34,7 +34,7 @@ public struct DashboardServer: Sendable {
     return response
   }
 
-  /// The client is the author of the changes made on the page.
+  /// Creates a dashboard login URL. Changes made in that session are attributed to `client`.
   func access(for client: AuditedClient?, isReadOnly: Bool) throws -> DashboardAccess {
     guard let client else { throw AdminFailure.invalid("the page is opened through the admin socket only") }
     guard case .ip(let address, let port)? = node.state.dashboard.address else {
@@ -76,14 +76,14 @@ public struct DashboardServer: Sendable {
     HTTPField("cross-origin-opener-policy", "same-origin"), HTTPField("cross-origin-resource-policy", "same-origin"),
   ]
 
-  /// A name that somebody has pointed at this host belongs to their page (DNS rebinding). Through `ssh -L` any port is right.
+  /// Rejects other names that resolve to this host, against DNS rebinding. Any port is accepted, for `ssh -L`.
   static func isOfThisHost(_ authority: String) -> Bool {
     let hasPort = authority.last != "]" && authority.contains(":")
     let host = hasPort ? authority[..<(authority.lastIndex(of: ":") ?? authority.endIndex)] : authority[...]
     return host == "localhost" || IPAddress(host.filter { $0 != "[" && $0 != "]" })?.isLoopback == true
   }
 
-  /// Browsers say where a request comes from.
+  /// Whether the request is same-origin, according to the headers that browsers add.
   private static func isOfThisPage(_ request: HTTPRequest, schemes: [String] = ["http"]) -> Bool {
     if let origin = request.header("origin"), !schemes.contains(where: { origin == "\($0)://\(request.authority)" }) {
       return false
@@ -110,7 +110,7 @@ public struct DashboardServer: Sendable {
 
   // MARK: Sessions
 
-  /// Browsers keep one set of cookies for all servers of an address, so that each node needs its own.
+  /// Each node needs its own cookie name, because browsers share cookies among all ports of a host.
   private var cookieName: String {
     "mesh-\(node.settings.cluster)-\(node.state.dashboard.isShared ? "demo" : node.name.string)"
   }

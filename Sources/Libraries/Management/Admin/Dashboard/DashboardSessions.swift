@@ -3,7 +3,7 @@ import Primitives
 
 /// A user of this host who looks at the dashboard.
 struct DashboardViewer: Sendable {
-  /// The command that asked for the page.
+  /// The command-line client that opened the dashboard.
   let client: AuditedClient
   var isReadOnly = false
 }
@@ -43,7 +43,7 @@ struct DashboardSessions {
     return code
   }
 
-  /// Takes a code back for a session; nil when it was used, is too old, or was never given.
+  /// Exchanges a one-time code for a session; nil if the code is used, expired or unknown.
   mutating func open(
     _ code: Secret, at now: ContinuousClock.Instant, using random: inout some RandomNumberGenerator
   ) -> (cookie: Secret, key: Secret)? {
@@ -73,7 +73,7 @@ struct DashboardSessions {
     return session.viewer
   }
 
-  /// Without the sessions of viewers, which an earlier version would take for those of administrators.
+  /// The sessions to persist. Read-only ones are omitted, since an older version would give them admin rights.
   ///
   /// - Parameter milliseconds: `now`, since 1970.
   func stored(at now: ContinuousClock.Instant, _ milliseconds: UInt64) -> [StoredSession] {
@@ -88,7 +88,8 @@ struct DashboardSessions {
     }
   }
 
-  /// Takes over the sessions of an earlier process. A session of the future has ended: the clock was set back, and its age is unknown.
+  /// Restores an earlier process's sessions. Those dated in the future are dropped: the clock was set back, so their age is
+  /// unknown.
   mutating func restore(_ stored: [StoredSession], at now: ContinuousClock.Instant, _ milliseconds: UInt64) {
     for one in stored.prefix(DashboardLimits.sessionsMax) where max(one.begun, one.used) <= milliseconds {
       let client = AuditedClient(PeerCredentials(process: one.process, user: one.user, group: one.group), login: one.login)

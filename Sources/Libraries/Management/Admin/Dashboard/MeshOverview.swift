@@ -17,11 +17,11 @@ struct MeshOverview: Sendable {
   let endpoints: ServiceEndpoints
   let graph: MeshGraph
   let health: MeshHealth
-  /// Another one when services, versions or lines have come or gone.
+  /// Changes whenever services, versions or edges of the graph appear or disappear.
   let shape: UInt32
 }
 
-/// Makes the overview once for all who look at it, and anew when something has changed.
+/// Caches the overview for all viewers, and rebuilds it after a change.
 actor OverviewCache {
   private struct State: Equatable {
     var traffic: UInt64
@@ -71,7 +71,6 @@ actor OverviewCache {
     let graph = MeshGraph(endpoints.services, traffic.calls, after: last?.state.known == known ? last?.overview.graph : nil)
     var facts = facts(traffic, view, endpoints)
     facts.closedGateways = closedGateways(known, view)
-    facts.absentServices = snapshot.map(Self.absentServices) ?? [:]
     let overview = MeshOverview(
       traffic: traffic, endpoints: endpoints, graph: graph, health: MeshHealth(graph, facts), shape: graph.shape)
     last = (state, overview)
@@ -96,12 +95,6 @@ actor OverviewCache {
     }
   }
 
-  private static func absentServices(in snapshot: MeshSnapshot) -> [String: String] {
-    snapshot.names.unclaimed.keys.reduce(into: [:]) { found, host in
-      found[host] = MeshNames.service(ofHost: host, domain: snapshot.settings.domain).map { "\($0.namespace)/\($0.name)" }
-    }
-  }
-
   private func endpoints(_ state: Known, _ snapshot: MeshSnapshot?, _ view: ClusterView) -> ServiceEndpoints {
     guard let snapshot else { return ServiceEndpoints() }
     if let endpoints, endpoints.of == state { return endpoints.endpoints }
@@ -123,10 +116,10 @@ actor OverviewCache {
         silence: traffic.silent[member.name])
     }
     facts.deadHosts = endpoints.hosts { view.member($0)?.state == .dead }
-    facts.drainedHosts = endpoints.hosts { view.control.posture(of: $0) == .draining }
+    facts.drainedHosts = endpoints.hosts { view.control.desiredState(of: $0) == .draining }
     facts.hostProblems = HostProblems.all(traffic, view, of: cluster.local, at: now)
     facts.hasRefusedVoters = view.quorum.missing.contains { view.refusal(of: $0) != nil }
-    // The refusal of a founder says all.
+    // If a founding voter was refused, that already explains why a new cluster has no quorum.
     facts.isQuorumLost = view.lacksVoters && (view.hasBegun || !facts.hasRefusedVoters)
     facts.absentVoters = view.quorum.missing.filter { view.member($0)?.state != .dead || view.isInMaintenance($0) }.map(
       \.string)

@@ -2,14 +2,12 @@ import Cluster
 import Inspection
 import Membership
 import MeshActors
-import MeshCompiler
-import MeshObjects
 import Primitives
 import SnapshotModel
 
 /// Gathers what the registry and the configuration know of services that may have a problem.
 struct ServiceCircumstances {
-  /// A workload may take so long to start before it is missed.
+  /// How long a workload may take to start before it counts as missing.
   private static let startMilliseconds: UInt64 = 30_000
 
   let view: ClusterView
@@ -18,6 +16,10 @@ struct ServiceCircumstances {
   func add(to facts: inout MeshHealth.Facts, flapping: Set<String>) {
     for record in ReleaseRecord.all(in: view.control) where record.release.phase == .succeeded {
       facts.promotions[record.id] = (record.release.names.candidate, record.release.changed)
+    }
+    for crash in view.registry.workloads(live: [], crashed: true) {
+      facts.crashedReplicas["\(crash.entry.namespace)/\(crash.entry.service)", default: []].append(
+        "\(crash.entry.name) on \(crash.owner)")
     }
     for service in endpoints.services where service.party.kind == .service {
       guard service.endpointsUp < max(1, service.endpoints) || !flapping.isEmpty else { continue }
@@ -28,9 +30,9 @@ struct ServiceCircumstances {
           ServiceSelector(namespace: service.party.namespace, name: service.party.name, in: view.control)?.description
       }
       facts.hosts[id] = places.compactMap(\.node?.string)
-      let rows = places.compactMap { place in row(of: place).map { (place: place, row: $0) } }
+      let rows = places.compactMap { place in row(of: place).map { (place: place, entry: $0) } }
       let now = facts.now
-      func isYoung(_ row: WorkloadRow) -> Bool { now - min(now, row.createdAtMilliseconds) < Self.startMilliseconds }
+      func isYoung(_ row: WorkloadRegistryEntry) -> Bool { now - min(now, row.createdAtMilliseconds) < Self.startMilliseconds }
       for (place, row) in rows where place.health != .unreachable {
         let name = "\(row.name) on \(place.node?.string ?? "")"
         if row.health == .unhealthy || row.health == .starting && !isYoung(row) {
@@ -38,14 +40,14 @@ struct ServiceCircumstances {
         }
         if flapping.contains(place.workload) { facts.flappingReplicas[id, default: []].append(name) }
       }
-      if !rows.isEmpty, rows.allSatisfy({ isYoung($0.row) && $0.row.health != .healthy }) { facts.youngServices.insert(id) }
+      if !rows.isEmpty, rows.allSatisfy({ isYoung($0.entry) && $0.entry.health != .healthy }) { facts.youngServices.insert(id) }
     }
   }
 
-  private func row(of place: ServiceEndpoints.Place) -> WorkloadRow? {
+  private func row(of place: ServiceEndpoints.Place) -> WorkloadRegistryEntry? {
     guard let node = place.node, let namespace = try? DNSLabel(place.namespace), let name = try? DNSLabel(place.name) else {
       return nil
     }
-    return view.registry.workload(.workload(node, namespace: namespace, name: name), live: [])?.row
+    return view.registry.workload(.workload(node, namespace: namespace, name: name), live: [])?.entry
   }
 }

@@ -12,18 +12,18 @@ struct ServiceEndpoints {
     var node: NodeName?
     /// `namespace/name@node`; empty outside the mesh.
     var workload: String
-    /// Of the workload.
+    /// The workload's namespace.
     var namespace: String
     var name: String
     var version: String
     var health: EndpointHealth
     var via: String
-    /// Nil in this site.
+    /// The endpoint's site; nil for the local site.
     var site: String?
   }
 
   private(set) var services: [MeshGraph.Service] = []
-  /// By the id of their service.
+  /// The application instances, keyed by service id.
   private(set) var places: [String: [Place]] = [:]
 
   init() {}
@@ -34,7 +34,7 @@ struct ServiceEndpoints {
     for cluster in snapshot.clusters where cluster.subset == nil {
       guard let service = cluster.service else { continue }
       for endpoint in cluster.endpoints {
-        // Another port of the same workload is no other endpoint.
+        // Count a workload with several ports as one endpoint.
         if let workload = endpoint.workload, !seen.insert(SIMD2(service, workload)).inserted { continue }
         found[service, default: []].append(Place(endpoint, snapshot))
       }
@@ -45,7 +45,7 @@ struct ServiceEndpoints {
       let all: [Place] = (found[index] ?? []).sorted {
         ($0.version, $0.node?.string ?? "", $0.address) < ($1.version, $1.node?.string ?? "", $1.address)
       }
-      // Each site's part of a service is a party of its own, under whichever name it is called.
+      // A service gets one graph vertex per site, whichever name it is called by.
       if service.origin != .serviceImport { add(party, all.filter { $0.site == nil }) }
       for site in Set(all.compactMap(\.site)).sorted() where places[party.at(site: site).id] == nil {
         add(party.at(site: site), all.filter { $0.site == site })
@@ -55,20 +55,20 @@ struct ServiceEndpoints {
   }
 
   private mutating func addGateways(_ view: ClusterView) {
-    let rows = view.registry.workloads(live: view.callableNodes).filter(\.row.isGateway)
+    let rows = view.registry.workloads(live: view.callableNodes).filter(\.entry.isGateway)
     for (party, rows) in Dictionary(
       grouping: rows,
-      by: { row in
-        CallParty(.gateway, namespace: row.row.namespace.string, name: row.row.name.string)
+      by: { placed in
+        CallParty(.gateway, namespace: placed.entry.namespace.string, name: placed.entry.name.string)
       })
     {
-      // A gateway with ports is a service of its name as well.
+      // A gateway with ports also appears as a service of the same name, so remove that duplicate.
       services.removeAll { $0.party == party }
       add(
         party,
         rows.map { placed in
           Place(
-            address: placed.row.address, node: placed.owner, workload: "\(party.id)@\(placed.owner)",
+            address: placed.entry.address, node: placed.owner, workload: "\(party.id)@\(placed.owner)",
             namespace: party.namespace, name: party.name, version: "", health: placed.isReachable ? .healthy : .unreachable,
             via: "")
         })
@@ -90,7 +90,7 @@ struct ServiceEndpoints {
     places[service]?.count { $0.version == version && $0.health != .leaving } ?? 0
   }
 
-  /// By service, those of the chosen nodes on which it has endpoints.
+  /// For each service, the chosen nodes on which it has endpoints.
   func hosts(where isChosen: (NodeName) -> Bool) -> [String: [String]] {
     places.compactMapValues { places in
       let chosen = places.compactMap(\.node).filter(isChosen)

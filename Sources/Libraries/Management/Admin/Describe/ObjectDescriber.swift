@@ -106,13 +106,13 @@ struct ObjectDescriber {
     parts.append("\(healthy) of \(cluster.endpoints.count) endpoints healthy")
     let names = Set(cluster.endpoints.compactMap { $0.workload.map { snapshot.workloads[$0].name } }).sorted()
     if !names.isEmpty { parts.append(names.prefix(8).joined(separator: ", ") + (names.count > 8 ? ", …" : "")) }
-    parts.append("balanced by \(RouteWords.algorithm(cluster.loadBalancer.algorithm)), TLS \(RouteWords.tls(cluster.tls))")
+    parts.append("balanced by \(RouteText.algorithm(cluster.loadBalancer.algorithm)), TLS \(RouteText.tls(cluster.tls))")
     if let rule = cluster.destinationRule { parts.append("DestinationRule \(rule)") }
     if cluster.outlierDetection != nil { parts.append("outlier detection") }
     return parts.joined(separator: ", ")
   }
 
-  /// Each endpoint once, with where it is and how it is reached. Those at fault come first, so that the limit spares them.
+  /// Describes each endpoint's location and how it is reached. Faulty ones come first, so that truncation keeps them.
   private static func endpoints(_ clusters: [Cluster], _ snapshot: MeshSnapshot, _ problems: ServiceProblems) -> [String] {
     let lines = clusters.filter { $0.subset == nil }.flatMap(\.endpoints).map { endpoint -> (rank: Int, text: String) in
       let workload = endpoint.workload.map { snapshot.workloads[$0] }
@@ -129,7 +129,7 @@ struct ObjectDescriber {
       + (shown.count > AdminLimits.endpointsShownMax ? ["\(shown.count - AdminLimits.endpointsShownMax) more"] : [])
   }
 
-  /// Rules of this node's tables whose virtual host is the service's, each once.
+  /// Describes the distinct routes of the service's virtual hosts in this node's route tables.
   private func routes(to host: String, _ snapshot: MeshSnapshot) -> [String] {
     let lines = snapshot.outbound.flatMap { Self.lines(of: $0) { $0.domains.contains(host) } }
     return lines.removingRepeats()
@@ -149,7 +149,7 @@ struct ObjectDescriber {
         host.routes.compactMap { route -> String? in
           guard let origin = route.origin else { return nil }
           let leads = destinations(of: route)
-          let match = RouteWords.match(route)
+          let match = RouteText.match(route)
           return "port \(port.port): \(origin)" + (match == "*" ? "" : ", \(match)")
             + (leads.isEmpty ? "" : " → \(leads.joined(separator: ", "))")
         }
@@ -157,7 +157,7 @@ struct ObjectDescriber {
     }
   }
 
-  /// By the last part of clusters' names, since a cluster of the host that is missing counts as well.
+  /// Compares the host in the cluster's name, so that routes to a missing cluster of that host match too.
   private static func leads(_ route: Route, to host: String) -> Bool {
     guard case .forward(let destinations) = route.action else { return false }
     return destinations.contains { ClusterName.host(of: $0.clusterName) == host }

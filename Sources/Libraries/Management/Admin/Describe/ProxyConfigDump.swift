@@ -1,5 +1,6 @@
 import Membership
 import MeshActors
+import MeshObjects
 import Networking
 import Primitives
 import Proxy
@@ -34,7 +35,7 @@ struct ProxyConfigDump {
     let snapshot = try await node.snapshot()
     var list: [RouteConfigInfo] = []
     for local in snapshot.localWorkloads where !local.isGateway {
-      // A table has its virtual hosts in the order in which they came.
+      // A route table keeps its virtual hosts in insertion order.
       list += rows(snapshot.outbound[local.outbound], from: snapshot.workloads[local.workload].name, showsValues)
         .sorted { ($0.port, $0.virtualHost) < ($1.port, $1.virtualHost) }
     }
@@ -48,8 +49,8 @@ struct ProxyConfigDump {
         host.routes.map { route in
           RouteConfigInfo(
             table: from, port: port.port, virtualHost: host.name, domains: host.domains,
-            match: RouteWords.match(route, showsValues: showsValues),
-            destination: RouteWords.destination(route), origin: route.origin?.description ?? "default")
+            match: RouteText.match(route, showsValues: showsValues),
+            destination: RouteText.destination(route), origin: route.origin?.description ?? "default")
         }
       }
     }
@@ -62,8 +63,8 @@ struct ProxyConfigDump {
       return ClusterConfigInfo(
         host: cluster.host.isEmpty ? cluster.name : cluster.host, port: cluster.port, subset: cluster.subset ?? "",
         direction: cluster.isUDP ? "outbound-udp" : "outbound",
-        discovery: RouteWords.discovery(cluster.discovery), loadBalancer: RouteWords.algorithm(cluster.loadBalancer.algorithm),
-        tls: RouteWords.tls(cluster.tls), endpoints: cluster.endpoints.count, destinationRule: cluster.destinationRule ?? "",
+        discovery: RouteText.discovery(cluster.discovery), loadBalancer: RouteText.algorithm(cluster.loadBalancer.algorithm),
+        tls: RouteText.tls(cluster.tls), endpoints: cluster.endpoints.count, destinationRule: cluster.destinationRule ?? "",
         inUse: clusters.ifInUse(index) != nil)
     }
   }

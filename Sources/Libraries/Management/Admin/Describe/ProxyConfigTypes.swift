@@ -25,7 +25,7 @@ public struct ClusterConfigInfo: Codable, Sendable, Hashable {
   public var tls: String
   public var endpoints: Int
   public var destinationRule: String
-  /// Whether a request has needed it since the node started; until then only what it is made of is kept.
+  /// Whether a request has used it since the node started. Until then it is not compiled, and only its inputs are kept.
   public var inUse: Bool
 }
 

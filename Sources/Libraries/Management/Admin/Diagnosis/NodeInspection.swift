@@ -5,8 +5,8 @@ import MeshActors
 import Primitives
 import Transport
 
-/// Questions that only one node can answer, as it alone has a workload's routes and its host's sockets. They travel as the JSON of
-/// the admin socket, which every version reads.
+/// Queries that must go to a specific node, since only it has a workload's routes and its host's sockets. They use the admin
+/// socket's JSON format, which every version reads.
 public struct NodeInspection: Sendable {
   private enum Subject: String {
     case explain, reachablePorts, keySets, hardening, isHardened, trustDomain, healthFailures, probe
@@ -29,7 +29,7 @@ public struct NodeInspection: Sendable {
     try await ask(other, .explain, Array(JSONEncoder().encode(request)))
   }
 
-  func keySets(_ names: [String], on other: NodeName) async throws -> BorrowedKeySets {
+  func keySets(_ names: [String], on other: NodeName) async throws -> PeerKeySets {
     try await ask(other, .keySets, Array(JSONEncoder().encode(names)))
   }
 
@@ -52,7 +52,7 @@ public struct NodeInspection: Sendable {
     other == node.name ? await HealthFailures(node: node).own() : try await ask(other, .healthFailures, [], within: .seconds(2))
   }
 
-  /// The subject `healthFailures` came with 0.3.0. This goes with `VersionGate`.
+  /// Detects the version by querying `healthFailures`, which was added in 0.3.0. Remove this with `VersionGate`.
   public static func version(of other: NodeName, using system: SocketActorSystem) async -> PeerVersion {
     do {
       let bytes = try await RemoteCall.with(timeout: timeout) {
@@ -63,7 +63,7 @@ public struct NodeInspection: Sendable {
     } catch {
       switch (error as? MeshError)?.code {
       case .unknownTarget: return .tooOld
-      // The peer's log lacks this node, so it takes no log from it either. Asking again would fill its audit log.
+      // This node is not in the peer's Raft log, so the peer accepts no entries from it. Retries would fill its audit log.
       case .unauthorized: return .supported
       default: return .unanswered
       }
@@ -76,7 +76,7 @@ public struct NodeInspection: Sendable {
       : try await ask(other, .probe, Array(JSONEncoder().encode(request)), within: GatewayProbe.time)
   }
 
-  /// With the live nodes that did not answer.
+  /// Also returns the live nodes that did not respond.
   func reachablePorts(ofAllNodes: Bool) async -> (ports: [ReachablePort], missing: [MissingNode]) {
     let others = node.cluster.view.members.filter { ofAllNodes && $0.state.isLive && $0.name != node.name }.map(\.name)
     let own = await ownReachablePorts()
@@ -85,7 +85,7 @@ public struct NodeInspection: Sendable {
     return (ports.sorted { ($0.node ?? "", $0.address) < ($1.node ?? "", $1.address) }, RequestSearch.list(missing))
   }
 
-  /// Asks the nodes at once. `missing` says why a node gave no answer.
+  /// Queries the nodes concurrently. `missing` says why a node did not respond.
   func gather<Answer: Sendable>(
     from nodes: [NodeName], _ question: @escaping @Sendable (NodeName) async throws -> Answer
   ) async -> (answers: [NodeName: Answer], missing: [NodeName: String]) {
@@ -131,7 +131,7 @@ public struct NodeInspection: Sendable {
       case .reachablePorts: return try Self.encoded(Reply(answer: await ownReachablePorts()))
       case .keySets:
         let names = try JSONDecoder().decode([String].self, from: Data(question))
-        return try Self.encoded(Reply(answer: await BorrowedKeySets(names, of: node.snapshots)))
+        return try Self.encoded(Reply(answer: await PeerKeySets(names, of: node.snapshots)))
       case .hardening: return try Self.encoded(Reply(answer: await NodeFindings(node: node).all()))
       case .isHardened: return try Self.encoded(Reply(answer: await servesHardened))
       case .healthFailures: return try Self.encoded(Reply(answer: await HealthFailures(node: node).own()))

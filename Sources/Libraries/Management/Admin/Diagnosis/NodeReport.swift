@@ -14,11 +14,11 @@ public struct NodeReport {
   enum Part: String, CaseIterable {
     /// The state of the node itself.
     case state
-    /// The tables of its proxy.
+    /// The proxy's configuration tables.
     case proxy
     case log
     case metrics
-    /// The same on all nodes.
+    /// The mesh configuration, which is the same on all nodes.
     case configuration
   }
 
@@ -108,7 +108,7 @@ public struct NodeReport {
       name: name, text: text[..<end] + "\n# cut after \(DiagnosisLimits.fileBytesMax) bytes\n")
   }
 
-  /// The machine, as far as it matters to a node.
+  /// Describes the properties of the host that affect a node.
   private static var host: String {
     var names = utsname()
     uname(&names)
@@ -135,10 +135,10 @@ extension DiagnosisAnswer {
 
 /// Bounds of a report, which people attach to a mail or an issue.
 enum DiagnosisLimits {
-  /// Bytes of one file: six of them fit into a remote call (4 MiB), and text of that size is packed to a tenth.
+  /// The size limit per file. Six fit into a remote call (4 MiB), and such text compresses to a tenth.
   static let fileBytesMax = 600 << 10
   /// Bytes that are read of the cluster file, or of a file in /proc.
   static let readBytesMax = 1 << 20
-  /// Time for one part of one node: a busy one writes some MB of text.
+  /// The timeout for fetching one part of a node's report. A busy node generates several MB of text.
   static let partTimeout: Duration = .seconds(20)
 }

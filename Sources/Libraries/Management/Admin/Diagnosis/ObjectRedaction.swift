@@ -38,7 +38,7 @@ enum ObjectRedaction {
     guard let key = path.last else { return false }
     let parent = path.dropLast().last ?? ""
     if path.contains(where: freeForm.contains) { return false }
-    // Users choose the keys here: `name` may be a header's. Only items of the Gateway API's lists say their name so.
+    // Keys here are user-chosen, so `name` may be a header. It is a schema field only in the Gateway API's list items.
     if ["set", "add", "headers", "queryParams", "withoutHeaders"].contains(parent) {
       return ["name", "type"].contains(key) && path.contains("rules")
     }
@@ -46,7 +46,7 @@ enum ObjectRedaction {
     return fields.contains(key) || holders.contains(parent)
   }
 
-  /// Fields whose structure is not the mesh's own, so that no name below them says anything.
+  /// Free-form fields, in which a key's name does not show whether its value is harmless.
   private static let freeForm: Set<String> = [
     "annotations", "data", "stringData", "binaryData", "pluginConfig", "typed_config", "typedConfig", "typed_per_filter_config",
     "typedPerFilterConfig", "proxyMetadata", "environmentVariables", "includeAdditionalHeadersInCheck", "contextExtensions",
@@ -58,7 +58,7 @@ enum ObjectRedaction {
     labels matchLabels selector sourceLabels uri authority method scheme path allowOrigins timeouts ports
     """)
 
-  /// Fields that hold names, addresses, paths, times or words of the API.
+  /// Fields that are safe to show: they hold names, addresses, paths, times or API keywords.
   private static let fields = words(
     """
     apiVersion kind group name namespace namespaces notNamespaces creationTimestamp resourceVersion uid type

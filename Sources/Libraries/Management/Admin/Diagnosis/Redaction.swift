@@ -1,15 +1,14 @@
-import Glibc
 import MeshObjects
 import Primitives
 import Traffic
 
-/// Takes secrets out of what is given to others.
+/// Redacts secrets from output that will be shared.
 enum Redaction {
   static let mark = "(removed)"
 
   // MARK: Trees
 
-  /// Values that stand under a name such as `authorization` go, whatever they are, and secrets within all other texts.
+  /// Redacts whole values under keys such as `authorization`, and secrets embedded in any other text.
   static func hidden(_ node: YAMLNode) -> YAMLNode { hidden(node, isSecret: false) }
 
   private static func hidden(_ node: YAMLNode, isSecret: Bool) -> YAMLNode {
@@ -36,10 +35,10 @@ enum Redaction {
 
   private static let valueNames: Set = ["value", "exact", "prefix", "suffix", "regex", "values", "notValues", "inlineString"]
 
-  /// Names of headers, fields and parameters whose values open something.
+  /// Whether a header, field or parameter of this name holds a credential.
   static func isSecretName(_ name: String) -> Bool {
     let plain = String(name.lowercased().filter { $0 != "-" && $0 != "_" && $0 != "." })
-    // A key that only names a secret holds none.
+    // A key that only refers to a secret, such as by name or path, does not contain one.
     if ["name", "names", "file", "path", "ref", "type"].contains(where: plain.hasSuffix) { return false }
     return ["authorization", "cookie", "token", "jwt"].contains {
       plain == $0 || plain.hasSuffix("x" + $0) || plain == "set" + $0
@@ -51,7 +50,7 @@ enum Redaction {
 
   // MARK: Requests
 
-  /// The reasons for a request's way quote its headers and parameters, and the values that rules wanted of them.
+  /// Redacts the routing reasons, which quote the request's headers and parameters and the values that rules expected.
   static func hidden(_ request: PastRequest) -> PastRequest {
     var request = request
     for index in (request.routing?.rules ?? []).indices {
@@ -67,7 +66,7 @@ enum Redaction {
     return request
   }
 
-  /// From the first quotation mark to the last, as values may have such marks themselves.
+  /// Redacts from the first quotation mark to the last, since values may contain quotation marks.
   private static func withoutQuotations(_ text: String) -> String {
     guard let first = text.firstIndex(of: "'"), let last = text.lastIndex(of: "'"), first < last else { return text }
     return text[..<first] + mark + text[text.index(after: last)...]
@@ -75,14 +74,14 @@ enum Redaction {
 
   // MARK: Texts
 
-  /// Private keys, tokens and passwords in any text.
+  /// Redacts private keys, tokens and passwords in arbitrary text.
   static func hidden(_ text: String) -> String {
     let bytes = Array(text.utf8)
     var result: [UInt8] = []
     var isKey = false
     var isFirst = true
     for line in bytes.split(separator: ASCII.newline, omittingEmptySubsequences: false) {
-      let mayHide = isKey || mayHide(line)
+      let mayHide = isKey || mayContain(anyOf: signs, in: Array(String(decoding: line, as: UTF8.self).lowercased().utf8))
       let text = mayHide ? String(decoding: line, as: UTF8.self) : ""
       let endsKey = text.contains("-----END ")
       if isKey {
@@ -103,17 +102,11 @@ enum Redaction {
     return String(decoding: result, as: UTF8.self)
   }
 
-  /// Lower-case words that a line with a secret contains. They spare megabytes of metrics a search word by word.
+  /// Lower-case markers of lines that may hold a secret. This prefilter avoids tokenising megabytes of metrics.
   private static let signs = [
     "private key", "bearer", "basic ", "eyj", "@", "authorization", "cookie", "token", "jwt", "passw", "api", "secret",
     "private", "session", "?",
   ]
-
-  private static func mayHide(_ line: ArraySlice<UInt8>) -> Bool {
-    let text = String(decoding: line, as: UTF8.self).lowercased()
-    // A zero would end the search.
-    return strlen(text) < text.utf8.count || signs.contains { strstr(text, $0) != nil }
-  }
 
   private static func hidden(line: Substring) -> String {
     var result = ""

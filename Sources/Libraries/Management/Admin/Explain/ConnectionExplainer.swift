@@ -1,5 +1,4 @@
 import Membership
-import MeshActors
 import Networking
 import Primitives
 import SnapshotModel

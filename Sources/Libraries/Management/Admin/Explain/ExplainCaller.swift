@@ -4,11 +4,11 @@ import Traffic
 
 /// The sender of the request that `explain` is asked about.
 struct ExplainCaller {
-  /// A workload of this node, by whose tables the request goes.
+  /// The local workload whose route tables the request uses.
   let sender: LocalWorkload
   /// The identity that policies see.
   let identity: SPIFFEID
-  /// Of another site, or of a trust domain that `caCertificates` keeps apart.
+  /// Whether the caller is from another site, or from a trust domain that `caCertificates` keeps separate.
   var isForeign: Bool = false
   var peer: PeerIdentity { PeerIdentity(identity, isForeign: isForeign) }
 
@@ -17,7 +17,7 @@ struct ExplainCaller {
     self.identity = identity ?? sender.identity
   }
 
-  /// The workload that is asked for, or with only an identity, one that has it, or one that is near to it.
+  /// Uses the named workload. Given only an identity, it uses a workload with that identity, or else a close match.
   init(_ request: ExplainRequest, _ snapshot: MeshSnapshot, on node: NodeServices) async throws {
     guard let text = request.caller else {
       self.init(try Self.sender(request, snapshot))
@@ -67,7 +67,7 @@ struct ExplainCaller {
           ?? "for a caller that does not run: --as \(request.namespace)/\(name)"))
   }
 
-  /// A name of the mesh, `namespace/serviceaccount`, or a SPIFFE id with or without its scheme.
+  /// Resolves a caller given as a name in the mesh, a namespace and service account, or a SPIFFE ID (scheme optional).
   private static func identity(
     _ text: String, in namespace: String, _ snapshot: MeshSnapshot, _ trustDomain: String
   ) throws -> SPIFFEID {

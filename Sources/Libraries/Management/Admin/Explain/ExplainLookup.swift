@@ -6,20 +6,20 @@ import Traffic
 
 /// Finds the addresses of the host that `explain` is asked about.
 struct ExplainLookup {
-  /// Another node that has passed the question on waits 5 s for the whole answer.
+  /// The DNS timeout. A node that forwarded the `explain` request waits only 5 s for the whole response.
   static let answerTime: Duration = .seconds(2)
-  /// Lists that block advertisements have some megabytes.
+  /// Hosts files with ad-blocking lists reach several megabytes.
   private static let hostsFileBytesMax: Int = 16 << 20
 
   let node: NodeServices
 
-  /// As the proxy resolves a name outside the mesh; nil where no answer has come in time.
+  /// Resolves an external name as the proxy would. Returns nil on timeout.
   func addresses(ofOutside name: String) async -> [IPAddress]? {
     await lookUpAddresses(of: name, by: { [proxy = node.proxy] in proxy.lookUp($0, $1) }, within: Self.answerTime)?.map(
       \.unmapped)
   }
 
-  /// As a captured application resolves a name: by the hosts file, by the mesh's DNS, and at last by the host's name servers.
+  /// Resolves a name as a captured application would: hosts file first, then mesh DNS, then the host's name servers.
   func addresses(of host: String, inZone zone: MeshZone) async -> [IPAddress]? {
     if let address = IPAddress(host) { return [address.unmapped] }
     let name = host.hasSuffix(".") ? String(host.dropLast()) : host

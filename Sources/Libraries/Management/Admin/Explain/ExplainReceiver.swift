@@ -4,7 +4,7 @@ import Proxy
 import SnapshotModel
 import Traffic
 
-/// An end in this site that may get an explained call: a workload, or a server outside the mesh.
+/// A possible destination in this site of an explained call: a workload, or a server outside the mesh.
 struct ExplainReceiver {
   /// `namespace/name` and its node; nil outside the mesh.
   var workload: (name: String, node: String)?

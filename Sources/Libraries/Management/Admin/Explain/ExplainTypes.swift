@@ -3,13 +3,13 @@ import Networking
 import Primitives
 import Traffic
 
-/// `mesh-node explain`'s question.
+/// The request of `mesh-node explain`.
 public struct ExplainRequest: Codable, Sendable, Hashable {
   /// Workload or service that sends; nil with `gatewayPort`.
   public var from: String?
-  /// Gateway port that receives.
+  /// The gateway port on which the request arrives.
   public var gatewayPort: UInt16?
-  /// Which of several gateways with that port.
+  /// Selects the gateway if several listen on that port.
   public var gatewayAddress: String?
   public var namespace: String
   public var method: String
@@ -17,7 +17,7 @@ public struct ExplainRequest: Codable, Sendable, Hashable {
   public var headers: [Header]
   /// The caller that policies see: a workload, `namespace/serviceaccount`, or a SPIFFE id; nil: the sender.
   public var caller: String?
-  /// A JWT, sent as clients do.
+  /// A JWT to attach to the request, as a client would.
   public var token: String?
 
   public struct Header: Codable, Sendable, Hashable {
@@ -44,7 +44,7 @@ public struct ExplainRequest: Codable, Sendable, Hashable {
   }
 }
 
-/// The answer of `explain`: for people and for programs.
+/// The response of `explain`, in both human-readable and structured form.
 public struct ExplainAnswer: Codable, Sendable {
   public var text: String
   public var explanation: Explanation
@@ -52,9 +52,9 @@ public struct ExplainAnswer: Codable, Sendable {
   public var notes: [String]
   /// The identity that the request was explained for, where one was asked for; nil from nodes of earlier versions.
   public var caller: String?
-  /// Who holds the gateway's address, where that moves.
+  /// The node that holds the gateway's VIP, if it has one.
   public var movingAddress: String?
-  /// The way to each other site that has endpoints, or why there is none.
+  /// Describes how each remote site with endpoints is reached, or why it cannot be.
   public var sites: [String]?
 }
 
@@ -63,12 +63,12 @@ struct ExplainTarget {
   var head: RequestHead
   let isHTTPS: Bool
   let isUDP: Bool
-  /// The mesh reads no request in it: TCP, TLS that does not end at a gateway, or a captured call to a port that is not HTTP.
+  /// Whether the call is not parsed as HTTP: TCP, TLS that no gateway terminates, or a captured non-HTTP port.
   var isOpaque: Bool
   /// In lower case, without port.
   let host: String
   let port: UInt16
-  /// Where it goes if no service has it.
+  /// The passthrough destination, if no service matches.
   var passedTo: SocketAddress?
 
   /// - Parameter ports: of a host, for the advice where the URL needs one.
@@ -88,7 +88,7 @@ struct ExplainTarget {
     let authority = rest.prefix { $0 != "/" && $0 != "?" }
     var path = String(rest.dropFirst(authority.count))
     if !path.hasPrefix("/") { path = "/" + path }
-    // As with curl, a field of this name stands in place of the URL's host.
+    // As with curl, a Host header overrides the URL's host.
     let named = request.headers.last { $0.name == "host" }?.value ?? String(authority)
     var lines = ["\(request.method) \(path) HTTP/1.1", "host: \(named)"]
     lines += request.headers.filter { $0.name != "host" }.map { "\($0.name): \($0.value)" }
@@ -110,7 +110,7 @@ struct ExplainTarget {
     self.port = port
   }
 
-  /// As policies see it.
+  /// The request as authorization policies see it.
   func call(from caller: ExplainCaller?, to address: String, port: UInt16) -> InboundCall<RequestHead> {
     let source = caller?.address ?? []
     return InboundCall(

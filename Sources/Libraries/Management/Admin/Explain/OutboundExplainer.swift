@@ -79,10 +79,7 @@ struct OutboundExplainer {
     var explanation = Explanation(
       target.isOpaque ? nil : target.head, capturedAs: destination, pinnedTo: pinned, byTables: sender.outbound, snapshot)
     explanation.port = called.port
-    if target.isOpaque {
-      explanation.authority = host
-      closeIfAbsent(at: address.bytes, &explanation)
-    }
+    if target.isOpaque { explanation.authority = host }
     if called.address.isEmpty {
       explanation.add(address: "\(host) resolves to \((addresses ?? []).map(\.description).joined(separator: ", "))")
     }
@@ -118,16 +115,8 @@ struct OutboundExplainer {
     if let missing = UnexportedService(called.host, port: called.port, snapshot) {
       explanation.end(as: .notFound, missing.reply.body, reply: missing.reply)
       if target.isOpaque { explanation.verdict.status = nil }
-    } else if target.isOpaque {
-      closeIfAbsent(at: called.address, &explanation)
     }
-    let names = [host, "\(host).\(snapshot.workloads[sender.workload].namespace)"]
-    if let stopped = snapshot.names.unclaimed.keys.first(where: { full in
-      full == host || names.contains { full.hasPrefix("\($0).svc.") }
-    }) {
-      explanation.add(address: "\(stopped) has no workloads at present, so it is no service now: start it again")
-    }
-    // No name server is asked where the answer cannot lead to a workload.
+    // Skip the DNS lookup if its result cannot lead to a workload.
     if explanation.verdict.kind == .passthrough, mayBeOfWorkload(port: called.port),
       let address = await lookup.addresses(ofOutside: zone.externalName(of: host) ?? host)?.first
     {
@@ -140,11 +129,6 @@ struct OutboundExplainer {
     target.isOpaque
       ? Explanation(called, in: table, fallback: snapshot.outbound[sender.outbound].fallback, snapshot)
       : Explanation(target.head, to: called, routedAs: host, byTables: sender.outbound, snapshot)
-  }
-
-  private func closeIfAbsent(at address: [UInt8], _ explanation: inout Explanation) {
-    guard explanation.verdict.kind == .passthrough, let host = snapshot.names.unclaimedHost(at: address) else { return }
-    explanation.end(as: .notFound, "\(host) has no workloads at present: closed")
   }
 
   private func mayBeOfWorkload(port: UInt16) -> Bool {

@@ -47,7 +47,7 @@ struct RequestExplainer {
       explanation.add([entrance.forOwnResponse(at: gateway, isHTTPS: target.isHTTPS)], isBeforeRoutes: true)
       responsePolicies = explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
       if explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims) {
-        explanation.addPathReadings(of: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
+        explanation.addPathVariants(of: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
       }
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
@@ -63,9 +63,9 @@ struct RequestExplainer {
     return found
   }
 
-  /// Adds who holds the listener's address, and why its port is not open.
+  /// Adds which node holds the listener's address and, if its port is not open, why.
   func addState(of listener: GatewayListener, to answer: inout ExplainAnswer) async {
-    if listener.isAtMovingAddress {
+    if listener.isAtVIP {
       answer.movingAddress =
         node.features.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
     }
@@ -111,19 +111,19 @@ struct RequestExplainer {
   }
 
   private func place(
-    _ name: String, _ access: AccessPolicies, _ call: InboundCall<RequestHead>, _ borrowed: BorrowedKeySets = BorrowedKeySets()
+    _ name: String, _ access: AccessPolicies, _ call: InboundCall<RequestHead>, _ borrowed: PeerKeySets = PeerKeySets()
   ) async -> Explanation.Place {
     let keys = await borrowed.keys(for: access.tokens, besides: node.snapshots)
     return Explanation.Place(name, access, keys, call, at: UInt64(max(0, node.clock.seconds)))
   }
 
-  /// The receivers that have policies, each with who may call it.
+  /// The destinations that have policies, each with the callers that it allows.
   private func places(
     at receivers: [ExplainReceiver], of target: ExplainTarget, by explanation: Explanation, from caller: ExplainCaller,
     _ snapshot: MeshSnapshot
   ) async -> [(place: Explanation.Place, limits: [Explanation.RateLimitView])] {
     var places: [(place: Explanation.Place, limits: [Explanation.RateLimitView])] = []
-    var borrowed = BorrowedKeySets()
+    var borrowed = PeerKeySets()
     var lenders = Set<String>()
     for receiver in receivers {
       var delivered = target
@@ -150,7 +150,7 @@ struct RequestExplainer {
     return places
   }
 
-  /// The server of a gateway port that gets the request: on a port of several, the one whose certificate its host is shown.
+  /// The gateway server that gets the request. If the port has several, it is the one whose certificate serves the host.
   private func gateway(_ port: UInt16, at address: String?, for target: ExplainTarget, _ snapshot: MeshSnapshot) async throws
     -> GatewayListener
   {

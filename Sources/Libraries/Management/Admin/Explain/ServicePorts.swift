@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// The ports of the service that a host of `explain` means, for a request that names none of them.
+/// The ports of the service being explained, used when the request specifies none of them.
 struct ServicePorts {
   private let name: String
   private let service: Service

@@ -14,7 +14,7 @@ public struct GatewayInfo: Codable, Sendable, Hashable {
   public var serviceAccount: String
   public var labels: [String: String]
   public var addresses: [String]
-  /// Of its service, as `PORT` or `PORT:TARGET`.
+  /// The ports of the gateway's service, as `PORT` or `PORT:TARGET`.
   public var ports: [String]
   public var health: String
 }
@@ -23,7 +23,7 @@ public struct GatewayReply: Codable, Sendable, Hashable {
   public var message: String
   /// The ports that the gateway has open, with their addresses.
   public var open: [String]
-  /// Why others are not open.
+  /// The reasons why the gateway's other ports are not open.
   public var problems: [String]
 }
 
@@ -36,7 +36,8 @@ struct GatewayDirectory {
       let site = GatewaySite(record, hosts: record.isNodeGateway ? record.nodeAddresses : [record.address])
       return GatewayInfo(
         name: record.name, namespace: record.namespace, node: record.node.string, serviceAccount: record.serviceAccount,
-        labels: record.labels.filter { !$0.key.hasPrefix(GatewayLabels.prefix) }, addresses: site.addresses,
+        labels: record.labels.filter { !$0.key.hasPrefix(GatewayLabels.prefix) && $0.key != CanonicalLabels.nameKey },
+        addresses: site.addresses,
         ports: site.targetPorts.sorted { $0.key < $1.key }.map { "\(GatewayDefinition.Port($0.key, targetPort: $0.value))" },
         health: record.health.rawValue)
     }.sorted { ($0.namespace, $0.name, $0.node) < ($1.namespace, $1.name, $1.node) }
@@ -61,7 +62,7 @@ struct GatewayDirectory {
     let wanted = Set(
       own.flatMap { listener in
         (listener.bind.map { [$0] } ?? node.settings.hosts.all).map {
-          GatewayPlace(port: listener.port, bind: $0, isUDP: listener.role.isUDP).name
+          GatewayBinding(port: listener.port, bind: $0, isUDP: listener.role.isUDP).name
         }
       })
     let closed = serving.unopened.filter { wanted.contains($0.address) || !before.contains($0) }

@@ -23,10 +23,10 @@ public struct GatewayPreviewRequest: Codable, Sendable {
 
 public struct GatewayPreviewAnswer: Codable, Sendable {
   public let comparison: GatewayComparison
-  /// Without the hosts' own.
+  /// The namespaces of teams, except the namespace of the requested hosts.
   public let teams: [String]
-  /// The nodes that would not serve a new Gateway, because their version gives its port to Istio's.
-  /// This goes with the support for 0.3.
+  /// The nodes that would not serve a new Gateway, because their version gives its port to an Istio Gateway. Remove this when
+  /// support for 0.3 ends.
   public var olderNodes: [String] = []
 }
 

@@ -24,7 +24,7 @@ public struct GatewayProbeRequest: Codable, Sendable {
   }
 }
 
-/// What the gateways of one node do with the request.
+/// The result of sending the probe request through one node's gateways.
 public struct GatewayProbeResult: Codable, Sendable {
   public enum Step: String, Codable, Sendable {
     /// Another program holds a port.
@@ -38,11 +38,11 @@ public struct GatewayProbeResult: Codable, Sendable {
   /// Nil where the request has passed.
   public var failedStep: Step?
   public var reason: String?
-  /// The application's status, where that is an error of the 400s.
+  /// The application's status code, if it is 4xx.
   public var status: Int?
-  /// The gateway as `mesh-node allow` names it, where the target refuses it for lack of a rule.
+  /// The gateway's name for `mesh-node allow`; set if the backend denied it because no rule allows it.
   public var unallowedCaller: String?
-  /// Nil from a version in which the two APIs cannot share a port. This goes with the support for 0.3.
+  /// Nil from versions in which Istio's API and the Gateway API cannot share a port. Remove when support for 0.3 ends.
   var sharesPorts: Bool? = true
 }
 
@@ -65,7 +65,7 @@ struct GatewayProbe {
     }
   }
 
-  /// Of one request. An application may be slow at its first.
+  /// The timeout of one request. An application may be slow to serve its first request.
   private static let requestTime: Duration = .seconds(10)
   static let time: Duration = requestTime * 2 + .seconds(7)
   /// Enough for the gateway's own errors.
@@ -105,7 +105,7 @@ struct GatewayProbe {
       try way.checkGatewayPolicies()
       let status: Int? = try await askBackend(for: url, at: isListener)
       if status == 403 { try await way.checkTargetPolicies(on: node) }
-      // The direct call leaves out the route's rewrite.
+      // The direct call to the backend skips the route's path rewrite, so its status may differ.
       if let status, status >= 400, status == response?.status || !way.rewritesPath { result.status = status }
       if let response, response.status >= 500 {
         throw Failure(
@@ -120,9 +120,9 @@ struct GatewayProbe {
     return result
   }
 
-  /// Nil where this node cannot be the listener's client.
+  /// Sends the probe request to the listener. Returns nil if this node cannot act as its client.
   private func ask(_ listener: GatewayListener, for url: HTTPURL) async throws(Failure) -> HTTPClient.Response? {
-    if listener.isAtMovingAddress {
+    if listener.isAtVIP {
       let holding = node.features.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }
       if let holding, holding.holder == nil || holding.problem != nil { throw Failure(.address, holding.text) }
       guard holding?.holder == node.name.string else { return nil }
@@ -132,11 +132,11 @@ struct GatewayProbe {
       let local = try? HTTPURL(parsing: "https://\(url.host):\(listener.port)\(url.target)")
     else { return nil }
     var rules = HTTPClient.Rules(bodyBytesMax: Self.bodyBytesMax)
-    // The authority may be a private one, which this host does not know.
+    // The certificate may come from a private CA that this host does not know.
     rules.cutsBody = true
     rules.trust = .nobody
     let client = HTTPClient(loop: node.loop) { _, answer in answer([address]) }
-    // As a browser, so that a login has to reach its provider.
+    // Imitate a browser, so that a login has to contact its provider.
     let request = HTTPClient.Request(local, headers: [HTTPField("accept", "text/html")])
     do throws(HTTPClientError) { return try await client.send(request, rules, within: Self.requestTime) } catch {
       throw Failure(.gateway, error.description)
@@ -159,7 +159,8 @@ struct GatewayProbe {
     }
   }
 
-  /// The request as `explain` follows it. A 403 may be the application's, or meant for this client only, so the policies are asked.
+  /// The request's route according to `explain`. It checks the policies, since a 403 may come from the application or apply only
+  /// to this client.
   private struct Way {
     private let request: ExplainRequest
     private let target: ExplainTarget

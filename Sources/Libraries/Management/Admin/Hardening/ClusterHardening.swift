@@ -4,7 +4,7 @@ import Membership
 import MeshActors
 import Primitives
 
-/// The switch of `mesh-node harden`, and the findings of all nodes.
+/// Turns hardening on or off for `mesh-node harden`, and collects the findings of all nodes.
 struct ClusterHardening {
   let node: NodeServices
 
@@ -31,14 +31,14 @@ struct ClusterHardening {
       Array(try await inspection.hardeningFindings(on: $0).prefix(HardeningLimits.findingsMax + 1))
     }
     for (name, reason) in silent { missing[name] = "did not answer: \(reason)" }
-    // A worker node's silence must not keep the cluster open.
+    // An unresponsive worker node must not prevent hardening.
     let blocking = missing.keys.filter { !view.control.rights.isWorker($0) }.sorted()
     return HardeningReport(
       hardened: view.control.rights.isHardened, findings: Self.joined(found), missing: RequestSearch.list(missing),
       blockedBy: blocking.map(\.string))
   }
 
-  /// Equal findings once, those that stop something first.
+  /// Merges identical findings, and puts first those where hardening would break something.
   static func joined(_ found: [NodeName: [HardeningFinding]]) -> [HardeningFinding] {
     var nodes: [HardeningFinding: [String]] = [:]
     for (name, findings) in found.sorted(by: { $0.key < $1.key }) {
@@ -54,7 +54,7 @@ struct ClusterHardening {
     }
   }
 
-  /// Returns when all live nodes serve by the new state.
+  /// Returns once all live nodes have applied the new setting.
   func set(hardened: Bool) async throws -> HardeningReport {
     if hardened, !node.cluster.view.control.rights.isHardened {
       let before = await report()
@@ -87,11 +87,11 @@ struct ClusterHardening {
 }
 
 enum HardeningLimits {
-  /// Of one node: more than anybody reads, and far below the limit of a remote call.
+  /// The limit per node: more than anybody reads, and far below the size limit of a remote call.
   static let findingsMax = 500
-  /// Names of endpoints that one report resolves, all at once.
+  /// The most endpoint host names that one report resolves. All lookups run concurrently.
   static let namesMax = 512
   static let resolvingTime: Duration = .seconds(2)
-  /// For a node's findings: it also reads all sockets and processes of its host, which takes seconds on a busy one.
+  /// The timeout for a node's findings. Scanning all sockets and processes takes seconds on a busy host.
   static let answerTime: Duration = .seconds(20)
 }

@@ -1,11 +1,11 @@
 /// One difference between a node as it runs now and the same node in a hardened cluster.
 public struct HardeningFinding: Codable, Sendable, Hashable {
   public enum Effect: String, Codable, Sendable {
-    /// It works today, and hardening stops it unless the remedy is applied first.
+    /// Hardening will break something that works today, unless the remedy is applied first.
     case stops
-    /// It is open today, and hardening closes it without harm to a workload or object that the cluster has.
+    /// Hardening will close a security gap without affecting any existing workload or object.
     case closes
-    /// It stays open in a hardened cluster until the remedy is applied.
+    /// A security gap remains after hardening, until the remedy is applied.
     case remains
   }
 

@@ -4,6 +4,6 @@ public struct HardeningReport: Codable, Sendable, Hashable {
   public var findings: [HardeningFinding]
   /// Members whose findings are not known.
   public var missing: [MissingNode]
-  /// Those of them that keep the cluster from being hardened.
+  /// The members in `missing` that prevent hardening.
   public var blockedBy: [String]
 }

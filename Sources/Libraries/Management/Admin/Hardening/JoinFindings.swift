@@ -2,7 +2,7 @@ import Cluster
 import Consensus
 import Membership
 
-/// Finds the ways into the cluster that a reader of a disk has.
+/// Finds the ways in which somebody who can read a node's disk could join the cluster.
 struct JoinFindings {
   let node: NodeServices
 
@@ -22,8 +22,8 @@ struct JoinFindings {
       findings.append(HardeningFinding(.closes, subject: "the join secret", reason: "it brings a forgotten node back"))
     }
     for name in listed where !view.isTrusted(name) && !view.control.rights.admissions.forgotten.contains(name) {
-      // The name of a node that was shut out is denied.
-      guard view.control.posture(of: name) != .gone else { continue }
+      // An evicted node's name is on the deny list.
+      guard view.control.desiredState(of: name) != .gone else { continue }
       findings.append(
         HardeningFinding(
           .remains, subject: "node \(name)",

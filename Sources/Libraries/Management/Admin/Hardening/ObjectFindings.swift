@@ -4,9 +4,8 @@ import Networking
 import Primitives
 import Proxy
 import SnapshotModel
-import Synchronization
 
-/// Judges the stored objects as this node would in a hardened cluster: by its cluster file, its files and its name servers.
+/// Evaluates the stored objects as if hardening were on, using this node's cluster file, files and name servers.
 struct ObjectFindings {
   let node: NodeServices
 
@@ -56,9 +55,9 @@ struct ObjectFindings {
     }
   }
 
-  /// The endpoints that only this host can tell from others.
+  /// Checks the endpoints that only this host can recognise as local.
   private func local(among endpoints: [Use]) async -> [HardeningFinding] {
-    // Names of the mesh's services stand for their endpoints, and no name server knows them.
+    // Skip mesh service names: they map to the services' endpoints, and DNS servers cannot resolve them.
     let targets = Set(endpoints.map(\.use.target)).filter { !$0.hasSuffix(".svc.\(node.settings.domain)") }
     let names = targets.filter { IPAddress($0) == nil }.sorted()
     let resolved = await resolve(Array(names.prefix(HardeningLimits.namesMax)))
@@ -78,17 +77,11 @@ struct ObjectFindings {
     return findings + [HardeningFinding(.closes, subject: "names of endpoints", reason: reason)]
   }
 
-  private final class Answers: Sendable {
-    let byName = Mutex<[String: [IPAddress]]>([:])
-  }
-
   private func resolve(_ names: [String]) async -> [String: [IPAddress]] {
-    let answers = Answers()
-    let deadline = ContinuousClock.now + HardeningLimits.resolvingTime
-    for name in names { node.proxy.lookUp(name) { addresses in answers.byName.withLock { $0[name] = addresses } } }
-    while answers.byName.withLock({ $0.count }) < names.count, ContinuousClock.now < deadline, !Task.isCancelled {
-      try? await Task.sleep(for: .milliseconds(20))
+    let proxy = node.proxy
+    let answers = await askAll(names) { name in
+      await lookUpAddresses(of: name, by: { proxy.lookUp($0, $1) }, within: HardeningLimits.resolvingTime)
     }
-    return answers.byName.withLock { $0 }
+    return answers.reduce(into: [:]) { $0[$1.key] = $1.value }
   }
 }

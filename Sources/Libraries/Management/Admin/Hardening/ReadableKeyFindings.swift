@@ -2,7 +2,7 @@ import Consensus
 import Glibc
 import MeshObjects
 
-/// Finds keys that stand in other objects than Secrets. Worker nodes read those objects.
+/// Finds keys stored in objects other than Secrets, which worker nodes can read.
 enum ReadableKeyFindings {
   static func all(in control: ControlState) -> [HardeningFinding] {
     guard !control.rights.workers.isEmpty else { return [] }
@@ -20,7 +20,7 @@ enum ReadableKeyFindings {
     }
   }
 
-  /// By the C library: the whole configuration is searched.
+  /// Uses the C library for speed, since the whole configuration is searched.
   private static func contains(_ text: String, _ bytes: [UInt8]) -> Bool {
     (bytes + [0]).withUnsafeBytes { $0.bindMemory(to: CChar.self).baseAddress.flatMap { strstr($0, text) } != nil }
   }

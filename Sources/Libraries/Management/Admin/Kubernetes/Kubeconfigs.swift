@@ -15,8 +15,8 @@ struct Kubeconfigs {
       KubeconfigInfo(
         id: record.id, state: record.isRevoked ? "revoked" : record.hasExpired(at: now) ? "expired" : "valid",
         user: record.user, role: record.role, readsSecrets: record.readsSecrets, namespaces: record.namespaces.map(\.string),
-        node: record.node.string, created: AdminTime.text(milliseconds: record.createdAt),
-        expires: record.expiresAt.map { AdminTime.text(milliseconds: $0) })
+        node: record.node.string, created: UTCTime.text(milliseconds: record.createdAt),
+        expires: record.expiresAt.map { UTCTime.text(milliseconds: $0) })
     }
     return KubeconfigList(kubeconfigs: records, teamNamespaces: rights.teams.sorted().map(\.string))
   }

@@ -41,7 +41,7 @@ struct KubernetesCredentials {
     let credential = record.map { APICredential.recorded(id: $0.id) } ?? .unrecorded(user)
     let chain = try node.authority.issue(
       to: key, subject: .client(urn: credential.urn), now: node.clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
-    let expires = AdminTime.text(milliseconds: UInt64(chain[0].notAfter) * 1000)
+    let expires = UTCTime.text(milliseconds: UInt64(chain[0].notAfter) * 1000)
     let id = record?.id
     let names = record?.namespaces.map(\.string) ?? []
     node.audit?.note("membership") { line in
@@ -65,8 +65,8 @@ struct KubernetesCredentials {
     return ["node": node.name.string]
   }
 
-  /// Earlier releases made kubeconfigs without a quorum, so those stay possible until the cluster is hardened.
-  /// The first record closes the way back to those releases, so it is made only on request.
+  /// Earlier releases issued kubeconfigs without a quorum, which stays possible until the cluster is hardened. The first record
+  /// prevents a downgrade to those releases, so it is written only on request.
   private func record(_ user: APIUser, in namespaces: [DNSLabel], _ request: KubernetesAccessRequest, _ client: AuditedClient)
     async throws -> (KubeconfigRecord?, warning: String?)
   {
@@ -81,7 +81,7 @@ struct KubernetesCredentials {
       id: hexString(secureRandom(count: 8)), user: user.name, role: user.role.rawValue, readsSecrets: user.readsSecrets,
       namespaces: namespaces, node: node.name, createdAt: now,
       expiresAt: isEmbedded ? now + UInt64(request.lifetimeSeconds) * 1000 : nil)
-    // Such records never expire, so equal ones must not pile up.
+    // Records without an embedded certificate never expire, so reuse an identical one.
     if !isEmbedded, let known = rights.kubeconfigs.first(where: record.isAlike) { return (known, nil) }
     do {
       try await Kubeconfigs(node: node).commit(.recordKubeconfig(record, confining: user.role != .viewer)) {
@@ -120,7 +120,7 @@ struct KubernetesCredentials {
   }
 
   private func denial(_ act: String, needs right: String, _ remedy: String, _ client: AuditedClient) -> AdminFailure {
-    let denied = DeniedAct(
+    let denied = DeniedAction(
       .user(uid: client.credentials.user), mayNot: act, needs: right, remedy: remedy, process: client.credentials.process)
     return node.refuse(denied)
   }

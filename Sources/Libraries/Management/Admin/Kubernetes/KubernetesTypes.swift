@@ -6,22 +6,22 @@ public struct KubernetesAccessRequest: Codable, Sendable {
 
   /// DER of the `SubjectPublicKeyInfo`, in base64.
   public var publicKey: String
-  /// Nil: the host's name of the user who asks.
+  /// Nil means the requesting user's name on this host.
   public var user: String?
   public var role: String
   public var readsSecrets: Bool
   public var lifetimeSeconds: Int64
   /// False for a renewal, which does not undo `kubeconfig --off`.
   public var opensPort: Bool
-  /// Whether the certificate goes into the file; nil asks for one without a record, as earlier releases do.
+  /// Whether the certificate is embedded in the kubeconfig. Nil, as from older clients, requests an unrecorded one.
   public var isEmbedded: Bool?
-  /// Records it also in a cluster that keeps no rights yet, or fails.
+  /// Requires the kubeconfig to be recorded, even in a cluster that stores no rights yet; otherwise the request fails.
   public var needsRecord: Bool?
-  /// The recorded kubeconfig to renew, whose user and rights count.
+  /// The id of the recorded kubeconfig to renew. Its user and rights are reused.
   public var id: String?
-  /// Those of a team; nil: the whole cluster.
+  /// The namespaces of a team; nil for the whole cluster.
   public var namespaces: [String]?
-  /// Confines the namespaces even if their objects then do less.
+  /// Whether to restrict the namespaces to a team's rights even if that disables parts of their objects.
   public var force: Bool?
 
   public init(publicKey: String, user: String?, role: String, readsSecrets: Bool, lifetimeSeconds: Int64, opensPort: Bool) {
@@ -36,7 +36,7 @@ public struct KubernetesAccessRequest: Codable, Sendable {
 
 /// Everything that a kubeconfig holds besides the private key.
 public struct KubernetesAccess: Codable, Sendable {
-  /// In the certificate of every node, so that one kubeconfig fits all nodes, tunnels and load balancers.
+  /// Every node's certificate has this name, so one kubeconfig works with any node, tunnel or load balancer.
   public static let tlsServerName = "mesh-node"
 
   public var cluster: String
@@ -48,9 +48,9 @@ public struct KubernetesAccess: Codable, Sendable {
   public var certificate: String
   /// RFC 3339.
   public var expires: String
-  /// Nil when the cluster has no record of it.
+  /// The kubeconfig's id; nil if the cluster has not recorded it.
   public var id: String?
-  /// Nil from versions that know no teams, and ignore the request's.
+  /// The team's namespaces. Nil from versions without teams, which ignore the requested namespaces.
   public var namespaces: [String]?
   public var warning: String?
 }
@@ -67,7 +67,7 @@ public struct KubeconfigInfo: Codable, Sendable {
   public var node: String
   /// RFC 3339.
   public var created: String
-  /// Nil for a file that gets its certificates from the node.
+  /// Nil for a kubeconfig that fetches its certificates from the node.
   public var expires: String?
 }
 

@@ -6,11 +6,11 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Decides which namespaces can be given to a team, and finds their objects that reach too far.
+/// Decides which namespaces can be given to a team, and finds their objects that exceed a team's rights.
 struct TeamNamespaces {
   let node: NodeServices
 
-  /// Objects that a refusal names.
+  /// The maximum number of objects that a refusal lists.
   private static let shownMax = 10
 
   /// - Parameter asWriter: the namespaces will be confined, which must not change running traffic unnoticed.
@@ -42,7 +42,7 @@ struct TeamNamespaces {
       message: "these objects would do less than now; change or move them first, or add --force:" + lines.joined() + more)
   }
 
-  /// The uses of the hosts that are allowed now, and would not be to a team.
+  /// Finds uses of host resources that are allowed now, but would be forbidden to a team.
   private func hostUses(in teams: Set<String>) async -> [Finding] {
     let feed = node.features.confinement.feed
     var confining = feed.rules
@@ -56,7 +56,7 @@ struct TeamNamespaces {
     }
   }
 
-  /// For the stored objects, if these are the namespaces of teams.
+  /// The findings that the stored objects would have if these namespaces belonged to teams.
   func findings(in teams: Set<String>) -> [Finding] {
     guard !teams.isEmpty else { return [] }
     let view = node.cluster.view

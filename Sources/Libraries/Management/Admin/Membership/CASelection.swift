@@ -21,29 +21,29 @@ struct CASelection {
     return AuthorityInfo(
       source: operators == nil ? "built-in" : "operator",
       subject: (operators?.certificate ?? node.authority.certificate).subject,
-      notAfter: operators?.above.map(\.notAfter).min().map { AdminTime.text(seconds: $0) },
+      notAfter: operators?.above.map(\.notAfter).min().map { UTCTime.text(seconds: $0) },
       roots: operators?.roots.map(\.subject) ?? [], changing: behind.map(\.string))
   }
 
   /// Switches to an operator's CA, or back to the built-in one; returns when every live node has its certificates.
   func useAuthority(_ request: AuthorityRequest) async throws -> [String: String] {
     guard let files = request.files else { return try await useBuiltIn() }
-    let new: OperatorAuthority
+    let new: OperatorCA
     do throws(FileError) {
-      new = try OperatorAuthority(files: files.mapValues { Array($0) }, now: node.clock.seconds)
+      new = try OperatorCA(files: files.mapValues { Array($0) }, now: node.clock.seconds)
     } catch { throw AdminFailure.invalid("the authority cannot be used: \(error)") }
-    let key = OperatorAuthority.secret
+    let key = OperatorCA.secret
     let data = files.sorted { $0.key < $1.key }.map { "  \($0.key): \(Base64.encode(Array($0.value)))\n" }.joined()
     let text = "apiVersion: v1\nkind: Secret\nmetadata: { name: \(key.name), namespace: \(key.namespace) }\ndata:\n\(data)"
     let change = ConfigChange(.apply([ConfigSource(name: key.name, text: text)], isStrict: false), author: changes.author)
     _ = try await changes.change(change, wait: true, milliseconds: 15_000)
     try await goOver(to: new.id)
-    let end = new.above.map(\.notAfter).min().map { AdminTime.text(seconds: $0) } ?? "-"
+    let end = new.above.map(\.notAfter).min().map { UTCTime.text(seconds: $0) } ?? "-"
     return ["message": "\(new.certificate.subject) signs all certificates; it ends at \(end)"]
   }
 
   private func useBuiltIn() async throws -> [String: String] {
-    let key = OperatorAuthority.secret
+    let key = OperatorCA.secret
     let name = ConfigChange.ObjectName(kind: key.kind, namespace: key.namespace, name: key.name)
     let change = ConfigChange(.delete([name], heldBy: [], ignoresMissing: true), author: changes.author)
     _ = try await changes.change(change, wait: true, milliseconds: 15_000)

@@ -8,8 +8,8 @@ struct ControlLog {
   static let timeout: Duration = .seconds(15)
   private var cluster: ClusterRuntime { node.cluster }
 
-  /// Puts what an operator wants into the log. That is taken from members only, and a cluster that has just formed may not have written
-  /// down yet that this node is one.
+  /// Proposes an operator's command to the Raft log. Only members may propose, and a newly formed cluster may not have recorded
+  /// this node's membership yet.
   ///
   /// This node's view shows the effect afterwards.
   func propose(_ command: ControlCommand) async throws -> Outcome {

@@ -6,10 +6,10 @@ import Networking
 import Primitives
 import Telemetry
 
-/// On the node that leads: forgets the nodes that have been dead for `forgetDeadNodesSeconds`, as `mesh-node forget` does.
+/// Runs on the Raft leader and removes nodes dead for `forgetDeadNodesSeconds`, as `mesh-node forget` does.
 package struct DeadNodeRemoval: NodeComponent {
   private let node: NodeServices
-  /// Of this node's cluster file, which counts where the log has no such setting.
+  /// The settings in this node's cluster file, used if the Raft log has no such setting.
   private let fileSettings: ClusterSettings
   private let report: @Sendable (String) -> Void
   package var startPhase: StartPhase { .established }
@@ -55,7 +55,7 @@ package struct DeadNodeRemoval: NodeComponent {
   private func forgetDue(by watch: inout DeadNodeWatch, in term: Term) async {
     var hasForgotten: Bool = false
     do {
-      // Judged anew for each: forgetting one takes time, in which the next may come back.
+      // Re-evaluate after each node: forgetting one takes time, during which the next may come back.
       while let name = due(by: &watch, in: term).first {
         _ = try await NodeMembership(node: node).remove(name)
         hasForgotten = true

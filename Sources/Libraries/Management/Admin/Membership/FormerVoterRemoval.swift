@@ -4,9 +4,9 @@ import Controllers
 import Primitives
 import Telemetry
 
-/// On the node that leads: finishes a recovery by forgetting the voters that it has shut out.
+/// Runs on the Raft leader and completes a quorum recovery by removing the voters that the recovery excluded.
 package struct FormerVoterRemoval: NodeComponent {
-  /// The other survivors link to this node within it. They renew what the former voters have signed before those CAs are removed.
+  /// The time for other survivors to connect. They renew certificates signed by former voters before those CAs are removed.
   private static let arrivalTime: Duration = .seconds(3)
 
   private let node: NodeServices

@@ -2,7 +2,7 @@ import Cluster
 import Consensus
 import Networking
 
-/// Replaces the keys that seal gossip.
+/// Rotates the gossip encryption keys.
 struct GossipKeys {
   let node: NodeServices
 
@@ -11,7 +11,7 @@ struct GossipKeys {
 
   @discardableResult
   func rotate() async throws -> [String: String] {
-    // Another node may add one at the same time: then that one is the new key.
+    // If another node adds a key concurrently, that key becomes the new one.
     for _ in 0..<3 {
       let key = GossipKey(id: cluster.view.control.nextGossipKeyID, bytes: secureRandom(count: GossipKey.byteCount))
       switch try await log.propose(.addGossipKey(key)) {
@@ -23,7 +23,7 @@ struct GossipKeys {
     throw AdminFailure(code: .conflict, message: "other nodes change the key at the same time; try again")
   }
 
-  /// A forgotten node knows the present key, and the one before the newest is still accepted.
+  /// Replaces all accepted keys: a forgotten node knows the current key, which is still accepted after one rotation.
   func rotateAll() async throws {
     for _ in 0..<ControlLimits.gossipKeysMax { try await rotate() }
   }

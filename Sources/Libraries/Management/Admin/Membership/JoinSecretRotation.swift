@@ -12,7 +12,7 @@ struct JoinSecretRotation {
   private static let timeout: Duration = .seconds(15)
   private var cluster: ClusterRuntime { node.cluster }
 
-  /// Every node that is there has the new secret on its disk before the log says that it counts, so that none has to do without.
+  /// Every live node saves the new secret to disk before the Raft log activates it, so that none is left without it.
   func rotate() async throws -> [String: String] {
     let present = try await presentSecret()
     let next = JoinSecret.random()
@@ -30,7 +30,7 @@ struct JoinSecretRotation {
     let problem = node.secretFiles.keep(next, isNew: true)
     let late = await nodesWithout(change.check)
     let count = try await sealSecretsAnew()
-    // The first gossip key was made from the former secret, and the one before the newest is still accepted.
+    // Rotate all gossip keys: the first was derived from the old secret, and one rotation would leave it accepted.
     try await GossipKeys(node: node).rotateAll()
     var lines = [
       "the cluster has a new join secret; each running node writes it to its joinSecretFile, or says in its log why it cannot",
@@ -48,7 +48,7 @@ struct JoinSecretRotation {
     return ["message": lines.joined(separator: "\n")]
   }
 
-  /// nil where this node has the key of the Secrets alone.
+  /// Nil if this node has only the key of the Secrets, and not the join secret.
   private func presentSecret() async throws -> JoinSecret? {
     var view = cluster.view
     // The leader gives a new cluster its identity as soon as it has the registry entries of all nodes.
@@ -89,7 +89,7 @@ struct JoinSecretRotation {
     }
   }
 
-  /// Live nodes that have not said in time that they have the secret with that check.
+  /// The live nodes that did not confirm in time that they have the secret with this check value.
   private func nodesWithout(_ check: [UInt8]) async -> [NodeName] {
     try? await ControlLog(node: node).eventually("the new join secret") { $0.nodesWithAnotherSecret(than: check).isEmpty }
     return cluster.view.nodesWithAnotherSecret(than: check)

@@ -41,13 +41,13 @@ struct JoinTokens {
       expiresAt: now + request.ttlSeconds * 1000, uses: request.uses, author: node.name.string)
     try await log.commit(terms.map { .changeRights(.createToken(kept, $0)) } ?? .createToken(kept))
     return TokenReply(
-      id: "\(token.id)", token: token.text, expires: AdminTime.text(milliseconds: kept.expiresAt),
+      id: "\(token.id)", token: token.text, expires: UTCTime.text(milliseconds: kept.expiresAt),
       revoked: revoked.isEmpty ? nil : revoked.map { "\($0)" })
   }
 
   private func contacts(_ view: ClusterView) -> [Seed] {
     let live = view.members.filter { $0.state.isLive && !view.control.rights.isWorker($0.name) }
-    // This node first: the others may come and go.
+    // List this node first, since the others may come and go.
     let local = live.filter { $0.name == node.name }
     // Then nodes with one address family: a node that lacks that family is refused before it joins.
     let others = live.filter { $0.name != node.name }.sorted { $0.hosts.all.count < $1.hosts.all.count }
@@ -61,7 +61,7 @@ struct JoinTokens {
       let terms = control.rights.admissions.terms[token.id]
       return TokenInfo(
         id: "\(token.id)", state: token.refusal(at: now).map { $0 == .tokenExpired ? "expired" : "used" } ?? "valid",
-        usesLeft: Int(token.usesLeft), expires: AdminTime.text(milliseconds: token.expiresAt), author: token.author,
+        usesLeft: Int(token.usesLeft), expires: UTCTime.text(milliseconds: token.expiresAt), author: token.author,
         joined: token.joined.map(\.string), nodeClass: terms?.grant == nil ? "control" : "worker",
         allow: terms?.grant?.entries.map(\.description), node: terms?.node?.string)
     }
@@ -75,7 +75,7 @@ struct JoinTokens {
     return ["message": "token \(id) lets nobody in any more; nodes that it let in stay"]
   }
 
-  /// Used ones, too: their keys still prove the nodes that they let in. A worker node knows only those that it joined with.
+  /// Also revokes used tokens, whose keys still authenticate the nodes they admitted. A worker node knows only its own.
   func revokeTokens(knownTo name: NodeName) async throws -> [JoinToken] {
     let control = cluster.view.control
     let tokens = control.tokens.filter { !control.rights.isWorker(name) || $0.joined.contains(name) }

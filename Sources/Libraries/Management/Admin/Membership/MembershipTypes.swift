@@ -7,14 +7,14 @@ public struct AuthorityInfo: Codable, Sendable {
   public var subject: String
   public var notAfter: String?
   public var roots: [String]
-  /// Nodes that have certificates of another one still.
+  /// The nodes that still have certificates from another CA.
   public var changing: [String]
   /// Always empty. Clients of earlier releases require the field.
   public var tooOld: [String] = []
 }
 
 public struct AuthorityRequest: Codable, Sendable {
-  /// By name, as they are on the disk; nil: the built-in one.
+  /// The contents of the CA's files, by name; nil selects the built-in CA.
   public var files: [String: Data]?
   public init(files: [String: Data]?) { self.files = files }
 }
@@ -22,7 +22,7 @@ public struct AuthorityRequest: Codable, Sendable {
 public struct TokenRequest: Codable, Sendable {
   public var ttlSeconds: UInt64
   public var uses: UInt32
-  /// Makes it a worker node's token, with these `NAMESPACE[/ACCOUNT]`.
+  /// If set, the token admits worker nodes and grants them these `NAMESPACE[/ACCOUNT]` entries.
   public var allow: [String]?
   /// The only name under which a worker node may join.
   public var node: String?
@@ -54,9 +54,9 @@ public struct TokenInfo: Codable, Sendable, Hashable {
   public var joined: [String]
   /// control or worker; absent in earlier versions.
   public var nodeClass: String?
-  /// The grant of the worker nodes that it lets in.
+  /// The namespaces and service accounts granted to worker nodes that join with this token.
   public var allow: [String]?
-  /// The only name that it lets in.
+  /// The only node name that may join with this token.
   public var node: String?
 }
 
@@ -79,7 +79,7 @@ public struct NameRequest: Codable, Sendable {
 
 public struct ForgetRequest: Codable, Sendable {
   public var name: String
-  /// Also when the node is alive.
+  /// Proceed even if the node is alive.
   public var force: Bool?
   public init(name: String, force: Bool?) {
     self.name = name

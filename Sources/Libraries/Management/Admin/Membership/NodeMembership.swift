@@ -35,7 +35,7 @@ struct NodeMembership {
         !Self.isBusy(name, view) || view.raft.configuration.voters == [name]
       }
     } catch let failure as AdminFailure {
-      // The drain is stored, and goes on when the cluster can.
+      // The drain is stored, and resumes once the cluster can make progress.
       throw AdminFailure(
         code: failure.code,
         message: "\(failure.message)\n\(name) drains all the same, and gives them up when others can take them; "
@@ -56,16 +56,18 @@ struct NodeMembership {
     let view = cluster.view
     if view.control.rights.isWorker(name) { return "" }
     // A node that leaves may not have applied its own departure yet.
-    let staying = view.aliveNodes.filter { $0 != name && view.isControlNode($0) && view.control.posture(of: $0) == .active }
+    let staying = view.aliveNodes.filter {
+      $0 != name && view.isControlNode($0) && view.control.desiredState(of: $0) == .active
+    }
     guard staying.count == 2, view.raft.configuration.voters.count <= 2 else { return "" }
     return "\nwarning: the number of voters is always odd, so only one of \(staying[0]) and \(staying[1]) keeps its vote; "
       + "if that node fails before \(end), nothing can be changed until it returns"
   }
 
-  /// Moving addresses need no quorum, so a node hands over its own also when the drain cannot be stored.
+  /// Gateway VIPs need no quorum, so a node hands over its VIPs even if the drain cannot be stored.
   private func store(isDraining: Bool, of name: NodeName) async throws {
     let addresses = node.features.movingAddresses
-    do { try await log.commit(.setPosture(name, isDraining ? .draining : .active)) } catch {
+    do { try await log.commit(.setDesiredState(name, isDraining ? .draining : .active)) } catch {
       guard name == node.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
       addresses.drainsWithoutQuorum = isDraining
       let failure = AdminFailure(error)
@@ -88,7 +90,7 @@ struct NodeMembership {
   }
 
   func forget(_ request: ForgetRequest) async throws -> [String: String] {
-    // A recovery forgets its former voters by itself, and scripts do it too.
+    // Accept a former voter that is already removed: quorum recovery forgets those itself, and scripts do so too.
     let name = try member(request.name) { !QuorumRecovery.formerAuthorities(of: $0, in: cluster.view.control).isEmpty }
     guard name != node.name else {
       throw AdminFailure.invalid("\(name) is this node; end it with: mesh-node node leave --node \(name)")
@@ -131,24 +133,24 @@ struct NodeMembership {
     return late
   }
 
-  /// The node is active again if the condition does not come true.
+  /// Marks the node as gone and waits for the condition. If the wait fails, the node is made active again.
   private func markGone(_ name: NodeName, awaiting what: String, _ condition: (ClusterView) async -> Bool) async throws {
-    try await log.commit(.setPosture(name, .gone))
+    try await log.commit(.setDesiredState(name, .gone))
     do { try await log.eventually(what, condition) } catch {
-      try? await log.commit(.setPosture(name, .active))
+      try? await log.commit(.setDesiredState(name, .active))
       throw error
     }
   }
 
-  /// Forgets a node that runs, and knows the join secret.
+  /// Evicts a node that is still running and knows the join secret.
   private func shutOut(_ name: NodeName) async throws -> [String: String] {
-    // Nothing could be decided afterwards.
+    // Without a majority among the remaining voters, nothing could be committed after the eviction.
     try await markGone(name, awaiting: "a majority of the voters without \(name)") { $0.isMajority(without: name) }
-    // Before it loses its name, so that it takes no other; and again afterwards, for those that it makes meanwhile.
+    // Revoke its tokens first, so that it cannot rejoin under another name, and again later for any it creates meanwhile.
     let tokens = try await JoinTokens(node: node).revokeTokens(knownTo: name)
     _ = await renewal(within: AdminLimits.renewalBeforeEviction)
     var revoked: String
-    // A proposal of its own may be on its way, and bring its CA back after it was denied.
+    // An in-flight proposal from the evicted node could restore its CA after the node was denied.
     repeat {
       try await forgetAndDeny(name)
       revoked = try await revokeKnowledge(of: name, tokens: tokens)
@@ -161,14 +163,14 @@ struct NodeMembership {
   }
 
   private func forgetAndDeny(_ name: NodeName) async throws {
-    // Forgetting it frees its name, and it may be quick to take that again before it is denied.
+    // Forgetting the node frees its name, which it may quickly reclaim before the name is denied.
     repeat {
       try await log.commit(.forgetNode(name))
-      try await log.commit(.setPosture(name, .gone))
+      try await log.commit(.setDesiredState(name, .gone))
     } while cluster.view.control.trust.nodes.contains(name)
   }
 
-  /// A control node knows the keys of all tokens, of gossip and of the Secrets, and the join secret. Returns what to tell the operator.
+  /// Invalidates the join secret and the token, gossip and Secret keys that a control node knows. Returns a message.
   ///
   /// - Parameter earlier: tokens that were revoked already.
   private func revokeKnowledge(of name: NodeName, tokens earlier: [JoinToken] = []) async throws -> String {
@@ -219,7 +221,7 @@ struct NodeMembership {
     guard !cluster.view.control.rights.isWorker(name) else {
       throw AdminFailure.invalid("\(name): \(Outcome.Reason.workerHoldsNoRole.words)")
     }
-    guard cluster.view.member(name)?.state == .alive, cluster.view.control.posture(of: name) == .active else {
+    guard cluster.view.member(name)?.state == .alive, cluster.view.control.desiredState(of: name) == .active else {
       throw AdminFailure(code: .conflict, message: "\(name) cannot take a role: it is not alive, or it drains")
     }
     try await log.commit(.transferRole(role, to: name))

@@ -2,7 +2,7 @@ import Cluster
 import MeshActors
 import Primitives
 
-/// Refuses on a worker node the commands that the control nodes would refuse it: at once, and also while none of them is reachable.
+/// Rejects locally, on a worker node, the commands that control nodes would refuse, even if none is reachable.
 enum WorkerNodeRefusal {
   private static let acts: [String: String] = [
     AdminAPI.apply.path: "change the configuration",
@@ -39,7 +39,7 @@ enum WorkerNodeRefusal {
     guard node.cluster.isWorker else { return }
     let view = node.cluster.view
     let example = view.aliveNodes.first(where: view.isControlNode).map { ", such as \($0)" } ?? ""
-    let denied = DeniedAct(
+    let denied = DeniedAction(
       .node(node.name), mayNot: act, needs: "the rights of a control node",
       remedy: "\(node.name) is a worker node, so run the command on a control node" + example)
     node.cluster.localRefusal(denied)

@@ -26,7 +26,7 @@ struct WorkerNodes {
     return WorkerGrant(entries)
   }
 
-  /// The name that a token is bound to.
+  /// Validates the node name to which a token is bound.
   func freeName(_ text: String, uses: UInt32, hasGrant: Bool) throws -> NodeName {
     guard hasGrant, uses == 1 else {
       throw AdminFailure.invalid("a token for one name is a worker node's, and has one use")
@@ -66,7 +66,7 @@ struct WorkerNodes {
     return usable
   }
 
-  /// A node that has not heard of the first worker token accepts gossip and tokens by keys that a worker node finds in the log.
+  /// The nodes that must first learn of worker tokens. Until then they accept keys that a worker can read in the Raft log.
   private static func awaited(_ view: ClusterView) -> Set<NodeName> {
     view.control.rights.workers.isEmpty ? view.control.trust.nodes.union(view.control.configuration.members) : []
   }
@@ -87,8 +87,8 @@ struct WorkerNodes {
           + "mesh-node token create --worker --allow NAMESPACE")
     }
     let lost = view.registry.workloads(live: []).filter {
-      $0.owner == name && !grant.allows(namespace: $0.row.namespace, account: $0.row.serviceAccount)
-    }.map { "\($0.row.namespace)/\($0.row.name)" }
+      $0.owner == name && !grant.allows(namespace: $0.entry.namespace, account: $0.entry.serviceAccount)
+    }.map { "\($0.entry.namespace)/\($0.entry.name)" }
     try await log.commit(.changeRights(.grant(name, grant)))
     try await log.eventually("this node to have the grant") { $0.control.rights.workers[name] == grant }
     let warning = lost.isEmpty ? "" : "\nwarning: these of its workloads are outside the grant: \(lost.joined(separator: ", "))"

@@ -1,4 +1,3 @@
-import Glibc
 import Inspection
 import MeshActors
 import MeshCompiler
@@ -12,8 +11,8 @@ struct AccessChange: Sendable {
   let after: AccessPreview
   let timeout: Duration
 
-  /// A change must not wait long for its forecast: it may be the one that frees a stuck compiler, or a node may be away.
-  /// A dry run is made for its forecast, and a trial is judged by it.
+  /// A change must not wait long for its forecast: it may be the fix for a stuck compiler, or a node may be down. A dry run may
+  /// wait longer, since the forecast is its purpose and trials depend on it.
   private static let timeouts: (change: Duration, dryRun: Duration) = (.seconds(1), .seconds(5))
   private static let kinds: Set<ObjectKind> = [.authorizationPolicy, .peerAuthentication, .requestAuthentication]
 
@@ -47,12 +46,9 @@ struct AccessChange: Sendable {
     return nil
   }
 
-  /// Spares a large change of routes a second parse.
+  /// A cheap pre-check that avoids parsing a large, routes-only change twice.
   private static func mayHavePolicies(_ source: ConfigSource) -> Bool {
-    let text = source.bytes + [0]
-    // In UTF-16 the words have zeros between their letters.
-    return strlen(text) < source.bytes.count || strstr(text, "AuthorizationPolicy") != nil
-      || strstr(text, "Authentication") != nil
+    mayContain(anyOf: ["AuthorizationPolicy", "Authentication"], in: source.bytes)
   }
 
   /// The recorded calls that pass now and would not afterwards.

@@ -1,4 +1,4 @@
-/// `mesh-node allow`'s question.
+/// The request of `mesh-node allow`.
 public struct AllowRequest: Codable, Sendable, Hashable {
   /// The target that stands for all workloads of the namespace.
   public static let everywhere: String = "*"
@@ -8,7 +8,7 @@ public struct AllowRequest: Codable, Sendable, Hashable {
   /// An application, a workload or a service.
   public var target: String
   public var namespace: String
-  /// Of the target's workloads; empty: all.
+  /// The ports of the target's workloads; empty means all.
   public var ports: [UInt16]
   /// Takes the callers out of the policy.
   public var remove: Bool

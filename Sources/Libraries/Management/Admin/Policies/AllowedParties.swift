@@ -10,7 +10,7 @@ struct AllowTarget {
   let label: (key: String, value: String)?
   /// Empty for an application that does not run.
   let workloads: [WorkloadFacts]
-  /// The ports on which those are called through services.
+  /// The ports on which the workloads are called through services.
   let ports: Set<UInt16>
 
   var name: String { label?.value ?? "namespace \(namespace)" }
@@ -77,7 +77,7 @@ struct AllowedCallers {
       if !accounts.isEmpty { return Set(accounts.map { "spiffe://\(trustDomain)/ns/\(namespace)/sa/\($0)" }) }
       let seen = await others().filter { $0.hasSuffix("/ns/\(namespace)/sa/\(text)") }
       if !seen.isEmpty { return seen }
-      // A gateway has a namespace of its own, which people do not think of.
+      // Gateways run in a separate namespace, which users tend to forget.
       running = snapshot.workloads.ofThisSite.filter { $0.namespace == "istio-system" && $0.isNamed(text) }
     }
     if !running.isEmpty { return Set(running.map(\.principal)) }
@@ -101,7 +101,7 @@ extension WorkloadFacts {
 }
 
 extension MeshSnapshot {
-  /// By their own name or their application's, or else by the service that they stand behind.
+  /// Finds workloads by their own name, their application's name, or else the name of their service.
   fileprivate func workloads(named name: String, in namespace: String) -> [WorkloadFacts] {
     let named = workloads.ofThisSite.filter { $0.namespace == namespace && !name.isEmpty && $0.isNamed(name) }
     guard named.isEmpty else { return named }
@@ -110,15 +110,13 @@ extension MeshSnapshot {
     }
   }
 
-  /// A name outlives the last workload of its service.
   fileprivate func hasName(_ name: String, in namespace: String) -> Bool {
-    names.unclaimed["\(name).\(namespace).svc.\(settings.domain)"] != nil
-      || services.contains { $0.namespace == namespace && $0.name == name }
+    services.contains { $0.namespace == namespace && $0.name == name }
   }
 
   fileprivate func endpoints(of isWanted: (Service) -> Bool) -> [Endpoint] {
     let hosts = services.filter(isWanted).map { "|\($0.host)" }
-    // By name, as a look at a cluster compiles it.
+    // Match by name, because accessing a cluster would compile it.
     return clusters.indices.filter { hosts.contains(where: clusters.name($0).hasSuffix) }.flatMap {
       clusters.peek($0).endpoints
     }

@@ -18,7 +18,7 @@ struct CallerAdmission {
   /// For this node's copy of the configuration to catch up with another writer.
   private static let conflictPause: Duration = .milliseconds(50)
 
-  /// The policy is read, changed and written, so a change that came between begins it anew.
+  /// A read-modify-write of the policy, which is retried after a concurrent change.
   func allow(_ request: AllowRequest) async throws -> AllowAnswer {
     guard !request.callers.isEmpty else { throw AdminFailure.invalid("name at least one caller") }
     let deadline = ContinuousClock.now + .milliseconds(max(1, min(request.timeoutMilliseconds, 600_000)))

@@ -33,7 +33,7 @@ struct PolicyAdvisor {
     let labels = Dictionary(snapshot.workloads.ofThisSite.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first
     }
     let members = Self.members(in: snapshot)
-    let rows = node.cluster.view.registry.workloads(live: []).map(\.row).filter { row in
+    let rows = node.cluster.view.registry.workloads(live: []).map(\.entry).filter { row in
       row.labels.contains { $0.key == OtherPorts.label }
     }
     let declared = Dictionary(rows.map { ("\($0.namespace)/\($0.name)", $0.ports.map(\.port)) }, uniquingKeysWith: +)
@@ -61,7 +61,7 @@ struct PolicyAdvisor {
     return Dictionary(own.map { ("\($0.namespace)/\($0.name)", $0.principal) }) { first, _ in first }
   }
 
-  /// Labels that tell a workload from others, the most usual first.
+  /// The labels to try when selecting a workload, most common first.
   static let selectingLabels = ["app", "app.kubernetes.io/name", "service.istio.io/canonical-name"]
 
   private static func remarks(_ suggestion: PolicySuggestion, _ nodes: [RecordingNode], _ shared: [SharedAccount]) -> [String] {
@@ -86,13 +86,13 @@ struct PolicyAdvisor {
     return remarks
   }
 
-  /// On the calls without an identity, a line for each port.
+  /// Returns remarks about the calls without an identity, one line per port.
   private static func remarks(leftOut: [PolicyCheckAnswer.Line], admitted: [PolicyCheckAnswer.Line]) -> [String] {
     func remarks(_ lines: [PolicyCheckAnswer.Line], _ text: (String, [PolicyCheckAnswer.Line]) -> String) -> [String] {
       Dictionary(grouping: lines) { "\($0.namespace)/\($0.workload), port \($0.port)" }.sorted { $0.key < $1.key }.map {
         port, lines in
         let count = lines.reduce(0) { $0 &+ $1.count }
-        let last = PolicySuggestion.time(lines.compactMap(\.last).max() ?? 0)
+        let last = UTCTime.text(milliseconds: lines.compactMap(\.last).max() ?? 0)
         return text("\(count) call\(count == 1 ? "" : "s") without identity to \(port), the last at \(last)", lines)
       }
     }
@@ -137,15 +137,15 @@ struct PolicyAdvisor {
   func earlierCalls(among calls: [RecordedCall]) -> EarlierCalls {
     let view = node.cluster.view
     let rows = view.registry.workloads(live: []).filter {
-      !$0.row.isGateway && $0.row.service.string != WorkloadFacts.commandService
+      !$0.entry.isGateway && $0.entry.service.string != WorkloadFacts.commandService
     }
     let hosts = Dictionary(view.members.map { ($0.name, $0.hosts.all) }) { first, _ in first }
     let domain = node.settings.trustDomain
     let attachments = rows.map { placed in
       EarlierCalls.Attachment(
-        workload: "\(placed.row.namespace)/\(placed.row.name)",
-        principal: "spiffe://\(domain)/ns/\(placed.row.namespace)/sa/\(placed.row.serviceAccount)",
-        addresses: [placed.row.address] + (hosts[placed.owner] ?? []), time: placed.row.createdAtMilliseconds)
+        workload: "\(placed.entry.namespace)/\(placed.entry.name)",
+        principal: "spiffe://\(domain)/ns/\(placed.entry.namespace)/sa/\(placed.entry.serviceAccount)",
+        addresses: [placed.entry.address] + (hosts[placed.owner] ?? []), time: placed.entry.createdAtMilliseconds)
     }
     return EarlierCalls(among: calls, attachments)
   }
@@ -157,7 +157,8 @@ struct PolicyAdvisor {
       let off = "its cluster file sets callRecord to false"
       nodes.append(
         RecordingNode(
-          name: name.string, since: report.isOff ? nil : PolicySuggestion.time(report.since), problem: report.isOff ? off : nil,
+          name: name.string, since: report.isOff ? nil : UTCTime.text(milliseconds: report.since),
+          problem: report.isOff ? off : nil,
           missed: report.missed))
     }
     return (outcome, nodes.sorted { $0.name < $1.name })
@@ -165,7 +166,7 @@ struct PolicyAdvisor {
 }
 
 extension PolicyCheckAnswer {
-  /// True for a call from before its caller was attached, which says nothing of the calls to come.
+  /// Whether to exclude a call because it predates its caller's joining the mesh, and so predicts nothing.
   mutating func setsAside(_ call: RecordedCall, _ decision: PolicyCheck.Answer, as earlierCalls: EarlierCalls) -> Bool {
     guard decision != .allowed, let reason = earlierCalls.reason(for: call) else { return false }
     earlier = (earlier ?? []) + [Line(call, reason)]

@@ -4,11 +4,11 @@ import MeshObjects
 /// A node that was asked for its record of calls.
 public struct RecordingNode: Codable, Sendable, Hashable {
   public var name: String
-  /// Since when it has written calls down, in UTC; nil when its record is missing.
+  /// When the node began recording calls, in UTC; nil if its record is missing.
   public var since: String?
   /// Why its record is missing.
   public var problem: String?
-  /// Calls that had no room in its record.
+  /// The number of calls that were not recorded because the node's record was full.
   public var missed: UInt64
 }
 
@@ -18,13 +18,13 @@ public struct SuggestionAnswer: Codable, Sendable, Hashable {
   public var text: String
   public var policies: [PolicySuggestion.Policy]
   public var nodes: [RecordingNode]
-  /// The shared accounts that the policies admit; nil from nodes that do not look.
+  /// The shared service accounts that the policies allow; nil from older nodes.
   public var sharedAccounts: [SharedAccount]?
-  /// The calls from before their callers were attached, which the policies do not admit; nil from nodes that do not look.
+  /// The calls made before their callers joined the mesh, which the policies do not allow; nil from older nodes.
   public var earlier: [PolicyCheckAnswer.Line]?
 }
 
-/// `mesh-node policy check`'s question.
+/// The request of `mesh-node policy check`.
 public struct PolicyCheckRequest: Codable, Sendable, Hashable {
   public var sources: [ConfigSource]
   /// The namespace of objects that name none.
@@ -38,7 +38,7 @@ public struct PolicyCheckRequest: Codable, Sendable, Hashable {
 
 /// The decisions that the policies would have made on the recorded calls.
 public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
-  /// Calls that were looked at: those to workloads of now that no policy has refused.
+  /// The calls evaluated: those to current workloads that no policy refused.
   public var calls: UInt64 = 0
   /// The calls that would be refused; equal calls share one line.
   public var refused: [Line] = []
@@ -47,7 +47,7 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
   /// Calls from before their callers were attached, which would be refused, and are counted nowhere else; nil without any.
   public var earlier: [Line]?
   public var nodes: [RecordingNode]
-  /// The shared accounts among the admitted callers; nil from nodes that do not look.
+  /// The shared service accounts among the allowed callers; nil from older nodes.
   public var sharedAccounts: [SharedAccount]?
 
   public struct Line: Codable, Sendable, Hashable {
@@ -62,9 +62,9 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
     public var path: String
     public var host: String
     public var count: UInt64
-    /// The policy, or what would have to be different.
+    /// The deciding policy, or what would have to change for the call to be allowed.
     public var reason: String
-    /// Of the latest of these calls, in milliseconds since 1970; nil from nodes that do not say.
+    /// The time of the latest call, in milliseconds since 1970; nil from nodes that do not report it.
     public var last: UInt64?
     /// The addresses of callers without an identity, where all are known.
     public var sources: [String]?

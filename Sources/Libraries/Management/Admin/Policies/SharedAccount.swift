@@ -6,18 +6,17 @@ import SnapshotModel
 public struct SharedAccount: Codable, Sendable, Hashable {
   public var namespace: String
   public var serviceAccount: String
-  /// Their SPIFFE id.
+  /// The SPIFFE ID that the applications share.
   public var principal: String
   /// Sorted. Versions and instances of one application count once.
   public var applications: [String]
 
-  /// Applications that `reason` names; the others are counted.
+  /// The most applications that `reason` lists by name; the rest are only counted.
   private static let namesShown = 8
   public static let hint = "give each its own: mesh-node attach or run with --service-account NAME"
 
   public var reason: String {
-    let more = applications.count - Self.namesShown
-    let names = applications.prefix(Self.namesShown).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+    let names = applications.listed(atMost: Self.namesShown)
     return "\(names) share the service account \(namespace)/\(serviceAccount) and cannot be told apart: "
       + "a policy that admits one of them admits all"
   }

@@ -16,9 +16,9 @@ struct ReleaseStart {
 
   let request: ReleaseRequest
   let control: ControlState
-  /// Of the Service's namespace.
+  /// The workloads in the Service's namespace.
   let workloads: [WorkloadRecord]
-  /// As this node has compiled it; workloads may imply it.
+  /// The Service as this node compiled it, which may exist only because workloads imply it.
   let compiled: Service?
 
   private var service: ObjectKey { ObjectKey(kind: .service, namespace: request.namespace, name: request.service) }
@@ -66,7 +66,7 @@ struct ReleaseStart {
     return entry.change(writing: documents, author: "\(author): \(entry.event)")
   }
 
-  /// What the user may not expect.
+  /// Warnings about effects that may surprise the user.
   var warnings: [String] {
     var warnings: [String] = []
     if !droppedVersions.isEmpty {
@@ -89,7 +89,7 @@ struct ReleaseStart {
     return versions(behind: selector).subtracting([from]).sorted().map { $0.isEmpty ? "workloads without a version" : $0 }
   }
 
-  /// But for the new one; empty for workloads without a version.
+  /// The selected versions, except the new one. Workloads without a version yield an empty string.
   private func versions(behind selector: Release.Selector) -> Set<String> {
     let sides = ServiceRelease(primary: selector, candidate: [:])
     let behind = workloads.filter { sides.side(of: $0, behind: request.service) != nil }

@@ -4,17 +4,17 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
     /// The values in which the selectors differ, such as `v2`.
     public var name: String
     public var selector: [String: String]
-    /// Percent of the requests that it gets now.
+    /// The percentage of requests that this version currently receives.
     public var weight: Int
     public var healthyWorkloads: Int
-    /// Attempts of callers since the release began.
+    /// The number of request attempts sent to this version since the release began.
     public var requests: UInt64
     public var failures: UInt64
     public var slow: UInt64
     /// Responses with 3xx and with 4xx that are no failures.
     public var redirects: UInt64?
     public var rejections: UInt64?
-    /// Until the response began; nil without one.
+    /// The median time until the response began; nil without responses.
     public var p50Milliseconds: Double?
     public var p99Milliseconds: Double?
   }
@@ -26,7 +26,7 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
   /// Initializing, Initialized, Waiting, Progressing, Succeeded or Failed.
   public var phase: String
   public var isUnderWay: Bool
-  /// Why it waits, or why it has ended.
+  /// Why the release is waiting, or why it ended.
   public var message: String
   /// The version that was promoted when the release began.
   public var primary: Side
@@ -34,7 +34,7 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
   public var canary: Side?
   /// The canary's weights, one after another.
   public var weights: [Int]
-  /// The judge's; at `doubtMax` the release is taken back.
+  /// The accumulated evidence against the canary. At `doubtMax` the release is rolled back.
   public var doubt: Double
   public var doubtMax: Double
   /// A response that takes longer is slow.
@@ -57,11 +57,11 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
 public struct ReleaseName: Codable, Sendable {
   public var namespace: String
   public var name: String
-  /// Refuses if the latest release is of another version.
+  /// The expected version. The request fails if the latest release is of another one.
   public var to: String?
-  /// Takes the step although the forecast is against it.
+  /// Proceeds even if the forecast says that calls would break.
   public var force: Bool?
-  /// With an abort: a promoted release is taken back, too.
+  /// Makes an abort roll back a release that has already been promoted.
   public var undo: Bool?
 
   public init(namespace: String, name: String) {
@@ -70,7 +70,7 @@ public struct ReleaseName: Codable, Sendable {
   }
 }
 
-/// Begins a release. What is nil stays as the Canary has it.
+/// Starts a release. Nil fields keep the Canary's values.
 public struct ReleaseRequest: Codable, Sendable {
   public var namespace: String
   public var service: String
@@ -84,7 +84,7 @@ public struct ReleaseRequest: Codable, Sendable {
   public var successRate: Double?
   public var durationMilliseconds: UInt64?
   public var minWorkloads: UInt64?
-  /// Narrows the Service's selector although the forecast is against it.
+  /// Narrows the Service's selector even if the forecast says that calls would break.
   public var force: Bool?
 
   public init(namespace: String, service: String, to: String) {

@@ -12,6 +12,9 @@ import Telemetry
 
 /// Shows, starts and ends releases.
 struct Releases {
+  /// The end of the scale on which the API shows the evidence against a canary.
+  private static let doubtMax: Double = 7
+
   let node: NodeServices
   let client: AuditedClient?
 
@@ -21,7 +24,7 @@ struct Releases {
 
   /// - Parameter query: `namespace` and `name`, of a Service or its Canary; both optional.
   func list(_ query: QueryParameters) async -> [ReleaseInfo] {
-    // A script asks right after its `apply`, perhaps at another node. Without a leader, what this node has is shown.
+    // Catch up first: a script may have just run `apply` on another node. Without a leader, show the local state.
     try? await node.configuration.reachDecided(deadline: .now + .seconds(1), includingAuxiliary: true)
     let view = node.cluster.view
     let records = Self.records(named: query["name"], in: query["namespace"], view.control)
@@ -42,12 +45,12 @@ struct Releases {
     return ofService.isEmpty ? all.filter { $0.release.canary == name } : ofService
   }
 
-  /// The phase and the weight that the log has, with the counts of this moment.
+  /// Combines the phase and weight from the Raft log with the current counts.
   private func current(_ record: ReleaseRecord, _ view: ClusterView) async -> Release {
     guard let plan = record.plan(in: view.control) else { return record.release }
-    let observer = ReleaseObserver(node.access) { [state = node.state] in await state.standingErrors() }
+    let observer = ReleaseObserver(node.access) { [state = node.state] in await state.activeErrors() }
     let decided = await observer.decide(record, plan, in: view).release
-    // A new selector has begun a release, even if the leader has yet to say so.
+    // A new selector starts a release, even if the leader has not recorded that yet.
     guard decided.began == record.release.began else { return decided }
     // A worker node may not ask the others for their counts.
     return node.cluster.isWorker && record.release.phase.isUnderWay ? record.release : record.release.counted(as: decided)
@@ -91,7 +94,7 @@ struct Releases {
       message: message,
       primary: side(.primary, release.names.baseline, release.baseline, \.baseline),
       canary: release.candidate.isEmpty ? nil : side(.canary, release.names.candidate, release.candidate, \.candidate),
-      weights: plan?.weights ?? [], doubt: release.judges.doubt, doubtMax: Judge.takeBackDoubt,
+      weights: plan?.weights ?? [], doubt: Self.doubtMax * release.judges.doubt / Tally.clearEvidence, doubtMax: Self.doubtMax,
       slowMilliseconds: plan?.slowAfter?.inMilliseconds, failedRequest: release.failedRequest,
       began: release.began == 0 ? nil : release.began, isReverted: release.isReverted ? true : nil,
       notes: notes.isEmpty ? nil : notes)
@@ -131,7 +134,7 @@ struct Releases {
     }
   }
 
-  /// Plans again where the judge's entry came first.
+  /// Plans again if the release controller committed an entry first.
   private func write(_ service: ObjectKey, _ plan: (ClusterView) async throws -> ConfigChange) async throws -> ReleaseReply {
     let deadline = ContinuousClock.now + AdminLimits.releaseChangeTime
     while true {

@@ -1,9 +1,9 @@
 import Inspection
 
 extension AdminState {
-  /// What `top` has now, for the judges of releases and trials.
-  package func standingErrors() async -> [StandingError] {
+  /// The errors that `top` currently shows, used to evaluate releases and trials.
+  package func activeErrors() async -> [ActiveError] {
     let now = await overview.overview()
-    return StandingError.all(among: now.health.problems, in: now.graph)
+    return ActiveError.all(among: now.health.problems, in: now.graph)
   }
 }

@@ -12,7 +12,7 @@ public struct CounterGrowth: Codable, Sendable {
   private let labelNames: [String]
   private var growth: [Series: Double] = [:]
 
-  /// Of the counters that have grown.
+  /// Returns the increase of each counter that has grown.
   public static func all(from old: [MetricFamily], to new: [MetricFamily]) -> [CounterGrowth] {
     let before = Dictionary(old.filter { $0.kind == .counter }.map { ($0.name, CounterGrowth($0)) }) { $1 }
     return new.filter { $0.kind == .counter }.compactMap { family in

@@ -14,7 +14,7 @@ public struct ReloadRequest: Codable, Sendable {
 public struct ReloadReply: Codable, Sendable {
   public var previousProcess: Int32
   public var process: Int32
-  /// Nil from versions whose replaced process follows no change, and ends after 15 minutes.
+  /// Nil from versions whose replaced process gets no configuration updates and exits after 15 minutes.
   public var keepsConnections: Bool?
 }
 
@@ -37,14 +37,14 @@ public struct ReplacedProcessInfo: Codable, Sendable, Hashable {
   public var endsInSeconds: Double?
 }
 
-/// What a replaced process sends, about once a second. Any later version has to read it, and to answer it.
+/// The report that a replaced process sends about once a second. All later versions must still support it.
 public struct ReplacedReport: Codable, Sendable {
   public var status: ReplacedStatus
-  /// Of the last update. The reply waits while it would say the same.
+  /// Identifies the last update received. The reply is held back while nothing has changed (a long poll).
   public var mark: ReplacedUpdate.Mark?
   public var calls: [ReplacedCalls]
   public var counters: [CounterGrowth]
-  /// The process ends, and wants no update.
+  /// Whether the process is exiting and needs no further update.
   public var isLast: Bool
 
   public init(
@@ -71,14 +71,14 @@ public struct ReplacedUpdate: Codable, Sendable {
     /// `ControlState.snapshot()`.
     public var state: Data
     public var secretKey: Data?
-    public var borrowedSecrets: [BorrowedSecret]?
-    /// A process that has more of them cannot read a guard that the present one enforces.
+    public var borrowedSecrets: [FetchedSecret]?
+    /// The number of access controls not in effect. A replaced process that counts more has failed to read one.
     public var openGuards: Int
   }
 
   /// Nil while the node has no snapshot.
   public var mark: Mark?
-  /// Nil where the report's mark has it already.
+  /// Nil if the report's mark shows that the replaced process already has this configuration.
   public var configuration: Configuration?
   public var drainSeconds: Double?
 }

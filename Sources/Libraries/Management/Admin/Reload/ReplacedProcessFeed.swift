@@ -6,11 +6,11 @@ import MeshActors
 import Networking
 import Primitives
 
-/// The present process's end of the channel by which replaced processes follow it.
+/// The current process's end of the channel over which the processes it has replaced get updates.
 struct ReplacedProcessFeed {
   let node: NodeServices
 
-  /// So that `status` has fresh numbers.
+  /// The longest time that a reply is held back; short, so that `status` has fresh numbers.
   private static let holdTime: Duration = .seconds(1)
   private static let pollInterval: Duration = .milliseconds(50)
   /// After a crash, workloads register again within a second, and nobody knows how many to expect.

@@ -5,7 +5,7 @@ import Primitives
 import Telemetry
 import Traffic
 
-/// Asks all nodes for requests that have been.
+/// Queries all nodes for past requests.
 struct RequestSearch {
   private let fanOut: ProxyFanOut
   private let clock: WallClock
@@ -51,9 +51,9 @@ struct RequestSearch {
     return RecentRefusal.merged(wanted).map { RefusalInfo($0, at: clock.milliseconds()) }
   }
 
-  func story(of id: String) async -> (RequestStory, missing: [MissingNode]) {
+  func story(of id: String) async -> (RequestTree, missing: [MissingNode]) {
     let (seen, missing) = await latest(PastRequestQuestion(id: id, limit: PastRequestLimits.toldOfOneMax))
-    return (RequestStory(seen), missing)
+    return (RequestTree(seen), missing)
   }
 
   /// The newest first.
@@ -73,10 +73,9 @@ struct RequestSearch {
 extension RequestLine {
   init(_ seen: SeenRequest) {
     let request = seen.request
-    var time: [UInt8] = []
-    UTCTime.append(milliseconds: request.began / 1000, to: &time)
     self.init(
-      node: seen.node, time: String(decoding: time, as: UTF8.self), id: request.id, protocol: request.protocol,
+      node: seen.node, time: UTCTime.preciseText(milliseconds: request.began / 1000), id: request.id,
+      protocol: request.protocol,
       caller: request.source, service: request.service, workload: request.workload, host: request.host, method: request.method,
       path: request.path, status: request.status, grpcStatus: request.grpcStatus, flags: request.flags, detail: request.details,
       milliseconds: Double(request.duration) / 1000, requestBytes: request.requestBytes, responseBytes: request.responseBytes)

@@ -9,7 +9,7 @@ public struct MissingNode: Codable, Sendable, Hashable {
 /// One request, or opaque connection, of `tap` and of `explain --latest`.
 public struct RequestLine: Codable, Sendable, Hashable {
   public var node: String
-  /// UTC, of its beginning.
+  /// The start time, in UTC.
   public var time: String
   /// `x-request-id`; empty of an opaque connection.
   public var id: String
@@ -24,7 +24,7 @@ public struct RequestLine: Codable, Sendable, Hashable {
   public var method: String
   /// Without the query.
   public var path: String
-  /// 0: no answer.
+  /// The response status; 0 if there was no response.
   public var status: UInt16
   public var grpcStatus: UInt8?
   public var flags: String
@@ -34,21 +34,21 @@ public struct RequestLine: Codable, Sendable, Hashable {
   public var responseBytes: UInt64
 }
 
-/// One line of `tap`'s stream: a request, or what is missing.
+/// One line of the `tap` stream: a request, or a notice of missing data.
 public struct TapEvent: Codable, Sendable, Hashable {
   public var request: RequestLine?
-  /// Requests that there was no room for since the last line of this kind.
+  /// The number of requests dropped for lack of space since the last such event.
   public var leftOut: UInt64?
   public var missing: MissingNode?
 }
 
-/// The answer of `explain ID`: for people and for programs.
+/// The response of `explain ID`, in both human-readable and structured form.
 public struct PastRequestAnswer: Codable, Sendable, Hashable {
   public var id: String
   public var text: String
   /// nil where nothing went wrong.
   public var cause: RequestCause?
-  public var hops: [RequestStory.Hop]
+  public var hops: [RequestTree.Hop]
   public var missing: [MissingNode]
 }
 
@@ -56,7 +56,7 @@ public struct PastRequestAnswer: Codable, Sendable, Hashable {
 public struct LatestRequestsAnswer: Codable, Sendable, Hashable {
   public var requests: [RequestLine]
   public var missing: [MissingNode]
-  /// Also those without a request id: connections, and bytes that are no request. nil from nodes that do not count them.
+  /// Includes refusals without a request id: connections and unparsable input. Nil from nodes that do not count them.
   public var refusals: [RefusalInfo]?
 }
 

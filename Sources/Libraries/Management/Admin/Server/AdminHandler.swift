@@ -12,13 +12,13 @@ struct AdminCall: Sendable {
   var query: QueryParameters { QueryParameters(request.query) }
   var client: AuditedClient? { exchange.peer.map(AuditedClient.init) }
 
-  /// The client, where it has only the rights of its grants.
+  /// The client's credentials, if its rights are limited to its grants.
   var grantee: PeerCredentials? {
     permissions.contains(.administer) ? nil : exchange.peer.flatMap { LocalUsers.ownsNode($0.user) ? nil : $0 }
   }
 }
 
-/// A route with the function that answers it. The initializers hold the function to the route's types.
+/// A route and its handler. The initialisers ensure that the handler matches the route's types.
 struct AdminHandler: Sendable {
   let method: String
   let path: String
@@ -70,7 +70,7 @@ struct AdminHandler: Sendable {
     return handler
   }
 
-  /// For what closes the admin socket: it begins when the response is on its way.
+  /// Runs an action once the response is being sent. It is for actions that close the admin socket.
   func followed(by action: @escaping @Sendable (NodeServices) async -> Void) -> AdminHandler {
     var handler = self
     handler.followUp = action

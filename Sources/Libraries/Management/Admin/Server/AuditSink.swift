@@ -10,7 +10,7 @@ public protocol AuditSink: Sendable {
 }
 
 extension AuditSink {
-  /// Nothing is written where nothing has changed.
+  /// Writes an audit entry, unless nothing has changed.
   ///
   /// - Parameter tellClient: adds who asked for it.
   public func note(
@@ -40,7 +40,7 @@ extension AuditSink {
     }
   }
 
-  /// The asking node writes its own line, but only this one is out of that node's reach.
+  /// Audits a decision made for another node. That node logs it too, but cannot tamper with this copy.
   public func note(_ decision: RemoteDecision) {
     let tellAsker: @Sendable (inout AuditLine) -> Void = { line in
       line.add(.node(decision.node))
@@ -61,7 +61,7 @@ extension AuditSink {
 
 extension AuditLine {
   /// Looks up the name of a user, which can take time.
-  public mutating func add(_ asker: DeniedAct.Asker) {
+  public mutating func add(_ asker: DeniedAction.Asker) {
     switch asker {
     case .user(let uid):
       add("user", AuditedClient.name(of: uid))

@@ -4,20 +4,20 @@ import Networking
 import Primitives
 import Telemetry
 
-/// A process of this host that has asked for something.
+/// A local client process, as the audit log identifies it.
 struct AuditedClient: Sendable {
   let credentials: PeerCredentials
   /// The user who logged in, even if the process now runs as another (`sudo`); nil where the kernel does not know.
   let login: uid_t?
 
-  /// Before the process is answered, and may end.
+  /// Call this before responding to the process, which may exit afterwards.
   init(_ credentials: PeerCredentials) {
     self.credentials = credentials
     let text = try? readFile("/proc/\(credentials.process)/loginuid", bytesMax: 16)
     login = text.flatMap { parseDecimal($0.prefix { $0 != ASCII.newline }, max: UInt64(uid_t.max - 1)) }.map { uid_t($0) }
   }
 
-  /// As it was known earlier.
+  /// Restores a client whose login user was looked up earlier.
   init(_ credentials: PeerCredentials, login: uid_t?) {
     self.credentials = credentials
     self.login = login
@@ -38,7 +38,7 @@ struct AuditedClient: Sendable {
     line.add("pid", credentials.process)
   }
 
-  /// The number where the host knows no name.
+  /// Returns the numeric id if the host knows no name for the user.
   static func name(of user: uid_t) -> String {
     var entry = passwd()
     var found: UnsafeMutablePointer<passwd>?

@@ -10,7 +10,26 @@ private func encoded(_ value: some Encodable) throws -> [UInt8] {
 }
 
 extension HTTPRequest {
+  /// The most JSON values in a message, at about 50 bytes each when decoded. A list of all storable objects has fewer.
+  private static let valuesMax: Int = 1 << 18
+
+  /// Estimates the number of JSON values by counting commas and lists outside strings.
+  private var valueCount: Int {
+    var count = 0
+    var isInText = false
+    var isEscaped = false
+    for byte in body {
+      if byte == UInt8(ascii: "\""), !isEscaped { isInText.toggle() }
+      isEscaped = byte == UInt8(ascii: "\\") && !isEscaped
+      if !isInText, byte == UInt8(ascii: ",") || byte == UInt8(ascii: "[") { count += 1 }
+    }
+    return count
+  }
+
   func decodedJSON<Body: Decodable>() throws -> Body {
+    guard body.count <= Self.valuesMax || valueCount <= Self.valuesMax else {
+      throw AdminFailure.invalid("the body of \(method) \(path) has more than \(Self.valuesMax) values; send it in parts")
+    }
     do { return try JSONDecoder().decode(Body.self, from: Data(body)) } catch {
       throw AdminFailure.invalid("the body of \(method) \(path) cannot be read: \(error)")
     }
@@ -28,7 +47,7 @@ extension HTTPExchange {
   func stream(_ body: @escaping @Sendable () async -> Void) {
     let (opened, open) = AsyncStream.makeStream(of: Void.self)
     let sender = Task {
-      // Lines follow the head of the response.
+      // Wait until the response headers are sent before writing any lines.
       for await _ in opened {}
       await body()
       end()

@@ -5,7 +5,7 @@ import Membership
 import Networking
 import Problems
 
-/// The questions and actions of the admin API that concern the process as a whole. `Nodes` implements them.
+/// The admin API's queries and actions that concern the whole process. `Nodes` implements them.
 public protocol NodeControl: Sendable {
   /// The reasons why the node is not ready come first.
   var problems: [Problem] { get async }
@@ -25,7 +25,7 @@ public protocol NodeControl: Sendable {
   func newToken(contacts: [Seed], decided: ClusterSettings) -> JoinTokenText
   /// Starts the installed program, and returns the id of its process.
   func prepareReload(drainSeconds: Double?) async throws -> pid_t
-  /// Hands the node over to that process.
+  /// Hands the node over to the process that `prepareReload` started.
   func beginReload() async
   /// Stops the node, which then starts only with `--rejoin`.
   func leaveForGood() async

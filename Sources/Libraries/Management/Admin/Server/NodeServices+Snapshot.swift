@@ -12,6 +12,19 @@ extension NodeServices {
     return snapshot
   }
 
+  /// Warnings about configuration that this node's compiler skipped. The objects were accepted, so none is an error.
+  var compilerWarnings: [Finding] {
+    get async {
+      let all = await snapshots.serving?.findings ?? []
+      // The reference rules check a listener's Secret instead, since they know which certificates are being ordered.
+      return all.filter { $0.code != Finding.Code.referenceNotFound || $0.path != .spec / "listeners" }.map { found in
+        var finding = found
+        finding.severity = min(found.severity, .warning)
+        return finding
+      }
+    }
+  }
+
   /// Notes on the configuration for a host that has no effect on this node.
   func notes(about host: String?) async -> [String] {
     guard let host else { return [] }
@@ -21,7 +34,7 @@ extension NodeServices {
     }
   }
 
-  /// The listeners and servers that this node leaves out at a port, or at any.
+  /// Describes the listeners and servers that this node skips because of conflicts, on one port or on all.
   func gatewayConflicts(at port: UInt16? = nil) async -> [String] {
     let all: [String] = (await snapshots.serving?.gatewayConflicts ?? []).map { "\($0.object) \($0.path): \($0.reason)" }
     return port.map { port in all.filter { $0.contains("port \(port) ") } } ?? all

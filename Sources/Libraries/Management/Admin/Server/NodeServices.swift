@@ -24,7 +24,7 @@ public final class NodeServices: Sendable {
   let xds: XDSServer
   let ownTraffic: TrafficRecorder
   let meshTraffic: TrafficCollection
-  let authority: NodeAuthority
+  let authority: NodeCA
   let secretFiles: JoinSecretFiles
   let catchingUp: StartupCatchUp
   let clock: WallClock
@@ -37,7 +37,7 @@ public final class NodeServices: Sendable {
     settings: NodeSettings, cluster: ClusterRuntime, system: SocketActorSystem, links: LinkNetwork, proxy: ProxyRuntime,
     snapshots: SnapshotPublisher, workloads: LocalWorkloads, gateways: LocalGateways, configuration: ConfigurationClient,
     serving: RevisionPropagation, features: ServedFeatures,
-    xds: XDSServer, ownTraffic: TrafficRecorder, meshTraffic: TrafficCollection, authority: NodeAuthority,
+    xds: XDSServer, ownTraffic: TrafficRecorder, meshTraffic: TrafficCollection, authority: NodeCA,
     secretFiles: JoinSecretFiles,
     catchingUp: StartupCatchUp, clock: WallClock, loop: EventLoop, audit: (any AuditSink)?, state: AdminState,
     control: any NodeControl
@@ -70,7 +70,7 @@ public final class NodeServices: Sendable {
   var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: clock) }
 
   /// Audits a refusal, and returns it as the client gets it.
-  func refuse(_ denial: DeniedAct) -> AdminFailure {
+  func refuse(_ denial: DeniedAction) -> AdminFailure {
     cluster.denied(denial)
     return AdminFailure(code: .forbidden, message: "\(denial)")
   }
@@ -79,7 +79,7 @@ public final class NodeServices: Sendable {
 /// The caches and sessions that the admin API keeps between requests.
 public struct AdminState: Sendable {
   public let dashboard: Dashboard
-  public let attachments: AttachmentReports = .init()
+  public let attachments = AttachmentReports()
   let overview: OverviewCache
   let gatewayConditions = GatewayConditions()
   let registrations = RegistrationRate()

@@ -1,29 +1,15 @@
 import Membership
+import MeshObjects
 import Primitives
 
 /// The facts about a node that hold as long as its process runs, most of them from its cluster file.
 public struct NodeSettings: Sendable {
-  /// The ports of the node itself.
-  public struct Ports: Sendable {
-    let link: UInt16
-    let mesh: UInt16
-    let metrics: UInt16
-    let health: UInt16
-
-    public init(link: UInt16, mesh: UInt16, metrics: UInt16, health: UInt16) {
-      self.link = link
-      self.mesh = mesh
-      self.metrics = metrics
-      self.health = health
-    }
-  }
-
   let name: NodeName
   let cluster: DNSLabel
   let hosts: NodeHosts
   let address: String
   let secondAddress: String?
-  let ports: Ports
+  let ports: NodePorts
   let domain: String
   let trustDomain: String
   let isolatesTenants: Bool
@@ -34,10 +20,9 @@ public struct NodeSettings: Sendable {
   let startedAt: ContinuousClock.Instant
 
   public init(
-    name: NodeName, cluster: DNSLabel, hosts: NodeHosts, address: String, secondAddress: String?, ports: Ports, domain: String,
-    trustDomain: String, isolatesTenants: Bool, clusterFilePath: String, joinSecretPath: String, users: LocalUsers,
-    version: VersionInfo,
-    startedAt: ContinuousClock.Instant
+    name: NodeName, cluster: DNSLabel, hosts: NodeHosts, address: String, secondAddress: String?, ports: NodePorts,
+    domain: String, trustDomain: String, isolatesTenants: Bool, clusterFilePath: String, joinSecretPath: String,
+    users: LocalUsers, version: VersionInfo, startedAt: ContinuousClock.Instant
   ) {
     self.name = name
     self.cluster = cluster

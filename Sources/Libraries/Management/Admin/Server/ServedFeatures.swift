@@ -5,12 +5,12 @@ import SnapshotModel
 
 /// The state that each feature keeps beside the served snapshot. Reading it never waits for the compiler.
 package final class ServedFeatures: Sendable {
-  package let sites: LocalSites = .init()
-  package let logins: ServedLogins = .init()
-  package let releases: LocalReleases = .init()
-  package let movingAddresses: MovingAddresses = .init()
-  package let keyServers: KeyServers = .init()
-  package let guardObjects: GuardObjects = .init()
+  package let sites = LocalSites()
+  package let logins = ServedLogins()
+  package let releases = LocalReleases()
+  package let movingAddresses = GatewayVIPs()
+  package let keyServers = KeyServers()
+  package let guardObjects = GuardObjects()
   package let confinement: Confinement
   package let hostCapture: HostCapture
   package let attachedUnits: AttachedUnits

@@ -8,7 +8,7 @@ import SnapshotModel
 
 /// Gives the workloads of a running cluster another trust domain: first all nodes accept it, then the CA issues under it.
 struct DomainRenaming {
-  /// What each node is asked between and after the two steps.
+  /// The query sent to each node after each of the two steps of the renaming.
   struct Question: Codable {
     let name: String
     let isShown: Bool

@@ -21,7 +21,7 @@ struct SiteExplainer {
     }
   }
 
-  /// The cluster of this site's service that a caller of another site means; nil where the host names none.
+  /// The upstream cluster of the local service that a remote site's caller addresses; nil if the host names none.
   func cluster(of target: ExplainTarget, in namespace: String, _ snapshot: MeshSnapshot) -> ClusterIndex? {
     let labels: [Substring] = target.host.lowercased().split(separator: ".")
     guard let name = labels.first, labels.count < 3 || labels[2] == "svc" else { return nil }
@@ -31,7 +31,7 @@ struct SiteExplainer {
     }
   }
 
-  /// Why a port of a workload of this site would refuse a caller of another before any policy.
+  /// Why a workload's port in this site would refuse a caller from another site before any policy is evaluated.
   ///
   /// - Parameter key: `namespace/name@node`
   func refusal(of caller: ExplainCaller, at key: String, port: UInt16, _ access: AccessPolicies) async -> ForeignRefusal? {

@@ -2,13 +2,12 @@ import Cluster
 import Consensus
 import MeshActors
 import Primitives
-import Sites
 
 /// Writes an operator's decisions about sites into the log.
 struct SiteLog {
   let node: NodeServices
 
-  /// Decides anew when a border has written in between. Returns when this node serves the change.
+  /// Retries `decide` if a border node wrote concurrently. Returns once this node serves the change.
   ///
   /// - Parameter decide: nil where nothing has to change.
   func write(_ decide: (ControlState) throws -> AuxiliaryChange?) async throws {

@@ -14,7 +14,7 @@ public struct SitePairing: Sendable {
   private var domain: String { node.cluster.workloadDomains.current }
 
   private static let lifetimeSeconds: ClosedRange<UInt64> = 1...(30 * 24 * 3600)
-  /// Until the borders' rows are about a new record, and not about one that it has replaced.
+  /// The time for the borders' registry entries to reflect a new site record rather than the one it replaced.
   private static let rowTime: Duration = .seconds(2)
 
   public init(node: NodeServices) { self.node = node }
@@ -40,7 +40,7 @@ public struct SitePairing: Sendable {
       try Self.checkRoom(for: record, in: ledger)
       return ledger.writing(record)
     }
-    return TokenReply(id: name.string, token: token.text, expires: AdminTime.text(milliseconds: record.expiresAt), revoked: nil)
+    return TokenReply(id: name.string, token: token.text, expires: UTCTime.text(milliseconds: record.expiresAt), revoked: nil)
   }
 
   public func join(_ request: SiteJoinRequest) async throws -> AdminAPI.Reply {
@@ -91,7 +91,7 @@ public struct SitePairing: Sendable {
     ]
   }
 
-  /// A site whose borders have all moved cannot tell its new addresses.
+  /// Sets a site's address by hand, since a site whose borders have all moved cannot advertise its new addresses.
   func dial(_ request: SiteDialRequest) async throws -> AdminAPI.Reply {
     let name: DNSLabel = try Self.name(request.name)
     guard let address = BorderAddress(request.address) else {
@@ -206,11 +206,11 @@ public struct SitePairing: Sendable {
       throw AdminFailure.invalid("a token lives 1 second to 30 days")
     }
     let exports: [[Substring]] = (request.guestExports ?? []).map { $0.split(separator: "/", omittingEmptySubsequences: false) }
-    guard exports.count <= NewsLimits.guest.services,
+    guard exports.count <= AdvertisementLimits.guest.services,
       exports.allSatisfy({ $0.count == 2 && $0.allSatisfy { (try? DNSLabel(String($0))) != nil } })
     else {
       throw AdminFailure.invalid(
-        "a guest may export at most \(NewsLimits.guest.services) services, each written NAMESPACE/SERVICE")
+        "a guest may export at most \(AdvertisementLimits.guest.services) services, each written NAMESPACE/SERVICE")
     }
   }
 

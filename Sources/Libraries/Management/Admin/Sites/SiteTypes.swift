@@ -2,7 +2,7 @@
 public struct SitesInfo: Codable, Sendable {
   public struct Border: Codable, Sendable {
     public var node: String
-    /// Nil for one that only dials.
+    /// Nil for a border that only dials out.
     public var address: String?
     public var isLive: Bool
   }
@@ -22,11 +22,11 @@ public struct SitesInfo: Codable, Sendable {
     /// `invited`, `expired`, `joining`, `connected`, `silent` or `refused`.
     public var state: String
     public var roundTripMilliseconds: Int?
-    /// Nil for a site that was never heard.
+    /// Nil if nothing was ever received from the site.
     public var newsAgeSeconds: Double?
-    /// The borders of this site that reach it.
+    /// The local border nodes that can reach the remote site.
     public var via: [String]
-    /// Those that this site dials.
+    /// The border addresses that this site dials.
     public var addresses: [String]
     public var imports: [Service]
   }

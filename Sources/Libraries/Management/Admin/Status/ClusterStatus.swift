@@ -25,17 +25,17 @@ struct ClusterStatus {
     let now = EventLoop.monotonicNow()
     let workloads = Dictionary(grouping: view.registry.workloads(live: []), by: \.owner)
     // A node that left for good is no longer a member; one that only stopped has the state `left`.
-    let staying = view.shownMembers(at: now).filter { $0.state != .left || view.control.posture(of: $0.name) != .leaving }
+    let staying = view.shownMembers(at: now).filter { $0.state != .left || view.control.desiredState(of: $0.name) != .leaving }
     let seen = staying.map { member in
       MemberInfo(
         name: member.name.string, address: member.address.host, secondAddress: member.hosts.second, state: "\(member.state)",
         incarnation: member.incarnation,
         locality: member.locality, since: age(of: member, view, at: now), consensus: duty(of: member.name, view),
         roles: view.control.roles.roles(heldBy: member.name).map { "\($0)" },
-        workloads: workloads[member.name]?.count { !$0.row.isGateway } ?? 0, revision: served[member.name],
-        gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.name,
+        workloads: workloads[member.name]?.count { !$0.entry.isGateway } ?? 0, revision: served[member.name],
+        gateway: workloads[member.name]?.contains { $0.entry.isGateway } ?? false, isLocal: member.name == node.name,
         health: MemberHealthInfo(of: member.name, in: view),
-        posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))",
+        posture: view.control.desiredState(of: member.name) == .active ? nil : "\(view.control.desiredState(of: member.name))",
         nodeClass: nodeClass(of: member.name, view), allow: grant(of: member.name, view),
         maintenance: view.isInMaintenance(member.name) ? true : nil, version: version(of: member.name, view))
     }
@@ -54,7 +54,7 @@ struct ClusterStatus {
     return page.select(from: (seen + unseen).sorted { $0.name < $1.name })
   }
 
-  /// The seconds in its state. One that this node found alive at its own start has been so since its incarnation, a start time.
+  /// Seconds in the current state. A member already alive at this node's start counts from its incarnation (its start time).
   private func age(of member: Member, _ view: ClusterView, at now: Instant) -> Double {
     let seen = (now - member.since).inSeconds
     guard member.state == .alive, let own = view.member(node.name), member.since - own.since < ClusterLimits.unheardTime else {
@@ -64,8 +64,8 @@ struct ClusterStatus {
   }
 
   private func version(of node: NodeName, _ view: ClusterView) -> String? {
-    guard case .node(let row)? = view.registry.row(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
-    // Versions name themselves from 0.4.0 on. The default goes with the support for 0.3.
+    guard case .node(let row)? = view.registry.entry(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
+    // Nodes report their version since 0.4.0. Remove the default when support for 0.3 ends.
     return row.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0 or earlier" : nil)
   }
 
@@ -94,11 +94,11 @@ struct ClusterStatus {
     return Role.allCases.map { role in
       let state = view.control.roles[role]
       let liveness = state.holder.flatMap { view.member($0)?.state }.map { "\($0)" } ?? "unknown"
-      let posture = state.holder.map { view.control.posture(of: $0) } ?? .active
+      let posture = state.holder.map { view.control.desiredState(of: $0) } ?? .active
       return RoleInfo(
         role: "\(role)", holder: state.holder?.string, epoch: state.epoch.number,
         holderState: state.holder == nil ? "-" : liveness, holderPosture: posture == .active ? nil : "\(posture)",
-        assignedAt: state.assignedAt == 0 ? nil : AdminTime.text(milliseconds: state.assignedAt), reason: state.reason)
+        assignedAt: state.assignedAt == 0 ? nil : UTCTime.text(milliseconds: state.assignedAt), reason: state.reason)
     }
   }
 
@@ -114,7 +114,7 @@ struct ClusterStatus {
     let starting = await HealthFailures(node: node).notes().map { Problem(.loading, $0) }
     let openGuards = await node.snapshots.openGuards(beside: view.control.auxiliary, gaps).map(\.text)
     let findings = Self.notes(of: serving, gaps)
-    // These are among the node's problems, and the notes keep the sentences of their findings.
+    // Gateway faults are also among the node's problems; the notes keep the wording of their findings.
     let faults = Set((serving?.gatewayFaults ?? []).map(Self.note))
     let ofGateways = Set(serving?.gatewayProblems ?? [])
     return NodeStatus(
@@ -172,13 +172,13 @@ struct ClusterStatus {
     let now = node.clock.seconds
     return CertificateInfo(
       name: held.name, kind: held.kind.rawValue, issuer: certificate.issuer, serial: hexString(certificate.serial),
-      notBefore: AdminTime.text(seconds: certificate.notBefore), notAfter: AdminTime.text(seconds: certificate.notAfter),
+      notBefore: UTCTime.text(seconds: certificate.notBefore), notAfter: UTCTime.text(seconds: certificate.notAfter),
       state: held.state(at: now).rawValue, note: held.note(at: now), hosts: held.kind == .gateway ? certificate.hostNames : nil)
   }
 
   private func firstToEnd() async -> [CertificateInfo] {
     let now = node.clock.seconds
-    // A certificate that is not valid yet ends late, and must not hide behind a valid one.
+    // A not-yet-valid certificate expires late, so ranking by expiry alone would hide it behind a valid one.
     func rank(_ held: HeldCertificate) -> Int64 { held.state(at: now) == .notYetValid ? .min : held.certificate.notAfter }
     return Dictionary(grouping: await node.control.certificates, by: \.kind).values.compactMap {
       $0.min { rank($0) < rank($1) }

@@ -19,7 +19,7 @@ package struct ConsensusProblems {
 
   /// Causes come before their consequences.
   package var all: [Found] {
-    // To a node that is refused, all others look wrong.
+    // A node that the cluster rejects would wrongly see all other nodes as faulty.
     guard view.apart == nil else { return [] }
     let roll = view.health.roll
     return roll.refusals.map(problem) + ([outage] + roll.members.map(problem) + [singleVoter]).compactMap(\.self)
@@ -30,7 +30,7 @@ package struct ConsensusProblems {
     guard refusal.kind != .copy else {
       let holder = view.control.nodes[node]?.address ?? view.member(node)?.address.host ?? "another address"
       let text = "\(node) runs twice: the member is at \(holder), and the one at \(refusal.host) is refused"
-      return Found(Problem(.nodeRefused, text, scope: .local, remedy: Withdrawal.copyRemedy), at: [])
+      return Found(Problem(.nodeRefused, text, scope: .local, remedy: FencingReason.copyRemedy), at: [])
     }
     let verdict = refusal.kind == .refusing ? "refuses \(view.raft.leader ?? view.raft.local)" : "is refused"
     let text =
@@ -82,7 +82,7 @@ package struct ConsensusProblems {
     let staying = view.control.trust.nodes.filter { !view.isDeparting($0) }
     guard staying.count > 1 else { return nil }
     let controlNodes = staying.filter(view.isControlNode)
-    let drained = controlNodes.filter { view.control.posture(of: $0) == .draining }.min()
+    let drained = controlNodes.filter { view.control.desiredState(of: $0) == .draining }.min()
     let remedy =
       controlNodes.count < 3
       ? "add a third host as a control node to survive the loss of one, or set \"voters\" to 1"

@@ -7,7 +7,7 @@ public struct DurationRange: CustomStringConvertible {
   private let high: Double?
 
   public init(around milliseconds: Double) {
-    // The last bound also stands for all that take longer.
+    // Drop the last bound, since its bucket also holds all longer durations.
     let bounds = RequestMetrics.durationScale.shownBounds.dropLast()
     low = bounds.last { $0 < milliseconds }
     high = bounds.first { $0 >= milliseconds }

@@ -6,9 +6,9 @@ import Primitives
 /// A node that belongs to the cluster, running or not: it has neither left for good nor been forgotten.
 public struct ExpectedNode {
   public let name: NodeName
-  /// nil when nothing tells where it is.
+  /// The node's addresses; nil if unknown.
   public let hosts: NodeHosts?
-  /// nil when gossip has not heard of it since this node started, or for a day.
+  /// Nil if the node has not appeared in gossip since this node started, or for a day.
   public let member: Member?
 
   /// Sorted by name.

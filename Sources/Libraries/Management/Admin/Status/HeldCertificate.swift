@@ -1,7 +1,8 @@
 import MeshActors
 import Networking
+import Primitives
 
-/// A certificate that this node shows to somebody, or trusts.
+/// A certificate that this node presents or trusts.
 public struct HeldCertificate: Sendable {
   public enum Kind: String, Sendable {
     case node, workload, gateway, ca
@@ -18,7 +19,7 @@ public struct HeldCertificate: Sendable {
   public let name: String
   public let kind: Kind
   public let certificate: Certificate
-  /// The advice for a certificate that ends soon.
+  /// The advice shown when the certificate is about to expire.
   let remedy: String
 
   public init(name: String, kind: Kind, certificate: Certificate, remedy: String) {
@@ -32,11 +33,11 @@ public struct HeldCertificate: Sendable {
     CertificateSpan(name: name, kind: kind.rawValue, from: certificate.notBefore, to: certificate.notAfter)
   }
 
-  /// Expiring in the last fifth of its life, at most three months: the nodes renew their own before.
+  /// A certificate is expiring in the last fifth of its life, at most three months. Nodes renew their own earlier.
   public func state(at now: Int64) -> State {
     if now >= certificate.notAfter { return .expired }
     if now < certificate.notBefore { return .notYetValid }
-    // The mesh back-dates its own, which would make up most of a short life.
+    // The mesh backdates its own certificates, which would account for most of a short lifetime.
     let backdated = kind == .node || kind == .workload ? TLSLimits.certificateBackdateSeconds : 0
     let warning = min((certificate.notAfter - certificate.notBefore - backdated) / 5, Self.warningSecondsMax)
     return certificate.notAfter - now < warning ? .expiring : .valid
@@ -45,12 +46,12 @@ public struct HeldCertificate: Sendable {
 
   /// A warning with the remedy; nil while the certificate is valid for long.
   public func note(at now: Int64) -> String? {
-    let end = AdminTime.text(seconds: certificate.notAfter)
+    let end = UTCTime.text(seconds: certificate.notAfter)
     return switch state(at: now) {
     case .valid: nil
     case .expired: "the \(words) expired at \(end): \(remedy)"
     case .notYetValid:
-      "the \(words) is not valid before \(AdminTime.text(seconds: certificate.notBefore)): "
+      "the \(words) is not valid before \(UTCTime.text(seconds: certificate.notBefore)): "
         + "correct this host's clock if it is behind; otherwise \(remedy)"
     case .expiring: "the \(words) ends at \(end): \(remedy)"
     }

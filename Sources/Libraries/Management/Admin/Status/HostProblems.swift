@@ -9,9 +9,9 @@ import Problems
 
 /// Problems of the mesh's hosts themselves, for `top` and the dashboard of any node.
 enum HostProblems {
-  /// A reload or restart is over by then.
+  /// Long enough for a reload or restart to finish.
   private static let stopGracePeriod: Duration = .seconds(5)
-  /// As between linked nodes. It is above the time that an answer may take.
+  /// The same tolerance as between linked nodes. It exceeds the time that a response may take.
   private static let clockToleranceSeconds: UInt64 = 5
 
   static func all(
@@ -28,7 +28,7 @@ enum HostProblems {
       + reported(traffic.problems)
   }
 
-  /// A problem that several nodes have is one.
+  /// Merges a problem that several nodes report into one.
   static func reported(_ byNode: [NodeName: [Problem]]) -> [MeshHealth.Facts.HostProblem] {
     let all = byNode.sorted { $0.key < $1.key }
     var nodes: [Problem: [String]] = [:]
@@ -58,13 +58,13 @@ enum HostProblems {
     }
   }
 
-  /// Clocks that are far from the median of all.
+  /// Reports the nodes whose clocks are far from the cluster's median.
   ///
   /// - Parameter leads: seconds by which each node's clock is ahead of this one's.
   static func clocks(_ leads: [NodeName: Int64]) -> [MeshHealth.Facts.HostProblem] {
     let sorted = leads.sorted { ($0.value, $0.key) < ($1.value, $1.key) }
     guard !sorted.isEmpty else { return [] }
-    // With two medians, the one nearer to this node's own counts.
+    // Of two middle values, use the one closer to this node's clock.
     let middle =
       sorted[((sorted.count - 1) / 2)...(sorted.count / 2)].min { $0.value.magnitude < $1.value.magnitude }?.value ?? 0
     return sorted.filter { ($0.value - middle).magnitude > clockToleranceSeconds }.map { node, lead in

@@ -10,7 +10,7 @@ public struct MemberHealthInfo: Codable, Sendable, Hashable {
   public var trouble: String?
   public var refusal: String?
   public var lastAnswerSeconds: Double?
-  /// The hash of its history, and the index of the last entry in that.
+  /// The hash of the member's Raft log history, and the index of the last entry that it covers.
   public var history: String?
   public var historyIndex: UInt64?
   public var syncMilliseconds: Double?
@@ -34,7 +34,7 @@ public struct MemberHealthInfo: Codable, Sendable, Hashable {
     syncMilliseconds = report?.sync.inMilliseconds
   }
 
-  /// Without what changes while the member stays the same.
+  /// A copy without the fields that change even while the member's health does not.
   public var steady: MemberHealthInfo? {
     var info = self
     info.lastAnswerSeconds = nil

@@ -3,7 +3,7 @@ import Inspection
 import Membership
 import Primitives
 
-/// Tells the hosts of members from other addresses outside the mesh.
+/// Distinguishes the host addresses of cluster members from other addresses outside the mesh.
 struct MemberHosts {
   private let nodesByAddress: [String: String]
 

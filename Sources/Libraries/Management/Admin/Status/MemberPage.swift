@@ -1,13 +1,13 @@
 import Membership
 import Primitives
 
-/// The part of the members that a query asks for: `state`, `unseen`, `after` and `limit`. Pages follow by name, so that a node that joins
-/// or goes meanwhile moves no other to another page.
+/// Filters and paginates members by the query parameters `state`, `unseen`, `after` and `limit`. Pagination is by name, so a node
+/// that joins or leaves meanwhile does not shift others between pages.
 struct MemberPage {
   private static let states: [String] =
     MemberState.allCases.map { "\($0)" } + ["stopped", MemberInfo.unseen] + MemberHealthInfo.troubles
 
-  /// Scripts take every entry for a member that has joined, so the others come only on request.
+  /// Scripts treat every entry as a joined member, so unseen nodes are listed only on request.
   let includesUnseen: Bool
   private var state: String?
   private var after: NodeName?

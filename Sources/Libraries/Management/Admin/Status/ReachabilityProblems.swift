@@ -3,17 +3,17 @@ import Membership
 import Primitives
 import Problems
 
-/// Words what the nodes have found out about each other's mesh ports.
+/// Describes what the nodes have found out about the reachability of each other's mesh ports.
 public struct ReachabilityProblems {
   private let meshPort: UInt16
 
   public init(of local: ClusterLocal) { meshPort = local.meshPort }
 
-  /// One for each live node that says it is not reached. `top` finds them by itself, and so knows the node.
+  /// One problem per live node that reports being unreachable. `top` derives these itself, and so knows the node.
   public func all(in view: ClusterView) -> [(node: NodeName, problem: Problem)] {
-    view.registry.nodes.filter { !$0.row.unreachableFrom.isEmpty }.compactMap { node in
+    view.registry.nodes.filter { !$0.entry.unreachableFrom.isEmpty }.compactMap { node in
       guard let member = view.member(node.owner), member.state.isLive else { return nil }
-      let text = sentence(of: node.owner, at: member.address.host, from: node.row.unreachableFrom)
+      let text = sentence(of: node.owner, at: member.address.host, from: node.entry.unreachableFrom)
       return (node.owner, Problem(.nodeUnreachable, text, scope: .local))
     }
   }

@@ -1,8 +1,8 @@
 import Inspection
 
-/// What `top` says of one service.
+/// The problems that `top` reports for one service.
 struct ServiceProblems {
-  /// Its own problems, and those from which one of its own follows.
+  /// The service's own problems, and the problems that cause them.
   let causes: [MeshProblem]
   /// The replicas that are at fault, by `namespace/name@node`.
   let blamed: [String: HealthLevel]

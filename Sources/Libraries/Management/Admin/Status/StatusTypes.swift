@@ -26,9 +26,9 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public var gateway: Bool
   public var isLocal: Bool
   public var health: MemberHealthInfo?
-  /// draining, leaving or gone, where an operator has said so.
+  /// The state requested by an operator, if any: draining, leaving or gone.
   public var posture: String?
-  /// control or worker; nil from nodes that do not say.
+  /// `control` or `worker`; nil from older nodes.
   public var nodeClass: String?
   /// The grant of a worker node: `NAMESPACE[/ACCOUNT]`.
   public var allow: [String]?
@@ -42,7 +42,7 @@ extension MemberInfo {
   /// The state of an expected node that this one has not heard of since it started.
   public static let unseen: String = "unseen"
 
-  /// The state in tables.
+  /// The state as displayed in tables.
   public var shownState: String {
     if maintenance == true { return "maintenance" }
     if let trouble = health?.trouble { return trouble }
@@ -77,24 +77,24 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var ready: Bool
   /// The reasons why the node is not ready, and problems that do not stop it.
   public var notes: [String]
-  /// The same with their codes; nil from nodes that have none.
+  /// The notes as problems with codes; nil from nodes whose version has no codes.
   public var problems: [Problem]?
   public var consensus: ConsensusInfo
   public var revision: UInt64
   public var servedRevision: UInt64
   public var registryDigest: String
   public var trustBundleVersion: UInt64
-  /// nil while the node does not have the join secret, and from nodes that do not say.
+  /// Nil while the node does not have the join secret, and from older nodes.
   public var joinSecretFile: String?
   public var members: MemberCount
-  /// Those of `members.left` that were not ended for good; nil from nodes that do not say.
+  /// The nodes in `members.left` that have not left permanently; nil from nodes that do not report them.
   public var stoppedNodes: [String]?
   /// Expected nodes that this one has not heard of since it started, which `members` does not count.
   public var unseenNodes: [String]?
-  /// The voters without which a new cluster cannot begin; nil once it has.
+  /// The voters that a new cluster needs before it can bootstrap; nil once it has.
   public var waitingFor: [String]?
   public var listeners: [ListenerInfo]
-  /// The one that ends first of each kind; nil from nodes that do not say.
+  /// The first certificate of each kind to expire; nil from nodes that do not report them.
   public var certificates: [CertificateInfo]?
   public var requests: RequestCount
   public var links: [LinkInfo]
@@ -104,8 +104,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var openGuards: [String]?
   /// nil from nodes that serve no xDS.
   public var xdsClients: [XDSClientStatus]?
-  /// nil from nodes that know none.
-  public var movingAddresses: [AddressHolding]?
+  /// Nil from nodes that know no gateway VIPs.
+  public var movingAddresses: [VIPOwnership]?
   /// As in `MemberInfo`.
   public var nodeClass: String?
   public var allow: [String]?
@@ -115,18 +115,18 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var replacedProcesses: [ReplacedProcessInfo]?
   /// By floating address, the node that holds it.
   public var floatingAddresses: [String: String]?
-  /// The attached units of this host that do not run.
+  /// This host's systemd units that are attached to the mesh but not running.
   public var stoppedUnits: [StoppedUnitInfo]?
   /// The connections that detached workloads still have through this node.
   public var leftoverConnections: Int?
-  /// The services of this host that have run since before they were detached.
+  /// This host's systemd services that have not been restarted since they were detached from the mesh.
   public var unitsToRestart: [String]?
 }
 
 public struct StoppedUnitInfo: Codable, Sendable, Hashable {
   public var unit: String
   public var ports: [UInt16]
-  /// Other hosts are refused there.
+  /// The ports on which connections from other hosts are refused.
   public var closedPorts: [UInt16]
 }
 
@@ -138,7 +138,7 @@ public struct ConsensusInfo: Codable, Sendable, Hashable {
   public var voters: [String]
   public var learners: [String]
 
-  /// The state in texts for people.
+  /// The Raft state as displayed to users.
   public var shownState: String { state == RaftStatus.State.preCandidate.rawValue ? "pre-candidate" : state }
 }
 
@@ -158,7 +158,7 @@ public struct ListenerInfo: Codable, Sendable, Hashable {
 
 public struct RequestCount: Codable, Sendable, Hashable {
   public var total: UInt64
-  /// Answered with 5xx, at this node as the source.
+  /// The number of requests sent from this node that got a 5xx response.
   public var serverErrors: UInt64
   public var active: UInt64
 }
@@ -216,7 +216,7 @@ public struct VersionInfo: Codable, Sendable, Hashable {
 /// Whether other members can connect to a node, as found just now.
 public struct ReachabilityInfo: Codable, Sendable {
   public var reachedFrom: [String]
-  /// Names those that could not; nil when all that answered could.
+  /// Names the members that could not connect; nil if all that responded could.
   public var problem: String?
 
   public init(reachedFrom: [String], problem: String?) {

@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import Inspection
 import MeshActors
 import Primitives
@@ -9,7 +10,19 @@ import Telemetry
 struct TrafficSummary {
   let node: NodeServices
 
+  /// The most objects to analyse. More would take too long, and too much of a small node's memory.
+  private static let reviewedObjectsMax: Int = 2_000
+
   func traffic() async -> TrafficInfo {
+    var info = await calls()
+    let control = node.cluster.view.control
+    guard control.objects.count <= Self.reviewedObjectsMax else { return info }
+    let findings = await node.state.dashboard.review.findings(in: control, of: node, within: .seconds(2))
+    info.findings = findings?.sorted { $0.key < $1.key }.compactMap(\.value.first).map(FindingInfo.init)
+    return info
+  }
+
+  private func calls() async -> TrafficInfo {
     let overview = await node.state.overview.overview()
     let graph = overview.graph
     let health = overview.health
@@ -81,17 +94,17 @@ private struct MinuteCounts {
 
   var clientErrorPercent: Double { DashboardTable.short(min(100, 100 * clientErrors / max(1, requests))) }
 
-  /// It follows the rate of requests, which may cover a shorter time, so that the two differ only by retries.
+  /// Derived from the request rate, which may cover a shorter window, so that the two rates differ only by retries.
   func attempts(at rate: Double) -> Double { DashboardTable.short(rate * (1 + retries / max(1, requests))) }
 }
 
 extension ProblemInfo {
   init(_ problem: MeshProblem) {
     self.init(
-      level: TrafficSummary.word(problem.level), since: AdminTime.text(milliseconds: problem.since), message: problem.text,
+      level: TrafficSummary.word(problem.level), since: UTCTime.text(milliseconds: problem.since), message: problem.text,
       service: problem.service, code: problem.code.rawValue, remedy: problem.remedy,
       consequences: problem.consequences.isEmpty ? nil : problem.consequences.map(ProblemInfo.init),
-      nodes: problem.nodes.isEmpty ? nil : problem.nodes)
+      nodes: problem.nodes.isEmpty ? nil : problem.nodes, unjudged: problem.unjudged.isEmpty ? nil : problem.unjudged)
   }
 }
 
@@ -108,6 +121,6 @@ extension RefusalInfo {
     self.init(
       source: refusal.call.caller.id, destination: refusal.call.service.id, reason: refusal.call.reason.rawValue,
       detail: refusal.detail, count: refusal.count, lastMinute: refusal.lastMinute,
-      last: AdminTime.text(milliseconds: now - min(now, refusal.sinceLast)))
+      last: UTCTime.text(milliseconds: now - min(now, refusal.sinceLast)))
   }
 }

@@ -6,8 +6,10 @@ public struct TrafficInfo: Codable, Sendable, Hashable {
   public var edges: [EdgeTraffic]
   /// Live nodes whose numbers are missing, each with the reason.
   public var missing: [String: String]
-  /// nil from nodes that do not count them.
+  /// The calls that the mesh refused; nil from older nodes.
   public var refusals: [RefusalInfo]?
+  /// The first warning of `analyze` about each object; nil where that would take too long.
+  public var findings: [FindingInfo]?
 }
 
 /// Calls of one caller to one service that the mesh itself has refused in the last 15 minutes.
@@ -16,31 +18,33 @@ public struct RefusalInfo: Codable, Sendable, Hashable {
   public var source: String
   /// `namespace/name`, or a host that the mesh does not know.
   public var destination: String
-  /// As the label of `mesh_refusals_total`.
+  /// The same value as the `reason` label of `mesh_refusals_total`.
   public var reason: String
   public var detail: String
   public var count: UInt64
   public var lastMinute: UInt64
-  /// RFC 3339; up to 10 s late.
+  /// The time of the last refusal in RFC 3339 format, which may be up to 10 s late.
   public var last: String
 }
 
 public struct ProblemInfo: Codable, Sendable, Hashable {
-  /// warning: at risk; error: requests fail.
+  /// `warning` if requests are at risk, or `error` if they fail.
   public var level: String
-  /// Since when, as RFC 3339 has it.
+  /// When the problem began, in RFC 3339 format.
   public var since: String
   public var message: String
   /// `namespace/name`
   public var service: String?
-  /// As the label of `mesh_problems`; nil from nodes that have none.
+  /// The problem code, as in the `mesh_problems` metric; nil from older nodes.
   public var code: String?
   /// Nil where the message says what to do.
   public var remedy: String?
   /// The problems that follow from this one; nil without any.
   public var consequences: [ProblemInfo]?
-  /// The nodes that have it, or at which calls fail; nil without any.
+  /// The nodes that have the problem or at which calls fail; nil if there are none.
   public var nodes: [String]?
+  /// The TCP dependencies that may be its cause, unseen by the mesh, as `namespace/name`; nil without any.
+  public var unjudged: [String]?
 }
 
 public struct ServiceTraffic: Codable, Sendable, Hashable {
@@ -57,11 +61,11 @@ public struct ServiceTraffic: Codable, Sendable, Hashable {
   public var p99Milliseconds: Double?
   public var endpointsUp: Int
   public var endpoints: Int
-  /// Of the last minute. This and the attempts are nil from nodes that do not count them.
+  /// Over the last minute. This and `attemptsPerSecond` are nil from nodes that do not count them.
   public var clientErrorPercent: Double?
   /// Requests and their retries.
   public var attemptsPerSecond: Double?
-  /// Where the name is an address of a member's host, that member.
+  /// The cluster member whose host address this name is, if any.
   public var node: String?
 }
 
@@ -80,11 +84,11 @@ public struct EdgeTraffic: Codable, Sendable, Hashable {
   public var p99Milliseconds: Double?
   /// False where some of it travels without the mesh's mutual TLS.
   public var mutualTLS: Bool
-  /// Of the last minute. This and the attempts are nil from nodes that do not count them.
+  /// Over the last minute. This and `attemptsPerSecond` are nil from nodes that do not count them.
   public var clientErrorPercent: Double?
   /// Requests and their retries.
   public var attemptsPerSecond: Double?
-  /// Where an end is an address of a member's host, that member.
+  /// Set if that end of the edge is the host address of a cluster member, and names the member.
   public var sourceNode: String?
   public var destinationNode: String?
 }

@@ -9,7 +9,7 @@ import Trials
 /// Begins, lists and aborts trials of the configuration.
 struct TrialHandlers {
   private static let timeout: Duration = .seconds(10)
-  /// The dashboard tells of a dropped trial for so long.
+  /// How long the dashboard keeps showing a dropped trial.
   private static let newsMilliseconds: UInt64 = 600_000
 
   let node: NodeServices
@@ -46,7 +46,7 @@ struct TrialHandlers {
       clock: node.clock)
     let timeout: Duration = .milliseconds(max(1, min(request.change.timeoutMilliseconds, 600_000)))
     try await node.configuration.reachDecided(deadline: .now + timeout, includingAuxiliary: true)
-    // From before the validation, so that the entry is refused if one of the objects changes in between.
+    // Read the state before validation, so that the entry is refused if one of the objects changes in between.
     let control = node.cluster.view.control
     if let running = TrialRecords(control).runningStatus {
       throw AdminFailure(
@@ -67,7 +67,7 @@ struct TrialHandlers {
     return report
   }
 
-  /// As `apply` does it, with the limits of teams and hosts. Returns the objects that would change.
+  /// Validates the change as `apply` does, including team and host limits. Returns the objects that would change.
   private func validate(_ request: ApplyRequest) async throws -> (ApplyReport, [MeshObject]) {
     let isFixed = request.namespaceIsFixed == true
     let change = ConfigChange(
@@ -102,14 +102,14 @@ struct TrialHandlers {
     return TrialInfo(status)
   }
 
-  /// For `explain`: which configuration the answer is of.
+  /// A note for `explain` that says which configuration its output is based on.
   func note() async -> String? {
     guard let running = records.runningStatus else { return nil }
     let serves = await node.snapshots.serving?.trial == running.number
     return "\(running.title) is running; \(node.name) answers \(serves ? "with" : "without") that change"
   }
 
-  /// For the dashboard.
+  /// The dashboard's notice about a running or recently dropped trial.
   var news: String? {
     guard let last = records.statuses.last else { return nil }
     let now = node.clock.milliseconds()

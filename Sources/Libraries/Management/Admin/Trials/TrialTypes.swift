@@ -1,13 +1,14 @@
 import Consensus
+import Primitives
 import Trials
 
 /// `mesh-node apply --trial`.
 public struct TrialRequest: Codable, Sendable {
   public var change: ApplyRequest
   public var seconds: Int
-  /// Empty: the mesh chooses.
+  /// The nodes that run the trial. If empty, the mesh chooses them.
   public var nodes: [String]
-  /// Promotes the change although some pairs that it concerns have had no request.
+  /// Whether to promote the change even if some affected caller-service pairs had no requests.
   public var allowsUntried: Bool?
 
   public init(change: ApplyRequest, seconds: Int, nodes: [String]) {
@@ -22,11 +23,11 @@ public struct TrialReport: Codable, Sendable {
   public var change: ApplyReport?
   /// The trial nodes, also of a dry run.
   public var nodes: [String] = []
-  /// Pairs that the change concerns and that no trial node has had recently.
+  /// Describes the affected caller-service pairs that no trial node has seen recently.
   public var uncovered: String?
   /// nil for a dry run, where nothing would change, and with `waitsFor`.
   public var trial: TrialInfo?
-  /// Why the trial cannot begin yet: ask again. Only a node of 0.3.0 says so; the wait for it goes with the support for 0.3.
+  /// Why the trial cannot start yet; the client retries. Only 0.3.0 sends this, so remove it when support for 0.3 ends.
   public var waitsFor: String?
 }
 
@@ -38,18 +39,18 @@ public struct TrialInfo: Codable, Sendable, Hashable {
   public var reason: String
   public var author: String
   public var nodes: [String]
-  /// The first of `objectCount`.
+  /// The first few of the trial's `objectCount` objects.
   public var objects: [String]
   public var objectCount: Int
   public var seconds: Int
   public var judgedSeconds: Int
   public var began: String
   public var ended: String?
-  /// Of a promoted trial.
+  /// The revision that a promoted trial became.
   public var revision: UInt64?
-  /// Where somebody has waited for that revision: the live nodes that do not serve it.
+  /// The live nodes that do not yet serve `revision`. Set only if the client waited for it.
   public var lagging: [String]?
-  /// It was dropped because requests have failed; nil from nodes that do not say.
+  /// Whether the trial was dropped because requests failed; nil from older nodes.
   public var blamesRequests: Bool?
 
   public var isRunning: Bool { phase == "\(TrialStatus.Phase.running)" }
@@ -65,8 +66,8 @@ public struct TrialInfo: Codable, Sendable, Hashable {
     seconds = status.seconds
     judgedSeconds = status.judgedSeconds
     blamesRequests = status.blamesRequests
-    began = AdminTime.text(milliseconds: status.began)
-    ended = status.phase == .running ? nil : AdminTime.text(milliseconds: status.ended)
+    began = UTCTime.text(milliseconds: status.began)
+    ended = status.phase == .running ? nil : UTCTime.text(milliseconds: status.ended)
     revision = status.phase == .promoted ? status.version.number : nil
   }
 }

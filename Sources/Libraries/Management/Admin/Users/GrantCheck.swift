@@ -2,11 +2,12 @@ import Capture
 import Glibc
 import Membership
 import MeshActors
+import MeshObjects
 import Networking
 import Primitives
 import SnapshotModel
 
-/// Holds a registration to the grants of its user, and refuses the parts by which it could harm others.
+/// Checks a registration against its user's grants, and refuses settings that could harm others.
 struct GrantCheck {
   enum CaptureMode { case host, ownNetwork }
 
@@ -35,11 +36,11 @@ struct GrantCheck {
 
   func hasGrant(in namespace: String) -> Bool { grants.contains { $0.namespace == namespace } }
 
-  /// The node would open any port that a returning workload names.
+  /// Limits the port to the outbound range, or the node would open any port that a re-registering workload names.
   func keeps(outboundPort port: UInt16) -> Bool { outboundPorts.contains(Int(port)) }
 
   /// nil when the user may register the workload.
-  func denial(of workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> DeniedAct? {
+  func denial(of workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> DeniedAction? {
     let needed = grant(for: workload, capture, sockets)
     let nearest = grants.filter { $0.namespace == needed.namespace }.map { $0.missing(of: needed) }.min { $0.count < $1.count }
     let missing = nearest ?? ["the namespace \(needed.namespace)"]
@@ -54,10 +55,10 @@ struct GrantCheck {
     }
   }
 
-  /// The least one that lets the user register the workload.
+  /// The minimal grant that lets the user register the workload.
   func grant(for workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> WorkloadGrant {
     var needed = WorkloadGrant(for: workload, of: name, isCaptured: capture != nil)
-    // The node sends requests there, so it must not be made to call another user's program, or itself.
+    // The node sends requests to these ports, so they must not belong to another user's program or to the node.
     let own = workload.ports.map(\.port) + [workload.metrics?.port, workload.healthCheck.port].compactMap(\.self)
     var called = capture == .ownNetwork ? [] : own.map { (workload.address, $0) }
     if case .envoySidecar(let port, _)? = workload.xdsRole { called.append((nodeAddresses[0], port)) }
@@ -66,7 +67,7 @@ struct GrantCheck {
       let owners = IPAddress(host).map { sockets.owners(at: $0, port: port) } ?? []
       if isReserved(port) || !owners.isSubset(of: [peer.user]) { ports.insert(port) }
     }
-    // A Service can make a UDP port of any registered number, at any time.
+    // Check UDP too, since a Service can declare any registered port number as UDP at any time.
     if capture != .ownNetwork, let address = IPAddress(workload.address) {
       ports.formUnion(workload.ports.map(\.port).filter { !sockets.udpOwners(at: address, port: $0).isSubset(of: [peer.user]) })
     }
@@ -101,23 +102,23 @@ struct GrantCheck {
     return nil
   }
 
-  func denial(_ act: String, needs right: String, _ remedy: String) -> DeniedAct {
-    DeniedAct(.user(uid: peer.user), mayNot: act, needs: right, remedy: remedy, process: peer.process)
+  func denial(_ act: String, needs right: String, _ remedy: String) -> DeniedAction {
+    DeniedAction(.user(uid: peer.user), mayNot: act, needs: right, remedy: remedy, process: peer.process)
   }
 }
 
 /// Bounds of the registrations of a user with a grant. `WorkloadLimits.workloadsPerGranteeMax` bounds their number.
 enum GrantLimits {
   static let firstUnprivilegedPort: UInt16 = 1024
-  /// Health checks run on the thread that also gossips.
+  /// The shortest health check period, limited because checks share a thread with gossip.
   static let healthPeriodMin: Duration = .milliseconds(100)
-  /// Ports and forwards of one workload: each forward takes descriptors of the node, and each port bytes of its registry.
+  /// The most ports and forwards per workload. Each forward uses file descriptors, and each port registry space.
   static let portsMax = 16
-  /// Missing parts of a grant that a refusal names: it is a line of the audit log, too.
+  /// The most missing permissions listed in a denial, which is also written to the audit log.
   static let partsNamedMax = 4
   /// As `run --weight`.
   static let weightMax: UInt32 = 10_000
-  /// Each registration is gossiped, and compiled on every node. All workloads of a user return at once after a reload.
+  /// The burst limit, since every node compiles each registration. It lets all workloads re-register after a reload.
   static let registrationsAtOnce = 2 * WorkloadLimits.workloadsPerGranteeMax
   static let registrationsPerSecond = 2
 }

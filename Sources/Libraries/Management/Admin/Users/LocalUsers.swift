@@ -18,7 +18,7 @@ public struct LocalUsers: Sendable {
   /// Root and the node's own user can read the node's keys.
   static func ownsNode(_ user: uid_t) -> Bool { user == 0 || user == geteuid() }
 
-  /// At the registration socket, where nobody administers. The grants decide about each registration.
+  /// The permissions on the registration socket, which never include `administer`. Grants decide each registration.
   ///
   /// - Parameter groups: the supplementary ones.
   public func permissions(of peer: PeerCredentials?, in groups: [gid_t]) -> Set<AdminPermission> {
@@ -29,7 +29,7 @@ public struct LocalUsers: Sendable {
 }
 
 extension AdminPermission {
-  /// For a person, who has not typed the route that the audit log gets.
+  /// The refusal as worded for the user, who never typed the API route that the audit log shows.
   func refusal(of peer: PeerCredentials?) -> String {
     let user = peer.map { "the user \(AuditedClient.name(of: $0.user))" } ?? "this user"
     let subject =
@@ -41,9 +41,9 @@ extension AdminPermission {
     return "\(user) needs the permission to \(rawValue) \(subject). Use sudo."
   }
 
-  func denial(of act: String, to peer: PeerCredentials) -> DeniedAct {
+  func denial(of act: String, to peer: PeerCredentials) -> DeniedAction {
     let group = self == .administer ? "adminGroup" : "viewerGroup"
-    return DeniedAct(
+    return DeniedAction(
       .user(uid: peer.user), mayNot: act, needs: "the permission to \(rawValue)",
       remedy: "use sudo, or join the \(group) of the cluster file", process: peer.process)
   }

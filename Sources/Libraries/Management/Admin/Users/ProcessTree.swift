@@ -4,7 +4,7 @@ import MeshActors
 
 /// The processes of this host, as /proc lists them.
 enum ProcessTree {
-  /// The user is the effective one.
+  /// A process's parent and effective user.
   typealias Entry = (parent: pid_t, user: uid_t)
 
   /// The users of the descendants of each process.
@@ -18,7 +18,7 @@ enum ProcessTree {
     return users
   }
 
-  /// Without the processes that have ended.
+  /// Looks up the processes, omitting those that have exited.
   static func entries(of processes: [pid_t]) -> [pid_t: Entry] {
     var found: [pid_t: Entry] = [:]
     for id in processes {

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Bounds how often each user with a grant registers a workload.
 final class RegistrationRate: Sendable {
-  /// By user, the moment at which all of the burst is there again.
+  /// For each user, the time at which the burst allowance is fully refilled.
   private let fullAt = Mutex<[uid_t: Instant]>([:])
 
   func admits(_ user: uid_t, at now: Instant) -> Bool {

@@ -1,4 +1,3 @@
-import Cluster
 import Glibc
 import Membership
 import MeshActors
@@ -7,7 +6,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// Tells `harden` and `check` which users of this host speak as a workload that is not theirs.
+/// Tells `harden` and `check` which local users can use the identity of a workload that is not theirs.
 ///
 /// It looks at the processes and connections of this moment, so a cluster that is not hardened pays nothing for it.
 struct UserFindings {
@@ -30,13 +29,13 @@ struct UserFindings {
         .closes, subject: "outbound ports", reason: "every user of a host can call as its workloads by their ports")
     ]
     for workload in workloads {
-      // Packet rules guard the ports of a workload that is captured on the host.
+      // A workload captured in the host's network has its ports protected by nftables rules.
       let own = workload.hostCapture == nil ? ports["\(workload.key)@\(node.name)"] ?? [] : []
       var seen = Set(own.flatMap { clients[$0.address] ?? [] })
-      // Captured processes are the workload whatever their user. A service that drops its privileges shows in its children.
+      // Captured processes act as the workload under any user. Otherwise check child processes, which may drop privileges.
       if workload.hostCapture == nil, workload.capture == nil {
         seen.formUnion(workload.process.flatMap { descendants[$0] } ?? [])
-        // The application of a `run` without a command shows in its listening socket, where root may be systemd.
+        // For `run` without a command, find the user from the listening socket. Skip root, which may be systemd.
         if let address = IPAddress(workload.address) {
           seen.formUnion(workload.ports.flatMap { sockets.owners(at: address, port: $0.port) }.filter { $0 != 0 })
         }

@@ -14,9 +14,9 @@ public struct WorkloadGrant: Sendable, Hashable {
   public var namespace: String
   public var accounts: [String]
   public var services: [String]
-  /// Beyond `app`, which is the service. `version` is free unless it is named here.
+  /// The allowed labels besides `app`, which is the service. Any `version` is allowed unless one is named here.
   public var labels: [String: String] = [:]
-  /// Ports that are privileged, or at which another user listens.
+  /// The ports that need an explicit grant: privileged ones, and those on which another user listens.
   public var ports: [UInt16] = []
   public var capture = false
   public var gateway = false
@@ -28,7 +28,7 @@ public struct WorkloadGrant: Sendable, Hashable {
     self.services = services
   }
 
-  /// The least grant for a workload, but for its ports.
+  /// The minimal grant for a workload, not including its ports.
   init(for workload: WorkloadRegistration, of user: String, isCaptured: Bool) {
     let service = workload.service.string
     let isCommand = workload.port == nil && service == WorkloadFacts.commandService
@@ -36,7 +36,7 @@ public struct WorkloadGrant: Sendable, Hashable {
       user: user, namespace: workload.namespace.string, accounts: [workload.serviceAccount.string],
       services: isCommand ? [] : [service])
     labels = Dictionary(workload.labels.map { ($0.key, $0.value) }) { $1 }
-    // These choose how the workload itself is called.
+    // These labels need no grant, since they only affect how the workload itself is called.
     for key in Array((XDSRole(labels: labels)?.labels ?? [:]).keys) + [ClientAddress.label, LegacyHTTP.label] {
       labels[key] = nil
     }
@@ -63,7 +63,7 @@ public struct WorkloadGrant: Sendable, Hashable {
     return parts
   }
 
-  /// Adds this grant, for any version.
+  /// The command that adds this grant, for any version of the workload.
   var command: String {
     var words = ["sudo mesh-node workload grant-user", user, "--namespace", namespace]
     words += accounts.map { "--service-account \($0)" } + services.map { "--service \($0)" }

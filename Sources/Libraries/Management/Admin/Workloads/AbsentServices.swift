@@ -20,11 +20,11 @@ public struct ForgetServiceRequest: Codable, Sendable {
   }
 }
 
-/// Lists and forgets the names that outlive their workloads.
+/// Lists and removes the service names that still resolve after their workloads have gone.
 struct AbsentServices {
   let node: NodeServices
 
-  /// The holder of the discovery role gives the address out again until it has heard that the last workload has gone.
+  /// Time for gossip: the discovery role's holder reallocates the address until it learns that the last workload is gone.
   private static let gossipDelay: Duration = .milliseconds(300)
   private static let attemptsMax = 10
 
@@ -42,7 +42,7 @@ struct AbsentServices {
     for attempt in 0..<Self.attemptsMax {
       let snapshot = try await node.snapshot()
       let host = "\(name).svc.\(snapshot.settings.domain)"
-      if let service = snapshot.services.first(where: { $0.host == host }) {
+      if let service = snapshot.services.first(where: { $0.host == host && !$0.isAbsent }) {
         throw service.origin == .registration
           ? AdminFailure(code: .conflict, message: "\(name) has workloads; detach or stop them")
           : AdminFailure.invalid("\(name) is defined by an object; delete that")

@@ -3,9 +3,9 @@ import Primitives
 import Problems
 import Synchronization
 
-/// What the follower of an attachment of containers finds wrong. The node may not ask the engine itself.
+/// The problems found by the process that watches attached containers. The node may not query the container engine.
 public struct AttachmentReport: Codable, Sendable, Equatable {
-  /// A follower repeats its report so often.
+  /// How often a container watcher repeats its report.
   public static let interval: Duration = .seconds(5)
   /// `top` has no room for more.
   public static let problemsMax: Int = 32
@@ -19,7 +19,7 @@ public struct AttachmentReport: Codable, Sendable, Equatable {
   }
 }
 
-/// The latest report of each follower of this host.
+/// The latest report from each container watcher on this host.
 public final class AttachmentReports: Sendable {
   private struct Entry {
     let problems: [Problem]
@@ -27,7 +27,7 @@ public final class AttachmentReports: Sendable {
   }
 
   private static let silenceMax: Duration = AttachmentReport.interval * 6
-  /// One for each project or selector.
+  /// There is one container watcher for each project or selector.
   private static let followersMax: Int = 1024
 
   private let entries: Mutex<[String: Entry]> = Mutex([:])

@@ -8,9 +8,9 @@ import Primitives
 import Problems
 import SnapshotModel
 
-/// Tries the node's ways through the host's firewall with real connections, and looks for ports that capture leaves open.
+/// Tests with real connections that the host's firewall passes the node's traffic, and finds ports that capture leaves open.
 package actor CaptureWatch: NodeComponent {
-  /// For documentation (RFC 5737), and so a client of another host.
+  /// An address reserved for documentation (RFC 5737), which therefore looks like a client on another host.
   private static let client: IPAddress = .v4(0xCB00_71FE)
   private static let namesMax: Int = 4
 
@@ -37,13 +37,13 @@ package actor CaptureWatch: NodeComponent {
       }
       let found = await Self.tryWays(to: workloads.registrations.filter { $0.hostCapture?.capturesInbound == true })
       openSockets = Self.openSockets(besides: await workloads.registrations.compactMap(\.hostCapture))
-      // The rules may have gone meanwhile.
+      // The capture rules may have been removed during the test.
       blocked = await rules.isCapturing ? found : []
       return .poll(CaptureLimits.probeInterval)
     }
   }
 
-  /// On a thread that may block.
+  /// Runs the connection tests on a thread that may block.
   private static func tryWays(to servers: [WorkloadRegistration]) async -> [IPAddress] {
     let server = servers.lazy.compactMap { IPAddress($0.address) }.first { !$0.isV6 && !$0.isLoopback }
     return await withCheckedContinuation { done in
@@ -57,15 +57,17 @@ package actor CaptureWatch: NodeComponent {
   package func problems() async -> [Problem] {
     let captured = await workloads.registrations.filter { $0.hostCapture != nil || $0.capture != nil }
     guard !captured.isEmpty else { return [] }
-    let redirect = Problem(
+    var redirect = Problem(
       .captureBlocked, RedirectProbe.finding(about: blocked, in: "this host"), remedy: RedirectProbe.remedy(for: blocked))
+    redirect.probed = true
     return (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured) + openSockets
       + (await snapshots.serving.map { Self.openNamespaces(of: captured, in: $0) } ?? [])
   }
 
-  /// Names the workloads that every other one may call, where that is unexpected: beside a default deny, and at unpublished ports.
+  /// Reports workloads that are unexpectedly open to all callers: alongside a default deny, or on unpublished ports.
   private static func openNamespaces(of captured: [WorkloadRegistration], in served: ServedSnapshot) -> [Problem] {
-    let servers = Dictionary(captured.filter { !$0.ports.isEmpty }.map { ("\($0.key)", $0) }) { first, _ in first }
+    let callable = captured.filter { !$0.ports.isEmpty || $0.otherPortKind ?? .guarded != .guarded }
+    let servers = Dictionary(callable.map { ("\($0.key)", $0) }) { first, _ in first }
     let open = served.snapshot.localWorkloads.compactMap { local -> WorkloadFacts? in
       let facts = served.snapshot.workloads[local.workload]
       guard local.access.requests.allow == nil, local.accessByService.values.allSatisfy(\.requests.allowAtServices.isEmpty),
@@ -99,14 +101,11 @@ package actor CaptureWatch: NodeComponent {
     }
   }
 
-  private static func list(_ names: [String]) -> String {
-    names.sorted().prefix(namesMax).joined(separator: ", ")
-      + (names.count > namesMax ? " and \(names.count - namesMax) more" : "")
-  }
+  private static func list(_ names: [String]) -> String { names.sorted().listed(atMost: namesMax) }
 
   private static func hiddenClients(of captured: [WorkloadRegistration]) -> [Problem] {
     let ways =
-      [("this host", ClientAddressWay.ofThisHost)]
+      [("this host", TransparentDialer.ofThisHost)]
       + captured.compactMap { one in one.network.map { ("\(one.key)", $0.clientAddresses) } }
     return ways.compactMap { place, way in
       let hidden = way.hiddenClients(at: EventLoop.monotonicNow())

@@ -15,9 +15,9 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
   public var addresses: [String]
   public var hasDefaultRoute: Bool
   public var isOfProject: Bool
-  /// Nil where its rules capture only the declared ports.
+  /// Nil if the container's capture rules cover only the declared ports.
   public var otherPorts: OtherPorts?
-  /// While a container of its service is being replaced, the addresses of those that go.
+  /// The addresses of the outgoing containers, while a container of the same service is being replaced.
   public var formerAddresses: [String]?
 
   public init(addresses: [String], hasDefaultRoute: Bool, isOfProject: Bool) {
@@ -29,7 +29,7 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
   public mutating func use(_ new: [String]) { addresses = Array(new.prefix(Self.addressesMax)) }
 
   func interfaces(toldBy peer: PeerCredentials?) throws -> ContainerInterfaces {
-    // These addresses attract the calls of the host's other workloads.
+    // Require root or the node's user, since claiming these addresses diverts calls from the host's other workloads.
     guard let peer, peer.user == 0 || peer.user == getuid() else {
       throw AdminFailure.invalid("only root and the node's user may register a container")
     }

@@ -7,7 +7,7 @@ import Primitives
 struct HealthFailures {
   let node: NodeServices
 
-  /// Of this node's workloads, by `namespace/name`, and for their further services by `namespace/name/service`.
+  /// Failure reasons of local workloads, keyed by `namespace/name`, or `namespace/name/service` for extra services.
   func own() async -> [String: String] {
     var texts = Dictionary(uniqueKeysWithValues: await explained().map { ("\($0.key)", $0.text) })
     for (key, errors) in await node.workloads.failedServiceChecks {
@@ -24,7 +24,7 @@ struct HealthFailures {
     await explained().filter(\.deservesNote).map { "workload \($0.key) is starting: \($0.text)" }
   }
 
-  /// Asks the nodes of the workloads that are not healthy. One that does not answer soon adds no reason.
+  /// Fetches the failure reasons of unhealthy workloads from their nodes, skipping nodes that respond slowly.
   ///
   /// - Parameter service: whose endpoints the workloads are, where some of them fail a check for it.
   func addingReasons(to workloads: [WorkloadInfo], in service: String? = nil) async -> [WorkloadInfo] {
@@ -46,7 +46,7 @@ struct HealthFailures {
     let failed = await node.workloads.failedChecks
     guard !failed.isEmpty else { return [] }
     let listening = ListeningSockets.ofThisHost.addresses
-    // The image of a project's worker exposes its server's port. If somebody calls that, `top` says so.
+    // A Compose worker may share the server's image, and so expose a port it never opens. `top` reports calls to it.
     let ofProjects = await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key))
     return failed.sorted { $0.key < $1.key }.map { key, check in
       let isOfProject = ofProjects.contains(key)
@@ -85,7 +85,7 @@ extension FailedCheck {
     return "\(failure); a program listens on \(other): if that is the application, use --address \(ip)"
   }
 
-  /// Where the port is open instead, loopback first.
+  /// Another address at which the port is listening, preferring loopback.
   private func otherAddress(among listening: Set<SocketAddress>) -> SocketAddress? {
     guard !isInOwnNetwork, let address else { return nil }
     let open = listening.filter { $0.port == address.port }

@@ -2,6 +2,7 @@ import Capture
 import Glibc
 import Membership
 import MeshActors
+import MeshObjects
 import Networking
 
 /// Asks the node to capture a workload's traffic in the host's network.
@@ -15,7 +16,7 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
   public var failClosed: Bool?
   /// Every port at which the control group listens is captured, not only the declared ones.
   public var allPorts: Bool?
-  /// Its socket units are in the control group, too.
+  /// Whether the workload's systemd socket units are in the cgroup too.
   public var ownsSockets: Bool?
 
   public init(_ selector: ProcessSelector) {
@@ -26,7 +27,7 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
   }
 
   func settings(
-    for registration: WorkloadRegistration, from requester: PeerCredentials?, nodePorts: NodeSettings.Ports
+    for registration: WorkloadRegistration, from requester: PeerCredentials?, nodePorts: NodePorts
   ) throws -> HostCaptureSettings {
     do throws(CaptureError) {
       guard let requester, let address = IPAddress(registration.address) else {
@@ -55,7 +56,7 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
     } catch { throw AdminFailure.invalid("\(error)") }
   }
 
-  /// Whether the processes of a control group all descend from the user's. A job of cron is in a group with those of all users.
+  /// Whether all processes of a cgroup descend from the user's. A cron job shares its cgroup with all users' jobs.
   static func isService(of user: uid_t, _ processes: [pid_t: ProcessTree.Entry]) -> Bool {
     !processes.isEmpty && processes.values.allSatisfy { $0.user == user || processes[$0.parent] != nil }
   }

@@ -8,7 +8,7 @@ package struct ListeningSockets {
   package var addresses: Set<SocketAddress> { Set(listeners.keys) }
   /// The users that listen, by port.
   private(set) var owners: [UInt16: Set<uid_t>] = [:]
-  /// The users that take datagrams from anybody at each address.
+  /// For each address, the users that own an unconnected UDP socket bound to it.
   private var receivers: [SocketAddress: Set<uid_t>] = [:]
 
   /// TCP only.
@@ -44,12 +44,12 @@ package struct ListeningSockets {
     Self.places(serving: address).lazy.compactMap { listeners[.ip($0, port: port)] }.first ?? []
   }
 
-  /// The users that may get a datagram to the address. Users can share a UDP port, so one that is hidden now counts too.
+  /// The users that may receive a datagram to the address. Users can share a UDP port, so shadowed sockets count too.
   func udpOwners(at address: IPAddress, port: UInt16) -> Set<uid_t> {
     Set(Self.places(serving: address).flatMap { receivers[.ip($0, port: port)] ?? [] })
   }
 
-  /// The most specific first.
+  /// The bind addresses that would receive traffic for this address, most specific first.
   private static func places(serving address: IPAddress) -> [IPAddress] {
     [address.unmapped] + (address.isV6 ? [] : [.any]) + [.v6(high: 0, low: 0)]
   }
@@ -72,7 +72,7 @@ package struct ListeningSockets {
     return text
   }
 
-  /// Takes the lines of such a file.
+  /// Parses the lines of one of the kernel's socket lists.
   mutating func add(_ text: [UInt8]) {
     for line in text.split(separator: 0x0A).dropFirst() {
       guard let socket = KernelSocket(line), socket.state == .listening, let port = socket.local.port else { continue }

@@ -3,7 +3,7 @@ import Networking
 import Proxy
 import SnapshotModel
 
-/// A port that a PeerAuthentication guards, and that others reach past the node all the same.
+/// A port that a PeerAuthentication covers, but that others can still reach by bypassing the proxy.
 public struct ReachablePort: Codable, Sendable, Hashable {
   public var namespace: String
   public var workload: String
@@ -27,13 +27,13 @@ public struct ReachablePort: Codable, Sendable, Hashable {
 extension ServedSnapshot {
   /// The reachable ports of this host's workloads.
   func reachablePorts(_ sockets: @autoclosure () -> ListeningSockets) -> [ReachablePort] {
-    let strict = snapshot.localWorkloads.filter { !$0.isGateway && $0.access.mutualTLS != MutualTLSDemand() }
+    let strict = snapshot.localWorkloads.filter { !$0.isGateway && $0.access.mutualTLS != MutualTLSRequirement() }
     guard !strict.isEmpty else { return [] }
     let open = sockets()
     let own = Set(listeners.compactMap(\.address))
     return strict.flatMap { local -> [ReachablePort] in
       guard let address = IPAddress(local.address), snapshot.workloads.indices.contains(local.workload) else { return [] }
-      // The host's sockets say nothing about another network.
+      // Skip workloads in private network namespaces, whose sockets are not in the host's list.
       if PrivateNetworks.at(address) != nil { return [] }
       let facts = snapshot.workloads[local.workload]
       return local.ports.filter { local.access.mutualTLS.holds(forPort: $0.port) && !capturedPorts.contains($0.port) }

@@ -6,20 +6,20 @@ import SnapshotModel
 
 /// Holds a registered application back until its node can serve its calls.
 struct StartupBarrier {
-  /// From the node's start. A node that finds no running peer in this time serves what its disk remembers.
+  /// Measured from the node's start. A node that finds no running peer in this time serves its saved state.
   private static let absentPeersTimeout: Duration = .seconds(5)
-  /// The same while a peer runs but is too busy to respond, as at boot. `mesh-workload@.service` waits 30 s.
+  /// The timeout if a peer runs but is too busy to respond, as at boot. `mesh-workload@.service` waits 30 s.
   private static let busyPeersTimeout: Duration = .seconds(20)
   private static let probeInterval: Duration = .seconds(1)
-  /// For a published row to get into the snapshot: one turn of the control loop, unless the compiler refuses the row.
-  private static let rowTimeout: Duration = .seconds(1)
-  /// A thousand applications may wait at once: looking every 10 ms, they left the compiler no processor.
+  /// The wait for a registry entry to reach the snapshot: one control loop iteration, unless the compiler rejects it.
+  private static let entryTimeout: Duration = .seconds(1)
+  /// Back off, since a thousand applications may wait at once, and polling every 10 ms starved the compiler.
   private static let pauses = Backoff(from: .milliseconds(10), upTo: .milliseconds(500))
 
   let node: NodeServices
 
   func wait(for workload: WorkloadKey) async {
-    // The workload's outbound port is closed until then.
+    // The workload's outbound port stays closed until the node has finished resuming after a reload.
     await wait { await !node.control.isResuming }
     let age = node.settings.startedAt.duration(to: .now)
     if age < (hasPeersRows ? Self.absentPeersTimeout : Self.busyPeersTimeout) {
@@ -27,7 +27,7 @@ struct StartupBarrier {
       _ = await node.catchingUp.isDone()
       await node.snapshots.refresh()
     }
-    await wait(until: .now + Self.rowTimeout) { await isServed(workload) }
+    await wait(until: .now + Self.entryTimeout) { await isServed(workload) }
   }
 
   private func waitForPeersRows() async {
@@ -40,10 +40,10 @@ struct StartupBarrier {
     }
   }
 
-  /// The remembered rows lack every endpoint that has come or moved while the node was away.
+  /// Whether the peers' registry entries have arrived. The saved ones miss endpoints added or moved during the downtime.
   private var hasPeersRows: Bool {
     let registry = node.cluster.view.registry
-    return registry.hasSynchronised || registry.ownersWithRows.allSatisfy { $0 == node.name }
+    return registry.hasSynchronised || registry.ownersWithEntries.allSatisfy { $0 == node.name }
   }
 
   private func isServed(_ workload: WorkloadKey) async -> Bool {

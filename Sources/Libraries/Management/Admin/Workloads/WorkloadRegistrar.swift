@@ -17,10 +17,10 @@ import Synchronization
 /// Registers and withdraws the workloads of this node.
 struct WorkloadRegistrar {
   let node: NodeServices
-  /// The client, where it has only the rights of its grants.
+  /// The client's credentials, if its rights are limited to its grants.
   let grantee: PeerCredentials?
 
-  /// Takes a workload in for as long as the client keeps the connection.
+  /// Registers a workload for as long as the client keeps the connection open.
   func register(_ request: HTTPRequest, _ exchange: HTTPExchange) async throws {
     var body: WorkloadRequest
     do { body = try JSONDecoder().decode(WorkloadRequest.self, from: Data(request.body)) } catch {
@@ -69,10 +69,10 @@ struct WorkloadRegistrar {
     stream.open()
   }
 
-  /// Nothing of the node is looked at, or told, before the user's grants are.
+  /// Checks the user's grants before reading or revealing any of the node's state.
   private func granted(_ body: WorkloadRequest, by check: GrantCheck) throws -> WorkloadRegistration {
     try body.checkTexts(isReturning: false)
-    // A node that is not root's would call it invalid, which is not audited.
+    // Deny this first: a non-root node would otherwise reject the command as invalid, which is not audited.
     guard body.healthCommand == nil else {
       throw node.refuse(
         check.denial(
@@ -88,7 +88,7 @@ struct WorkloadRegistrar {
       throw AdminFailure(
         code: .unavailable, message: "a user may register \(GrantLimits.registrationsPerSecond) workloads a second; try again")
     }
-    // The kernel's list is long, so it is read within that rate only.
+    // The kernel's socket list is long, so it is read only after the rate limit has passed.
     if let denial = check.denial(of: asked, capture, .ofThisHostWithUDP) { throw node.refuse(denial) }
     return asked
   }
@@ -101,7 +101,7 @@ struct WorkloadRegistrar {
     }
   }
 
-  /// Takes from a WorkloadGroup what the request leaves open (Istio, WorkloadGroup).
+  /// Fills the request's unset fields from a WorkloadGroup (Istio, WorkloadGroup).
   private func fill(_ request: inout WorkloadRequest, from name: String) throws {
     for (_, stored) in node.cluster.view.control.sortedObjects {
       guard let object = try? MeshObject.decode(canonical: stored.bytes), object.key.name == name,
@@ -139,7 +139,7 @@ struct WorkloadRegistrar {
     let key = try Self.key(in: body, to: "withdraw")
     if let grantee, await node.workloads.users(of: key)?.registrar != grantee.user {
       throw node.refuse(
-        DeniedAct(
+        DeniedAction(
           .user(uid: grantee.user), mayNot: "withdraw \(key)", needs: "the user who has registered it", remedy: "use sudo",
           process: grantee.process))
     }

@@ -12,17 +12,17 @@ extension WorkloadRequest {
   public var workloadName: String { name ?? "\(service)-" + String(version.lowercased().map { "._".contains($0) ? "-" : $0 }) }
   public var ports: [UInt16] { (port == 0 ? [] : [port]) + (otherPorts ?? [:]).values.sorted() }
 
-  /// Throws the mistakes for which any node would refuse it.
+  /// Throws the validation errors for which any node would reject the registration.
   public func validate(nodeAddress: String) throws {
     _ = try WorkloadRegistration(self, nodeAddress: nodeAddress, from: nil)
   }
 
-  /// The application listens on loopback, and nobody has said which address its callers get.
+  /// Whether the application listens on loopback with no client address mode set, so that all callers look local.
   public var takesCallersForLocal: Bool {
     labels[ClientAddress.label] == nil && address.flatMap { IPAddress(AddressForm.unbracketed($0)) }?.isLoopback == true
   }
 
-  /// Of those that are given, the first that has no effect on a workload without a port.
+  /// The first given option that has no effect on a workload without a port.
   fileprivate var optionThatNeedsPort: String? {
     let options: [(name: String, isGiven: Bool)] = [
       ("--service-port", servicePort != nil), ("--port-name", portName != nil), ("--protocol", self.protocol != "http"),
@@ -50,7 +50,7 @@ extension WorkloadRegistration {
     for forward in request.forwards ?? [] where forward.port == 0 || forward.target == 0 || forward.host.isEmpty {
       throw AdminFailure.invalid("a forward needs a port, a host and the host's port")
     }
-    // Only a registration that was accepted before knows both.
+    // Only a previously accepted registration knows both its outbound port and its outbound address.
     try request.checkTexts(isReturning: request.outboundPort != nil && request.outboundAddress != nil)
     if request.port == 0, let option = request.optionThatNeedsPort {
       throw AdminFailure.invalid("\(option) needs a port: say where the application listens, with --port")
@@ -58,12 +58,12 @@ extension WorkloadRegistration {
     if let choice = request.labels[ClientAddress.label], ClientAddress(rawValue: choice) == nil {
       throw AdminFailure.invalid("--client-address is caller or local, not '\(choice)'")
     }
-    let port = WorkloadRow.Port(
+    let port = WorkloadRegistryEntry.Port(
       name: request.portName ?? request.protocol, servicePort: request.servicePort, port: request.port,
       appProtocol: known.rawValue)
-    var labels = request.labels.sorted { $0.key < $1.key }.map { WorkloadRow.Label(key: $0.key, value: $0.value) }
-    if request.labels["app"] == nil { labels.append(WorkloadRow.Label(key: "app", value: request.service)) }
-    if request.labels["version"] == nil { labels.append(WorkloadRow.Label(key: "version", value: request.version)) }
+    var labels = request.labels.sorted { $0.key < $1.key }.map { WorkloadRegistryEntry.Label(key: $0.key, value: $0.value) }
+    if request.labels["app"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "app", value: request.service)) }
+    if request.labels["version"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "version", value: request.version)) }
     guard (request.locality ?? "").utf8.count <= MembershipLimits.localityBytesMax,
       (request.otherPorts ?? [:]).count < RegistryLimits.portsMax
     else { throw AdminFailure.invalid("the locality is too long, or there are too many ports") }
@@ -87,6 +87,7 @@ extension WorkloadRegistration {
     isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
     isWithdrawn = request.isWithdrawn == true
+    announcesEnd = request.announcesEnd == true
     notReady = request.notReady.map { String($0.prefix(200).filter { !$0.isNewline }) }
     healthCheck.triesAllPorts = request.container?.isOfProject == true
     otherPortKind = request.container?.otherPorts
@@ -103,7 +104,7 @@ extension WorkloadRegistration {
     serviceChecks = try Self.serviceChecks(of: request)
     locality = request.locality
     otherPorts = (request.otherPorts ?? [:]).sorted { $0.key < $1.key }.map { name, number in
-      WorkloadRow.Port(
+      WorkloadRegistryEntry.Port(
         name: name, servicePort: nil, port: number, appProtocol: PortProtocol(portName: name, number: number).rawValue)
     }
   }
@@ -132,7 +133,7 @@ extension WorkloadRegistration {
     }
   }
 
-  /// Takes the application's own network over, where it has one; its address is what this node calls that.
+  /// Joins the application's private network, if any. `address` becomes this node's address for that network.
   mutating func join(_ name: String?, container: ContainerInterfaces?) throws -> PrivateNetwork? {
     guard let name else { return nil }
     guard let process, let application = IPAddress(address) else {
@@ -160,7 +161,7 @@ extension WorkloadRegistration.MetricsPath {
 }
 
 extension HealthCheck {
-  /// A command that a member of the admin group names gets that user's rights, not those of the node.
+  /// Runs a command supplied by an admin group member with that user's privileges, not the node's.
   fileprivate mutating func limitRights(to peer: PeerCredentials?) throws {
     guard case .command = method, let peer, peer.user != 0, peer.user != getuid() else { return }
     guard getuid() == 0 else {

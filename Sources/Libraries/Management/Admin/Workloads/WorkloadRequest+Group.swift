@@ -1,9 +1,8 @@
 import MeshObjects
-import SnapshotModel
 
 extension WorkloadRequest {
-  /// Takes what nobody has said from a WorkloadGroup (Istio, WorkloadGroup). A probe of the group is made on the workload's own
-  /// port and address: the node asks nobody else.
+  /// Fills unset fields from a WorkloadGroup (Istio, WorkloadGroup). The group's probe always targets the workload's own port and
+  /// address, so the node calls nothing else.
   mutating func fill(from group: WorkloadGroup) throws {
     for (key, value) in group.labels.merging(group.template.labels, uniquingKeysWith: { $1 }) where labels[key] == nil {
       labels[key] = value
@@ -19,7 +18,7 @@ extension WorkloadRequest {
     healthFailures = healthFailures ?? max(1, probe.failureThreshold)
   }
 
-  /// As pods say it.
+  /// Reads the metrics endpoint from the annotations that pods use for it.
   private static func metrics(of annotations: [String: String]) -> String? {
     guard annotations["prometheus.io/scrape"] == "true" else { return nil }
     let path = annotations["prometheus.io/path"] ?? "/metrics"
@@ -66,6 +65,6 @@ extension WorkloadRequest {
 }
 
 extension Duration {
-  /// nil for zero, which stands for no time of its own.
+  /// Nil for zero, which means that no duration is set.
   fileprivate var inWholeSeconds: Double? { self == .zero ? nil : Double(components.seconds) }
 }

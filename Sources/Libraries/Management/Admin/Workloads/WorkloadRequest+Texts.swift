@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 
 extension WorkloadRequest {
-  /// Refuses labels that no object could have, and control characters in what other nodes and pages show of a workload.
+  /// Rejects invalid labels, and control characters in workload fields that other nodes or the dashboard display.
   ///
   /// - Parameter isReturning: it runs already, perhaps since a version that took any label, and a refusal would end its application.
   func checkTexts(isReturning: Bool) throws(AdminFailure) {

@@ -6,6 +6,8 @@ public struct ServiceInfo: Codable, Sendable, Hashable {
   public var ports: [String]
   public var address: String?
   public var endpoints: [EndpointInfo]
+  /// True if neither an object nor a workload defines it any more.
+  public var absent: Bool?
 }
 
 public struct EndpointInfo: Codable, Sendable, Hashable {
@@ -41,7 +43,7 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var portName: String?
   public var namespace: String
   public var serviceAccount: String?
-  /// http, http2, grpc, tcp, or auto: whatever the first bytes say.
+  /// `http`, `http2`, `grpc`, `tcp`, or `auto` to detect the protocol from the first bytes.
   public var `protocol`: String
   /// Where the application listens; the node's address when nil.
   public var address: String?
@@ -56,9 +58,9 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var healthCommand: [String]?
   /// The check only looks for a listening socket.
   public var healthListening: Bool?
-  /// The port that the check asks at, where that is not the first.
+  /// The health check's port, if it is not the workload's first port.
   public var healthPort: UInt16?
-  /// By further service, the HTTP check that decides whether the workload belongs to it: `PORT/PATH` or `/PATH`.
+  /// For each additional service, the HTTP check that decides whether the workload is in it: `PORT/PATH` or `/PATH`.
   public var serviceChecks: [String: String]?
   /// A WorkloadGroup of the namespace, whose template and probe fill in the fields that the request leaves open.
   public var group: String?
@@ -71,25 +73,27 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var healthTimeoutSeconds: Double?
   public var healthSuccesses: Int?
   public var healthFailures: Int?
-  /// The outbound port it had before, so that `http_proxy` stays true over a restart of the node.
+  /// The workload's previous outbound port, so that its `http_proxy` stays valid across a node restart.
   public var outboundPort: UInt16?
-  /// The address that it was told with the port.
+  /// The outbound address that the workload was given with that port.
   public var outboundAddress: String?
-  /// It was withdrawn under the node's previous process, and gets no traffic.
+  /// Whether the workload was withdrawn under the node's previous process, and so must get no traffic.
   public var isWithdrawn: Bool?
-  /// The Unix socket of the process that has made a network for it, which hands out sockets inside; the application's calls are captured.
+  /// Whether the client withdraws the workload before a clean exit, so that any other disconnect is a crash.
+  public var announcesEnd: Bool?
+  /// The Unix socket that hands out sockets inside the workload's network namespace. If set, its calls are captured.
   public var network: String?
-  /// Where that network is a container's.
+  /// Set if the workload's network belongs to a container.
   public var container: ContainerRequest?
-  /// Why it gets no traffic whatever its health check finds, as a container's engine says.
+  /// Why the container engine reports the workload as not ready. It then gets no traffic, even if healthy.
   public var notReady: String?
   public var hostCapture: HostCaptureRequest?
   /// The user id of the application, where it is not that of the process that registers it.
   public var user: UInt32?
-  /// Further users who may call as the workload in a hardened cluster, or all of them.
+  /// Additional users, or all users, who may make calls with the workload's identity in a hardened cluster.
   public var allowedUsers: [UInt32]?
   public var anyUser: Bool?
-  /// Ports that the node opens for it, each leading to a host and port of the mesh.
+  /// Local ports that the node opens for the workload, each forwarding to a host and port in the mesh.
   public var forwards: [Forward]?
   /// Where the application shows metrics in Prometheus' text: `PORT/PATH`.
   public var metrics: String?

@@ -3,7 +3,7 @@ import Cluster
 import MeshActors
 import MeshObjects
 
-/// Gives an issuer its key, or registers that key. The key is in the log first, so two nodes that register it get one account.
+/// Creates or registers an ACME account key. It is committed first, so two nodes that register it get one account.
 struct AccountStep: Sendable {
   let issuer: CertificatePlan.Issuer
   let ledger: CertificateRecords
@@ -36,7 +36,7 @@ struct AccountStep: Sendable {
     return true
   }
 
-  /// An account that exists needs its binding no more, so the binding's Secret may be gone.
+  /// An existing account no longer needs its external account binding, so the binding's Secret may be gone.
   private func register(_ account: CertManager.Account, by client: AuthorityClient, _ secrets: IssuedSecrets) async throws
     -> String
   {

@@ -6,7 +6,7 @@ import MeshObjects
 import Networking
 import Primitives
 
-/// The requests of one account to its ACME authority (RFC 8555 6).
+/// The requests of one account to its ACME server (RFC 8555 6).
 actor AuthorityClient {
   private let node: OrderingNode
   private let issuer: ObjectKey
@@ -44,8 +44,8 @@ actor AuthorityClient {
     return directory
   }
 
-  /// Returns the account's URL. With a key that the authority knows, that is the account which exists. Nil where there
-  /// is none, and none can be made without a binding.
+  /// Returns the ACME account's URL, reusing the account if the CA knows the key. Returns nil if there is no account and creating
+  /// one requires an external account binding.
   func register(email: String?, binding: (id: String, key: [UInt8])?, onlyExisting: Bool) async throws -> String? {
     let directory = try await directory()
     let contact = JSONValue.array(email.map { [.string("mailto:\($0)")] } ?? [])
@@ -54,7 +54,7 @@ actor AuthorityClient {
       let header = ["alg": "HS256", "kid": binding.id, "url": directory.newAccount.description].mapValues(JSONValue.string)
       request["externalAccountBinding"] = Self.signed(header, webKey) { HMACSHA256.authenticate($0, key: binding.key) }
     } else if directory.needsBinding || onlyExisting {
-      // Only an account that exists needs none.
+      // Without an external account binding, only an existing account can be used.
       request["onlyReturnExisting"] = .bool(true)
     }
     let response: HTTPClient.Response
@@ -78,7 +78,7 @@ actor AuthorityClient {
     return url
   }
 
-  /// Nil where the authority gives no advice.
+  /// Fetches ACME Renewal Information (ARI); nil if the CA offers none.
   func renewalInformation(of identifier: String) async throws -> HTTPClient.Response? {
     guard let base = try await directory().renewalInfo?.description else { return nil }
     return try await send(HTTPClient.Request(try HTTPURL(parsing: base + (base.hasSuffix("/") ? "" : "/") + identifier)))
@@ -119,7 +119,7 @@ actor AuthorityClient {
   /// Throws for any answer but a success.
   private func send(_ request: HTTPClient.Request, keepsNonce: Bool = true) async throws -> HTTPClient.Response {
     var rules: HTTPClient.Rules = self.rules
-    // Only the server itself may be on loopback, and no other host that it names.
+    // Allow loopback only for the ACME server itself, not for other hosts in the URLs that it returns.
     rules.addresses = await node.addressRule(of: issuer, calling: server.host)
     let response: HTTPClient.Response
     do throws(HTTPClientError) { response = try await node.http.send(request, rules, within: OrderLimits.requestTime) } catch {

@@ -7,23 +7,23 @@ import Primitives
 import Problems
 import Telemetry
 
-/// Registers accounts and orders certificates while this node holds the role certificate-authority. All that lasts is in the log.
+/// Registers accounts and orders certificates while this node holds the CA role. All durable state is in the Raft log.
 ///
 /// A role of its own would be unreadable for nodes of earlier versions.
 package actor CertificateController: NodeComponent {
   private let node: OrderingNode
   private let reconciler: Reconciler
   private var ledger: CertificateRecords?
-  /// A revision that asks for nothing.
+  /// A configuration revision known to need no accounts or certificates.
   private var idleRevision: LogIndex?
-  /// Under which this node has caught up with the log.
+  /// The role epoch in which this node last caught up with the Raft log.
   private var epoch: RoleEpoch?
   private var steps: [ObjectKey: Task<Void, Never>] = [:]
-  private var slots: StepSlots = .init()
+  private var slots = StepSlots()
   private var teams: Set<String> = []
   private var pauses: [ObjectKey: Backoff] = [:]
   private var clients: [ObjectKey: (request: String, client: AuthorityClient)] = [:]
-  /// Reading them decodes all objects that can ask for a certificate, and `top` asks every second.
+  /// Cached, since computing the problems decodes every object that can request a certificate, and `top` asks every second.
   private var known: (revision: LogIndex, at: Int64, problems: [Problem])?
 
   package init(on node: OrderingNode) {
@@ -59,21 +59,21 @@ package actor CertificateController: NodeComponent {
     OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.clock.seconds).all)
   }
 
-  /// Begins the steps that are due, and returns when to look again.
+  /// Starts the account and order steps that are due, and returns the time of the next check.
   private func advance() async -> Int64? {
     let soon = node.clock.seconds + OrderLimits.recheck
     let control = node.cluster.view.control
     guard control.revision != idleRevision else { return nil }
     ledger = CertificateRecords(control, after: ledger)
     guard ledger?.isEmpty == false else {
-      // It would keep an old state of the log in memory.
+      // Release the ledger, which would keep an old Raft state in memory.
       ledger = nil
       idleRevision = control.revision
       return nil
     }
     guard let held = await node.cluster.epoch(of: .certificateAuthority), node.cluster.secrets.isShared else { return soon }
     if epoch != held {
-      // The former holder's last step may be decided, and not applied here.
+      // The previous role holder's last step may be committed but not yet applied here.
       do { try await node.cluster.catchUp(deadline: .now + OrderLimits.clusterTime) } catch { return soon }
       epoch = held
     }
@@ -134,7 +134,7 @@ package actor CertificateController: NodeComponent {
     let now = node.clock.seconds
     let validating = ledger.issuances.filter { !$0.value.validations.isEmpty }
     let wanted = ledger.plan.certificates.filter { $0.value.obstacle == nil }.keys
-    // Orders under way come first: their challenges should not wait behind the keys of a thousand others.
+    // Orders in progress come first, so that their challenges do not wait for a thousand others to generate keys.
     let keys = Set(wanted).union(ledger.issuances.keys).filter { steps[$0] == nil }.sorted {
       (ledger.issuances[$0]?.order == nil ? 1 : 0, $0) < (ledger.issuances[$1]?.order == nil ? 1 : 0, $1)
     }

@@ -48,7 +48,7 @@ struct DNSSolver: Sendable {
     }
   }
 
-  /// Says which of the zone's own servers answers without the value; nil when all have it.
+  /// Names the authoritative server that lacks the TXT value; nil if all have it.
   func lack() async throws -> String? {
     try await withRecordName(followingAliases: true) { name in
       try await zones.server(lacking: [.text], of: name, value: value).map {
@@ -69,7 +69,7 @@ struct DNSSolver: Sendable {
     }
   }
 
-  /// The program reads cert-manager's ChallengeRequest.
+  /// Runs the DNS hook program, which receives cert-manager's ChallengeRequest as input.
   private func run(_ hook: String, _ config: [UInt8]?, _ name: String, _ zone: String, adds: Bool) async throws {
     guard let program = node.hooks[hook], !node.cluster.view.control.rights.teamNames.contains(issuer.key.namespace) else {
       throw ACMEProblem(
@@ -81,7 +81,7 @@ struct DNSSolver: Sendable {
       "resolvedFQDN": "\(name).", "resolvedZone": "\(zone).",
     ].mapValues(JSONValue.string)
     request["config"] = config.flatMap { try? JSONValue(parsing: $0, limits: ACMELimits.answer) }
-    // A command has only the socket of its output; `cat` makes a pipe of what comes from there.
+    // The command's only channel is its output socket, so `cat` pipes the input from that socket to the hook.
     let verdict = await CommandProbe.run(
       ["/bin/sh", "-c", "cat <&2 | \"$0\"", program], input: JSONValue.object(request).text + [ASCII.newline],
       limit: OrderLimits.hookTime,
@@ -91,14 +91,14 @@ struct DNSSolver: Sendable {
 
   // MARK: Aliases
 
-  /// Calls `body` with the name that has the TXT value. A problem behind a CNAME names that CNAME.
+  /// Calls `body` with the TXT record's name. If a CNAME was followed, errors mention it.
   private func withRecordName<Value>(followingAliases: Bool, _ body: (String) async throws -> Value) async throws -> Value {
     let own = "_acme-challenge.\(domain)"
     var name = own
     var followed = 0
     do {
       while followingAliases, let target = try await zones.alias(of: name) {
-        // A wildcard's CNAME delegates nothing, and the TXT value takes its place. A record with the same target looks alike.
+        // A wildcard CNAME is not a delegation: the TXT record overrides it. An explicit CNAME to the same target looks the same.
         if followed == 0, (try? await zones.alias(of: "*.\(domain)")) == target { break }
         guard followed < OrderLimits.aliasesMax else { throw ACMEProblem("more than \(OrderLimits.aliasesMax) CNAMEs follow") }
         name = target

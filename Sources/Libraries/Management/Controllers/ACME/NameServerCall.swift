@@ -1,7 +1,7 @@
 import ACME
 import Networking
 
-/// One message to a name server and its answer, by TCP: nothing is cut short or lost.
+/// One DNS query and its response. It uses TCP to avoid truncation and loss.
 final class NameServerCall: EventHandler {
   private let loop: EventLoop
   private let socket: Socket

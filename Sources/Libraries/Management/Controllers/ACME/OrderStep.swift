@@ -23,7 +23,7 @@ struct OrderStep: Sendable {
   private var certificate: CertificatePlan.Certificate? { ledger.plan.certificates[key] }
   private var issuer: CertificatePlan.Issuer? { certificate.flatMap { ledger.plan.issuers[$0.issuer] } }
 
-  /// Whether the order has moved; otherwise the step is due again after a pause.
+  /// Returns whether the order made progress. If not, the step is retried after a pause.
   func run() async -> Bool {
     guard step != .forget else {
       await node.write(
@@ -43,7 +43,7 @@ struct OrderStep: Sendable {
       await write(next, nil)
     }
     if next.failures > issuance.failures, let problem = next.problem {
-      node.tell(.bad("\(key) is not issued: \(problem); next attempt at \(CertificateReport.time(next.pauseEnd))"))
+      node.tell(.bad("\(key) is not issued: \(problem); next attempt at \(UTCTime.text(seconds: next.pauseEnd))"))
     } else if step == .download, next.order == nil {
       node.tell(.good("\(key) is issued for \(certificate?.spec.names.joined(separator: ", ") ?? "")"))
     } else if let warning = next.order?.warning, issuance.order?.warning == nil {
@@ -151,7 +151,7 @@ struct OrderStep: Sendable {
         let renewal = JSONValue.object(request.merging(["replaces": .string(replaced)]) { $1 })
         return try authority().location(of: try await post(renewal, to: directory.newOrder.description))
       } catch let problem as ACMEProblem where !problem.isTransient && problem.type != "rateLimited" {
-        // A lost order may have replaced it already, or another account has got it.
+        // The old certificate may already have been replaced by a lost order, or may belong to another account.
       }
     }
     return try authority().location(of: try await post(.object(request), to: directory.newOrder.description))
@@ -166,7 +166,7 @@ struct OrderStep: Sendable {
     return .order(order, authorizations)
   }
 
-  /// The former holder may have told some already, and authorities refuse a second time.
+  /// Tells the CA that pending challenges are ready. The previous role holder may have sent some, and CAs refuse repeats.
   private func tell() async throws {
     guard case .order(_, let authorizations) = try await read() else { return }
     let open = Set(authorizations.flatMap(\.offers).filter { $0.status == .pending }.map(\.url.description))
@@ -175,7 +175,7 @@ struct OrderStep: Sendable {
     }
   }
 
-  /// Reads first, for the same reason.
+  /// Reads the order first, since the previous role holder may have finalised it already.
   private func finalize(_ certificate: CertificatePlan.Certificate, _ key: PrivateKey) async throws -> Issuance.Outcome {
     let order = try order(in: try await post(to: issuance.order?.url))
     guard order.status == .ready else { return .order(order, []) }
@@ -268,7 +268,7 @@ struct OrderStep: Sendable {
     }
   }
 
-  /// Orders of one account for one name share a challenge: its value stays while one of them needs it.
+  /// Removes challenges that no order needs any more. Orders for the same account and name share a challenge.
   private func cleanUp(_ challenges: [Issuance.Challenge]) async throws {
     guard let issuer = ledger.plan.issuers.values.first(where: { $0.key.description == issuance.issuer }) else {
       throw ACMEProblem("\(issuance.issuer) is gone")

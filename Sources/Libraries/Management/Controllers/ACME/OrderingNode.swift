@@ -9,7 +9,7 @@ import Networking
 import Primitives
 import Transport
 
-/// The parts of a node that ordering certificates works with.
+/// The dependencies that a node needs to order ACME certificates.
 package struct OrderingNode: Sendable {
   package typealias LookUp = @Sendable (_ name: String, _ answer: @escaping @Sendable ([IPAddress]) -> Void) -> Void
 
@@ -17,13 +17,13 @@ package struct OrderingNode: Sendable {
   let loop: EventLoop
   let lookUp: LookUp
   let http: HTTPClient
-  let reach: ObjectReach
-  /// Programs by `solverName`.
+  let reach: EgressAllowlist
+  /// The DNS-01 hook programs, keyed by `solverName`.
   let hooks: [String: String]
   let tell: @Sendable (Notice) -> Void
 
   package init(
-    cluster: any ClusterAccess, loop: EventLoop, lookUp: @escaping LookUp, http: HTTPClient, reach: ObjectReach,
+    cluster: any ClusterAccess, loop: EventLoop, lookUp: @escaping LookUp, http: HTTPClient, reach: EgressAllowlist,
     hooks: [String: String], tell: @escaping @Sendable (Notice) -> Void
   ) {
     self.cluster = cluster
@@ -37,7 +37,7 @@ package struct OrderingNode: Sendable {
 
   var clock: WallClock { cluster.clock }
 
-  /// Returns the nodes whose gateways do not serve an entry of the log in time. One that has died meanwhile gets no validation.
+  /// The nodes whose gateways do not serve the Raft entry in time, except dead ones, which no validation reaches.
   func lagging(_ nodes: [NodeName], behind entry: UInt64) async -> [NodeName] {
     let deadline = ContinuousClock.now + OrderLimits.clusterTime
     let answers = await askAll(nodes) { name in

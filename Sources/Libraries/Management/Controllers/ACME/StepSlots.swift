@@ -1,7 +1,7 @@
 import MeshObjects
 
-/// Says which steps of accounts and orders may run at once. Teams choose their servers, which may be slow on purpose, so no team
-/// waits for the server of another, and nobody else waits for a team's.
+/// Limits concurrent steps of accounts and orders. Teams choose their own servers, which may be slow on purpose, so a team's
+/// server never delays anybody outside that team.
 struct StepSlots {
   private struct Slot {
     let team: String?

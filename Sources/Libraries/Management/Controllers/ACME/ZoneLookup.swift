@@ -10,7 +10,7 @@ import Traffic
 struct ZoneLookup: Sendable {
   typealias Server = CertManager.NameServer
 
-  /// The key of dynamic updates.
+  /// The TSIG key that signs dynamic DNS updates.
   struct Key: Sendable {
     let name: String
     let algorithm: String
@@ -26,11 +26,11 @@ struct ZoneLookup: Sendable {
   let node: OrderingNode
   /// The solver's `nameservers`.
   var resolvers: [Server] = []
-  /// The server of dynamic updates.
+  /// The name server that receives dynamic DNS updates.
   var primary: Server?
   var key: Key?
 
-  /// The first of the zone's own servers that answers without such a record. A cache would remember that it was missing.
+  /// The first authoritative server that lacks the record. Resolvers are avoided, since they would cache its absence.
   ///
   /// - Parameter value: that the record has to have; nil: any, and a CNAME will do.
   func server(lacking types: [DNSRequest.RecordType], of name: String, value: String? = nil) async throws -> String? {
@@ -55,7 +55,7 @@ struct ZoneLookup: Sendable {
     try await resolve(.alias, of: name).values(.alias, of: name).first
   }
 
-  /// The nearest name above that has an SOA of its own; one that a CNAME leads to does not count.
+  /// The closest enclosing name with its own SOA record. An SOA reached through a CNAME does not count.
   func zone(of name: String) async throws -> String {
     let labels = name.split(separator: ".")
     for start in labels.indices {
@@ -65,14 +65,14 @@ struct ZoneLookup: Sendable {
     throw ACMEProblem("no zone holds \(name)")
   }
 
-  /// Asks `nameservers`; without them the server of the updates, then this host's resolvers.
+  /// Queries `nameservers` if set; otherwise the dynamic update server, then this host's resolvers.
   private func resolve(_ type: DNSRequest.RecordType, of name: String) async throws -> DNSReply {
     guard resolvers.isEmpty else { return try await ask(type, of: name, at: resolvers) }
     let file =
       (try? ConfiguredFile.read("/etc/resolv.conf", bytesMax: OrderLimits.resolverFileBytesMax, within: HostRoots())) ?? []
     let ofHost = ResolverConfiguration(String(decoding: file, as: UTF8.self), hostname: "").servers.map { Server(host: $0) }
     if let primary {
-      // A server may refuse a signed question, and answer the same without the key.
+      // A server may refuse a signed query, yet answer the same query unsigned.
       for signer in (key.map { [$0.signer] } ?? []) + [nil] as [DNSRequest.Signer?] {
         let question = try DNSRequest.question(
           type, of: name, id: .random(in: .min ... .max), signer: signer, at: node.clock.seconds)

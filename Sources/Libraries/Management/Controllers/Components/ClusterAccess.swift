@@ -16,9 +16,9 @@ package protocol ClusterAccess: Sendable {
   func changes(of wanted: ClusterChange) -> AsyncStream<ClusterChange>
   /// Nil unless this node may act under the role at this moment.
   func epoch(of role: Role) async -> RoleEpoch?
-  /// A change whose preconditions no longer hold is not accepted. One that throws may have been written all the same.
+  /// Submits a change, which is rejected if its preconditions fail. If this throws, it may still have been committed.
   func submit(_ change: ConfigChange, deadline: ContinuousClock.Instant) async throws -> ConfigReply
-  /// Returns when `view` has all that was decided before this call.
+  /// Returns when `view` includes everything committed before this call.
   func catchUp(deadline: ContinuousClock.Instant) async throws
   func call<Remote: MeshActor, Answer: Sendable>(
     _ type: Remote.Type, on node: NodeName, within timeout: Duration, _ body: @Sendable (Remote) async throws -> Answer
@@ -28,7 +28,7 @@ package protocol ClusterAccess: Sendable {
 extension ClusterAccess {
   var isWorker: Bool { view.control.rights.isWorker(local.name) }
 
-  /// A role with a lease stays assigned while the lease is late, so its holder asks `epoch(of:)` before it acts.
+  /// A role stays assigned while its lease renewal is overdue, so the holder must check `epoch(of:)` before it acts.
   func holds(_ role: Role) -> Bool {
     role == .configuration ? view.heldRoles.contains(role) : view.control.roles[role].holder == local.name
   }

@@ -11,7 +11,7 @@ package protocol NodeComponent: Sendable {
   func start() async
   /// Runs until it is cancelled.
   func run() async
-  /// The components hear of each phase in the reverse order of the list.
+  /// Called for each shutdown phase, in the reverse order of the node's component list.
   func stop(_ phase: StopPhase) async
   /// Asked about once a second while somebody watches `top`. It must not wait for the compiler or the network.
   func problems() async -> [Problem]
@@ -27,9 +27,9 @@ extension NodeComponent {
   package func metrics() async -> [MetricFamily] { [] }
 }
 
-/// How far a node has come when a component starts, in this order.
+/// The stages of a node's start-up at which a component can start, in order.
 package enum StartPhase: Sendable {
-  /// The node serves what it remembers, and calls the others.
+  /// The node serves its saved state, and connects to the other nodes.
   case joined
   /// Its listeners accept, also after a reload.
   case accepting
@@ -42,18 +42,18 @@ package enum StartPhase: Sendable {
 package enum StopPhase: Sendable {
   /// Others should take over what this node does.
   case leaving
-  /// Another process will go on with what this one has published.
+  /// A successor process will take over the state that this one has published.
   case replacing
-  /// The node's own clients have gone. What it carries for others may go on until the deadline.
+  /// The node's own clients have gone. Traffic that it relays for others may continue until the deadline.
   case draining(until: ContinuousClock.Instant)
   case drained
   /// `run` has been cancelled, and the links are about to close.
   case closing
-  /// The next process accepts.
+  /// The successor process now accepts connections.
   case replaced
 }
 
-/// A step of the start, or a reader of a stream, that has nothing to report.
+/// A start-up step or stream reader that reports no problems or metrics.
 package struct BackgroundJob: NodeComponent {
   package let startPhase: StartPhase
   private let work: @Sendable () async -> Void

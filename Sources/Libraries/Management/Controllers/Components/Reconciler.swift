@@ -9,7 +9,7 @@ package struct Reconciler: Sendable {
   package enum Next: Sendable, Equatable {
     case never
     case after(Duration)
-    /// No change brings the next round sooner. This wait needs no second task, so it costs an idle node less than `after`.
+    /// Waits the full duration, ignoring changes. It needs no second task, so it costs an idle node less than `after`.
     case poll(Duration)
     /// The round has failed. The pause grows with each failure in a row.
     case retry(atLatest: Duration? = nil)
@@ -46,7 +46,7 @@ package struct Reconciler: Sendable {
     resign: nonisolated(nonsending) () async -> Void = {}
   ) async {
     if let delay { try? await Task.sleep(for: delay) }
-    // Before the first round, so that no change falls between the two.
+    // Subscribe before the first round, so that no change is missed.
     let stream = changes.isEmpty ? nil : cluster?.changes(of: changes)
     let follower = stream.map { stream in Task { for await _ in stream { wakeup.signal() } } }
     defer { follower?.cancel() }

@@ -7,11 +7,11 @@ import Problems
 
 /// Tells the other nodes which floating addresses this host has. keepalived or Pacemaker decide that, not the mesh.
 package actor FloatingAddressController: NodeComponent {
-  package typealias Publish = @Sendable ([(key: RowKey, body: [UInt8]?)]) async throws -> Void
+  package typealias Publish = @Sendable ([(key: RegistryKey, body: [UInt8]?)]) async throws -> Void
 
   /// A failover of keepalived takes three seconds.
   private static let interval: Duration = .milliseconds(200)
-  /// Each is a row of the registry. A host has a few, unless a range is far too wide.
+  /// Each address is a registry entry. A host has only a few, unless a configured range is far too wide.
   private static let addressesMax: Int = 64
   /// After a move, the former holder may have the address until its node is found dead.
   private static let overlapMilliseconds: UInt64 = 10_000
@@ -19,7 +19,7 @@ package actor FloatingAddressController: NodeComponent {
   private let cluster: any ClusterAccess
   private let hostAddresses: @Sendable () -> Set<String>
   private let publish: Publish
-  private var claims: FloatingClaims = .init()
+  private var claims = FloatingClaims()
   private var published: Set<String> = []
   private var excess: Int = 0
 
@@ -41,16 +41,16 @@ package actor FloatingAddressController: NodeComponent {
     }
     excess = max(0, found.count - Self.addressesMax)
     let held = Set(found.prefix(Self.addressesMax))
-    // The rows of the previous process stay in force for some seconds after a reload.
+    // The previous process's registry entries stay in effect for a few seconds after a reload.
     let claimed = claims.byAddress.compactMapValues { $0.first { $0.node == local.name }?.since }
-    // A later time would take the calls from another host that has the address too.
+    // Keep an existing claim's timestamp: a newer one would take the calls from another host that also has the address.
     let now = cluster.clock.milliseconds()
     let rows: [(String, [UInt8]?)] =
       published.union(claimed.keys).subtracting(held).map { ($0, nil) }
       + held.subtracting(published).map { ($0, FloatingClaims.body(since: claimed[$0] ?? now)) }
     do {
       if !rows.isEmpty {
-        try await publish(rows.map { (RowKey(owner: local.name, kind: .floatingAddress, namespace: "", name: $0), $1) })
+        try await publish(rows.map { (RegistryKey(owner: local.name, kind: .floatingAddress, namespace: "", name: $0), $1) })
       }
     } catch { return .retry(atLatest: .seconds(1)) }
     published = held

@@ -1,7 +1,7 @@
-/// Work of many policies that is done one piece at a time. The namespace that has had the least time goes next, and in it the policy
-/// that has had the least. So neither many policies nor dear work get a namespace more than its share.
+/// A serial work queue shared by many policies. The namespace that has used the least time goes next, and within it the policy
+/// that has used the least. So neither many policies nor expensive work give a namespace more than its share.
 struct FairQueue<Item: Sendable>: Sendable {
-  /// Time that each has had since it began to wait. One that comes starts level with the one that has had the least.
+  /// The time that each namespace or policy has used while queued. A newcomer starts at the current minimum.
   private struct Accounts {
     private var spent: [String: Duration] = [:]
 
@@ -23,7 +23,7 @@ struct FairQueue<Item: Sendable>: Sendable {
   }
 
   private var items: [Lane: [Item]] = [:]
-  private var namespaces: Accounts = .init()
+  private var namespaces = Accounts()
   private var policies: [String: Accounts] = [:]
 
   func count(in lane: Lane) -> Int { items[lane]?.count ?? 0 }
@@ -44,7 +44,7 @@ struct FairQueue<Item: Sendable>: Sendable {
     return removed
   }
 
-  /// An empty lane is forgotten only at its next turn, so that it pays for its last item.
+  /// An empty lane is removed only when it is next due, so that it is still charged for its last item.
   mutating func next() -> (item: Item, lane: Lane)? {
     while let namespace = namespaces.next {
       guard let policy = policies[namespace]?.next else {

@@ -13,33 +13,33 @@ import Telemetry
 import Traffic
 import Transport
 
-/// Does for this node's gateways what their workers cannot: it calls providers and other nodes, and keeps the keys of cookies.
+/// Does the login work that proxy threads cannot: it calls identity providers and other nodes, and holds cookie keys.
 package actor LoginController: LoginService, LoginSessions, NodeComponent {
   package typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
 
   private let refresher: SessionRefresher
   private let logouts: Logouts
   private let providers: ProviderClient
-  private let passwords: PasswordChecker = .init()
+  private let passwords = PasswordChecker()
   private let cluster: any ClusterAccess
   private let served: ServedLogins
   private let desk: SharedLoginState
   private let clock: WallClock
   private let warn: @Sendable (String) -> Void
   private var dashboard: Dashboard?
-  /// Questions under way, by policy and by namespace.
+  /// The number of requests in flight, by policy and by namespace.
   private var waiting: [String: Int] = [:]
-  /// By `Login.keyName`: the record that each key on the desk comes from.
+  /// The record from which each key given to the proxy was derived, by `Login.keyName`.
   private var keySources: [String: CookieKey] = [:]
   private var keyTroubles: [String: String] = [:]
-  /// Policies whose logouts this process has compared with a peer's.
+  /// The policies whose logout lists this process has synchronised with a peer.
   private var compared: Set<String> = []
 
   /// - Parameters:
   ///   - allowedHosts: providers that may be at any address.
   ///   - directory: where logouts are kept for the next start.
   package init(
-    cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient, reach: ObjectReach,
+    cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient, reach: EgressAllowlist,
     allowedHosts: Set<String>, directory: String, warn: @escaping @Sendable (String) -> Void
   ) {
     self.cluster = cluster
@@ -57,7 +57,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
 
   // MARK: Upkeep
 
-  /// Without logins it only waits for a change.
+  /// While no login is configured, this only waits for a change.
   package func run() async {
     await Reconciler(wakeup: served.changes).run {
       await keepUp()
@@ -121,7 +121,8 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     _ = try? await cluster.write(change, author: "\(cluster.local.name): the key of logins", within: LoginServiceLimits.keyTime)
   }
 
-  /// Puts the present key of a login on the desk; false where it has none. A worker node keeps the former one until it gets another.
+  /// Gives the proxy a login's current cookie key; false if there is none. A worker node keeps the old key until it gets a new
+  /// one.
   @discardableResult private func takeKey(of login: Login) async -> Bool {
     let name: String = login.keyName
     guard let source = served.state.key else {
@@ -153,7 +154,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     let view = cluster.view
     let name = login.keyName
     var reason: String = "no control node is in reach"
-    // The leader first: another node might still have the former key.
+    // Ask the leader first, since another node might still have the old key.
     let nodes: [NodeName] = [view.raft.leader].compactMap(\.self) + cluster.nodesInReach.filter(view.isControlNode).shuffled()
     for node in nodes.prefix(CredentialLimits.askedMax) {
       do {
@@ -192,7 +193,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
   }
 
   private func answer(_ question: LoginQuestion, _ login: Login) async -> LoginAnswer {
-    // No flood keeps a user from logging out.
+    // Logouts bypass the limit on waiting requests, so that a flood cannot block them.
     if case .logout(let session?) = question, let oidc = login.oidc {
       // Another copy of the cookie may have been refreshed since.
       let end: UInt64 = max(session.ends, UInt64(max(0, clock.seconds)) + oidc.refreshSeconds)
@@ -238,12 +239,12 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     while !(await takeKey(of: login)), ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(200)) }
   }
 
-  /// Asks the node that the login's id points to, then the next one; refreshes by itself only when both are silent.
+  /// Asks the node that owns the session's id, then the next node. Refreshes locally only if neither responds.
   private func refresh(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> SessionRefresher.Outcome {
     let view: ClusterView = cluster.view
     let control: [NodeName] = cluster.nodesInReach.filter { !view.control.rights.isWorker($0) }
-    // Hosts without a gateway may have no way to the provider.
-    let withGateways: Set<NodeName> = Set(view.registry.workloads(live: []).filter(\.row.isGateway).map(\.owner))
+    // Hosts without a gateway may be unable to reach the provider.
+    let withGateways: Set<NodeName> = Set(view.registry.workloads(live: []).filter(\.entry.isGateway).map(\.owner))
     let candidates: [NodeName] =
       control.contains(where: withGateways.contains) ? control.filter(withGateways.contains) : control
     let owners: (owner: NodeName, next: NodeName?)? = RateLimitOwners.of(Array("\(session.id.high)".utf8), among: candidates)

@@ -6,7 +6,7 @@ import Primitives
 import Proxy
 import Traffic
 
-/// Spreads the logouts of all policies without the log, so that they need no quorum, and keeps them on the disk.
+/// Replicates the logouts of all policies outside Raft, so that they need no quorum, and persists them.
 ///
 /// A node tells all others of a logout at once. It also compares its sets with one peer in each round, which mends what was missed.
 actor Logouts {
@@ -30,10 +30,10 @@ actor Logouts {
     return cluster.nodesInReach.filter { $0 != cluster.local.name && (!cluster.isWorker || view.isControlNode($0)) }
   }
 
-  /// A policy's name may be longer than a file's.
+  /// The file name is a hash, since a policy's name may be too long for one.
   private func path(of policy: String) -> String { "\(directory)/\(hexString(SHA256.hash(Array(policy.utf8)).prefix(16)))" }
 
-  /// Reads what an earlier process has kept. The workers must have it before they get the policy's key.
+  /// Loads the policy's saved logouts. The proxy threads must have them before they get the policy's cookie key.
   func load(_ policy: String) {
     guard sets[policy] == nil else { return }
     sets[policy] = RevokedLogins()
@@ -65,14 +65,14 @@ actor Logouts {
     }
   }
 
-  /// Nothing where the asker's digest shows that it knows the same; else a mark and the whole set.
+  /// Returns the policy's logouts after a marker byte, or nothing if the caller's digest matches.
   func set(of policy: String, unless digest: [UInt8]) -> [UInt8] {
     load(policy)
     guard let own = sets[policy], own.digest(at: now) != digest else { return [] }
     return [1] + own.bytes
   }
 
-  /// Compares the sets of these policies with those of one control node.
+  /// Synchronises the logout lists of these policies with one control node.
   func compare(_ policies: [String]) async {
     guard let peer = peers.filter(cluster.view.isControlNode).randomElement() else { return }
     for policy in policies {
@@ -88,7 +88,7 @@ actor Logouts {
     }
   }
 
-  /// Writes what has changed, and forgets the sets of other policies than these. Returns what is wrong, by policy.
+  /// Saves changed logout lists and drops those of policies not given. Returns the errors by policy.
   func save(keeping policies: Set<String>? = nil) -> [String: String] {
     for gone in sets.keys where policies?.contains(gone) == false && !unsaved.contains(gone) {
       sets[gone] = nil

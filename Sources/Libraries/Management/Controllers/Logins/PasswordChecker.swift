@@ -24,10 +24,10 @@ final class PasswordChecker: Sendable {
   private typealias Lane = FairQueue<Check>.Lane
   private static let unwanted: LoginAnswer = .failed(.unavailable("the client has left"))
 
-  private let queue: DispatchQueue = .init(label: "passwords", qos: .utility)
+  private let queue = DispatchQueue(label: "passwords", qos: .utility)
   private let work: Mutex<Work> = Mutex(Work())
-  /// Of the requests that a page sends at once, only the first is hashed.
-  private let right: Mutex<RightPasswords> = Mutex(RightPasswords())
+  /// Caches correct passwords, so that only the first of a page's parallel requests is hashed.
+  private let right: Mutex<PasswordCache> = Mutex(PasswordCache())
 
   func check(
     _ password: [UInt8], against hash: String, of login: Login, for client: LoginClient,
@@ -82,7 +82,7 @@ enum PasswordHash {
   private typealias Crypt =
     @convention(c) (UnsafeRawPointer, UnsafePointer<CChar>, UnsafeMutableRawPointer, Int32) ->
     UnsafePointer<CChar>?
-  /// Debian's name of libxcrypt, and Red Hat's.
+  /// Loads libxcrypt under its Debian or its Red Hat name.
   private static var library: LoadedFunctions? {
     ["libcrypt.so.1", "libcrypt.so.2"].lazy.compactMap { LoadedFunctions(["crypt_rn"], of: $0) }.first
   }

@@ -8,16 +8,17 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Talks to OpenID providers. Many people can write their URLs, so addresses are judged as for key sets, and no redirect is followed.
+/// Talks to OpenID providers. Many users can set their URLs, so addresses are restricted as for JWKS, and no redirect is
+/// followed.
 actor ProviderClient {
   private struct Known: Sendable {
     let provider: OpenIDProvider
     let keys: JSONWebKeySet?
   }
 
-  /// What the logins of one policy have shown since its settings changed.
+  /// The outcomes observed for one policy's logins since its settings last changed.
   private struct History {
-    /// Of the last call to the token endpoint, unless it was the user's fault.
+    /// The error of the last call to the token endpoint, unless it was the user's fault.
     var tokenFailure: String?
     var hasTokens: Bool = false
     var rejection: (reason: String, until: ContinuousClock.Instant)?
@@ -34,14 +35,14 @@ actor ProviderClient {
   }
 
   private let client: HTTPClient
-  private let reach: ObjectReach
+  private let reach: EgressAllowlist
   private let allowedHosts: Set<String>
   private let clock: WallClock
   /// By policy.
   private var entries: [String: Entry] = [:]
   private var histories: [String: History] = [:]
 
-  init(client: HTTPClient, reach: ObjectReach, allowedHosts: Set<String>, clock: WallClock) {
+  init(client: HTTPClient, reach: EgressAllowlist, allowedHosts: Set<String>, clock: WallClock) {
     self.client = client
     self.reach = reach
     self.allowedHosts = allowedHosts
@@ -59,7 +60,7 @@ actor ProviderClient {
     "\(error)" + (error.cause == .refusedAddress ? "; add the host to keySetHosts in the cluster file" : "")
   }
 
-  /// Fetches what is due for these logins, without waiting, and forgets all others. Returns what is wrong, by policy.
+  /// Refreshes stale provider data for these logins in the background and drops the rest. Returns the errors by policy.
   func keep(_ logins: [Login]) -> [String: String] {
     let names: Set<String> = Set(logins.map(\.policy))
     entries = entries.filter { names.contains($0.key) }
@@ -80,7 +81,8 @@ actor ProviderClient {
     }
   }
 
-  /// Anybody can make one up. So it is only a warning, keeps its words for a while, and counts only until a login succeeds.
+  /// Anybody can forge a rejection, so it is only a warning, is not overwritten for a while, and ends at the next successful
+  /// login.
   func note(rejection reason: String, of login: Login) {
     guard histories[login.policy]?.rejection.map({ $0.until <= .now }) ?? true else { return }
     histories[login.policy]?.rejection = (reason, .now + LoginServiceLimits.rejectionMemory)
@@ -108,7 +110,7 @@ actor ProviderClient {
     let provider = try OpenIDProvider(parsing: try await document(at: source.url, for: login), for: oidc)
     let keys: JSONWebKeySet? = try? JSONWebKeySet(
       parsing: try await document(at: provider.keys, for: login), allowsSecrets: false)
-    // Keys that are known stay when their server fails.
+    // Keep the cached keys if the JWKS server fails.
     guard keys != nil || provider.signsWithSecret && entries[login.policy]?.known?.keys == nil else {
       throw .unavailable("the provider's keys cannot be read from \(provider.keys)")
     }
@@ -139,7 +141,7 @@ actor ProviderClient {
     try await known(login, oidc).provider
   }
 
-  /// Trades a code or a refresh token. Returns the session with the new tokens, and the ID token where there is one.
+  /// Exchanges an authorization code or refresh token. Returns the updated session, and the ID token if any.
   func trade(
     _ grant: [(String, String)], for login: Login, _ oidc: OpenIDLogin, continuing old: LoginSession,
     _ expected: OpenIDProvider.Expectation
@@ -164,7 +166,7 @@ actor ProviderClient {
     if let verified, oidc.asksForClaims, let url = provider.userInfoEndpoint {
       do throws(LoginFailure) { session.userInfo = try await userInfo(at: url, tokens, beside: verified, for: login) } catch {
         histories[login.policy]?.userInfoFailure = "users may lack claims, since the provider's UserInfo fails: \(error.reason)"
-        // Without claims that others have got, a user might pass a DENY policy. A refresh keeps the earlier ones.
+        // Fail the login, since a user without the UserInfo claims might bypass a DENY policy. A refresh keeps the old claims.
         if !isRefresh, histories[login.policy]?.hasUserInfo == true { throw .unavailable(error.reason) }
       }
     }

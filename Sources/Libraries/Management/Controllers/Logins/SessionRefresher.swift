@@ -12,7 +12,7 @@ actor SessionRefresher {
   private let clock: WallClock
   /// By the hash of the policy and the session that is refreshed.
   private var refreshes: [[UInt8]: Task<Outcome, Never>] = [:]
-  private var results: RefreshResults = .init()
+  private var results = RefreshResults()
 
   init(providers: ProviderClient, clock: WallClock) {
     self.providers = providers
@@ -28,7 +28,7 @@ actor SessionRefresher {
       let task: Task<Outcome, Never> = known ?? Task { [session] in await self.call(session, name, login, oidc) }
       refreshes[name] = task
       let outcome: Outcome = await task.value
-      // A remembered result may have expired in its turn.
+      // The session in a cached refresh result may itself have expired.
       guard known != nil, case .success(let next) = outcome, next.expires <= clock.seconds else { return outcome }
       guard next.ends > clock.seconds else { break }
       session = next
@@ -59,8 +59,8 @@ actor SessionRefresher {
   }
 }
 
-/// The names of the refreshes that have ended and are still remembered. A login whose result is forgotten early may end, so the large
-/// tokens of one namespace do not push out the results of another.
+/// Tracks the cache keys of completed refreshes. Evicting a result early may end a session, so one namespace's large tokens must
+/// not evict the results of another.
 struct RefreshResults {
   private struct Share {
     /// Oldest first.
@@ -77,7 +77,7 @@ struct RefreshResults {
     bytes += count
   }
 
-  /// Returns the names of those that are too old or too many.
+  /// Evicts the results that are too old or over the limit, and returns their names.
   mutating func removeOld(at now: Instant) -> [[UInt8]] {
     var names: [[UInt8]] = []
     for namespace in Array(shares.keys) {

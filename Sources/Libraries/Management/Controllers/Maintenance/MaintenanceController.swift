@@ -6,13 +6,13 @@ import Problems
 
 /// Tells the other nodes of this host's maintenance. Under the configuration role, it keeps the log's list of such hosts.
 package struct MaintenanceController: NodeComponent {
-  package typealias Publish = @Sendable ([(key: RowKey, body: [UInt8]?)]) async throws -> Void
+  package typealias Publish = @Sendable ([(key: RegistryKey, body: [UInt8]?)]) async throws -> Void
 
-  /// How soon the end of a maintenance is noticed. Its beginning shows when a workload or the node stops.
+  /// The polling interval for the end of maintenance. Its start is noticed when a workload or the node stops.
   private static let interval: Duration = .milliseconds(250)
-  /// For a row that arrives after its node has stopped. Following the registry would cost the leader a look at all nodes.
+  /// Polling catches entries that arrive after their node stopped. Watching the registry would make the leader scan all nodes.
   private static let idleInterval: Duration = .seconds(10)
-  /// Several elections fit into it.
+  /// Long enough for several Raft elections.
   private static let writeTimeout: Duration = .seconds(10)
 
   private let cluster: any ClusterAccess
@@ -45,7 +45,7 @@ package struct MaintenanceController: NodeComponent {
     let name = cluster.local.name
     let isOn = hasBegun()
     if isOn != cluster.view.announcesMaintenance(name) {
-      do { try await publish([(MaintenanceKeys.row(of: name), isOn ? [1] : nil)]) } catch { return .retry() }
+      do { try await publish([(MaintenanceKeys.key(of: name), isOn ? [1] : nil)]) } catch { return .retry() }
     }
     return isOn ? .after(Self.interval) : .never
   }

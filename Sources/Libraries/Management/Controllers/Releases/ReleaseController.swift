@@ -9,11 +9,12 @@ import Problems
 import SnapshotModel
 import Telemetry
 
-/// Drives releases. Every node closes the steps of its own counts; the holder of the configuration role judges, and writes entries.
+/// Drives releases. Every node counts its own calls per step; the configuration role's holder evaluates them and writes Raft
+/// entries.
 ///
 /// It has a timer only while a release is under way.
 package actor ReleaseController: NodeComponent {
-  /// An entry that the log has taken, with the revision that it made, if any.
+  /// Called for each committed entry, with the revision that it created, if any.
   package typealias Report = @Sendable (ReleaseRecord, _ revision: UInt64?) -> Void
 
   private let cluster: any ClusterAccess
@@ -22,7 +23,7 @@ package actor ReleaseController: NodeComponent {
   private let collectCounts: @Sendable () async -> Void
   private let observer: ReleaseObserver
   private let report: Report
-  /// What each release was last judged on, and the nodes that have called its service.
+  /// The inputs of each release's last evaluation, and the nodes that have called its service.
   private var judged: [ObjectKey: Judged] = [:]
   private var judgedStep: UInt64?
   private var decoded: (stored: [RecordKey: ObjectRecord], all: [ReleaseRecord]) = ([:], [])
@@ -31,7 +32,7 @@ package actor ReleaseController: NodeComponent {
   private var stops: [ObjectKey: Stops] = [:]
 
   private struct Stops {
-    /// Of the release.
+    /// The start time of the release.
     let began: UInt64
     var sides: (baseline: WorkloadStops, candidate: WorkloadStops) = (WorkloadStops(), WorkloadStops())
   }
@@ -43,7 +44,7 @@ package actor ReleaseController: NodeComponent {
 
   package init(
     cluster: any ClusterAccess, local: LocalReleases, refreshSnapshot: @escaping @Sendable () async -> Void,
-    collectCounts: @escaping @Sendable () async -> Void, errors: @escaping @Sendable () async -> [StandingError],
+    collectCounts: @escaping @Sendable () async -> Void, errors: @escaping @Sendable () async -> [ActiveError],
     report: @escaping Report
   ) {
     self.cluster = cluster
@@ -54,7 +55,7 @@ package actor ReleaseController: NodeComponent {
     observer = ReleaseObserver(cluster, errors: errors)
   }
 
-  /// Several loops, since a verdict that waits for other nodes must neither delay the end of a step nor miss a restart.
+  /// Runs separate loops, so that waiting for other nodes neither delays a time step nor hides a workload restart.
   package func run() async {
     async let closing: Void = Reconciler(cluster, on: [.objects, .auxiliary]).run { await closeStep() }
     async let counting: Void = Reconciler(cluster, on: [.auxiliary, .registry], holding: .configuration).run {
@@ -85,7 +86,7 @@ package actor ReleaseController: NodeComponent {
     let view = cluster.view
     let underWay = records(in: view).filter(\.release.phase.isUnderWay)
     for record in underWay { local.assign(view.workloadRecords(in: record.service.namespace), to: record) }
-    // A node that serves a remembered state has a release before it has the log.
+    // A node serving its saved state can have a release before it has caught up with the Raft log.
     guard local.isSplitting || !underWay.isEmpty else {
       openStep = nil
       return .never
@@ -107,7 +108,7 @@ package actor ReleaseController: NodeComponent {
     let now = cluster.clock.milliseconds()
     let before = exchange(&stops, with: [:])
     for record in records(in: view) where record.release.phase.isUnderWay {
-      // A host that is lost says nothing about a version.
+      // Ignore workloads on lost hosts, whose loss is not the version's fault.
       let workloads = view.workloadRecords(in: record.service.namespace).filter {
         $0.health == .healthy || $0.health == .unreachable
       }
@@ -150,7 +151,7 @@ package actor ReleaseController: NodeComponent {
 
   // MARK: Judging
 
-  /// Leaves the release out of `judged` where a write has failed.
+  /// Evaluates a release. If a write fails, the release is left out of `judged`.
   private func judge(_ record: ReleaseRecord, in view: ClusterView) async {
     let versions = record.versions(in: view.control)
     guard let plan = record.plan(in: view.control) else {
@@ -162,18 +163,18 @@ package actor ReleaseController: NodeComponent {
     let isSurvey =
       callers.isEmpty || CallSeriesSteps.step(at: cluster.clock.milliseconds()).number % ReleaseLimits.stepsBetweenSurveys == 0
     var decision = await observer.decide(record, plan, in: view, asking: isSurvey ? nil : callers, stops: stops)
-    // An entry closes its steps for good, so it needs the counts of new callers, too.
+    // A Raft entry finalises its steps, so it must include the counts of nodes that have only just begun calling.
     if decision.needsEntry, !isSurvey { decision = await observer.decide(record, plan, in: view, stops: stops) }
     let isSettled = !decision.needsEntry && !ReleaseEntry(record, over: view.control).lacksStatus
     if !isSettled, await !write(decision.release, after: record, in: view) { return }
     judged[record.service] = Judged(versions: versions, callers: Set(decision.release.callers.keys))
   }
 
-  /// False when the entry was not taken; the next round decides again.
+  /// Returns false if the Raft entry was not accepted. The next round then decides again.
   private func write(_ decided: Release, after old: ReleaseRecord, in view: ClusterView) async -> Bool {
     var release = decided
     let isEnd = old.release.phase.isUnderWay && [.succeeded, .failed].contains(release.phase)
-    if isEnd, release.judges.doubt >= Judge.stepDoubtMax {
+    if isEnd, release.judges.doubt >= Tally.weakEvidence {
       release.failedRequest = await observer.failedRequest(of: ReleaseRecord(service: old.service, release: release), in: view)
     }
     let next = ReleaseRecord(service: old.service, release: release)
@@ -182,7 +183,7 @@ package actor ReleaseController: NodeComponent {
     guard var reply = await submit(isEnd ? entry.endingChange(author: author) : entry.change(author: author)) else {
       return false
     }
-    // A team's quota may refuse the status and the revision; the decision holds without them.
+    // A team's quota may reject the status update and the new revision, but the decision is valid without them.
     if !reply.isAccepted, release != old.release, !reply.findings.contains(where: { $0.code == Finding.Code.conflict }) {
       reply = await submit(entry.bareChange(author: author)) ?? reply
     }

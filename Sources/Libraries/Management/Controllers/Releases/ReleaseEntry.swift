@@ -3,14 +3,13 @@ import Inspection
 import MeshActors
 import MeshObjects
 import Primitives
-import Telemetry
 
 /// One entry of the log that moves a release. The log refuses it if the record, the Service or the Canary were written meanwhile,
 /// so each decision happens once.
 public struct ReleaseEntry: Sendable {
-  /// On the Canary. Its change makes the beginning and the end of a release revisions, which `history` shows.
+  /// The Canary annotation that changes when a release starts or ends, creating a revision that `history` shows.
   private static let annotation: String = "mesh-node.io/release"
-  private static let limits: JSONValue.Limits = .init(
+  private static let limits = JSONValue.Limits(
     bytes: ControlLimits.objectBytesMax, depth: 64, values: 100_000)
 
   private let next: ReleaseRecord
@@ -21,7 +20,7 @@ public struct ReleaseEntry: Sendable {
     self.control = control
   }
 
-  /// The record alone, which nothing but a concurrent write can refuse.
+  /// A change that writes only the release record, so that only a concurrent write can make it fail.
   func bareChange(author: String) -> ConfigChange {
     var records = AuxiliaryChange()
     records.puts = [next.put]
@@ -31,7 +30,7 @@ public struct ReleaseEntry: Sendable {
     return change
   }
 
-  /// The record, the Canary's status for the Kubernetes API, and these objects.
+  /// A change that writes the release record, the Canary's Kubernetes status and the given objects.
   public func change(writing documents: [JSONValue] = [], author: String) -> ConfigChange {
     var change = bareChange(author: author)
     change.operation = .apply(documents.map { ConfigSource(name: "release", bytes: $0.text) }, isStrict: false)
@@ -53,7 +52,7 @@ public struct ReleaseEntry: Sendable {
       .change(writing: documents, author: "\(author): \(event)")
   }
 
-  /// The way back after a promotion, as a revision.
+  /// The change that undoes a promotion, as a new revision.
   public func undoingChange(author: String) -> ConfigChange {
     let selector = JSONValue.object(next.release.baseline.mapValues { .string($0) })
     let documents = [
@@ -91,11 +90,7 @@ public struct ReleaseEntry: Sendable {
     return stored.flatMap { try? JSONValue(parsing: $0.bytes, limits: Self.limits) } ?? .object([:])
   }
 
-  private var time: String {
-    var text: [UInt8] = []
-    UTCTime.append(milliseconds: next.release.changed, to: &text)
-    return String(decoding: text.prefix("2026-01-31T12:00:00".utf8.count), as: UTF8.self) + "Z"
-  }
+  private var time: String { UTCTime.text(milliseconds: next.release.changed) }
 
   /// As Flagger writes it, so that `kubectl wait --for=condition=Promoted` and health checks of Flux and Argo CD work.
   private var status: JSONValue {
@@ -116,7 +111,7 @@ public struct ReleaseEntry: Sendable {
 }
 
 extension JSONValue {
-  /// The same with another value at a path; nil removes it.
+  /// Returns a copy with the value at the path replaced; nil removes it.
   package func setting(_ path: ArraySlice<String>, to value: JSONValue?) -> JSONValue {
     guard let name = path.first else { return self }
     var members: [String: JSONValue] = if case .object(let members) = self { members } else { [:] }

@@ -1,19 +1,19 @@
-/// Bounds of the judging of releases.
+/// Limits and timeouts for evaluating releases.
 enum ReleaseLimits {
-  /// From the end of a step until the leader asks for it: the other nodes have to close it first, by their own clocks.
+  /// How long the leader waits after a time step before querying it, so that other nodes close it by their own clocks.
   static let closingTime: Duration = .seconds(1)
-  /// A node that takes longer is silent in this round; the next one asks for the same steps again.
+  /// The timeout for a node's counts. A slower node is skipped, and asked for the same steps in the next round.
   static let answerTime: Duration = .seconds(2)
-  /// An entry that takes longer is decided anew in the next round.
+  /// The timeout for committing a decision. After a timeout, the next round decides again.
   static let entryTime: Duration = .seconds(5)
-  /// Steps between two questions to the nodes that have not called the service so far.
+  /// The number of steps between queries to the nodes that have not called the service so far.
   static let stepsBetweenSurveys: UInt64 = 6
-  /// Releases that are judged at once; each asks the nodes.
+  /// The most releases evaluated concurrently. Each evaluation queries the nodes.
   static let concurrentMax: Int = 16
-  /// Failed requests of a node among which one of the canary is looked for.
+  /// How many of a node's failed requests are searched for one that went to the canary.
   static let failedRequestsMax: Int = 20
   /// Bytes of a request's id in a record; a client may choose the id.
   static let requestIDBytesMax: Int = 128
-  /// Characters of a version's name in the author of a revision, which has room for 512 bytes.
+  /// The most characters of a version name in a revision's author field, which holds 512 bytes.
   static let authorNameMax: Int = 63
 }

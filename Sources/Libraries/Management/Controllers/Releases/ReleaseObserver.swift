@@ -9,12 +9,12 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Gathers the facts of a release from the cluster, and has the core decide. Any control node can, and sees what the leader sees.
+/// Gathers a release's facts from the cluster for `ReleaseDecision`. Every control node sees the same facts as the leader.
 public struct ReleaseObserver: Sendable {
   private let cluster: any ClusterAccess
-  private let errors: @Sendable () async -> [StandingError]
+  private let errors: @Sendable () async -> [ActiveError]
 
-  package init(_ cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [StandingError]) {
+  package init(_ cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [ActiveError]) {
     self.cluster = cluster
     self.errors = errors
   }
@@ -44,10 +44,10 @@ public struct ReleaseObserver: Sendable {
       return try await proxy.traffic(traffic).release ?? ReleaseReport()
     }
     for (node, report) in answers { facts.reports[node.string] = report }
-    // Nobody waits for a node that has been forgotten.
+    // Do not wait for nodes that have been removed from the cluster.
     facts.silent = Set(view.control.trust.anchors.map(\.node.string)).subtracting(facts.reports.keys)
     let decision = ReleaseDecision(record.release, plan, facts)
-    // A look at the whole mesh asks every node for all of its calls.
+    // Check mesh-wide errors only before a promotion, since that queries every node for all of its calls.
     guard decision.release.phase == .succeeded, !plan.skipsAnalysis else { return decision }
     facts.errors = await errors()
     facts.service = record.id
@@ -75,13 +75,13 @@ public struct ReleaseObserver: Sendable {
     }
     let kept: [PastRequest] = answers.values.flatMap(\.requests)
     let own = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
-    let blamesStatus = release.judges.failures.doubt < Judge.stepDoubtMax
+    let blamesStatus = release.judges.failures.doubt < Tally.weakEvidence
     return own.filter { (blamesStatus || $0.status / 100 != 4 || $0.status == 403) && Self.isPlain($0.id) }.max {
       $0.began < $1.began
     }?.id
   }
 
-  /// A client may choose the id, and people paste it into a shell.
+  /// Whether the request id is safe to paste into a shell, since a client may choose it.
   private static func isPlain(_ id: String) -> Bool {
     guard id.utf8.first.map(NameForm.isAlphanumeric) == true, id.utf8.count <= ReleaseLimits.requestIDBytesMax else {
       return false

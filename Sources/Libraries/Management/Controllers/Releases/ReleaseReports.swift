@@ -10,14 +10,14 @@ struct ReleaseReports {
 
   init(_ records: [ReleaseRecord]) { self.records = records }
 
-  /// Releases under way, and failed ones whose selector the Service still has.
+  /// Reports releases in progress, and failed ones whose selector the Service still has.
   func problems(stoppedHere: [ReleaseRecord]) -> [Problem] {
     let open = records.filter {
       $0.release.phase.isUnderWay || $0.release.phase == .failed && $0.release.written != $0.release.primary
     }
     let states = open.map { record -> String in
       let release = record.release
-      // The sentence of a weight is as old as the weight.
+      // While progressing, the stored message dates from the last weight change, so it is not shown.
       let state =
         release.phase == .progressing
         ? "\(record.id) is being released: \(release.names.candidate) gets \(release.weight) %" : record.sentence

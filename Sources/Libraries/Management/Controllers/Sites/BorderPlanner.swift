@@ -8,12 +8,12 @@ import Primitives
 import Sites
 import SnapshotModel
 
-/// Makes the plan of this node's border thread.
+/// Builds the configuration for this node's border thread, which handles calls to and from other sites.
 struct BorderPlanner {
   let local: ClusterLocal
   /// Why something is not exported, or a site cannot be dialled.
   private(set) var problems: [String] = []
-  private var news: SiteAdvertisement = .init()
+  private var news = SiteAdvertisement()
   private var newsTrust: TrustBundle?
   private var members: [Member] = []
   private var nodes: [NodeName: SocketAddress] = [:]
@@ -36,8 +36,8 @@ struct BorderPlanner {
     updateNews(siteSnapshot, holdings.trust)
     plan.isBorder = true
     plan.news = news
-    plan.isDraining = view.control.posture(of: local.name) != .active
-    // A site that has not sent its CAs yet has its domain all the same.
+    plan.isDraining = view.control.desiredState(of: local.name) != .active
+    // A site's trust domain is reserved even before the site has sent its CAs.
     plan.takenDomains = siteSnapshot.takenDomains.union(siteSnapshot.ledger.records.values.compactMap(\.trustDomain))
     for (name, record) in siteSnapshot.ledger.records.sorted(by: { $0.key < $1.key }) {
       let peer = BorderPlan.Peer(

@@ -9,16 +9,16 @@ import SnapshotModel
 import Synchronization
 import Telemetry
 
-/// Drives this node's border thread: plans down, and on a border its observations into rows and into the log.
+/// Drives this node's border thread: sends it plans and, on a border, writes its observations to the registry and the Raft log.
 package actor SiteController: NodeComponent {
-  /// The node around the controller.
+  /// The controller's dependencies on the rest of the node.
   package struct Surroundings: Sendable {
     let holdings: @Sendable () async -> CertificateManager.Holdings
     let lookUp: OrderingNode.LookUp
-    let publish: @Sendable ([(key: RowKey, body: [UInt8]?)]) async throws -> Void
-    /// Returns when the workers route by these rows, or after a short time.
-    let serve: @Sendable ([RowKey]) async -> Void
-    let savedRows: [UInt8]
+    let publish: @Sendable ([(key: RegistryKey, body: [UInt8]?)]) async throws -> Void
+    /// Returns once the proxy threads route by these registry entries, or after a short timeout.
+    let serve: @Sendable ([RegistryKey]) async -> Void
+    let savedEntries: [UInt8]
     let saveRows: @Sendable ([UInt8]) -> Void
     let tell: @Sendable (Notice) -> Void
 
@@ -32,12 +32,12 @@ package actor SiteController: NodeComponent {
       publish = { try await cluster.publish(opaque: $0) }
       serve = { keys in
         await awaitView(of: cluster, by: .now + SiteController.handoverTime) { view in
-          keys.allSatisfy { view.registry.row($0) != nil }
+          keys.allSatisfy { view.registry.entry($0) != nil }
         }
         await snapshots.refresh()
       }
-      savedRows = (try? storage.value(StoredFact.borderRows)) ?? []
-      saveRows = { storage.set(StoredFact.borderRows, $0) }
+      savedEntries = (try? storage.value(StoredFact.borderEntries)) ?? []
+      saveRows = { storage.set(StoredFact.borderEntries, $0) }
       self.tell = tell
     }
   }
@@ -50,8 +50,8 @@ package actor SiteController: NodeComponent {
 
   private var planner: BorderPlanner
   private var markers: SiteMarkers
-  private var rows: BorderRows = .init()
-  private var published: [BorderRow.Key: BorderRow] = [:]
+  private var rows = BorderEntries()
+  private var published: [BorderEntry.Key: BorderEntry] = [:]
   private var savedAt: ContinuousClock.Instant = .now
   private var plannedKeys: [DNSLabel: [UInt8]] = [:]
   private var pathsOffset: UInt64 = 0
@@ -62,7 +62,7 @@ package actor SiteController: NodeComponent {
   private static let saveInterval: Duration = .seconds(600)
   /// Bounds the work that another site can cause by changing its advertisement without end.
   private static let pausePerRow: Duration = .milliseconds(5)
-  /// From the start of a process until the one before it accepts no more.
+  /// The time from a process's start until its predecessor stops accepting connections.
   private static let handoverTime: Duration = .seconds(2)
 
   package init(
@@ -80,14 +80,14 @@ package actor SiteController: NodeComponent {
   private var runtime: BorderRuntime? { sites.runtime.withLock { $0 } }
   private var border: BorderSettings? { cluster.isWorker ? nil : settings }
 
-  /// Returns when the workers know the services that this border has saved.
+  /// Returns once the proxy threads know the services that this border node had saved.
   package func start() async {
-    if settings != nil { rows = (try? BorderRows(saved: node.savedRows)) ?? rows }
+    if settings != nil { rows = (try? BorderEntries(saved: node.savedEntries)) ?? rows }
     await step()
     if published.count > 1 { await node.serve(published.keys.map(rowKey)) }
   }
 
-  /// Two loops, since an entry that waits for the voters must not delay the rows of a silent site.
+  /// Runs two loops, so that a Raft write awaiting a quorum does not delay registry updates for an unreachable site.
   package func run() async {
     async let writing: Void = settings == nil ? () : writer.run()
     await Reconciler(cluster, on: [.members, .trust], wakeup: sites.changes).run {
@@ -129,13 +129,13 @@ package actor SiteController: NodeComponent {
     sites.changes.signal()
   }
 
-  /// Asks all peers to take other ways.
+  /// Asks all peers to route around this node.
   private func leave() {
     runtime?.leave()
     if border != nil { save() }
   }
 
-  /// In a process that was replaced: ends the streams of the sites that have been removed since, or paired anew.
+  /// In a replaced process, closes the streams of sites that have since been removed or paired again.
   package func endRemovedSites(openingKeysWith secrets: SecretSeal) {
     let records = sites.current.ledger.records
     for (name, key) in plannedKeys where records[name].flatMap({ secrets.open($0.sealedKey) }) != key {
@@ -144,12 +144,12 @@ package actor SiteController: NodeComponent {
     }
   }
 
-  /// Returns the number of streams that cross to other sites at this node. Once that is 0, the node takes no further one.
+  /// Returns the number of cross-site streams through this node. If that is 0, it stops accepting new ones.
   package func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
 
   // MARK: Plans and rows
 
-  /// Returns the number of rows that it has written.
+  /// Returns the number of registry entries written.
   @discardableResult private func step() async -> Int {
     guard border != nil || runtime != nil || !sites.current.sites.isEmpty else { return 0 }
     let holdings: CertificateManager.Holdings = await node.holdings()
@@ -200,9 +200,9 @@ package actor SiteController: NodeComponent {
       }
       rows.set(status, news: seen.sites[name]?.news, of: record)
     }
-    let next: [BorderRow.Key: BorderRow] = rows.rows
-    // Withdrawals make room, and a site's services come before the row that says it is connected.
-    let keys: [BorderRow.Key] =
+    let next: [BorderEntry.Key: BorderEntry] = rows.rows
+    // Write removals first to make room, and a site's services before the entry that marks it as connected.
+    let keys: [BorderEntry.Key] =
       published.keys.filter { next[$0] == nil } + next.keys.filter { published[$0] != next[$0] }.sorted(by: >)
     if hasOtherStates || next.keys != published.keys || savedAt.duration(to: .now) >= Self.saveInterval { save() }
     if !keys.isEmpty { try await node.publish(keys.map { (rowKey($0), next[$0]?.bytes) }) }
@@ -220,8 +220,8 @@ package actor SiteController: NodeComponent {
     return status
   }
 
-  private func rowKey(_ key: BorderRow.Key) -> RowKey {
-    RowKey(owner: cluster.local.name, kind: .border, namespace: key.site, name: key.name)
+  private func rowKey(_ key: BorderEntry.Key) -> RegistryKey {
+    RegistryKey(owner: cluster.local.name, kind: .border, namespace: key.site, name: key.name)
   }
 
   private func save() {

@@ -1,8 +1,8 @@
 import Cluster
 import Glibc
 
-/// A border's replaced process of version 0.2 cannot follow changes. It has left an empty file for each site, and ends the site's
-/// links when that file goes.
+/// Marker files for a replaced border process of version 0.2, which cannot receive updates. It leaves an empty file per site, and
+/// closes that site's links when the file is deleted.
 struct SiteMarkers {
   private let directory: String
   private var known: Set<String>?

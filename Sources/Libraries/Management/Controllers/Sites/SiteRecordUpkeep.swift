@@ -5,7 +5,7 @@ import MeshActors
 import Primitives
 import Sites
 
-/// Decides what a border writes into the log about another site. At rest, and while a guest comes and goes, that is nothing.
+/// Decides what a border writes to the Raft log about another site: nothing in the steady state or when a guest reconnects.
 enum SiteRecordUpkeep {
   /// - Parameter written: the bundle that this border has last found or put in the log. Two borders that hear different bundles of
   ///   one version write once each, and not in turns.
@@ -35,13 +35,13 @@ enum SiteRecordUpkeep {
     }
     if let news = seen.news, !record.addresses.isEmpty {
       record.sealedSecret = []
-      // Addresses that are not named now may be of borders that are down for a while.
+      // Addresses missing from the advertisement may belong to borders that are only down temporarily.
       if !news.addresses.allSatisfy(record.addresses.contains) {
         record.addresses = Array(
           (news.addresses + record.addresses.filter { !news.addresses.contains($0) }).prefix(SiteLimits.addressesMax))
       }
     }
-    // Only the last few join secrets still open what they have sealed.
+    // Re-encrypt the key, since only data sealed with the last few join secrets can still be decrypted.
     if !seal.isPresent(record.sealedKey), let key = seal.open(record.sealedKey) { record.sealedKey = seal.seal(key) }
     return record
   }

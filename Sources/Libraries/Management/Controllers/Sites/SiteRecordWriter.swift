@@ -14,10 +14,10 @@ actor SiteRecordWriter {
   nonisolated let observation: Mutex<BorderObservation> = Mutex(BorderObservation())
   private nonisolated let unwritten: Mutex<Set<DNSLabel>> = Mutex([])
   private let cluster: any ClusterAccess
-  private let reconciler: Reconciler = .init()
+  private let reconciler = Reconciler()
   private let changed: @Sendable () -> Void
   private let tell: @Sendable (Notice) -> Void
-  private var records: SiteRecords = .init()
+  private var records = SiteRecords()
   private var written: [DNSLabel: SiteTrust] = [:]
   private var isFrozen: Bool = false
 
@@ -31,7 +31,7 @@ actor SiteRecordWriter {
 
   nonisolated func wake() { reconciler.wake() }
 
-  /// Another process writes from now on.
+  /// Stops writing, because the successor process takes over.
   func freeze() { isFrozen = true }
 
   /// Whether the last write about the site has got no answer.

@@ -8,22 +8,22 @@ import Networking
 import Primitives
 import Trials
 
-/// Drives `TrialJudge` on the node that holds the configuration role: asks the nodes, and puts each ruling into the log.
+/// Runs `TrialJudge` on the configuration role's holder: polls the nodes and commits each verdict to the Raft log.
 package actor TrialController: NodeComponent {
-  /// The end of a trial that this node has decided, with the change where it has become a revision.
+  /// Called when this node ends a trial. It includes the change if that was promoted to a revision.
   package typealias Report = @Sendable (TrialStatus, (change: ConfigChange, reply: ConfigReply)?) -> Void
 
   private static let pause: Duration = .seconds(1)
   private static let writeTimeout: Duration = .seconds(5)
 
   private let cluster: any ClusterAccess
-  private let errors: @Sendable () async -> [StandingError]
+  private let errors: @Sendable () async -> [ActiveError]
   private let report: Report
-  /// With the entry that began its trial.
+  /// The current trial's evaluator, with the index of the Raft entry that began the trial.
   private var current: (beginning: LogIndex?, judge: TrialJudge?) = (nil, nil)
   private var nextRound: ContinuousClock.Instant = .now
 
-  package init(cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [StandingError], report: @escaping Report) {
+  package init(cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [ActiveError], report: @escaping Report) {
     self.cluster = cluster
     self.errors = errors
     self.report = report
@@ -44,7 +44,7 @@ package actor TrialController: NodeComponent {
       nextRound = .now
     }
     guard var judge = current.judge else { return .never }
-    // Its own entries wake it, too.
+    // Keep to the schedule, since the controller's own Raft entries also wake it.
     guard nextRound <= .now else { return .after(ContinuousClock.now.duration(to: nextRound)) }
     let answers = await cluster.ask(judge.questions)
     let view = cluster.view
@@ -54,7 +54,7 @@ package actor TrialController: NodeComponent {
     if ruling.decision == .promote, let began = records.runningStatus?.began {
       ruling = judge.objection(among: await errors(), since: began) ?? ruling
     }
-    // What has failed is ruled again in the next round.
+    // If applying the verdict fails, the next round evaluates the trial again.
     if !Task.isCancelled { try? await carryOut(ruling, of: judge.trial) }
     nextRound = .now + Self.pause
     return .after(Self.pause)
@@ -92,7 +92,7 @@ package actor TrialController: NodeComponent {
 extension ClusterAccess {
   /// Leaves out the nodes that do not answer.
   func ask(_ questions: [NodeName: TrialQuestion]) async -> [NodeName: TrialAnswer] {
-    // The judge asks again in a second; the choice of nodes is made once.
+    // Selecting the trial nodes happens only once, so it waits longer. Evaluation asks again every second.
     let timeout: Duration = questions.values.contains(where: \.isBeforeTrial) ? .seconds(8) : .seconds(3)
     let rights = view.control.rights
     return await askProxies(of: Array(questions.keys), within: timeout) { node, proxy -> TrialAnswer? in

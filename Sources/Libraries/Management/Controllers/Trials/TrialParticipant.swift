@@ -7,7 +7,7 @@ import Problems
 import Telemetry
 import Trials
 
-/// Every node's part in a trial: it counts the steps, answers the judge, and goes back by its own clock.
+/// Every node's part in a trial: it counts calls per step, reports them, and reverts the change on its own timer.
 package struct TrialParticipant: NodeComponent {
   private let cluster: any ClusterAccess
   private let snapshots: SnapshotPublisher
@@ -33,7 +33,7 @@ package struct TrialParticipant: NodeComponent {
 
   package func start() async { await traffic.use(trialAnswers: { await answer($0) }) }
 
-  /// Without a trial it has no timer.
+  /// No timer runs while there is no trial.
   package func run() async {
     var beginning: LogIndex?
     var part: Task<Void, Never>?
@@ -74,7 +74,7 @@ package struct TrialParticipant: NodeComponent {
 
   private func answer(_ question: TrialQuestion) async -> TrialAnswer {
     if question.isBeforeTrial { await traffic.catchUp() }
-    // The ledger begins after the change is served. Read in the other order, a node that has just begun would seem to have ended.
+    // Read the counters first: they start after the change is served, so in the other order a new trial could look ended.
     var answer = traffic.trialCounts.with { ledger, now in ledger.answer(to: question, at: now) }
     answer.add(life: cluster.local.incarnation, served: await snapshots.serving?.trial, trouble: await trouble())
     return answer
@@ -103,7 +103,7 @@ package struct TrialParticipant: NodeComponent {
       try? await Task.sleep(until: deadline)
       await goBack(from: trial)
     }
-    // A successor of the judge may still ask for the steps.
+    // Keep the steps, since a new role holder may still ask for them.
     while !Task.isCancelled { try? await Task.sleep(for: .seconds(3_600)) }
     counts.with { ledger, _ in ledger.leave() }
   }
@@ -113,7 +113,7 @@ package struct TrialParticipant: NodeComponent {
 
   private func goBack(from trial: Trial) async {
     await refresh()
-    // The seat's clock stands still while the host sleeps.
+    // The clock that `TrialSeat` uses stops while the host is suspended.
     while !Task.isCancelled, await snapshots.serving?.trial == trial.number {
       try? await Task.sleep(for: .seconds(1))
       await refresh()

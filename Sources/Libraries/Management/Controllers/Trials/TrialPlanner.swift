@@ -8,7 +8,7 @@ import SnapshotModel
 import Transport
 import Trials
 
-/// Makes a trial of a validated change: refuses what cannot be tried, and asks all nodes for the traffic that it concerns.
+/// Plans a trial of a validated change: rejects unsuitable objects, and queries all nodes for the affected traffic.
 public struct TrialPlanner: Sendable {
   private let confinement: Confinement
   private let cluster: ConnectedCluster
@@ -45,7 +45,7 @@ public struct TrialPlanner: Sendable {
     }
     let view = cluster.view
     let reach = TrialReach(
-      workloads: view.registry.workloads(live: []).map(\.row), stored: stored,
+      workloads: view.registry.workloads(live: []).map(\.entry), stored: stored,
       rootNamespace: confinement.feed.rules.rootNamespace)
     let scope = reach.scope(of: changed + replaced)
     let questions = Dictionary(uniqueKeysWithValues: view.aliveNodes.map { ($0, TrialQuestion(about: scope)) })
@@ -77,7 +77,7 @@ public struct TrialPlanner: Sendable {
     }
   }
 
-  /// A change whose effect no count of the trial nodes would show.
+  /// Detects a change whose effect would not show in any counts of the trial nodes.
   private static func blindSpot(of changed: [MeshObject], replacing replaced: [MeshObject], beside others: [MeshObject])
     -> String?
   {
@@ -99,7 +99,7 @@ public struct TrialPlanner: Sendable {
     return nil
   }
 
-  /// What all nodes have to agree on cannot be tried on some.
+  /// Refuses objects that must be the same on all nodes, since they cannot be tried on only some.
   private static func refusal(of object: MeshObject, replacing old: MeshObject?) -> String? {
     if object.key.kind == .secret { return "keys and authorities cannot differ between nodes" }
     if object.key.kind == .canary { return "it analyzes releases on all nodes by itself" }

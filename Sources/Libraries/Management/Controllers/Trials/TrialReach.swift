@@ -1,17 +1,18 @@
 import Membership
+import MeshActors
 import MeshObjects
 import Primitives
 import SnapshotModel
 import Trials
 
-/// Finds the calls that an object concerns: callers for routes, the called for policies, gateways for Gateways.
+/// Finds the calls that an object affects: at callers for routes, at servers for policies, at gateways for Gateways.
 ///
 /// It reads the few fields that the kinds share from their canonical form. Where it cannot tell, it takes in more calls.
 struct TrialReach {
   private typealias Pattern = TrialScope.Pattern
-  private static let json: JSONValue.Limits = .init(bytes: 1 << 20, depth: 128, values: 1 << 20)
+  private static let json = JSONValue.Limits(bytes: 1 << 20, depth: 128, values: 1 << 20)
 
-  let workloads: [WorkloadRow]
+  let workloads: [WorkloadRegistryEntry]
   /// The whole configuration.
   let stored: [MeshObject]
   let rootNamespace: String
@@ -36,7 +37,7 @@ struct TrialReach {
       let gateways = spec["gateways"]?.array?.compactMap(\.string) ?? []
       let sides = sides(mesh: gateways.isEmpty || gateways.contains("mesh"), gateways: gateways.contains { $0 != "mesh" })
       let routes = ["http", "tcp", "tls"].flatMap { spec[$0]?.array ?? [] }.flatMap { $0["route"]?.array ?? [] }
-      // Until the change, a workload's calls to a host lead to that host.
+      // Include the route's own hosts, since that is where workloads' calls go before the change.
       return calls(at: sides, to: routes.compactMap { $0["destination"]?["host"]?.string }, in: namespace)
         + calls(at: sides.filter { $0 == .sent }, to: spec["hosts"]?.array?.compactMap(\.string) ?? [], in: namespace)
     case .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute:
@@ -92,7 +93,7 @@ struct TrialReach {
     }
     return workloads.filter { scope.isEmpty || $0.namespace.string == scope }.flatMap { row -> [Pattern] in
       let own = row.namespace.string
-      let labels = Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first }
+      let labels = row.selectableLabels
       guard wanted.allSatisfy({ labels[$0.key] == $0.value.string }) else { return [] }
       if row.isGateway { return [Pattern(.gateway, from: own)] }
       let services = stored.filter { object in

@@ -1,7 +1,7 @@
 import MeshObjects
 import Primitives
 
-/// The timeouts in some objects that can end a response or a connection under way, as they are written.
+/// The timeouts configured in a set of objects that can abort an in-flight response or an open connection.
 struct WrittenTimeouts {
   private(set) var ofResponses: Set<String> = []
   private(set) var ofConnections: Set<String> = []

@@ -15,7 +15,7 @@ import { config } from './config.js'
 import { ask as question } from './question.js'
 
 const views = { map, services, service, gateways, nodes, config, ask: question }
-const tabs = [['map', 'Map'], ['services', 'Services'], ['gateways', 'Gateways'], ['nodes', 'Nodes'], ['config', 'Configuration'], ['ask', 'Ask']]
+const tabs = [['map', 'Map'], ['services', 'Services'], ['gateways', 'Gateways'], ['nodes', 'Nodes'], ['config', 'Configuration'], ['ask', 'Explain']]
 const view = () => views[state.place.view] || map
 
 // Each view names what it needs: [path, arguments, true if once is enough]. It reads the answers from state.got.
@@ -40,12 +40,12 @@ async function fetchAll(everything) {
 function verdict() {
   const { now, lost } = state
   if (lost) return h('div', { class: 'verdict broken', role: 'alert' },
-    h('p', { class: 'said' }, icon('broken'), h('strong', null, 'This node does not answer.'), h('span', { class: 'facts' }, 'Last heard of it ', when(lost))))
+    h('p', { class: 'said' }, icon('broken'), h('strong', null, 'This node does not answer.'), h('span', { class: 'facts' }, 'Last contact ', when(lost))))
   if (!now) return h('div', { class: 'verdict' })
   // Consequences stand right below their cause.
   const [first, ...more] = now.problems.flatMap(problem => [problem, ...problem.consequences.map(other => ({ ...other, text: `As a result: ${other.text}`, remedy: null }))])
   if (!first) return h('div', { class: 'verdict' }, h('p', { class: 'said' }, icon('fine'), h('strong', null, 'No problem found.'),
-    h('span', { class: 'facts' }, `${count(now.services, 'service')} on ${count(now.nodes, 'node')}, ${rate(now.rate)} come in, revision ${now.revision}`)))
+    h('span', { class: 'facts' }, `${count(now.services, 'service')} on ${count(now.nodes, 'node')}, ${rate(now.rate)} incoming, revision ${now.revision}`)))
   const words = problem => problem.remedy ? `${problem.text}; ${problem.remedy}` : problem.text
   const line = problem => [icon(levels[problem.level]), h('strong', { title: words(problem) }, words(problem)), h('span', { class: 'facts' }, lasting(problem.since))]
   return h('div', { class: `verdict ${levels[first.level]}` },
@@ -61,7 +61,7 @@ function frame(content) {
     h('header', { key: 'top' },
       h('a', { class: 'cluster', href: '#map' }, h('b', null, now?.cluster || ' '), h('span', null, now ? `${now.isReadOnly ? 'read-only, ' : ''}seen from ${now.node}` : ' ')),
       h('nav', { 'aria-label': 'Views' }, tabs.map(([id, name]) => h('a', { key: id, href: `#${id}`, 'aria-current': id === tab ? 'page' : null }, name))),
-      finder(), h('button', { class: 'live', type: 'button', 'aria-pressed': String(state.paused), 'aria-label': 'Pause', title: 'Stop or go on with new numbers',
+      finder(), h('button', { class: 'live', type: 'button', 'aria-pressed': String(state.paused), 'aria-label': 'Pause', title: 'Pause or resume updates',
         onclick: () => { state.paused = !state.paused; redraw() } }, state.paused ? 'Paused' : 'Live')),
     h('div', { key: 'verdict', class: 'holder' }, verdict(), now?.trial ? h('p', { class: 'trial', title: now.trial }, now.trial) : null),
     h('main', { key: 'main', id: 'main', class: `${(state.shown || state.place).view} ${state.lost ? 'stale' : ''}` }, content),
@@ -72,7 +72,7 @@ function frame(content) {
 // Who has no session is told how to get one; the node says nothing else.
 const closed = () => h('main', { key: 'closed', class: 'closed' }, h('h1', { tabindex: -1 }, state.now ? 'Your session has ended' : 'Open this page from a terminal'),
   h('p', null, 'On the host of this node, type'), h('pre', null, h('code', null, `mesh-node dashboard${state.now ? ` --node ${state.now.node}` : ''}`)),
-  h('p', { class: 'sub' }, 'It opens this page for whoever may use the node. A session ends after twelve hours without a look, or after a day.'))
+  h('p', { class: 'sub' }, 'It opens this page for whoever may use the node. A session ends after twelve idle hours, or after a day.'))
 
 let content = null, drawnAt = null
 function draw() {

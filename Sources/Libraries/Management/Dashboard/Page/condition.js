@@ -29,7 +29,7 @@ export function condition(s, numbers) {
   if (level && isRefused(numbers, s.id)) return { tone: level, words: 'Calls are refused' }
   if (up < total) return { tone: Math.max(1, level), words: up ? 'Endpoints are down' : 'No endpoint is up' }
   if (level) return { tone: level, words: level === 2 ? 'Calls fail' : 'At risk' }
-  return { tone: 0, words: s.kind === 'service' && !total ? s.out.length ? 'Only makes calls' : 'No endpoint' : all ? 'As usual' : 'Idle' }
+  return { tone: 0, words: s.kind === 'service' && !total ? s.out.length ? 'Only makes calls' : 'No endpoint' : all ? 'Healthy' : 'Idle' }
 }
 
 // The one figure that matters most of a service or a call; null where all is well.

@@ -69,10 +69,10 @@ function revision(c, history) {
   }
   return [h('h2', null, `Revision ${c.revision}`), h('p', { class: 'sub' }, byLine(c).slice(1)),
     c.before && !state.now?.isReadOnly ? h('div', { class: 'back' }, back?.done || back?.plan?.error ? h('p', { role: 'status', class: back.done?.error || back.plan?.error ? 'broken' : '' }, outcome(back.done || back.plan))
-        : back?.plan ? [h('h3', null, back.plan.diffs.length ? `Going back to revision ${c.before} would change` : `Everything is as it was at revision ${c.before}`), back.plan.diffs.map(difference),
+        : back?.plan ? [h('h3', null, back.plan.diffs.length ? `Rolling back to revision ${c.before} would change` : `Everything is as it was at revision ${c.before}`), back.plan.diffs.map(difference),
         back.plan.more ? h('p', { class: 'sub' }, `and ${back.plan.more} more objects`) : null,
-        h('p', { class: 'actions' }, back.plan.diffs.length ? h('button', { class: 'button main', type: 'button', disabled: back.busy, onclick: act }, `Go back from revision ${back.plan.revision} to ${c.before}`) : null,
-          h('button', { class: 'button', type: 'button', onclick: () => keep(key, null) }, 'Leave it'))]
-        : h('button', { class: 'button', type: 'button', onclick: look }, latest ? 'Undo this change' : `Go back to revision ${c.before}`)) : null,
+        h('p', { class: 'actions' }, back.plan.diffs.length ? h('button', { class: 'button main', type: 'button', disabled: back.busy, onclick: act }, `Roll back from revision ${back.plan.revision} to ${c.before}`) : null,
+          h('button', { class: 'button', type: 'button', onclick: () => keep(key, null) }, 'Cancel'))]
+        : h('button', { class: 'button', type: 'button', onclick: look }, latest ? 'Undo this change' : `Roll back to revision ${c.before}`)) : null,
     back?.plan ? null : c.diffs.slice(0, 30).map(difference), c.diffs.length + c.more > 30 ? h('p', { class: 'sub' }, `and ${c.diffs.length + c.more - 30} more objects`) : null]
 }

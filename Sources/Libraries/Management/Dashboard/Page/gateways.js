@@ -57,33 +57,33 @@ function traffic() {
     })))
 }
 
-const addresses = ({ addresses }) => addresses.length && section('Moving addresses', null,
-  table('Moving addresses', ['Address', 'Gateways', 'Holder', 'Standby', last], addresses.map(a => judged(a.address,
+const addresses = ({ addresses }) => addresses.length && section('Gateway VIPs', null,
+  table('Gateway VIPs', ['Address', 'Gateways', 'Holder', 'Standby', last], addresses.map(a => judged(a.address,
     [h('code', null, a.address), lines(a.gateways), a.holder || '–', a.standby.join(', ') || '–'],
     a.problem || !a.holder ? [a.problem || 'no node holds it'] : a.standby.length ? [] : ['no other node could take it', ...a.obstacles],
     a.problem || !a.holder ? 2 : 1, 'held'))))
 
 const certificates = ({ certificates }) => certificates.length && section('Certificates by ACME', null,
-  table('Certificates by ACME', ['Certificate', 'Names', 'Ends', 'Renewal', last], certificates.map(c => judged(`${c.namespace}/${c.name}`,
+  table('Certificates by ACME', ['Certificate', 'Names', 'Expires', 'Renewal', last], certificates.map(c => judged(`${c.namespace}/${c.name}`,
     [`${c.namespace}/${c.name}`, lines(c.names), c.notAfter ? when(c.notAfter * 1000) : '–', c.renewalTime ? when(c.renewalTime * 1000) : '–'],
     [c.problem], c.ready ? 1 : 2, c.progress || (c.ready ? 'issued' : 'waiting for an order')))))
 
 const logins = ({ logins }, here) => logins.length && section('Logins', here,
-  table('Logins', ['Policy', 'By', ['Admitted', 'number'], ['Refused', 'number'], ['Failed', 'number'], last], logins.map(l => judged(l.policy,
+  table('Logins', ['Policy', 'Method', ['Admitted', 'number'], ['Refused', 'number'], ['Failed', 'number'], last], logins.map(l => judged(l.policy,
     [links('SecurityPolicy', [l.policy]), l.methods.length ? lines(l.methods) : l.problem ? '–' : 'open to all', number(l.events.admitted), number(l.events.refused), number(l.events.failed)],
     [l.problem], 2, 'works'))))
 
 const udp = ({ udpPorts, udpTraffic }, here) => udpPorts.length + udpTraffic.length && section('UDP', here,
   udpPorts.length ? table('UDP ports', ['Port', 'Gateways', 'Route', 'Backends', last], udpPorts.map(p => judged(p.place,
     [h('code', null, p.place), lines(p.gateways), objectLink(p.route), lines(p.services)], [p.problem], 2, 'open'))) : null,
-  udpTraffic.length ? table('UDP traffic', ['Service', ['Open flows', 'number'], ['Datagrams of clients', 'number'], ['Of servers', 'number'], 'Dropped'],
+  udpTraffic.length ? table('UDP traffic', ['Service', ['Open flows', 'number'], ['Datagrams from clients', 'number'], ['From servers', 'number'], 'Dropped'],
     udpTraffic.map(t => ({ key: t.service, cells: [t.service, number(t.flows), number(t.fromClients), number(t.fromServers), tally(t.dropped).join(', ') || 'none'] }))) : null)
 
 function responses({ responses, compressed, notCompressed }, here) {
   const done = tally(compressed), plain = Object.entries(notCompressed).sort().map(([lack, n]) => `${number(n)} for lack of ${lack === 'library' ? 'a library' : lack}`)
   return responses.length + done.length + plain.length && section('Error pages and compression', here,
-    responses.length ? table('Error pages and compression', ['Policy', ['Pages', 'words'], ['Shown', 'number'], 'Codings', last], responses.map(r => judged(r.policy,
+    responses.length ? table('Error pages and compression', ['Policy', ['Pages', 'words'], ['Shown', 'number'], 'Encodings', last], responses.map(r => judged(r.policy,
       [links('BackendTrafficPolicy', [r.policy]), lines(r.pages), number(r.replaced), r.codings.join(', ') || '–'],
       r.problems, 1, r.isAttached ? 'in force' : 'at no gateway of this node'))) : null,
-    done.length + plain.length ? h('p', { class: 'sub' }, `Compressed responses: ${done.join(', ') || 'none'}.`, plain.length ? ` Sent plain: ${plain.join(', ')}.` : '') : null)
+    done.length + plain.length ? h('p', { class: 'sub' }, `Compressed responses: ${done.join(', ') || 'none'}.`, plain.length ? ` Uncompressed: ${plain.join(', ')}.` : '') : null)
 }

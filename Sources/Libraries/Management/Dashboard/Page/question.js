@@ -1,4 +1,4 @@
-// Ask: what would happen to a request, or what did happen to one. The page only tells what the node has worked out.
+// Explain: what would happen to a request, or what did happen to one. The page only tells what the node has worked out.
 import { h } from './dom.js'
 import { percent, time, when } from './format.js'
 import { icon, objectLink, serviceLink } from './parts.js'
@@ -10,14 +10,14 @@ const headersOf = text => (text || '').split('\n').map(line => line.match(/^\s*(
 const question = a => ({ from: a.from || '', method: a.method || 'GET', url: a.url || '', headers: a.headers || '' })
 
 export const ask = {
-  title: ({ id }) => id ? `Request ${id.slice(0, 8)}` : 'Ask',
+  title: ({ id }) => id ? `Request ${id.slice(0, 8)}` : 'Explain',
   needs: a => [['shape', {}, true], ...(a.id ? [['request', { id: a.id }]] : a.url ? [['explain', question(a), false, { ...question(a), headers: headersOf(a.headers) }]] : [])],
   draw(a) {
     const mesh = read(state.got.shape), own = mesh.services.filter(s => s.kind === 'service')
     const send = event => { event.preventDefault(); const form = new FormData(event.target); go(to('ask', Object.fromEntries(form))) }
     const field = (label, name, input, wide) => h('label', { class: wide ? 'wide' : '' }, h('span', null, label), input)
     return [
-      h('div', { class: 'bar', key: 'bar' }, h('h1', { tabindex: -1 }, 'Ask'),
+      h('div', { class: 'bar', key: 'bar' }, h('h1', { tabindex: -1 }, 'Explain'),
         h('p', { class: 'tabs' }, h('a', { href: to('ask'), 'aria-current': 'id' in a ? null : 'page' }, 'What would happen'),
           h('a', { href: '#ask?id=', 'aria-current': 'id' in a ? 'page' : null }, 'What did happen'))),
       'id' in a ? h('form', { class: 'form past', key: 'past', onsubmit: send },
@@ -31,11 +31,11 @@ export const ask = {
             placeholder: `http://${own.at(-2)?.name || 'reviews'}:9080/` }), true),
         field('Sent by', 'from', h('input', { name: 'from', value: a.from || '', list: 'callers', spellcheck: 'false', placeholder: 'any workload' })),
         h('datalist', { id: 'callers' }, own.slice(0, 300).map(s => h('option', { key: s.id, value: s.name }))),
-        field('Headers, one a line', 'headers', h('textarea', { name: 'headers', rows: 2, value: a.headers || '', spellcheck: 'false', placeholder: 'end-user: jason' }), true),
+        field('Headers, one per line', 'headers', h('textarea', { name: 'headers', rows: 2, value: a.headers || '', spellcheck: 'false', placeholder: 'end-user: jason' }), true),
         h('button', { class: 'button main', type: 'submit' }, 'Explain')),
       h('div', { key: 'answer', class: 'answer', 'aria-live': 'polite' },
         a.id ? past(got('request', { id: a.id }), a.id) : a.url ? explained(got('explain', question(a)), a) : h('p', { class: 'sub' },
-          'id' in a ? 'Every answer of the mesh carries its id in the header x-request-id. Services that fail list their latest ones.' : 'Nothing is sent. The node looks into the tables by which it routes.')),
+          'id' in a ? 'Every response of the mesh carries its id in the header x-request-id. Services that fail list their latest ones.' : 'Nothing is sent. The node only reads its route tables.')),
     ]
   },
 }
@@ -51,7 +51,7 @@ function explained(found, a) {
   const quoted = text => `'${text.replaceAll("'", `'\\''`)}'`
   return [h('ol', { class: 'steps' },
     found.movingAddress ? step('Address', h('p', null, found.movingAddress)) : null,
-    step('Host', e.virtualHost ? h('p', null, h('code', null, e.virtualHost)) : h('p', null, 'No virtual host claims ', h('code', null, e.authority))),
+    step('Host', e.virtualHost ? h('p', null, h('code', null, e.virtualHost)) : h('p', null, 'No virtual host matches ', h('code', null, e.authority))),
     e.rules.length ? step('Route', h('ul', { class: 'tried' },
       e.rules.map((rule, i) => h('li', { key: i, class: rule.isDeciding ? 'hit' : '' }, icon(rule.isDeciding ? 'fine' : 'none'), h('b', null, rule.name),
         h('span', null, rule.reasons.join(', ')), rule.origin ? objectLink(rule.origin.replace(/ http\[\d+\]$/, ''), rule.origin) : null)),
@@ -62,7 +62,7 @@ function explained(found, a) {
     e.access?.length ? step('Allowed', h('ul', { class: 'tried' }, e.access.map((one, i) => h('li', { key: i, class: one.isAllowed ? 'hit' : 'broken' },
       icon(one.isAllowed ? 'fine' : 'broken'), h('b', null, one.place), h('span', null, one.reason, one.condition ? `, if ${one.condition}` : ''),
       one.policy ? objectLink(`AuthorizationPolicy ${one.policy}`) : null)))) : null,
-    e.policies.length ? step('On the way', h('dl', { class: 'pairs' },
+    e.policies.length ? step('Policies', h('dl', { class: 'pairs' },
       e.policies.map(p => h('div', { key: p.name, class: p.name === 'abort' ? 'risk' : '' }, h('dt', null, p.name), h('dd', null, p.value.replace(/,(?=\S)/g, ', ')))))) : null,
     e.clusters.length ? step('Endpoints', e.clusters.map((c, k) => h('ul', { class: 'ends', key: k },
       c.endpoints.length ? h('li', { class: 'sub' }, `${subsetOf(c.name) || 'All versions'}, ${c.loadBalancer}, ${c.tls}`) : h('li', { class: 'broken' }, icon('broken'),
@@ -87,7 +87,7 @@ function past(r, id) {
     r.cause ? h('p', { class: 'cause broken' }, icon('broken'), h('span', null, h('b', null, prose(r.cause)), r.next ? [' ', prose(r.next)] : null)) : null,
     r.missing?.length ? h('p', { class: 'sub' }, `${r.missing.join(', ')} did not answer, and may know more.`) : null,
     h('ol', { class: 'hops' }, r.hops.map((hop, i) => h('li', { key: i, class: hop.status >= 500 ? 'broken' : '' },
-      h('span', { class: `to d${hop.depth}` }, serviceLink(hop.service, hop.to), h('small', null, hop.workload ? `${hop.workload} on ${hop.node}` : 'no workload was asked')),
+      h('span', { class: `to d${hop.depth}` }, serviceLink(hop.service, hop.to), h('small', null, hop.workload ? `${hop.workload} on ${hop.node}` : 'no workload was called')),
       h('span', { class: 'status' }, hop.status), h('span', { class: 'took' }, time(hop.took)),
       h('span', { class: 'time' }, h('i', { style: { left: at(hop.start), width: `max(2px, ${at(hop.took)})` } })),
       h('span', { class: 'route' }, hop.detail || `by route ${hop.route}`, ' ', h('a', { href: to('ask', { url: `http://${hop.to}:9080/`, from: hop.from }) }, 'why')))))]

@@ -17,7 +17,7 @@ export const service = {
   draw({ name = '' }) {
     const s = got('service', { name })
     if (!s) return [h('h1', { tabindex: -1 }, 'No such service'),
-      h('p', { class: 'empty' }, name || 'The address names none', '. It may have been withdrawn. ', h('a', { href: to('services') }, 'All services'))]
+      h('p', { class: 'empty' }, name || 'The URL names no service', '. It may have been withdrawn. ', h('a', { href: to('services') }, 'All services'))]
     const failed = s.failures.filter(isFailed), slow = s.failures.filter(one => !isFailed(one))
     const marks = changeMarks(s.changes), problems = state.now.problems.filter(problem => [problem, ...problem.consequences].some(one => one.service === s.id))
     const own = read(state.got.shape).byId.get(s.id), { tone, words } = own ? condition(own, state.got.numbers) : { tone: s.level, words: 'New' }
@@ -28,13 +28,13 @@ export const service = {
       h('div', { class: 'bar', key: 'bar' }, h('h1', { tabindex: -1 }, s.name), h('p', { class: 'hint' }, s.port ? `${s.host}:${s.port}` : s.host),
         badge(tone, words),
         h('a', { class: 'end', href: to('map', { focus: s.id }) }, 'On the map'),
-        s.isTCP ? null : h('a', { href: to('ask', { url: `http://${s.name}${s.port ? `:${s.port}` : ''}/` }) }, 'Ask about a request')),
+        s.isTCP ? null : h('a', { href: to('ask', { url: `http://${s.name}${s.port ? `:${s.port}` : ''}/` }) }, 'Explain a request')),
       release(s),
       h('section', { class: `charts ${s.isTCP ? 'pair' : ''}`, key: 'charts', 'aria-label': 'Last 15 minutes' },
         one(calls, s.series.rate, rate), one('Failures', s.series.failed, percent, { kind: 'failures', least: 5 }),
-        s.isTCP ? null : chart({ title: 'Time, p99 and p50', lines: [{ name: 'p99', values: s.series.p99 }, { name: 'p50', values: s.series.p50 }], write: bucket, scale: time, marks, share,
+        s.isTCP ? null : chart({ title: 'Latency, p99 and p50', lines: [{ name: 'p99', values: s.series.p99 }, { name: 'p50', values: s.series.p50 }], write: bucket, scale: time, marks, share,
           tall: true, ...s.series }),
-        s.isTCP ? null : one('Under way at once', s.series.busy, n => `${n < 10 ? n.toFixed(1) : Math.round(n)} requests`)),
+        s.isTCP ? null : one('Active requests', s.series.busy, n => `${n < 10 ? n.toFixed(1) : Math.round(n)} requests`)),
       h('section', { key: 'why', class: `why ${levels[s.level]}` },
         problems.length || failed.length ? null : refused.length ? h('p', null, 'The mesh has refused calls in the last 15 minutes.')
           : s.series.failed.some(Boolean) ? h('p', null, `${calls} have failed in the last 15 minutes.`) : h('p', null, icon('fine'), 'No call failed in the last 15 minutes.'),
@@ -48,7 +48,7 @@ export const service = {
       s.kind === 'service' && !s.isTCP ? h('section', { key: 'routes' }, h('h2', null, 'Routes in force'), routes(s)) : null,
       s.routes.length && !s.isTCP ? byRoute(s.routes) : null,
       s.endpoints.length ? h('section', { key: 'endpoints' }, h('h2', null, 'Endpoints'),
-        table('Endpoints', ['Workload', 'Address', 'Version', 'Node', 'Reached by', 'Health', [calls, 'number'], ['Failures', 'number'], ...s.isTCP ? [] : [['p99', 'number']]],
+        table('Endpoints', ['Workload', 'Address', 'Version', 'Node', 'Transport', 'Health', [calls, 'number'], ['Failures', 'number'], ...s.isTCP ? [] : [['p99', 'number']]],
           s.endpoints.map(e => ({ key: `${e.address} ${e.node} ${e.name}`, level: e.level,
             cells: [e.name || '–', h('code', null, e.address), e.version, h('a', { href: to('nodes', { node: e.node }) }, e.node), e.via, e.health, rate(e.rate), percent(e.failed),
               ...s.isTCP ? [] : [bucket(e.p99)]] })))) : null,
@@ -152,7 +152,7 @@ function versions(s) {
         s.rules.map((r, i) => h('option', { key: i, value: i, selected: i === at }, r.name)))) : h('p', { class: 'sub' },
         rule ? `Weights in route ${rule.name}` : several ? `No route yet${mayChange ? ': moving a weight makes one' : ''}` : names.length > 1 ? 'Weights of connections are set by a tcp route'
           : names.length ? 'All calls go to the one version' : 'No workload is behind this service'),
-      table('Versions', ['Version', ['Gets now', 'number'], ['Endpoints up', 'number'], 'Weight'],
+      table('Versions', ['Version', ['Current share', 'number'], ['Endpoints up', 'number'], 'Weight'],
         names.map(name => {
           const v = s.versions.find(v => v.name === name)
           return { key: name, level: v && v.up < v.all ? 1 : 0,
@@ -160,7 +160,7 @@ function versions(s) {
         }))),
     several && mayChange ? h('div', { class: 'change' }, h('h2', null, changed ? 'This would change' : 'As configured'),
       h('div', { class: 'room' }, plan?.error ? h('p', { class: 'broken said-no' }, icon('broken'), plan.error) : (changed || rule) && plan?.diffs ? [cautions(plan), plan.diffs.map(difference)]
-        : rule ? null : h('p', { class: 'sub' }, 'No rule shares requests out among the versions: each endpoint gets what it can take. Move a weight to see the rule that it needs.')),
+        : rule ? null : h('p', { class: 'sub' }, 'No rule splits requests among the versions, so they are balanced over all endpoints. Move a weight to see the rule that it needs.')),
       h('p', { class: 'actions' }, h('button', { class: 'button main', type: 'button', disabled: !ready, onclick: apply }, 'Apply'),
         h('button', { class: 'button', type: 'button', disabled: !changed, onclick: () => look({ asked: true, weights: undefined }) }, 'Reset'),
         h('span', { role: 'status', class: done?.error || done?.missing?.length ? 'broken' : '' }, done ? outcome(done) : changed && plan?.revision ? `on revision ${plan.revision}` : ''))) : null)

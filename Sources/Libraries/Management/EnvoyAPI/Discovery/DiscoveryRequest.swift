@@ -1,6 +1,6 @@
 import Protobuf
 
-/// A request of either variant of the protocol.
+/// An xDS request, either state-of-the-world or delta.
 struct DiscoveryRequest: Sendable {
   enum Names: Sendable {
     case all([String])

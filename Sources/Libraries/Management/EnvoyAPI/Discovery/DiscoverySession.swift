@@ -23,7 +23,7 @@ struct DiscoverySession {
   }
 
   mutating func responses(from source: some ResourceSource) -> [[UInt8]] {
-    // Clusters once more at the end: by then it is known whether old ones may go.
+    // Process clusters again at the end, when it is known whether old ones can be removed.
     (ResourceType.allCases + [.cluster]).compactMap { response($0, from: source) }
   }
 

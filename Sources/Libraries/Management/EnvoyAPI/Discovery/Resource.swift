@@ -1,7 +1,7 @@
 import Networking
 import Primitives
 
-/// The kinds of xDS resources, in the order in which changes are sent: nothing is named before it is there.
+/// The xDS resource types in push order, so that no resource is referenced before it exists.
 enum ResourceType: String, CaseIterable, Sendable {
   case secret = "SDS"
   case cluster = "CDS"
@@ -24,7 +24,7 @@ enum ResourceType: String, CaseIterable, Sendable {
     }
   }
 
-  /// Clients may subscribe to all of them, and a state-of-the-world response deletes those that it leaves out.
+  /// Whether the type allows wildcard subscriptions, and a state-of-the-world response deletes what it omits.
   var isListedInFull: Bool { self == .cluster || self == .listener }
 }
 
@@ -33,11 +33,11 @@ final class Resource: Sendable {
   let name: String
   /// A hash of the content, so that it means the same after a restart of the node.
   let version: String
-  /// nil for one that a client reported from an earlier stream.
+  /// Nil for a resource that the client reported having from an earlier stream.
   let body: V3.AnyMessage?
   let onRejection: Rejection
 
-  /// A client that rejects a resource with policies must not go on with an older version.
+  /// How a NACK is handled. A client that rejects a resource with policies must not keep using an older version.
   enum Rejection {
     case keepOlder, remove
     case replace(Resource)

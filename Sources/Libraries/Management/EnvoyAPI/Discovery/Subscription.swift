@@ -11,7 +11,7 @@ struct Subscription {
   private var isWildcard = false
   private var isNew = true
   private var names: Set<String> = []
-  /// Names that the next response has to say something about.
+  /// The resource names that the next response must cover.
   private var unanswered: Set<String> = []
   private(set) var held: [String: Resource] = [:]
   /// Rejected versions of resources that fail closed: they are taken away until there is another version.
@@ -20,9 +20,9 @@ struct Subscription {
   private var outstanding: (nonce: String, revision: UInt64, changed: [Resource])?
   private var rejection: (reason: String, names: Set<String>)?
   private var acceptedRevision: UInt64?
-  /// The client waits for a response, even for one without news.
+  /// The client is waiting for a response, even if nothing has changed.
   private var owesResponse = true
-  /// The source may differ from `held`.
+  /// Whether the current resources may differ from those that the client has (`held`).
   var isStale = true
 
   init(_ type: ResourceType) { self.type = type }
@@ -40,7 +40,7 @@ struct Subscription {
     }
     switch request.names {
     case .all(let list):
-      // No names mean all only as long as there have never been any.
+      // An empty list is a wildcard subscription only if the client has never named a resource.
       if list.isEmpty, isNew || isWildcard && names.isEmpty {
         isWildcard = type.isListedInFull
       } else {
@@ -108,7 +108,7 @@ struct Subscription {
     if held.removeValue(forKey: name) != nil { isStale = true }
   }
 
-  /// The next response, if one is due. A client that has not replied to the last one gets only answers to its questions.
+  /// The next response, if one is due. Until the client ACKs or NACKs the last one, it gets only what it requests.
   ///
   /// - Parameter mayRemove: otherwise resources that are gone stay, and the subscription remains stale.
   mutating func update(from source: some ResourceSource, nonce: String, isDelta: Bool, mayRemove: Bool) -> Update? {
@@ -128,7 +128,7 @@ struct Subscription {
     }
     if isDelta { update.removed += unanswered.filter { held[$0] == nil }.subtracting(gone).sorted() }
     guard owesResponse || !update.changed.isEmpty || !update.removed.isEmpty else { return nil }
-    // Equal names are kept once for all clients.
+    // Share the storage of identical names among all clients.
     for name in unanswered { if let shared = held[name]?.name { names.update(with: shared) } }
     owesResponse = false
     unanswered = []
@@ -150,13 +150,13 @@ struct Subscription {
     }
   }
 
-  /// A cluster on its way out keeps its endpoints. An unknown one gets none at once: clients would wait 15 s for them.
+  /// A cluster being removed keeps its endpoints. An unknown one gets an empty list at once, or clients would wait 15 s.
   private func substitute(for name: String) -> Resource? {
     guard type == .endpoints else { return nil }
     return held[name] ?? Resource(name, V3.ClusterLoadAssignment { $0.clusterName = name })
   }
 
-  /// Takes another subscription's tables where they are equal, so that like clients keep them once.
+  /// Shares another subscription's tables if they are equal, so that similar clients store only one copy.
   mutating func shareStorage(with other: Subscription) {
     if names == other.names { names = other.names }
     if held.count == other.held.count, held.allSatisfy({ other.held[$0.key] === $0.value }) { held = other.held }

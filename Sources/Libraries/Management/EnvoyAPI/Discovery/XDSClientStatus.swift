@@ -5,7 +5,7 @@ public struct XDSClientStatus: Codable, Sendable, Hashable {
     public var type: String
     public var count: Int
     public var state: State
-    /// Of the last response that the client accepted.
+    /// The revision of the last response that the client accepted.
     public var revision: UInt64?
     /// The client's reason for a rejection.
     public var error: String?

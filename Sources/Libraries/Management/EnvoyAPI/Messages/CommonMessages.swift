@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-// Short forms of the messages that many resources have.
+// Shorthands for protobuf messages that many xDS resources contain.
 
 extension [UInt8] {
   /// Protobuf strings have to be valid UTF-8.

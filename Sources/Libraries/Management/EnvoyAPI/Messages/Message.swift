@@ -6,7 +6,7 @@ protocol MessageSchema: Sendable {
 }
 
 protocol NamedSchema: MessageSchema {
-  /// With its package.
+  /// The full type name, including the protobuf package.
   static var typeName: String { get }
 }
 

@@ -71,7 +71,7 @@ extension [WireField] {
 }
 
 extension ProtobufWriter {
-  /// `write` leaves a zero out.
+  /// Writes an explicit zero, which `write` would omit.
   fileprivate mutating func writeZero(_ field: Int) {
     write(field, 1)
     bytes[bytes.count - 1] = 0

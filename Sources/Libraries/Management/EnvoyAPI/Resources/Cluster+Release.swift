@@ -1,10 +1,10 @@
 import SnapshotModel
 
 extension Cluster {
-  /// Fine enough for a percent among a hundred endpoints, and far from the 32 bits that the sum of weights may have.
+  /// Large enough to split 1% of traffic among 100 endpoints, yet the sum of weights stays far below 32 bits.
   private static let releaseWeightScale: UInt64 = 100
 
-  /// The cluster with the split of a release in the weights of its endpoints, which is all that an xDS client needs to know.
+  /// The cluster with a canary release's traffic split encoded in its endpoint weights, for xDS clients.
   ///
   /// Each side has its nearest healthy endpoints: priorities and the weights of localities would overrule the split.
   var weighingRelease: Cluster {

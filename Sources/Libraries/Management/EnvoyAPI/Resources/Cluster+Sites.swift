@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension Cluster {
-  /// Only the node's own proxy knows the way through a border.
+  /// The cluster without other sites' endpoints, since only the node's own proxy can route through a border.
   var withinSite: Cluster {
     guard endpoints.contains(where: { $0.mesh?.site != nil }) else { return self }
     var cluster: Cluster = self

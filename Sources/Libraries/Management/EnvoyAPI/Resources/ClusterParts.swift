@@ -12,7 +12,7 @@ extension MeshSnapshot {
     return !policies.isEmpty
   }
 
-  /// The identities that servers of a cluster may show. Never empty, which would admit any.
+  /// The identities that the cluster's servers may present. Never empty, since an empty list would accept any.
   func serverIdentities(of cluster: Cluster) -> [String] {
     let identities = Set(cluster.endpoints.compactMap { $0.mesh?.identity })
     let names = identities.flatMap { identity in
@@ -25,7 +25,7 @@ extension MeshSnapshot {
 }
 
 extension [Endpoint] {
-  /// The healthy ones, or else those on nodes that do not answer; with priorities from 0 without gaps.
+  /// The healthy endpoints, or else those on unreachable nodes, with priorities renumbered from 0 without gaps.
   var usable: [Endpoint] {
     let health: EndpointHealth = contains { $0.health == .healthy } ? .healthy : .unreachable
     var chosen = filter { $0.health == health }
@@ -47,7 +47,7 @@ extension UpstreamTLS {
 enum UpstreamProtocol { case http1, http2, likeClient }
 
 extension V3.Cluster {
-  /// One whose endpoints come by EDS.
+  /// Creates a cluster whose endpoints come from EDS.
   init(discovered name: String) {
     self.init()
     self.name = name
@@ -55,7 +55,7 @@ extension V3.Cluster {
     self.edsClusterConfig.edsConfig = .aggregated
   }
 
-  /// One of a fixed address.
+  /// Creates a cluster with one fixed address.
   init(_ name: String, at address: V3.Address, speaking spoken: UpstreamProtocol, within pool: ConnectionPoolPolicy = .init()) {
     self.init()
     self.name = name

@@ -48,7 +48,7 @@ struct EnvoyCluster {
     return .init(cluster: Resource(name, message), endpoints: assignment, limitation: limitation)
   }
 
-  /// nil for opaque connections.
+  /// The upstream HTTP protocol; nil for opaque TCP connections.
   private var spoken: UpstreamProtocol? {
     if form == .connections { return nil }
     let isInMesh = endpoints.allSatisfy { $0.mesh != nil }
@@ -87,10 +87,10 @@ struct EnvoyCluster {
   private var meshSocket: V3.TransportSocketMatch {
     var tls = V3.UpstreamTlsContext()
     tls.commonTlsContext = EnvoyTLS.mesh(peers: snapshot.serverIdentities(of: cluster).map { .init(equalTo: $0) })
-    // Beside endpoints outside the mesh, nodes are sent HTTP/1.1 too, which they detect in an opaque connection.
+    // If the cluster also has external endpoints, mesh nodes get HTTP 1.1 too, and sniff it under the opaque ALPN name.
     tls.commonTlsContext.alpnProtocols = [spoken == .http2 ? "h2" : EnvoyTLS.opaqueProtocol]
     tls.autoHostSni = true
-    // Envoy would offer the session of one workload to another.
+    // Disable resumption, or Envoy would offer one workload's TLS session to another.
     tls.maxSessionKeys = 0
     var destination = V3.MetadataValueSource()
     destination.kind.host = .init()
@@ -172,7 +172,7 @@ struct EnvoyCluster {
 }
 
 extension Endpoint {
-  /// Its address is a name.
+  /// Whether the endpoint's address is a DNS name.
   var needsResolver: Bool { mesh == nil && !AddressForm.isAddress(address) && !address.hasPrefix(V3.Address.unixPrefix) }
 }
 

@@ -20,7 +20,7 @@ extension EnvoyListeners {
     listeners.append(Resource("readiness", Self.listener("readiness", on: V3.Address(workload.address, port: port), [chain])))
   }
 
-  private mutating func addPort(_ place: GatewayPlace, _ own: [GatewayListener]) {
+  private mutating func addPort(_ place: GatewayBinding, _ own: [GatewayListener]) {
     let host = place.bind ?? workload.address
     let name = "gateway[\(authority(host, place.port))]"
     let servers = own.flatMap { server in
@@ -35,7 +35,7 @@ extension EnvoyListeners {
     listeners.append(Resource(name, listener, onRejection: .remove))
   }
 
-  /// Envoy rejects chains with the same name: the first server keeps it.
+  /// Envoy rejects filter chains that match the same server name, so the first server keeps the name.
   private static func chains(_ servers: [Server]) -> [V3.FilterChain] {
     var taken: Set<String> = []
     return servers.flatMap { server -> [V3.FilterChain] in
@@ -59,14 +59,14 @@ extension EnvoyListeners {
     switch server.role {
     case .http: return [(["*"], requests(at: server, named: name, neighbours: []))]
     case .tcp(let routes): return [(["*"], connections(at: server, routes))]
-    // The compiler gives an Envoy none.
+    // The compiler gives an Envoy no UDP listeners.
     case .udp: return []
     case .https(let tls):
       let chain = requests(at: server, named: name, neighbours: neighbours)
       return [(names, secured(chain, tls, named: name, protocols: ["h2", "http/1.1"]))]
     case .tls(let tls, let routes): return [(names, secured(connections(at: server, routes), tls, named: name, protocols: []))]
     case .passthrough(let routes):
-      // Names of the server that no route has must not fall to another server.
+      // Server names without a route must not fall through to another server.
       return routes.map { ([$0.pattern.text], connections(at: server, [$0.route])) } + [(names, V3.FilterChain())]
     case .autoPassthrough:
       translation.note("\(name) has mode AUTO_PASSTHROUGH, which only a node's own gateway serves: its connections are closed")
@@ -107,7 +107,7 @@ extension EnvoyListeners {
       manager.commonHttpProtocolOptions.headersWithUnderscoresAction =
         defaults.underscores == .drop ? .dropHeader : .rejectRequest
     }
-    // Envoy would tell of a certificate that it could not verify like of any other.
+    // Envoy would forward the details of an unverified client certificate as if it were verified.
     let isVerified = if case .https(let tls) = server.role { !tls.acceptsUnverified } else { true }
     if isVerified { forwardClientCertificate(defaults.gatewayClientCertificate ?? .sanitizeSet, in: &manager) }
     return V3.FilterChain { $0.filters = [V3.Filter(http: manager)] }

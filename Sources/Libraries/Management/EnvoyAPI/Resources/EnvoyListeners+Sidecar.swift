@@ -14,7 +14,7 @@ extension EnvoyListeners {
     listeners.append(Resource(listener.name, listener, onRejection: .remove))
   }
 
-  /// The application's `http_proxy`.
+  /// Adds the listener that the application uses as its `http_proxy`.
   private mutating func addOutbound(port: UInt16) {
     let host = OutboundPorts.addresses(ofNodeAt: inputs.nodeAddress)[0]
     let node = V3.Address(host, port: workload.outboundPort ?? 0)
@@ -26,7 +26,7 @@ extension EnvoyListeners {
     listeners.append(Resource(listener.name, listener))
   }
 
-  /// The node would pass a request for this very port back, for ever.
+  /// Refuses requests for this port itself, which would loop between Envoy and the node.
   private static func loopGuard(port: UInt16) -> V3.HttpFilter {
     let ownPort = V3.HeaderMatcher(":authority", value: V3.StringMatcher(matching: ".*:0*\(port)"))
     var policy = V3.Policy()
@@ -38,7 +38,7 @@ extension EnvoyListeners {
     return V3.HttpFilter("loop-guard", filter.packed)
   }
 
-  /// Speaks as a node's mesh port does.
+  /// The inbound filter chains, which speak the same protocols as a node's mesh port.
   private mutating func inboundChains(port position: Int) -> [V3.FilterChain] {
     let port = workload.ports[position]
     let declared = workload.declaration(ofPort: position, behind: snapshot.services)
@@ -55,8 +55,8 @@ extension EnvoyListeners {
       routes.insert(inboundRoute(to: addApplication(port: position, speaking: .http2)), at: 0)
       routes[0].match.grpc = .init()
     }
-    // Nodes open a tunnel before they know that their client speaks HTTP, and send its requests by themselves. Requests inside would
-    // pass the policies unseen, so where there are any, a tunnel opens and carries nothing.
+    // Nodes open a tunnel before they know that their client speaks HTTP, and then send its requests outside the tunnel.
+    // Tunnelled requests would bypass the policies, so if there are any, the tunnel opens but carries nothing.
     let filters = policies.envoy(keySets: inputs.keySets)
     var tunnel = Self.tunnel(to: filters.isEmpty && policies.tunnel.isEmpty ? application : Self.deadEnd)
     for filter in filters { tunnel.typedPerFilterConfig[filter.name] = V3.FilterConfig { $0.disabled = true }.packed }
@@ -104,7 +104,7 @@ extension EnvoyListeners {
   private func inboundRoute(to cluster: String) -> V3.Route {
     var route = V3.Route(.everything, to: cluster)
     if let retries = V3.RetryPolicy(retrying: snapshot.settings.inboundRetry) { route.route.retryPolicy = retries }
-    // Nodes take this field for the promise that a request may be sent again.
+    // Nodes treat this header as a promise that the request is safe to retry.
     route.responseHeadersToRemove = ["x-mesh-not-processed"]
     return route
   }

@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// The listeners of one Envoy, with the routes, clusters and secrets that belong to them alone.
+/// The listeners of one Envoy, with the routes, clusters and secrets that no other client shares.
 struct EnvoyListeners {
   let workload: LocalWorkload
   let inputs: ResourceInputs
@@ -27,13 +27,13 @@ struct EnvoyListeners {
     V3.Listener {
       $0.name = name
       $0.address = address
-      // With it, Envoy would share a port that the node has open instead of failing.
+      // With SO_REUSEPORT, Envoy would share a port that the node has open instead of failing.
       $0.enableReusePort = false
       $0.filterChains = chains
     }
   }
 
-  /// Without routes.
+  /// Builds an HTTP connection manager without routes.
   func manager(_ name: String, filters: [V3.HttpFilter], telemetry settings: TelemetrySettings?) -> V3.HttpConnectionManager {
     let headers = snapshot.settings.proxy.headers
     let router = V3.Router { $0.suppressEnvoyHeaders = headers.leavesOutDebug }
@@ -59,7 +59,7 @@ struct EnvoyListeners {
     return manager
   }
 
-  /// With the routes of the same name, which come by RDS.
+  /// Builds an HTTP connection manager that gets the routes of the same name from RDS.
   func routingManager(_ name: String, filters: [V3.HttpFilter]) -> V3.HttpConnectionManager {
     let all = filters + [.faults, V3.HttpFilter(EnvoyRoute.corsFilter, V3.Cors().packed)]
     var manager = manager(name, filters: all, telemetry: workload.telemetry?.client)

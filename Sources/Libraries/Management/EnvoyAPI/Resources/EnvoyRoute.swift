@@ -5,13 +5,13 @@ import Traffic
 /// One route of the snapshot as Envoy's routes: one for each alternative of its match.
 struct EnvoyRoute {
   let route: Route
-  /// The port that clients name.
+  /// The port that clients specify in their requests.
   let port: UInt16
   var isHTTPS = false
   let translation: Translation
 
   static let corsFilter = "envoy.filters.http.cors"
-  /// By these fields nodes learn the calling workload, and which of several services of a workload is called.
+  /// These headers tell nodes the calling workload, and which of a workload's services is being called.
   static let sourceHeader = "x-mesh-source"
   static let serviceHeader = "x-mesh-service"
 
@@ -183,7 +183,7 @@ struct EnvoyRoute {
     return action
   }
 
-  /// Envoy cannot take an unusual port off the request's host, so there the scheme's own port is written out.
+  /// Envoy cannot strip a non-default port from the request's host, so the scheme's default port is set explicitly.
   private func redirectPort(_ policy: RedirectPolicy) -> UInt16? {
     func usualPort(isHTTPS: Bool) -> UInt16 { isHTTPS ? 443 : 80 }
     let usual = usualPort(isHTTPS: policy.scheme.map { $0.decoded == "https" } ?? isHTTPS)

@@ -6,7 +6,7 @@ struct EnvoyRouteTables {
   let translation: Translation
 
   static let outboundName = "outbound"
-  /// The workload's outbound port on its node, which serves the calls that a sidecar cannot.
+  /// The cluster for the workload's outbound port on its node, which handles calls that the Envoy sidecar cannot.
   static let nodeCluster = "mesh-node"
 
   private var snapshot: MeshSnapshot { translation.snapshot }
@@ -66,7 +66,7 @@ struct EnvoyRouteTables {
     }
   }
 
-  /// A request for a host that another server has a more specific name for must come by that server's handshake.
+  /// Returns 421 for hosts that another server matches more specifically, since they must use that server's TLS handshake.
   private static func misdirected(_ own: [ServerNamePattern], _ neighbours: [ServerNamePattern]) -> [V3.Route] {
     neighbours.map { other in
       let exceptions = own.filter { !ServerNamePattern.isMoreSpecific(other, $0) }.map {
@@ -95,7 +95,7 @@ struct EnvoyRouteTables {
     return host
   }
 
-  /// By virtual host. They are taken from the lookup tables, in which each name has one owner, as Envoy demands.
+  /// The domains of each virtual host, taken from the lookup tables, where each name has one owner as Envoy requires.
   private static func domains(of table: RouteTable.PortTable) -> [[String]] {
     let exact = table.exact.pairs.map { (bracketed($0.key.decoded), $0.value) }
     let wildcards = table.wildcards.map { ("*" + $0.suffix.decoded, $0.virtualHost) }

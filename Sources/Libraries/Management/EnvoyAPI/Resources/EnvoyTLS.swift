@@ -41,7 +41,7 @@ enum EnvoyTLS {
     }
   }
 
-  /// Of a DestinationRule towards servers outside the mesh.
+  /// The TLS context for a DestinationRule's TLS origination to servers outside the mesh.
   static func origination(_ cluster: Cluster, _ defaults: TLSDefaults) -> V3.UpstreamTlsContext? {
     var context = V3.UpstreamTlsContext()
     switch cluster.tls {
@@ -66,7 +66,7 @@ enum EnvoyTLS {
     return context
   }
 
-  /// Of a gateway's server with certificates of its own; nil when it has none, or cannot verify clients.
+  /// The TLS context of a gateway server with its own certificates; nil if it has none, or cannot verify clients.
   static func server(_ tls: ServerTLS, named name: String, secrets: inout [V3.Secret]) -> V3.DownstreamTlsContext? {
     let own = tls.sources.enumerated().compactMap { index, source -> V3.Secret? in
       switch source {

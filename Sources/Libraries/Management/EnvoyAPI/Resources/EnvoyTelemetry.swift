@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// Tracing and access logs of one side of an Envoy.
+/// The tracing and access log settings for one traffic direction of an Envoy.
 struct EnvoyTelemetry {
   let settings: TelemetrySettings?
   let workload: LocalWorkload
@@ -80,7 +80,7 @@ struct EnvoyTelemetry {
 }
 
 extension EnvoyResources {
-  /// nil for a request that left the mesh, or went through the node, which has counted it.
+  /// Converts an access log entry. Nil if the request left the mesh, or the node proxied and already counted it.
   func reportedCall(_ entry: V3.HTTPAccessLogEntry) -> ReportedCall? {
     let common = entry.commonProperties
     if common.upstreamCluster.isEmpty, entry.response.responseCode == 404 {

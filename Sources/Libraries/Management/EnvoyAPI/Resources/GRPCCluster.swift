@@ -1,7 +1,7 @@
 import Primitives
 import SnapshotModel
 
-/// Spreads the endpoints of a cluster over several clusters, in none of which an address stands twice.
+/// Splits a cluster's endpoints into several clusters (layers), so that none contains the same address twice.
 ///
 /// Workloads of one node share its mesh port, and gRPC rejects equal addresses. Layer `k` has the `k`-th endpoint of each node, counted
 /// round, so that every layer outlives the death of a node. Routes split between the layers by `weight(ofLayer:)`.
@@ -9,7 +9,7 @@ struct EndpointLayers {
   private let byAddress: [[Endpoint]]
   let count: Int
 
-  /// Divisible by the small numbers of layers that an endpoint is in.
+  /// Divisible by any small number of layers, so that an endpoint's weight splits evenly among them.
   private static let weightScale = 60
 
   init(_ endpoints: [Endpoint]) {
@@ -18,7 +18,7 @@ struct EndpointLayers {
     count = byAddress.map(\.count).max() ?? 1
   }
 
-  /// Each with its weight divided by the number of layers that it is in.
+  /// The layer's endpoints, each with its weight divided by the number of layers that contain it.
   func endpoints(ofLayer layer: Int) -> [Endpoint] {
     byAddress.map { group in
       let position = layer % group.count
@@ -55,7 +55,7 @@ struct GRPCCluster {
     layers = EndpointLayers(endpoints.usable)
   }
 
-  /// The share of calls for each layer. A hash has to lead to one endpoint, so it has one layer.
+  /// Each layer's share of calls. Hash balancing uses a single layer, since a hash must map to one endpoint.
   var layerShares: [Double] {
     if case .consistentHash = cluster.loadBalancer.algorithm { return [1] }
     let weights = (0..<layers.count).map { Double(layers.weight(ofLayer: $0)) }
@@ -101,7 +101,7 @@ struct GRPCCluster {
     }
   }
 
-  /// gRPC's round robin weighs localities only, so endpoints of equal weight form one.
+  /// gRPC's round robin only weights localities, so endpoints of equal weight are grouped into one locality.
   private static func assignment(_ name: String, _ endpoints: [Endpoint]) -> V3.ClusterLoadAssignment {
     let groups = Dictionary(grouping: endpoints) { "priority-\($0.priority)-weight-\($0.weight)" }.sorted { $0.key < $1.key }
     var assignment = V3.ClusterLoadAssignment()

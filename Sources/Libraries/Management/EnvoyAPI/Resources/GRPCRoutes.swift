@@ -5,7 +5,7 @@ import Traffic
 /// The routes of one target of a gRPC channel.
 struct GRPCRoutes {
   let translation: Translation
-  /// As the application wrote it: `reviews:9080`.
+  /// The channel target as the application wrote it, such as `reviews:9080`.
   let target: String
 
   /// Has no endpoints, so that calls fail at once.
@@ -39,7 +39,7 @@ struct GRPCRoutes {
     return table.virtualHost(for: name.span, onPort: index).map { table.ports[index].virtualHosts[$0] }
   }
 
-  /// gRPC does not match pseudo-headers, but their values are known. It has neither a query nor verified claims.
+  /// gRPC cannot match pseudo-headers, so their known values are checked here. Calls have no query or verified claims.
   private func routes(for written: RouteMatch, of route: Route, _ action: V3.Route) -> [V3.Route] {
     guard written.scheme?.holds(for: "http") ?? true, written.method?.holds(for: "POST") ?? true,
       written.authority?.holds(for: target) ?? true, written.queryParameters.isEmpty,

@@ -12,7 +12,7 @@ struct PolicyFilters {
   private let translation: Translation
   /// Plug-ins, scripts and external processors of the port, which only a node runs.
   private let extensions: [FilterBinding]
-  /// The patches of the port, with and without mutual TLS; at a gateway without those of its routes.
+  /// The port's EnvoyFilter patches, with and without mutual TLS. At a gateway, per-route patches are excluded.
   private let patched: [PatchedRoute]
   /// Gateways with different policies share the port.
   private var isAmbiguous = false
@@ -53,7 +53,7 @@ struct PolicyFilters {
     isAmbiguous = !listener.accessByGateway.isEmpty
   }
 
-  /// The name of a filter without which no call may pass.
+  /// The name of an extension filter that every call must pass, if there is one.
   private func requiredExtension(isNetwork: Bool) -> String? {
     extensions.first { $0.filter.isNetwork == isNetwork && $0.filter.failStrategy != .open }?.filter.name
   }
@@ -89,7 +89,7 @@ struct PolicyFilters {
     return filters + localLimits.map(Self.rateLimit)
   }
 
-  /// For opaque connections.
+  /// The network filters for opaque TCP connections.
   var network: [V3.Filter] {
     connectionRules.map { rules in
       var filter = V3.NetworkRBACFilter()
@@ -136,7 +136,7 @@ struct PolicyFilters {
     }
   }
 
-  /// Shadow rules mark the requests that the authorizer is asked about.
+  /// RBAC shadow rules mark the requests that are sent to the external authorizer.
   private func authorizer(_ external: ExternalAuthorization, named prefix: String) -> [V3.HttpFilter] {
     guard let authorizer = external.authorizer, let cluster = workload.calledServices[authorizer.service] else {
       return Self.http([denial(external)])
@@ -160,7 +160,7 @@ struct PolicyFilters {
     filter.filterEnabled.defaultValue = V3.FractionalPercent(partsPerMillion: limit.enabledPartsPerMillion)
     filter.filterEnforced.defaultValue = V3.FractionalPercent(partsPerMillion: limit.enforcedPartsPerMillion)
     filter.responseHeadersToAdd = limit.responseHeaders.map { V3.HeaderValueOption($0, appends: false) }
-    if limit.addsStanding { filter.enableXRatelimitHeaders = .draftVersion03 }
+    if limit.addsRateLimitHeaders { filter.enableXRatelimitHeaders = .draftVersion03 }
     return V3.HttpFilter("envoy.filters.http.local_ratelimit", filter.packed)
   }
 }

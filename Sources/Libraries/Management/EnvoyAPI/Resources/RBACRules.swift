@@ -8,7 +8,7 @@ struct RBACRules {
   enum Enforcer { case sidecar, gateway, grpcServer }
 
   let enforcer: Enforcer
-  /// Where calls arrive; nil where that is not one address.
+  /// The destination IP address of calls; nil if there is no single one.
   let address: [UInt8]?
   let port: UInt16
   /// Whether a match lets the call pass.
@@ -81,7 +81,7 @@ struct RBACRules {
       guard case .block(let block) = value else { return nil }
       return principal(attribute, in: block)
     case .destinationPort: return .constant(value == .port(port))
-    // Between workloads the server name is the mesh's own, which policies do not see.
+    // Between workloads, SNI carries a mesh-internal name that policies must not match.
     case .serverName: return .constant(false)
     case .host: return header(":authority", V3.StringMatcher(matching: "(?i)" + value.regex(anyText: anyText)))
     case .method: return header(":method", matcher(value))

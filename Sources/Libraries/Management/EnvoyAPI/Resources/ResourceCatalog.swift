@@ -4,17 +4,17 @@ import MeshActors
 import Primitives
 import SnapshotModel
 
-/// Everything that resources are made from.
+/// All inputs from which xDS resources are generated.
 struct ResourceInputs: Sendable {
   let snapshot: MeshSnapshot
   let nodeAddress: String
   var identities: [AccountKey: WorkloadIdentity] = [:]
   var trusted: TrustedDomains?
   var keySets: [TokenRule.KeySource: JSONWebKeySet] = [:]
-  /// A trial changes the objects without another revision.
+  /// The trial being served, tracked because a trial changes objects without creating a revision.
   var trial: UInt64?
 
-  /// Authorities of other trust domains are left out: clients would let them name members of this one.
+  /// Omits the CAs of other trust domains, which clients would also trust for identities in this domain.
   func credentials(of account: AccountKey) -> WorkloadCredentials? {
     guard let identity = identities[account], !identity.chain.isEmpty, let trusted, let own = trusted.domains[trusted.own]
     else {

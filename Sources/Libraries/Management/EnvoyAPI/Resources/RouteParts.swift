@@ -5,7 +5,7 @@ import SnapshotModel
 extension V3.RouteMatch {
   static var everything: Self { Self { $0.prefix = "" } }
 
-  /// Without the conditions on absent headers, claims and the query.
+  /// Translates a match, except its conditions on absent headers, JWT claims and query parameters.
   init(_ match: RouteMatch) {
     self.init()
     switch match.path {
@@ -62,7 +62,7 @@ extension V3.RetryPolicy {
   init?(retrying policy: RetryPolicy?) {
     guard let policy, policy.attempts > 0 else { return nil }
     self.init()
-    self.retryOn = RetryWords.words(for: policy.conditions).joined(separator: ",")
+    self.retryOn = RetryOnNames.words(for: policy.conditions).joined(separator: ",")
     self.numRetries = policy.attempts
     self.perTryTimeout = policy.perTryTimeout
     self.retriableStatusCodes = policy.statusCodes.map { Int($0) }
@@ -74,7 +74,7 @@ extension V3.RetryPolicy {
 }
 
 extension V3.HashPolicy {
-  /// Of the route's destinations that balance by a hash.
+  /// The hash policies of the route's destinations that use consistent hashing.
   static func policies(of route: Route, _ snapshot: MeshSnapshot) -> [Self] {
     var keys: [LoadBalancerPolicy.HashKey] = []
     for index in route.destinations.compactMap(\.cluster) {
@@ -116,7 +116,7 @@ extension V3.VirtualHost {
 }
 
 extension V3.RouteConfiguration {
-  /// With the same routes for every host.
+  /// Creates a route configuration with the same routes for every host.
   init(_ name: String, routes: [V3.Route]) {
     self.init()
     self.name = name

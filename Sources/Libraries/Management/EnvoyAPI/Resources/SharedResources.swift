@@ -35,7 +35,7 @@ final class Translation {
 
   init(_ snapshot: MeshSnapshot) { self.snapshot = snapshot }
 
-  /// The name of a cluster that the client needs.
+  /// Records that the client needs this cluster, and returns its xDS name.
   func use(_ index: ClusterIndex, as form: ClusterReference.Form = .requests) -> String {
     let reference = ClusterReference(index: index, form: form)
     let name = reference.name(in: snapshot)
@@ -56,7 +56,7 @@ final class Translation {
   }
 }
 
-/// Clusters and routes, which workloads share. Those that a new snapshot has not changed are taken over from the last one.
+/// The clusters and routes shared among workloads. Unchanged ones are reused from the previous snapshot.
 final class SharedResources {
   struct ClusterResources {
     let cluster: Resource
@@ -140,6 +140,6 @@ extension Route {
   var destinations: [WeightedDestination] { if case .forward(let all) = action { all } else { [] } }
   var hasAuthorizers: Bool { !authorizers.isEmpty || destinations.contains { !$0.authorizers.isEmpty } }
   var alternatives: [RouteMatch] { matches.isEmpty ? [RouteMatch()] : matches }
-  /// For people.
+  /// The route's origin or name, for messages.
   var place: String { origin?.description ?? name }
 }

@@ -52,18 +52,18 @@ struct TokenFilter {
     requirement.requires = combined(providers)
     filter.rules = [requirement]
     filter.bypassCorsPreflight = true
-    // Applications trust these fields, so clients must not set them.
+    // Applications trust these headers, so clients must not be able to set them.
     let outputs = rules.flatMap { [$0.payloadField].compactMap(\.self) + $0.claimFields.map(\.name) }
     return [V3.HttpFilter("claim-headers", removing: outputs.map(\.decoded)), V3.HttpFilter(Self.name, filter.packed)]
   }
 
-  /// As `TokenAuthentication` decides.
+  /// Combines the providers with the same logic as `TokenAuthentication`.
   private func combined(_ providers: [V3.JwtRequirement]) -> V3.JwtRequirement {
     func optional(_ some: [V3.JwtRequirement]) -> V3.JwtRequirement {
       V3.JwtRequirement { $0.requiresAny.requirements = some + [V3.JwtRequirement { $0.allowMissing = .init() }] }
     }
     guard rules.contains(where: \.isRequired) else { return optional(providers) }
-    // The payload of the last provider stays for the policies, which are to see that of the first required rule.
+    // Policies see the payload of the last provider, so the first required rule has to come last.
     let ruled = zip(rules, providers)
     let all = ruled.filter { !$0.0.isRequired }.map { optional([$0.1]) } + ruled.filter(\.0.isRequired).map(\.1).reversed()
     return all.count == 1 ? all[0] : V3.JwtRequirement { $0.requiresAll.requirements = all }
@@ -102,12 +102,12 @@ struct TokenFilter {
   private func keys(_ source: TokenRule.KeySource) -> [UInt8] {
     if case .inline(let text) = source { return text }
     let fetched = keySets[source].flatMap { try? JSONValue(parsing: $0.bundle, limits: JSONWebKeySet.limits) }
-    // A symmetric key that anybody can fetch proves nothing.
+    // Drop symmetric keys, since anybody who can fetch the JWKS could sign with them.
     let keys = (fetched?["keys"]?.array ?? []).filter { $0["kty"]?.string != "oct" }.map(Self.inURLAlphabet)
     return JSONValue.object(["keys": .array(keys.isEmpty ? [Self.unusableKey] : keys)]).text
   }
 
-  /// The node also reads numbers in Base64's standard alphabet, for which Envoy would reject the whole listener.
+  /// Converts a JWK to base64url. The node accepts standard Base64 too, but Envoy would reject the whole listener.
   private static func inURLAlphabet(_ key: JSONValue) -> JSONValue {
     guard case .object(var members) = key else { return key }
     for name in ["n", "e", "x", "y"] {

@@ -20,7 +20,7 @@ struct Discovery {
     "goVersion": "", "compiler": "swift", "platform": "linux",
   ]
 
-  /// By name, as in Kubernetes: `gateways` then means the Gateway API's. The preferred version of a group comes first.
+  /// Sorted by name, as in Kubernetes, so `gateways` means the Gateway API's. A group's preferred version comes first.
   private let groups: [[GroupVersion]]
   var groupVersions: [GroupVersion] { groups.flatMap(\.self) }
 

@@ -3,7 +3,7 @@ import Protobuf
 
 /// The OpenAPI documents, from which kubectl learns that the server validates fields and takes dry runs.
 struct OpenAPI {
-  /// With dots: kubectl 1.20 cannot parse the `@` of the type that it asks for.
+  /// Uses a dot in place of `@`: kubectl 1.20 requests the media type with `@`, but cannot parse it.
   static let version2Type = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
   private static let kindExtension = "x-kubernetes-group-version-kind"
   private static let writeParameters = ["dryRun", "fieldManager", "fieldValidation"]
@@ -36,7 +36,7 @@ struct OpenAPI {
       if resource.verbs.contains(.get) { document[at: "paths", path, "get"] = operation }
       if resource.verbs.contains(.patch) {
         operation[at: "parameters"] = .array(parameters)
-        // With the strategic type named, kubectl would look here for merge keys instead of using its own.
+        // If strategic merge patch were listed, kubectl would look for merge keys here instead of using its own.
         for type in [PatchType.json, .merge, .apply] { operation[at: "requestBody", "content", type.rawValue] = .object([:]) }
         document[at: "paths", path, "patch"] = operation
       }
@@ -86,7 +86,7 @@ struct OpenAPI {
     static let parameterName = 4
   }
 
-  /// Paths without definitions, in protobuf.
+  /// The OpenAPI v2 document as protobuf, with paths but no schema definitions.
   var version2: [UInt8] {
     var document = ProtobufWriter()
     document.write(Field.swagger, "2.0")

@@ -1,7 +1,7 @@
 import MeshObjects
 import Primitives
 
-/// The questions of `kubectl auth can-i` and `kubectl auth whoami`.
+/// The review requests that `kubectl auth can-i` and `kubectl auth whoami` send.
 enum Review: String {
   case access = "SelfSubjectAccessReview"
   case rules = "SelfSubjectRulesReview"
@@ -29,7 +29,7 @@ enum Review: String {
     }
   }
 
-  /// Validation refuses a team every Ingress that a controller would serve.
+  /// Also denies Ingress writes to teams, since validation refuses any of theirs that a controller would serve.
   private static func denial(of verb: Verb, on resource: Resource, _ object: ObjectName, _ user: APIUser) -> String? {
     if let denial = user.denial(of: verb, on: resource, object) { return denial.reason }
     guard user.isTeam, resource.configurationKind == .ingress, [.create, .update, .patch].contains(verb) else { return nil }

@@ -34,7 +34,7 @@ enum InertKind {
     admissionCheck.resource(admission, "ValidatingWebhookConfiguration", isNamespaced: false),
     admissionCheck.resource(admission, "ValidatingAdmissionPolicy", isNamespaced: false),
     admissionCheck.resource(admission, "ValidatingAdmissionPolicyBinding", isNamespaced: false),
-    // It may refuse a request, too.
+    // A mutating webhook can also reject a request, so it counts as an admission check.
     admissionCheck.resource(admission, "MutatingWebhookConfiguration", isNamespaced: false),
     apiExtension.resource("apiregistration.k8s.io", "APIService", isNamespaced: false),
     apiExtension.resource("flowcontrol.apiserver.k8s.io", "FlowSchema", isNamespaced: false),
@@ -73,7 +73,7 @@ enum InertKind {
 }
 
 extension Resource {
-  /// What the writer of an object has to be told because the mesh does not act on it; nil where nobody would expect that.
+  /// A warning that the mesh does not act on the object; nil if nobody would expect it to.
   func inertWarning(for object: JSONValue) -> String? {
     let name = object.objectName
     let subject = "\(kind) \(isNamespaced ? "\(name.namespace)/" : "")\(name.name)"

@@ -1,7 +1,7 @@
 import Primitives
 
-/// Checks the parts of an inert object with pods that the views read, and those in which templates most often have a number
-/// for a text. The rest is kept unread.
+/// Validates the parts of an inert object's pod spec that views read, and the fields where templates often put a number instead
+/// of a string. The rest is stored unchecked.
 struct PodRules {
   private(set) var causes: [StatusError.Cause] = []
 

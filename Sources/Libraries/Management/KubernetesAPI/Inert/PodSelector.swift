@@ -1,3 +1,4 @@
+import MeshObjects
 import Primitives
 
 /// `spec.selector` of a Deployment or its like.
@@ -24,12 +25,10 @@ struct PodSelector {
       return false
     }
     return expressions.allSatisfy { expression in
-      let operation = expression.string(at: "operator")
-      guard let value = found[expression.string(at: "key")] else {
-        return ignoringAbsent || operation == "NotIn" || operation == "DoesNotExist"
-      }
-      let isListed = expression.items(at: "values").contains(.string(value))
-      return operation == "Exists" || operation == "In" && isListed || operation == "NotIn" && !isListed
+      let value = found[expression.string(at: "key")]
+      if value == nil, ignoringAbsent { return true }
+      let operation = LabelRequirement.Operation(rawValue: expression.string(at: "operator"))
+      return operation?.holds(for: value, among: expression.items(at: "values").compactMap(\.string)) == true
     }
   }
 }

@@ -4,9 +4,9 @@ import Primitives
 
 /// The subject of a client's certificate.
 public enum APICredential: Hashable, Sendable {
-  /// `urn:mesh-node:kubeconfig:ID`. Versions that know neither namespaces nor revocation take it for no user at all.
+  /// `urn:mesh-node:kubeconfig:ID`. Versions without namespaces and revocation do not recognise it as a user.
   case recorded(id: String)
-  /// The form of earlier releases, which holds the rights itself.
+  /// The legacy form, in which the certificate itself encodes the user's rights.
   case unrecorded(APIUser)
 
   private static let urnPrefix = ["mesh-node", "kubeconfig"]
@@ -28,10 +28,10 @@ public enum APICredential: Hashable, Sendable {
     }
   }
 
-  /// The user that it stands for in a state of the cluster.
-  func user(in rights: Rights) throws(DeniedAct) -> APIUser {
-    func refusal(_ name: String, _ state: String) -> DeniedAct {
-      DeniedAct(
+  /// The user that the credential maps to under the cluster's current rights.
+  func user(in rights: Rights) throws(DeniedAction) -> APIUser {
+    func refusal(_ name: String, _ state: String) -> DeniedAction {
+      DeniedAction(
         .kubernetesUser(name), mayNot: "use a kubeconfig that \(state)", needs: "a valid kubeconfig",
         remedy: "an administrator makes one with: mesh-node cluster kubeconfig")
     }
@@ -50,7 +50,7 @@ public enum APICredential: Hashable, Sendable {
 }
 
 extension APIUser {
-  /// Whether a node serves the user only while it can show that it has missed no revocation.
+  /// Whether serving this user requires a quorum, to ensure that the node has missed no revocation.
   func needsQuorum(_ rights: Rights) -> Bool { isTeam || rights.isHardened }
 }
 
@@ -66,13 +66,13 @@ extension ControlState {
 
 /// The users who have come to this process with a kubeconfig that is not recorded, and whom hardening would shut out.
 public actor UnrecordedUsers {
-  /// More would not be read.
+  /// Nobody would read a longer list.
   private static let namesMax = 100
   public private(set) var names: Set<String> = []
 
   public init() {}
 
-  /// A user who comes with a recorded one has replaced the other.
+  /// A user who connects with a recorded kubeconfig is taken to have replaced the unrecorded one.
   func note(_ user: APIUser, with credential: APICredential) {
     if case .recorded = credential { names.remove(user.name) } else if names.count < Self.namesMax { names.insert(user.name) }
   }

@@ -12,9 +12,9 @@ public struct APIUser: Hashable, Sendable {
   public let role: Role
   /// Without this grant, Secrets can at most be written.
   public let readsSecrets: Bool
-  /// Of a team; empty: the whole cluster.
+  /// The namespaces of the user's team; empty for the whole cluster.
   private(set) var namespaces: [String] = []
-  /// Namespaces that configure the whole mesh, where they are closed to this user: to a team wholly, to others for writing.
+  /// The mesh-wide configuration namespaces closed to this user: entirely for a team, and for writes otherwise.
   var meshNamespaces: Set<String> = []
 
   private static let urnPrefix = ["mesh-node", "user"]
@@ -53,7 +53,7 @@ public struct APIUser: Hashable, Sendable {
     !meshNamespaces.contains(namespace) && (!isTeam || namespaces.contains(namespace))
   }
 
-  /// A change can break objects of other namespaces. A team learns only that these refuse it.
+  /// Filters findings for this user. A team learns that objects in other namespaces block its change, but no details.
   func visible(_ findings: [Finding]) -> [Finding] {
     findings.compactMap { finding in
       let parts = (finding.object.split(separator: " ").last ?? "").split(separator: "/")
@@ -66,7 +66,7 @@ public struct APIUser: Hashable, Sendable {
   }
 
   struct Denial: Equatable {
-    /// The missing one, for the audit log.
+    /// The missing permission, for the audit log.
     let right: String
     let reason: String
   }
@@ -118,11 +118,11 @@ public struct APIUser: Hashable, Sendable {
     Denial(right: "the role admin", reason: "\(reason); this needs the role admin")
   }
 
-  func authorize(_ verb: Verb, on resource: Resource, _ object: ObjectName, denied: DeniedAct.Report) throws {
+  func authorize(_ verb: Verb, on resource: Resource, _ object: ObjectName, denied: DeniedAction.Report) throws {
     guard let denial = denial(of: verb, on: resource, object) else { return }
     let place = object.namespace.isEmpty ? "" : " in \(object.namespace.prefix(DNSLabel.bytesMax))"
     let act = "\(verb.rawValue) \(resource.qualifiedName)\(place)"
-    denied(DeniedAct(.kubernetesUser(name), mayNot: act, needs: String(denial.right.prefix(KubernetesLimits.nameBytesMax))))
+    denied(DeniedAction(.kubernetesUser(name), mayNot: act, needs: String(denial.right.prefix(KubernetesLimits.nameBytesMax))))
     throw StatusError(.forbidden, "user \"\(name)\" cannot \(act): \(denial.reason)")
   }
 }

@@ -17,10 +17,11 @@ struct Catalog: Sendable {
     (ObjectKind.allCases.filter { $0 != .canary }.map(configuration) + others + InertKind.resources).map(described)
     + [definitions]
 
-  /// Stands in until Flagger's own definition is installed. Under either, the mesh's Canaries are objects of the configuration.
+  /// The built-in Canary resource, used until Flagger's CRD is installed. Either way, the mesh's Canaries are configuration
+  /// objects.
   private static let canaries: Resource = {
     var resource = Resource(ObjectKind.canary.group, ObjectKind.canary.documentKind, .auxiliary)
-    resource.versions = ObjectKind.canary.duties.servedVersions
+    resource.versions = ObjectKind.canary.traits.servedVersions
     resource.hasStatusSubresource = true
     resource.columns = [Column("Status", ".status.phase"), Column("Weight", ".status.canaryWeight"), .age]
     return resource
@@ -49,7 +50,7 @@ struct Catalog: Sendable {
   private static func configuration(_ kind: ObjectKind) -> Resource {
     var resource = Resource(
       kind.group, kind.documentKind, .configuration(kind), isNamespaced: kind.isNamespaced, shortNames: kind.shortNames)
-    resource.versions = kind.duties.servedVersions
+    resource.versions = kind.traits.servedVersions
     if GatewayAPI.Status.groups.contains(kind.group) {
       resource.categories = [kind.group == GatewayAPI.group ? "gateway-api" : "envoy-gateway"]
       resource.hasStatusSubresource = kind != .referenceGrant

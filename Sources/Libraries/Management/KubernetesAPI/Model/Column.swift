@@ -140,7 +140,7 @@ extension Column {
     let all = subset.items(at: "addresses").lazy.map { $0.string(at: "ip") }.flatMap { ip in
       subset.items(at: "ports").lazy.map { "\(ip.contains(":") ? "[\(ip)]" : ip):\($0["port"]?.plainText ?? "")" }
     }
-    // Addresses × ports, of which a cell shows the first.
+    // There are addresses × ports entries, and a cell shows only the first few.
     return Array(all.prefix(KubernetesLimits.cellBytesMax / 4))
   }
 }

@@ -15,7 +15,7 @@ struct CustomResourceDefinition {
 
   private var convertsByWebhook: Bool { object.string(at: "spec", "conversion", "strategy") == "Webhook" }
 
-  /// Such a definition is kept, because charts and installation guides bring it, and is not used.
+  /// A CRD for a built-in kind is stored but ignored, because charts and installation guides include it.
   var isOfBuiltInKind: Bool {
     let plural = names.string(at: "plural")
     let kind = names.string(at: "kind")
@@ -26,7 +26,7 @@ struct CustomResourceDefinition {
     }
   }
 
-  /// The part of the definition that has no effect.
+  /// Describes the part of the CRD that this server ignores, if any.
   var limitation: String? {
     if isOfBuiltInKind { return "skipped, and kept as an inert record: the kinds of \(group) are built in" }
     guard convertsByWebhook, versions.count(where: { $0["served"] == true }) > 1 else { return nil }

@@ -21,7 +21,7 @@ struct CustomSchema: Sendable {
     (properties[name] ?? json["additionalProperties"]).map(CustomSchema.init)
   }
 
-  /// A null stays where its field is `nullable`, and where the schema says nothing of it.
+  /// Removes nulls, except in fields that are `nullable` or not described by the schema.
   func withoutNulls(_ value: JSONValue) -> JSONValue {
     if let items = value.array, let item { return .array(items.map(item.withoutNulls)) }
     guard var members = value.members else { return value }
@@ -37,7 +37,7 @@ struct CustomSchema: Sendable {
     return .object(members)
   }
 
-  /// Nil when defaults would add more than `room`: those within the default of a list apply to each of its items, level by level.
+  /// Applies defaults; nil if they would add more than `room`. Nested list defaults multiply at each level.
   func defaulted(_ value: JSONValue, room: Int) -> JSONValue? {
     var room = room
     let result = defaulted(value, &room)
@@ -58,7 +58,7 @@ struct CustomSchema: Sendable {
     return .object(members)
   }
 
-  /// Whether all its defaults, each with those within it, fit into one object.
+  /// Whether the schema's defaults, with nested ones expanded, fit the size limit of one object.
   var hasBoundedDefaults: Bool {
     var room = KubernetesLimits.defaultsMax
     var open = [self]
@@ -70,7 +70,7 @@ struct CustomSchema: Sendable {
     return room >= 0
   }
 
-  /// The value without the fields that the schema does not have.
+  /// Validates the value, and returns it with unknown fields pruned.
   func validated(_ value: JSONValue, at path: String = "", into findings: inout Findings) -> JSONValue {
     if json == true || findings.causes.count >= KubernetesLimits.causesMax || findings.steps > KubernetesLimits.schemaStepsMax {
       return value

@@ -61,7 +61,7 @@ private struct DefaultRule: Sendable {
     .tlsRoute: route, .tcpRoute: route, .udpRoute: route,
   ]
 
-  /// Those on which kubectl and Helm rely without a check.
+  /// The defaults that kubectl and Helm assume to be present, by inert kind.
   static let byInertKind: [String: [DefaultRule]] = [
     "Deployment": [oneReplica] + strategy("strategy", rolling: ["maxSurge": "25%", "maxUnavailable": "25%"]),
     "StatefulSet": [oneReplica] + strategy("updateStrategy", rolling: ["partition": .integer(0)]),

@@ -22,7 +22,7 @@ extension JSONValue {
   /// A string without quotes, anything else as JSON.
   var plainText: String { string ?? compactText }
 
-  /// Setting a value creates the objects on its way; nil removes it.
+  /// Setting a value creates any missing parent objects. Setting nil removes the value.
   subscript(at path: String...) -> JSONValue? {
     get { self[path: path[...]] }
     set { self[path: path[...]] = newValue }
@@ -36,7 +36,7 @@ extension JSONValue {
     set {
       guard let name = path.first, newValue != nil || self[name] != nil else { return }
       var members = members ?? [:]
-      // Leaves one reference, so that the members are changed in place.
+      // Drop this reference, so that the members are mutated in place instead of being copied.
       self = .null
       if path.count == 1 { members[name] = newValue } else { members[name, default: [:]][path: path.dropFirst()] = newValue }
       self = .object(members)

@@ -1,7 +1,7 @@
 import Primitives
 
 extension JSONValue {
-  /// About the bytes of memory that it takes.
+  /// The approximate size in memory, in bytes.
   var footprint: Int {
     switch self {
     case .object(let members): members.reduce(64) { $0 + 16 + $1.key.utf8.count + $1.value.footprint }
@@ -11,7 +11,7 @@ extension JSONValue {
     }
   }
 
-  /// Whether the paths of all its values can be spelt out: one long name stands in the path of everything below it.
+  /// Whether the total size of all field paths is within the limit. A long key repeats in every path below it.
   var hasBoundedPaths: Bool { pathBytes(below: 0) <= KubernetesLimits.pathBytesMax }
 
   private func pathBytes(below path: Int) -> Int {

@@ -15,11 +15,11 @@ struct Resource: Sendable {
     /// Objects of the mesh's configuration, each with an auxiliary record for its Kubernetes metadata.
     case configuration(ObjectKind)
     case auxiliary
-    /// Auxiliary records of a kind that the mesh does not run.
+    /// Objects of a kind that the mesh stores, as auxiliary records, but does not act on.
     case inert(InertKind)
     /// Read only, and computed from the mesh's state.
     case view
-    /// Created to ask a question, and not stored.
+    /// A query such as an access review, which is created but never stored.
     case review
   }
 
@@ -28,7 +28,7 @@ struct Resource: Sendable {
   let storage: Storage
   var plural: String
   var singular: String
-  /// The preferred one first. All show the same fields.
+  /// The served versions, the preferred one first. All have the same fields.
   var versions = ["v1"]
   var isNamespaced: Bool
   var shortNames: [String]
@@ -40,11 +40,11 @@ struct Resource: Sendable {
   /// For field selectors, besides name and namespace.
   var selectableFields: [String] = []
   var mergeSchema = MergeSchema()
-  /// Of a custom resource, by version.
+  /// A custom resource's schemas, by version.
   var schemas: [String: CustomSchema] = [:]
   /// The entry that last wrote a custom resource's definition.
   var definitionVersion: LogIndex?
-  /// Where it shows the records of the same kind in the core group: their names of its top-level fields.
+  /// If the resource is an alias of a core group kind, maps its top-level fields to their core names.
   var coreFields: [String: String] = [:]
 
   init(_ group: String, _ kind: String, _ storage: Storage, isNamespaced: Bool = true, shortNames: [String] = []) {
@@ -59,7 +59,7 @@ struct Resource: Sendable {
 
   var qualifiedName: String { group.isEmpty ? plural : "\(plural).\(group)" }
   var configurationKind: ObjectKind? { if case .configuration(let kind) = storage { kind } else { nil } }
-  /// Flagger's Canaries are auxiliary records, and those of the mesh objects of the configuration.
+  /// Flagger's Canaries are stored as auxiliary records, and the mesh's own as configuration objects.
   var isCanaries: Bool { kind == ObjectKind.canary.documentKind && group == ObjectKind.canary.group }
   func configurationKind(of object: JSONValue) -> ObjectKind? {
     isCanaries && object.string(at: "spec", "provider") == Canary.provider ? .canary : configurationKind
@@ -71,7 +71,7 @@ struct Resource: Sendable {
   var isSecret: Bool { configurationKind == .secret }
   var isDefinition: Bool { view == .definitions }
   var isEvent: Bool { !isCustom && kind == "Event" }
-  /// Whether a Kubernetes cluster has this kind by a CustomResourceDefinition.
+  /// Whether a real Kubernetes cluster would provide this kind through a CustomResourceDefinition.
   var isExtension: Bool {
     isCustom || group.hasSuffix(".istio.io") || GatewayAPI.Status.groups.contains(group) || group == CertManager.group
   }

@@ -1,31 +1,17 @@
-import Glibc
 import Primitives
-import Telemetry
 
 /// Times as Kubernetes writes them: RFC 3339 in UTC.
 enum Timestamp {
-  /// The end of the year 9999.
-  private static let secondsMax: Int64 = 253_402_300_799
-
   static func json(_ seconds: Int64, microseconds: UInt64? = nil) -> JSONValue {
-    var bytes: [UInt8] = []
-    UTCTime.append(milliseconds: UInt64(min(max(0, seconds), secondsMax)) * 1000, to: &bytes)
     let fraction = microseconds.map { "." + String(1_000_000 + $0 % 1_000_000).dropFirst() } ?? ""
-    return .string(String(decoding: bytes.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self) + fraction + "Z")
+    return .string("\(UTCTime.text(seconds: seconds).dropLast())\(fraction)Z")
   }
 
   static func seconds(_ value: JSONValue?) -> Int64? {
     let numbers = (value?.string ?? "").utf8.split { !ASCII.isDigit($0) }.prefix(6)
-    let parts = numbers.compactMap { parseDecimal($0, max: 9999) }.map { Int32($0) }
+    let parts = numbers.compactMap { parseDecimal($0, max: 9999) }.map { Int($0) }
     guard parts.count == 6 else { return nil }
-    var time = tm()
-    time.tm_year = parts[0] - 1900
-    time.tm_mon = parts[1] - 1
-    time.tm_mday = parts[2]
-    time.tm_hour = parts[3]
-    time.tm_min = parts[4]
-    time.tm_sec = parts[5]
-    return Int64(timegm(&time))
+    return Int64(UTCTime.seconds(since1970: parts))
   }
 
   /// `45s`, `12m`, `5h`, `30d`

@@ -37,7 +37,7 @@ extension FieldSet {
 extension MergeSchema {
   private static let managedMetadata: Set = ["labels", "annotations", "finalizers", "ownerReferences"]
 
-  /// The fields that can have a manager, with their values. An item of a merged list is a field besides its members.
+  /// The fields that a manager can own, with their values. A merged list's item counts as a field, as do its members.
   func fields(of object: JSONValue) -> [ManagedPath: JSONValue] {
     var fields: [ManagedPath: JSONValue] = [:]
     func visit(_ value: JSONValue, _ field: ManagedPath, _ path: String) {
@@ -69,7 +69,7 @@ extension MergeSchema {
     func step(_ item: JSONValue) -> String { Self.step(of: item, keys: keys) }
     let liveItems = Dictionary(items.map { (step($0), $0) }) { first, _ in first }
     let appliedSteps = Set(changes.map(step))
-    // Applied items take their own order, and those of other managers keep their places.
+    // Applied items follow the applied order, while items of other managers keep their positions.
     var pending = changes.map { merging($0, into: liveItems[step($0)], at: path) }[...]
     let kept = items.compactMap { appliedSteps.contains(step($0)) ? pending.popFirst() : $0 }
     return .array(kept + pending)

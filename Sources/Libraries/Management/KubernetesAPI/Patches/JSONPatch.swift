@@ -83,7 +83,7 @@ struct JSONPatch {
       throw StatusError(
         .tooLarge, "a JSON patch passes at most \(KubernetesLimits.patchItemsMax) items; replace the list as a whole")
     }
-    // In an array of its own, the document is a child like any other.
+    // Wrap the document in an array, so that the root can be edited like any other child.
     guard let edited = Self.edited(.array([document]), edit, at: (["0"] + path)[...])?.array?.first else { return false }
     document = edited
     return true

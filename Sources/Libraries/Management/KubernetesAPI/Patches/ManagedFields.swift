@@ -1,6 +1,6 @@
 import Primitives
 
-/// `metadata.managedFields`: which manager owns which fields, and server-side apply by it.
+/// Tracks field ownership in `metadata.managedFields`, and implements server-side apply on top of it.
 struct ManagedFields {
   struct Manager: Equatable {
     let name: String
@@ -21,7 +21,7 @@ struct ManagedFields {
 
   private var entries: [Entry]
   private let schema: MergeSchema
-  /// Of the present write.
+  /// The API version of the current write.
   private let apiVersion: String
   private let now: Int64
 
@@ -51,7 +51,7 @@ struct ManagedFields {
     return items.isEmpty ? nil : .array(items)
   }
 
-  /// Any write but an apply: changed fields go to the writer.
+  /// Records a write other than server-side apply. The writer becomes the owner of the changed fields.
   mutating func recordUpdate(from old: JSONValue, to new: JSONValue, by manager: Manager) {
     let before = schema.fields(of: old)
     let after = schema.fields(of: new)

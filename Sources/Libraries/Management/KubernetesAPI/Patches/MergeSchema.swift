@@ -11,7 +11,7 @@ enum PatchType: String {
 
 /// Which lists of a kind are merged item by item, and which maps are replaced as a whole. Paths are written `.spec.ports`.
 struct MergeSchema: Sendable {
-  /// The members that identify an item; none for a set of scalars. A list that is not named is one value.
+  /// The merge keys of each list, empty for a set of scalars. Lists not named here are atomic.
   var listKeys: [String: [String]] = [
     ".metadata.ownerReferences": ["uid"], ".metadata.finalizers": [], ".status.conditions": ["type"],
   ]
@@ -21,7 +21,7 @@ struct MergeSchema: Sendable {
   static func step(of item: JSONValue, keys: [String]) -> String {
     if keys.isEmpty { return "v:" + item.compactText }
     var identity: [String: JSONValue] = [:]
-    // A port that is applied without its protocol is the port that is stored with the default.
+    // Default the protocol, so that a port applied without one matches the stored port.
     for key in keys { identity[key] = item[key] ?? (key == "protocol" ? .string("TCP") : nil) }
     let text = JSONValue.object(identity).text
     guard text.count > KubernetesLimits.listKeyBytesMax else { return "k:" + String(decoding: text, as: UTF8.self) }

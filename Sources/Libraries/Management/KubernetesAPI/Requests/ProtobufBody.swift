@@ -16,7 +16,7 @@ enum ProtobufBody {
     case bool, optionalInteger, optionalString
     case bytes, json, time, microTime, intOrString
     case message(Message)
-    /// A message whose members stand in its parent in JSON.
+    /// A message whose fields are inlined into its parent in JSON.
     case inline(Message)
     case repeated(FieldType)
     case map(FieldType)
@@ -86,7 +86,7 @@ enum ProtobufBody {
     }
   }
 
-  /// Fields 1 and 2: of the envelope, a type, a map's entry or a time.
+  /// Reads fields 1 and 2 of a message: the envelope, a type, a map entry or a time.
   private static func pair(_ message: ProtobufReader) throws -> (first: ProtobufReader.Field?, second: ProtobufReader.Field?) {
     var reader = message
     var pair: (first: ProtobufReader.Field?, second: ProtobufReader.Field?)

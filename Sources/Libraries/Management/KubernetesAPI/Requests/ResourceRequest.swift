@@ -7,7 +7,7 @@ struct ResourceRequest: Sendable {
   let http: HTTPRequest
   let resource: Resource
   let version: String
-  /// Nil: all namespaces, or none.
+  /// Nil for all namespaces, or for a cluster-scoped resource.
   let namespace: String?
   let name: String?
   let isStatus: Bool
@@ -26,7 +26,7 @@ struct ResourceRequest: Sendable {
       }
     }
 
-    /// Nil for an empty value, too.
+    /// Returns nil if the parameter is absent or empty.
     subscript(name: String) -> String? { values[name] }
 
     /// Python clients write `True`.
@@ -81,7 +81,7 @@ struct ResourceRequest: Sendable {
 
   var isApply: Bool { verb == .patch && contentType == PatchType.apply.rawValue }
   var hasBody: Bool { !http.body.isEmpty }
-  /// The product's name.
+  /// The product name from the `User-Agent` header.
   var userAgent: String { String((http.header("user-agent") ?? "unknown").prefix { $0 != "/" }) }
   /// Helm refuses to install over an object that is not its own, and waits for an uninstalled one to go. So it is not shown the
   /// objects that are only implied.
@@ -90,7 +90,7 @@ struct ResourceRequest: Sendable {
   var apiVersion: String { resource.apiVersion(version) }
   var objectName: ObjectName { ObjectName(namespace: namespace ?? "", name: name ?? "") }
 
-  /// Without parameters. Python's client sends none with JSON.
+  /// The media type without parameters. The Python client omits the header when it sends JSON.
   var contentType: String {
     http.header("content-type").map { $0.prefix { $0 != ";" && $0 != " " }.lowercased() } ?? "application/json"
   }

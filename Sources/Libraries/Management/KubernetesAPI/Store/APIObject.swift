@@ -8,7 +8,7 @@ final class APIObject: Sendable {
   /// Without `apiVersion` and `resourceVersion`.
   let json: JSONValue
   let version: ResourceVersion
-  /// The entry that last wrote it; zero for a view.
+  /// The index of the Raft entry that last wrote the object; zero for a computed view.
   let written: LogIndex
   let labels: [String: String]
   let metadataText: [UInt8]
@@ -21,7 +21,7 @@ final class APIObject: Sendable {
     name = json.objectName
     labels = json[metadata: "labels"]?.members?.compactMapValues(\.string) ?? [:]
     var metadata = json["metadata"] ?? [:]
-    // The result of a dry run that creates has none.
+    // An object created by a dry run has no resource version.
     if version != ResourceVersion(.zero) { metadata[at: "resourceVersion"] = version.json }
     metadataText = metadata.text
     otherMembersText = json.removing("metadata").text.dropFirst().dropLast()

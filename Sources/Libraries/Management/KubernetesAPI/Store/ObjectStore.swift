@@ -15,11 +15,11 @@ actor ObjectStore {
   private var timers: [Int: Task<Void, Never>] = [:]
   private var nextWatcher = 0
   private var followers: [Task<Void, Never>] = []
-  /// The rights by which all watches were admitted.
+  /// The rights against which all open watches were last authorized.
   private var admitting = Rights()
   private var eviction: Task<Void, Never>?
 
-  /// The objects of a resource, and the state that they show.
+  /// The objects of a resource, with the mesh state from which they were read.
   struct Reading: Sendable {
     let objects: [APIObject]
     let version: ResourceVersion
@@ -51,7 +51,7 @@ actor ObjectStore {
       objects: cache.objects[name].map { [$0] } ?? [], version: cache.version, computed: cache.computed, mesh: mesh)
   }
 
-  /// The object as its first write after an entry left it, even when others have written it since.
+  /// The object as of its first write after the given Raft index, even if it has been written again since.
   func firstWrite(of resource: Resource, _ name: ObjectName, after index: LogIndex) async throws -> APIObject? {
     let cache = try await current(resource)
     return cache.recent.lazy.compactMap(\.new).first { $0.written > index && $0.name == name } ?? cache.objects[name]
@@ -60,7 +60,7 @@ actor ObjectStore {
   private func current(_ resource: Resource) async throws -> ResourceCache {
     if resource.view != nil { await takeSnapshot() }
     refresh()
-    // Its definition may have changed since the request was routed.
+    // The resource's CRD may have changed since the request was routed.
     guard let served = currentCatalog.resource(group: resource.group, plural: resource.plural) else {
       throw StatusError.unknownPath
     }
@@ -98,7 +98,7 @@ actor ObjectStore {
 
   private func advancedCache(of resource: Resource) -> ResourceCache {
     let name = resource.qualifiedName
-    // Between two join secrets the values would seem to be gone.
+    // Keep the old cache while the join secret changes, or the Secrets' values would appear to be gone.
     if let cache = caches[name], resource.isSecret, !mesh.secrets.isShared { return cache }
     if let cache = caches[name], let changes = cache.advance(to: mesh, views: &views) {
       guard !changes.isEmpty else { return cache }
@@ -137,7 +137,7 @@ actor ObjectStore {
     for await _ in node.cluster.changes(of: [.objects, .auxiliary, .trust]) { refresh() }
   }
 
-  /// Apart from `followLog`, so that stored changes do not wait for the compiler.
+  /// Separate from `followLog`, so that stored changes do not wait for the compiler.
   private func followViews() async {
     for await _ in node.cluster.changes(of: [.objects, .registry, .members, .addresses, .trust]) { await settleViews() }
   }
@@ -145,7 +145,7 @@ actor ObjectStore {
   private func settleViews() async {
     guard watchers.keys.contains(where: { caches[$0]?.resource.view != nil }) else { return }
     do { _ = try await node.snapshots.awaitServing(revision: node.cluster.view.control.revision.number) } catch { return }
-    // A snapshot's registry version cannot be waited for: changes of the nodes' own rows make no snapshot.
+    // Waiting for a snapshot with this registry version would not work: changes to node entries produce no snapshot.
     await node.snapshots.workloadsMayHaveChanged()
     await takeSnapshot()
     refresh()
@@ -193,7 +193,7 @@ actor ObjectStore {
     endWatches(by: refusal)
   }
 
-  /// A node that is cut off would hear of no revocation.
+  /// Confirms contact with the leader, since a partitioned node would miss revocations.
   private func confirmWatches() async {
     while (try? await Task.sleep(for: KubernetesLimits.confirmationInterval)) != nil {
       let rights = mesh.control.rights

@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-/// The objects of one resource on this node, and their latest changes. Advancing costs what has changed.
+/// Caches one resource's objects and their latest changes. An update costs time proportional to what changed.
 final class ResourceCache {
   let resource: Resource
   private(set) var objects: [ObjectName: APIObject] = [:]
@@ -30,7 +30,7 @@ final class ResourceCache {
     }
   }
 
-  /// Of a list.
+  /// The `resourceVersion` of a list response.
   var version: ResourceVersion { resource.view == nil ? ResourceVersion(through: revision) : localVersion }
 
   /// Nil when changes were missed, and the cache has to be built anew.
@@ -45,7 +45,7 @@ final class ResourceCache {
     return changes
   }
 
-  /// For a watch that resumes; nil when they are not known. From within an entry, all of that entry is included.
+  /// The changes for a resumed watch; nil if unknown. A start within a Raft entry replays that whole entry.
   func changes(after start: ResourceVersion, in mesh: MeshState) -> [APIChange]? {
     if resource.view != nil {
       return start == floor ? recent : recent.lastIndex { $0.version == start }.map { Array(recent[($0 + 1)...]) }
@@ -80,7 +80,7 @@ final class ResourceCache {
     let json = json(name, entry, mesh)
     guard json != old?.json || json != nil && entry.version != old?.written else { return [] }
     var changes: [APIChange] = []
-    // Another object of the same name, such as the Service that workloads imply once the stored one is deleted.
+    // A different object has taken the name, such as the implied Service that appears when a stored one is deleted.
     if let json, let former = old, json.uid != former.json.uid || entry.version == .zero && !former.isView {
       changes.append(APIChange(old: former, new: nil, version: nextVersion(at: index)))
       old = nil

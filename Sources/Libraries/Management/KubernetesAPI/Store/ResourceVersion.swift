@@ -10,7 +10,7 @@ import Primitives
 /// | above | a resource with a `MeshView`, which also changes between entries | the node that issued it |
 struct ResourceVersion: Hashable, Comparable {
   private static let sequenceBits: UInt64 = 24
-  /// A node counts from a random one of these, so that it does not take another node's version for its own.
+  /// Each node starts counting at a random value in this range, so as not to mistake another node's version for its own.
   static let localOrigins: Range<UInt64> = 2..<(1 << (sequenceBits - 1))
 
   private var number: UInt64

@@ -19,12 +19,12 @@ struct StoredEntry {
     }
     json[metadata: "creationTimestamp"] = json.stampedCreation
     json[metadata: "managedFields"] = nil
-    // Without the cluster's name, which a restore changes: owner references have to outlast it.
+    // The UID omits the cluster's name, which a restore changes, because owner references must survive a restore.
     json[metadata: "uid"] = APIObject.uid(of: "\(resource.key(json.objectName))", "\(object.created.number)")
     if resource.isSecret { json = Self.opened(json, with: mesh.secrets) }
     // A record with a spec is a custom resource from before its kind was built in.
     if let patch = auxiliary?.json, patch["spec"] == nil { json = MergePatch.apply(patch, to: json) }
-    // The mark of a deletion is a new generation, which the configuration does not count.
+    // Marking an object for deletion increments its generation, which the stored configuration does not track.
     if json.isTerminating { json = json.inNextGeneration }
     return resource.defaulted(json.withoutEmptyMetadata)
   }
@@ -44,21 +44,21 @@ extension ObjectRecord {
 }
 
 extension JSONValue {
-  /// `ObjectStamp` lists the last write and, from the second generation on, the creation.
+  /// The creation time. `ObjectStamp` lists the last write first and, from generation 2 on, the creation second.
   var stampedCreation: JSONValue? {
     let writes = items(at: "metadata", "managedFields")
     let creation = writes.dropFirst(self[metadata: "generation"]?.unsigned == 1 ? 0 : 1).first?["time"]?.unsigned
     return creation.map { Timestamp.json(Int64(clamping: $0)) }
   }
 
-  /// An object without generations stays as it is.
+  /// Returns a copy with the generation incremented, if the object has one.
   var inNextGeneration: JSONValue {
     var next = self
     next[metadata: "generation"] = self[metadata: "generation"]?.unsigned.map { .integer($0 + 1) }
     return next
   }
 
-  /// Otherwise every `kubectl diff` would show `labels: {}`.
+  /// Drops empty metadata maps, or every `kubectl diff` would show `labels: {}`.
   var withoutEmptyMetadata: JSONValue {
     guard let metadata = self["metadata"]?.members else { return self }
     var object = self
@@ -67,7 +67,7 @@ extension JSONValue {
   }
 }
 
-/// One key as one entry of the log changed it.
+/// The change that one Raft entry made to one key.
 struct StoredChange {
   let index: LogIndex
   let key: RecordKey

@@ -20,7 +20,7 @@ struct Watcher: Sendable {
   let resource: Resource
   let selector: ObjectSelector
   let channel: any ResponseChannel
-  /// Nil: from the present state.
+  /// The version to resume from; nil starts from the current state.
   let start: ResourceVersion?
   let wantsInitialEvents: Bool
   let wantsInitialBookmark: Bool
@@ -51,7 +51,7 @@ struct Watcher: Sendable {
     duration = .seconds(min(asked > 0 ? asked : KubernetesLimits.watchSecondsMax, secondsMax))
   }
 
-  /// An object that begins or ceases to match is added or deleted.
+  /// An object that starts or stops matching the selector is reported as ADDED or DELETED.
   func events(for changes: [APIChange]) -> [Event] {
     changes.compactMap { change in
       let old = change.old.flatMap { selector.matches($0) ? $0 : nil }
@@ -67,7 +67,7 @@ struct Watcher: Sendable {
       return objects.sorted { ($0.version, $0.name) < ($1.version, $1.name) }.map { Event(type: .added, object: $0) }
     }
     guard let changes = cache.changes(after: start, in: mesh) else { throw Self.expired }
-    // Objects of one entry share a version, so only the first of them is known to have arrived.
+    // Objects of one Raft entry share a version, so the client is only known to have received the first of them.
     let events = events(for: changes)
     return events.first?.object.version == start ? Array(events.dropFirst()) : events
   }

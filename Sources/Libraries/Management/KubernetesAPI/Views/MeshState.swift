@@ -10,10 +10,10 @@ struct MeshState: Sendable {
   let local: ClusterLocal
   let domain: String
   let cluster: ClusterView
-  /// It follows `cluster` by the time that compiling takes.
+  /// Lags behind `cluster` by the compilation time.
   var snapshot: MeshSnapshot?
   let secrets: SecretSeal
-  let movingAddresses: MovingAddresses
+  let movingAddresses: GatewayVIPs
   /// Seconds since 1970.
   let now: Int64
 
@@ -34,7 +34,7 @@ struct MeshState: Sendable {
   struct ViewInputs: Equatable {
     let versions: [UInt64?]
     let members: [Member]
-    let postures: [NodeName: NodePosture]
+    let desiredStates: [NodeName: DesiredNodeState]
     let addresses: AddressTable
     let teams: Set<DNSLabel>
   }
@@ -44,7 +44,8 @@ struct MeshState: Sendable {
       versions: [
         control.revision.number, control.trust.version.number, cluster.registryVersion, snapshot?.revision,
         snapshot?.registryVersion, CertificateRecords.version(in: control),
-      ], members: cluster.members, postures: control.postures, addresses: control.addresses, teams: control.rights.teams)
+      ], members: cluster.members, desiredStates: control.desiredStates, addresses: control.addresses,
+      teams: control.rights.teams)
   }
 
   struct Workload {
@@ -56,8 +57,8 @@ struct MeshState: Sendable {
     let addresses = Dictionary(cluster.members.map { ($0.name, $0.address.host) }) { first, _ in first }
     return cluster.registry.workloads(live: cluster.callableNodes).map { placed in
       Workload(
-        record: WorkloadRecord(placed, meshAddress: addresses[placed.owner] ?? placed.row.address, outboundPort: nil),
-        createdMilliseconds: placed.row.createdAtMilliseconds)
+        record: WorkloadRecord(placed, meshAddress: addresses[placed.owner] ?? placed.entry.address, outboundPort: nil),
+        createdMilliseconds: placed.entry.createdAtMilliseconds)
     }
   }
 }

@@ -33,15 +33,15 @@ enum MeshView {
     }
   }
 
-  /// Whether such a view only stands in until somebody defines an object of its name.
+  /// Whether the computed object is only a placeholder until an object of the same name is stored.
   var isImplied: Bool { self == .services || self == .deployments || self == .definitions || self == .certificateStatus }
-  /// Whether any change of such a view, a label for instance, makes it a stored object.
+  /// Whether any edit of the computed object, such as a new label, turns it into a stored object.
   var yieldsToChanges: Bool { self == .namespaces || self == .services }
   var readsControllers: Bool { self == .pods || self == .deployments || self == .otherControllers }
 }
 
 struct ComputedObjects: Sendable {
-  /// Shown where no stored object has the name.
+  /// Computed objects, shown unless a stored object has the same name.
   var views: [ObjectName: JSONValue] = [:]
   /// Merge patches of stored objects: status and allocated addresses.
   var overlays: [ObjectName: JSONValue] = [:]

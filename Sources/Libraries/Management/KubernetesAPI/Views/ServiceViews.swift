@@ -11,26 +11,32 @@ struct ServiceViews {
 
   private var compiled: [Service] {
     mesh.snapshot?.services.filter {
-      $0.origin != .serviceEntry && $0.origin != .serviceImport && !$0.isExternal && !$0.isUnlisted
+      $0.origin != .serviceEntry && $0.origin != .serviceImport && !$0.isExternal && !$0.isUnlisted && !$0.isBareName
     }.sorted {
       $0.precedes($1)
     } ?? []
   }
 
   func services(_ resource: Resource) -> ComputedObjects {
+    let gateways = mesh.workloads.map(\.record).filter { $0.isGateway && $0.health == .healthy }
+    let gatewayAddresses = Dictionary(grouping: gateways) { ObjectName(namespace: $0.namespace, name: $0.name) }
+      .mapValues { JSONValue.array($0.map { .object(["ip": .string($0.address)]) }) }
     var computed = ComputedObjects(
       views: compiled.filter { $0.origin == .registration }.map { service in
         let name = ObjectName(namespace: service.namespace, name: service.name)
         var content = serverFields(of: name)
         content[at: "spec", "ports"] = .array(service.ports.map { ["name": .string($0.name), "port": .integer($0.number)] })
+        if let ingress = gatewayAddresses[name] { content[at: "status", "loadBalancer", "ingress"] = ingress }
         return resource.defaulted(mesh.view("Service", name, content))
       })
     for name in stored.keys {
       let spec = mesh.control.objects[resource.key(name)]?.json?["spec"] ?? [:]
       let isAllocated = spec.string(at: "clusterIP").isEmpty && spec["clusterIPs"] == nil && spec["type"] != "ExternalName"
       computed.overlays[name] = isAllocated ? serverFields(of: name) : serverFields(of: name).removing("spec")
-      // No balancer is made. Helm 3 waits for one as long as the list is absent.
-      if spec["type"] == "LoadBalancer" { computed.overlays[name]?[at: "status", "loadBalancer", "ingress"] = .array([]) }
+      // No load balancer is provisioned, but Helm 3 waits for one as long as its status list is absent.
+      if spec["type"] == "LoadBalancer" {
+        computed.overlays[name]?[at: "status", "loadBalancer", "ingress"] = gatewayAddresses[name] ?? .array([])
+      }
     }
     return computed
   }
@@ -55,7 +61,7 @@ struct ServiceViews {
     let workloads: [WorkloadRecord]
   }
 
-  /// Without Services that have neither selector nor workloads: users write their endpoints.
+  /// Omits Services with neither a selector nor workloads, whose endpoints users write themselves.
   private var subsets: [ObjectName: [Subset]] {
     let workloads = Dictionary(grouping: mesh.workloads.map(\.record), by: \.namespace)
     var all: [ObjectName: [Subset]] = [:]

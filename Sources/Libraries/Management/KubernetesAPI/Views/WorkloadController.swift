@@ -23,7 +23,7 @@ struct WorkloadController {
       else { return nil }
       let selector = PodSelector(of: object)
       let own = workloads[key.namespace]?.filter { workload in
-        // As for a Service, a workload of its name need not have the labels that a chart makes up.
+        // As for a Service, a workload with the same name matches even if it lacks the labels that a chart adds.
         selector.matches(workload.labels, ignoringAbsent: workload.name == key.name || workload.service == key.name)
       }
       return WorkloadController(resource: resource, object: object, workloads: own ?? [])
@@ -41,7 +41,7 @@ struct WorkloadController {
 
   private var readyCount: Int { workloads.count { $0.health == .healthy } }
 
-  /// A merge patch of the stored object.
+  /// The computed fields, as a merge patch for the stored object.
   var overlay: JSONValue {
     let all = JSONValue.integer(workloads.count)
     let ready = JSONValue.integer(readyCount)
@@ -78,7 +78,7 @@ struct WorkloadController {
     workloads.isEmpty && object[metadata: "labels"]?["app.kubernetes.io/part-of"] == "flux"
   }
 
-  /// Without workloads, they are those of a Deployment that is scaled to zero, so that a chart installs before its programs start.
+  /// Without workloads, the conditions match a Deployment scaled to zero, so a chart installs before its programs start.
   private var conditions: JSONValue {
     let ready = readyCount
     let written = object[at: "spec", "replicas"].map { "; spec.replicas was written as \($0.plainText)" } ?? ""

@@ -15,9 +15,9 @@ extension WorkloadRecord {
   }
 }
 
-/// Members as Nodes, workloads as Pods, and the workloads of one name as a Deployment unless a stored object describes them.
+/// Presents members as Nodes, workloads as Pods, and same-named workloads as a Deployment unless a stored object covers them.
 extension MeshState {
-  /// Typed clients require them. Members do not tell each other such things, so they stay empty.
+  /// Typed clients require these fields. Nodes do not exchange this information, so the fields stay empty.
   private static let unknownNodeInfo = [
     "architecture", "bootID", "containerRuntimeVersion", "kernelVersion", "kubeProxyVersion", "kubeletVersion", "machineID",
     "osImage", "systemUUID",
@@ -38,7 +38,7 @@ extension MeshState {
       ]
       return view(
         "Node", ObjectName(name: member.name.string), labels: labels.filter { !$0.value.isEmpty },
-        ["spec": ["unschedulable": .bool(control.posture(of: member.name) != .active)], "status": status])
+        ["spec": ["unschedulable": .bool(control.desiredState(of: member.name) != .active)], "status": status])
     }
   }
 
@@ -60,7 +60,7 @@ extension MeshState {
     }
   }
 
-  /// References by the name of a Pod.
+  /// The owner references, keyed by Pod name.
   private static func owners(among controllers: [WorkloadController]) -> [ObjectName: JSONValue] {
     var owners: [ObjectName: JSONValue] = [:]
     for controller in controllers.reversed() {
@@ -112,7 +112,7 @@ extension MeshState {
     } + [controlPlane]
   }
 
-  /// The nodes themselves, with the label by which Kiali finds a control plane.
+  /// Represents the mesh nodes as a control plane, with the label that Kiali looks for.
   private var controlPlane: JSONValue {
     deployment(
       ObjectName(namespace: MeshView.systemNamespace, name: "mesh-node"), labels: ["app": "istiod", "istio.io/rev": "default"],

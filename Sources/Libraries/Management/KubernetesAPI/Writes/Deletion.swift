@@ -9,7 +9,7 @@ struct Deletion {
   private let mesh: MeshState
   private let catalog: Catalog
   private var deleted: Set<RecordKey> = []
-  /// Auxiliary records of objects that stay: marked as terminating, or without an owner.
+  /// The updated records of objects that are kept, either marked as terminating or with an owner removed.
   private var edited: [RecordKey: JSONValue] = [:]
   /// Keys by the uid of an owner.
   private var dependents: [String: [RecordKey]] = [:]
@@ -80,7 +80,7 @@ struct Deletion {
     var keys: [RecordKey] = []
     if Catalog.definitions.owns(key) {
       keys = catalog.resources.filter { $0.isCustom && $0.qualifiedName == key.name }.flatMap(mesh.control.keys)
-      // The mesh's own Canaries outlast Flagger.
+      // Deleting Flagger's CRD does not delete the mesh's own Canaries.
       keys.removeAll { mesh.control.objects[$0] != nil }
     } else if key.group.isEmpty, key.kind == ObjectKind.namespace.rawValue {
       guard !MeshView.permanentNamespaces.contains(key.name) else { throw StatusError(.forbidden, "\(key) may not be deleted") }

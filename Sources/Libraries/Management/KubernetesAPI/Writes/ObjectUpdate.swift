@@ -18,12 +18,12 @@ struct ObjectUpdate {
   private var replacesImplied: Bool { live?.isView == true && resource.view?.isImplied == true }
   private var old: JSONValue { live?.json ?? [:] }
 
-  /// In the form of `APIObject.json`.
+  /// Returns the resulting object, in the form of `APIObject.json`.
   mutating func result(of body: JSONValue) throws -> JSONValue {
     try body.checkPaths()
     var object = request.isApply ? try applied(body) : try updated(request.verb == .patch ? try patched(body) : body)
     for field in Self.serverMetadata { object[metadata: field] = old[metadata: field] }
-    // kubectl knows by the uid that the object which is implied after a deletion is another one.
+    // Use a new UID, so that after a deletion kubectl sees the reappearing implied object as a different one.
     if live == nil || replacesImplied { object[metadata: "uid"] = newUID }
     if live?.isView != false { object[metadata: "creationTimestamp"] = Timestamp.json(now) }
     let changesOwnStatus = !resource.separatesStatus && object["status"] != old["status"]
@@ -56,7 +56,7 @@ struct ObjectUpdate {
   private mutating func updated(_ body: JSONValue) throws -> JSONValue {
     let sent = try normalized(body)
     var object = request.isStatus ? old : sent
-    // kubectl's patch would leave the implied ports, containers and labels beside the written ones.
+    // Use the applied spec, since kubectl's patch would keep the implied ports, containers and labels too.
     if replacesImplied, let written = sent.lastApplied?.withoutNulls, let spec = written["spec"] {
       object[at: "spec"] = spec
       if resource.view == .deployments { object[metadata: "labels"] = written[metadata: "labels"] }
@@ -84,7 +84,7 @@ struct ObjectUpdate {
     var object = try managed.apply(sent, to: old, by: manager, force: request.query.flag("force")) { [request] in
       request.resource.defaulted($0, version: request.version)
     }
-    // Keeps the way back to client-side apply open, as Kubernetes does.
+    // Update the last-applied annotation as Kubernetes does, so that users can return to client-side apply.
     if manager == .kubectl, object.lastApplied != nil, sent.lastApplied == nil {
       object[annotation: JSONValue.lastAppliedAnnotation] = .string(body.compactText + "\n")
     }
@@ -110,7 +110,7 @@ struct ObjectUpdate {
     return managed
   }
 
-  /// Checks that the body is about the object of the path, at its present version, and completes its identity.
+  /// Checks that the body matches the object in the URL and its current version, and fills in its identifying fields.
   private func normalized(_ body: JSONValue) throws -> JSONValue {
     try body.checkPaths()
     var object = resource.schemas[request.version]?.withoutNulls(body) ?? body.withoutNulls
@@ -139,7 +139,7 @@ struct ObjectUpdate {
     return (resource.isSecret ? object.mergingStringData : object).removing("apiVersion")
   }
 
-  /// With defaults; a custom resource is also checked against its schema.
+  /// Applies defaults, and validates a custom resource against its schema.
   private mutating func conforming(_ sent: JSONValue) throws -> JSONValue {
     guard let schema = resource.schemas[request.version] else {
       return resource.defaulted(resource.isSecret ? sent.withoutLastAppliedValues : sent, version: request.version)
@@ -176,7 +176,7 @@ extension APIObject {
 }
 
 extension JSONValue {
-  /// Values that are no strings stay, for validation to report.
+  /// Merges `stringData` into `data`. Non-string values are left for validation to report.
   fileprivate var mergingStringData: JSONValue {
     guard let plain = self["stringData"]?.members, plain.values.allSatisfy({ $0.string != nil }) else { return self }
     var secret = removing("stringData")
@@ -184,7 +184,7 @@ extension JSONValue {
     return secret
   }
 
-  /// The annotation is not sealed. Its keys are enough for kubectl to know which values to remove.
+  /// Strips values from the last-applied annotation, which is not encrypted. kubectl needs only the keys for removals.
   fileprivate var withoutLastAppliedValues: JSONValue {
     var secret = self
     var applied = lastApplied

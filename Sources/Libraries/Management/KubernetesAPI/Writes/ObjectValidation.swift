@@ -20,7 +20,7 @@ struct ObjectValidation {
     if resource.isSecret, object["sealed"] != nil || object["data"]?.members?.values.contains("REDACTED") == true {
       validation.refuse("data", "the values were left out when this was printed; write them, in base64")
     }
-    // One that is stored may still get a status, and lose its finalizers.
+    // Check only a changed spec, so that a stored object can still get a status and lose its finalizers.
     if resource.isCustom, object["spec"] != old?["spec"],
       let found = ForeignGuards.unenforced(group: resource.group, kind: resource.kind, json: object.text)
     {

@@ -4,7 +4,7 @@ import MeshActors
 import MeshObjects
 import Primitives
 
-/// Carries out one writing request: reads, plans, commits on condition that the objects are still as read, and else starts again.
+/// Executes one write with optimistic concurrency: reads, plans, commits if nothing changed, and otherwise retries.
 struct ObjectWriter {
   let request: ResourceRequest
   let user: APIUser
@@ -25,7 +25,7 @@ struct ObjectWriter {
   mutating func perform() async throws -> Outcome {
     let isDeletion = request.verb == .delete || request.verb == .deleteCollection
     let body = isDeletion && !request.hasBody ? [:] : try request.body()
-    // `copy` and `test` read.
+    // A JSON patch needs read permission, since `copy` and `test` can reveal values.
     if request.contentType == PatchType.json.rawValue {
       try user.authorize(.get, on: resource, request.objectName, denied: node.cluster.denied)
     }
@@ -46,7 +46,7 @@ struct ObjectWriter {
     if resource.inertKind == .controller, let shown = live,
       let stored = reading.mesh.control.entry(resource.key(name)).json(as: resource, in: reading.mesh)
     {
-      // The number of workloads is shown in place of the written replicas, and comes back in an update.
+      // Reads show the workload count in place of the written replicas, and clients send that value back in an update.
       if request.verb == .update, body[at: "spec", "replicas"] == shown.json[at: "spec", "replicas"] {
         body[at: "spec", "replicas"] = stored[at: "spec", "replicas"]
       }
@@ -136,7 +136,7 @@ struct ObjectWriter {
     return transaction
   }
 
-  /// Dependents are collected when their owner is deleted, so one that came later would stay for ever.
+  /// Dependents are collected only when their owner is deleted, so one created afterwards would never be removed.
   private func checkOwners(of object: JSONValue, in mesh: MeshState) throws {
     func isGone(_ owner: JSONValue) -> Bool {
       let apiVersion = owner.string(at: "apiVersion")
@@ -170,7 +170,7 @@ struct ObjectWriter {
     let name = request.objectName
     let isSingle = request.verb == .delete
     let reading = try await isSingle ? store.get(resource, name) : store.list(resource, ObjectSelector(request))
-    // An implied namespace goes with its content.
+    // Of the views, only an implied namespace can be deleted, by deleting its content.
     let targets = reading.objects.filter { !$0.isView || resource.view == .namespaces }
     if isSingle, targets.isEmpty {
       throw reading.objects.allSatisfy(request.hides)
@@ -209,7 +209,7 @@ struct ObjectWriter {
 
   // MARK: Commit
 
-  /// False when an object was written meanwhile. Either way, this node then has what was decided.
+  /// Returns false after a conflicting write. Either way, this node has then applied the committed state.
   private mutating func commit(_ transaction: Transaction, about name: ObjectName, isDryRun: Bool) async throws -> Bool {
     guard !transaction.isEmpty else { return true }
     let change = try transaction.change(author: "\(user.name) at node \(node.cluster.local.name)", isDryRun: isDryRun)

@@ -10,7 +10,7 @@ struct Transaction {
   private var deletedObjects: [ConfigChange.ObjectName] = []
   private var auxiliary = AuxiliaryChange()
 
-  /// Metadata that the configuration leaves out, so that equal objects stay equal.
+  /// Metadata stored in the auxiliary record, so that it does not make equal configuration objects differ.
   private static let auxiliaryPaths: [ArraySlice<String>] =
     [
       "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generateName", "finalizers",
@@ -21,13 +21,13 @@ struct Transaction {
 
   var isEmpty: Bool { sources.isEmpty && deletedObjects.isEmpty && auxiliary.puts.isEmpty && auxiliary.deletes.isEmpty }
 
-  /// The change is refused if this key is written before it.
+  /// Makes the change fail if this key is written before the change commits.
   mutating func depend(on key: RecordKey) { auxiliary.preconditions[key] = control.version(of: key) }
 
   /// - Parameter old: as `StoredEntry.json` gives it.
   mutating func put(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource) {
     let key = resource.key(object.objectName)
-    // A custom resource from before its kind was built in becomes an object at its next write.
+    // A custom resource stored before its kind became built in turns into a configuration object at its next write.
     let old =
       resource.group == CertManager.group && resource.configurationKind != nil && control.objects[key] == nil ? nil : old
     guard object != old else { return }
@@ -37,7 +37,7 @@ struct Transaction {
     putAuxiliary(patch, at: key)
     var document = Self.configuration(of: object)
     guard document != old.map(Self.configuration) else { return }
-    // A new label does not write the defaults into the object, which would make a new generation.
+    // Keep the stored spec on metadata-only edits, since writing the defaults would increment the generation.
     if document["spec"] == old?["spec"] { document[at: "spec"] = control.objects[key]?.json?["spec"] }
     document[at: "apiVersion"] = .string(kind.apiVersion)
     sources.append(ConfigSource(name: "", bytes: document.text))
@@ -58,7 +58,7 @@ struct Transaction {
     deletedObjects.append(ConfigChange.ObjectName(kind: key.kind, namespace: key.namespace, name: key.name))
   }
 
-  /// Whether or not another request changes or deletes the record first.
+  /// Deletes the record unconditionally, even if another request changes or deletes it first.
   mutating func discardAuxiliary(_ key: RecordKey) { auxiliary.deletes.append(key) }
 
   func change(author: String, isDryRun: Bool) throws -> ConfigChange {

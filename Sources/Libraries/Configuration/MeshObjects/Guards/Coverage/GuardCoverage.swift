@@ -1,19 +1,19 @@
 import Primitives
 
-/// Finds the gaps of guards in one state of the configuration and the registry.
+/// Finds the gaps in access controls (guards) for one state of the configuration and the registry.
 public final class GuardCoverage {
-  /// The kinds whose objects can have gaps.
-  public static let guardKinds: Set<ObjectKind> = Set(ObjectKind.allCases.filter(\.duties.isGuard) + [.httpRoute, .grpcRoute])
-  /// The kinds that decide which gaps they have.
+  /// The kinds of access control objects whose coverage is checked.
+  public static let guardKinds: Set<ObjectKind> = Set(ObjectKind.allCases.filter(\.traits.isGuard) + [.httpRoute, .grpcRoute])
+  /// The object kinds that affect which traffic the access controls cover.
   public static let kinds: Set<ObjectKind> = guardKinds.union(portKinds).union([.virtualService, .namespace])
   private static let portKinds: Set<ObjectKind> = [
     .service, .serviceEntry, .gateway, .kubernetesGateway, .listenerSet, .gatewayClass, .configMap,
   ]
 
-  private let scene: GuardScene
-  private lazy var ports: GuardedPorts = .init(scene)
-  private lazy var shadowed: ShadowedRoutes = .init(scene)
-  /// Without their Secrets, which do not change what they are attached to.
+  private let scene: PolicyTargets
+  private lazy var ports = GuardedPorts(scene)
+  private lazy var shadowed = ShadowedRoutes(scene)
+  /// The login policies, resolved without their Secrets, which do not affect what they attach to.
   private lazy var logins: [ObjectKey: LoginAttachments.Policy] = {
     let written: [StoredObject] = LoginAttachments.kinds.subtracting([.secret]).flatMap(scene.all)
     let budget: [StoredObject] = [scene.stored(MeshConfiguration.key)].compactMap(\.self)
@@ -21,18 +21,18 @@ public final class GuardCoverage {
     return Dictionary(LoginAttachments(all, teams: scene.settings.teams).policies.map { ($0.key, $0) }) { first, _ in first }
   }()
 
-  init(_ scene: GuardScene) { self.scene = scene }
+  init(_ scene: PolicyTargets) { self.scene = scene }
 
   /// - Parameter objects: at least those of `kinds`.
   public convenience init(_ objects: [StoredObject], settings: ReferenceRules.Settings) {
-    self.init(GuardScene(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings))
+    self.init(PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings))
   }
 
   convenience init(_ index: ConfigurationIndex, settings: ReferenceRules.Settings) {
-    self.init(GuardScene(index.objects, settings))
+    self.init(PolicyTargets(index.objects, settings))
   }
 
-  /// Of all guards, in the order of their keys.
+  /// The coverage gaps of all access controls, in key order.
   public var all: [GuardGap] { Self.guardKinds.flatMap(scene.all).sorted { $0.key < $1.key }.flatMap { gaps(of: $0.object) } }
 
   public func gaps(of object: MeshObject) -> [GuardGap] {
@@ -63,7 +63,7 @@ public final class GuardCoverage {
 
   private func gaps(ofRoute key: ObjectKey, _ common: GatewayAPI.RouteParents, _ rules: [GatewayAPI.HTTPRule]) -> [GuardGap] {
     guard scene.isWhole, let guarded = rules.first(where: \.asksAuthorizer) else { return [] }
-    let code: String = FindingCode.noMatchingWorkloads.rawValue
+    let code: String = Code.noMatchingWorkloads
     return PolicyReach(scene, key).gaps(ofRoute: common)
       + [shadowed.gap(of: key, on: key, rule: guarded.name, guarded: [], code: code)].compactMap(\.self)
   }
@@ -80,25 +80,21 @@ public final class GuardCoverage {
 
   // MARK: Changes
 
-  /// The gaps that stored guards have after a change of other objects. A team learns nothing about the guards of others.
+  /// Returns the coverage gaps of stored access controls after other objects change. A team sees only its own.
   static func gaps(ofGuardsBeside changed: [ObjectKey], in index: ConfigurationIndex, _ settings: ReferenceRules.Settings)
     -> [GuardGap]
   {
-    let touchesPorts: Bool = changed.contains { portKinds.contains($0.kind) }
-    let touchesLogins: Bool = changed.contains { LoginAttachments.kinds.contains($0.kind) && $0.kind != .secret }
-    guard touchesPorts || touchesLogins else { return [] }
+    let kinds = Set(changed.map(\.kind)).subtracting([.secret])
+    let guards = index.logins(dependingOn: kinds) + (kinds.isDisjoint(with: portKinds) ? [] : Array(index.dependentGuards))
     let own = Set(changed)
     let namespaces = Set(changed.map(\.namespace))
     let isOfTeam: Bool = !namespaces.isDisjoint(with: settings.teams)
-    let concerned: Set<ObjectKey> = index.dependentGuards.filter { key in
-      (key.kind == .securityPolicy ? touchesLogins : touchesPorts) && !own.contains(key)
-        && (!isOfTeam || namespaces.contains(key.namespace))
-    }
+    let concerned = guards.filter { !own.contains($0) && (!isOfTeam || namespaces.contains($0.namespace)) }
     let coverage = GuardCoverage(index, settings: settings)
     return concerned.sorted().compactMap { index[$0]?.object }.flatMap { coverage.gaps(of: $0) }.filter { $0.effect != .remark }
   }
 
-  /// The findings of those gaps that this state does not have.
+  /// Returns findings for the coverage gaps in `later` that the current configuration does not have.
   func findings(ofNew later: [GuardGap]) -> [Finding] {
     let known: Set<GuardGap> = Set(Set(later.map(\.key)).compactMap { scene[$0] }.flatMap { gaps(of: $0) })
     return later.filter { !known.contains($0) }.map(\.finding)
@@ -106,7 +102,7 @@ public final class GuardCoverage {
 }
 
 extension MeshObject {
-  /// Of the guards that select workloads.
+  /// The target of an access control that selects workloads, or nil for other objects.
   var guardTarget: PolicyTarget? { key.kind == .telemetry ? nil : policyTarget }
 
   var policyTarget: PolicyTarget? {
@@ -121,10 +117,10 @@ extension MeshObject {
     }
   }
 
-  /// Whether a change of another object can give it a gap.
+  /// Whether this is an access control, other than a login, whose coverage can be reduced by a change to another object.
   var isDependentGuard: Bool {
     switch spec {
-    case .securityPolicy, .proxyExtension, .envoyFilter, .requestAuthentication: true
+    case .proxyExtension, .envoyFilter, .requestAuthentication: true
     case .authorizationPolicy(let policy): policy.action == .custom || !policy.target.references.isEmpty
     default: false
     }

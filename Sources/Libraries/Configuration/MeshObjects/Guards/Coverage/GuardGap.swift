@@ -1,11 +1,11 @@
-/// A way in which an accepted guard protects less than it seems to. `apply`, `get`, `analyze` and `status` all report these.
+/// A case in which an access control protects less than it appears to. `apply`, `get`, `analyze` and `status` report these.
 public struct GuardGap: Hashable, Sendable {
   public enum Effect: Hashable, Sendable {
-    /// The guard, or one of its targets, applies to nothing.
+    /// The access control, or one of its targets, matches nothing.
     case unattached
-    /// Traffic that it selects passes without being judged.
+    /// Some of the traffic that the access control selects passes unchecked.
     case open
-    /// It is enforced, and its author should know something: only `apply` and `analyze` say so.
+    /// The access control is enforced, but with a caveat that only `apply` and `analyze` report.
     case remark
   }
 

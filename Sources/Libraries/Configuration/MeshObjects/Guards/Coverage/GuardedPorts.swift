@@ -1,21 +1,21 @@
 import Primitives
 import SnapshotModel
 
-/// A port whose traffic a guard selects.
+/// A port whose traffic an access control selects.
 struct GuardedPort: Hashable {
   enum Traffic: Hashable {
     case requests
-    /// Its first bytes tell whether a connection carries requests.
+    /// The protocol is detected from each connection's first bytes.
     case undeclared
     case connections
     case datagrams
   }
 
-  /// Such as `default/db` or `the Gateway default/door`.
+  /// The display name of the port's owner, such as `default/db` or `the Gateway default/door`.
   let owner: String
-  /// As policies see it.
+  /// The port number that policies match on.
   let number: UInt16
-  /// As callers write it.
+  /// The port number that callers use.
   let servicePort: UInt16
   let traffic: Traffic
   var isOfGateway: Bool = false
@@ -33,15 +33,15 @@ extension GuardedPort.Traffic {
   }
 }
 
-/// Lists the ports of workloads, Services and Gateways that the target of a guard selects.
+/// Lists the ports of the workloads, Services and Gateways that an access control targets.
 final class GuardedPorts {
-  private typealias Workload = GuardScene.Workload
-  private let scene: GuardScene
+  private typealias Workload = PolicyTargets.Workload
+  private let scene: PolicyTargets
   private var byWorkload: [Workload: [GuardedPort]] = [:]
 
-  init(_ scene: GuardScene) { self.scene = scene }
+  init(_ scene: PolicyTargets) { self.scene = scene }
 
-  /// In the order of their owners and numbers.
+  /// Returns the ports that the target selects, sorted by owner and number.
   func selected(by target: PolicyTarget, in namespace: String) -> [GuardedPort] {
     let found: [GuardedPort] =
       target.references.isEmpty
@@ -96,7 +96,7 @@ final class GuardedPorts {
     var found: [GuardedPort] = scene.services(in: workload.namespace).flatMap { ports(of: workload, behind: $0.object) }
     let described: Set<UInt16> = Set(found.filter { $0.traffic != .datagrams }.map(\.number))
     found += workload.ports.filter { !described.contains($0.port) }.map { port in
-      // A registration has `http` unless it says otherwise, so that declares nothing.
+      // Registrations default to `http`, so that value does not count as a declared protocol.
       GuardedPort(
         owner: "\(workload.namespace)/\(workload.service)", number: port.port, servicePort: port.servicePort ?? port.port,
         traffic: GuardedPort.Traffic(port.protocol == .http ? .auto : port.protocol))
@@ -124,7 +124,7 @@ final class GuardedPorts {
     }
   }
 
-  /// Of a Service whose workloads are not known.
+  /// The ports that a Service declares, for use when its workloads are unknown.
   private func ports(declaredBy object: MeshObject) -> [GuardedPort] {
     guard case .service(let service) = object.spec else { return [] }
     return service.ports.map { port in
@@ -185,7 +185,7 @@ final class GuardedPorts {
 }
 
 extension ReferenceRules.Settings.Workload {
-  /// The one that is registered for a Service's port, has its name, is its target, or is the only one of each.
+  /// The workload port for a Service port, matched by registration, name or target port, or because each has only one.
   fileprivate func port(behind written: KubernetesService.Port, isOnlyOne: Bool) -> Port? {
     if let registered = ports.first(where: { $0.servicePort == written.port }) { return registered }
     if !written.name.isEmpty, let named = ports.first(where: { $0.name == written.name }) { return named }

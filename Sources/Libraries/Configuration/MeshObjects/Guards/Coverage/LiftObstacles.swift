@@ -1,22 +1,22 @@
 import Primitives
 
-/// The AuthorizationPolicies that `policy lift` may not simply delete. Gateways face the internet, and the way back does not
-/// need them open.
+/// The AuthorizationPolicies that `policy lift` must not simply delete. Gateways face the internet, and rolling back does not
+/// require opening them.
 public struct LiftObstacles: Codable, Hashable, Sendable {
   public struct Policy: Codable, Hashable, Sendable {
     public let namespace: String
     public let name: String
-    /// Such as `the Gateway default/door`.
+    /// The display names of the affected gateways, such as `the Gateway default/door`.
     public let gateways: [String]
   }
 
-  /// They select no workload: gateways only, or something that does not run, which may be a gateway.
+  /// Policies that select only gateways, or something that is not running and may be a gateway.
   public private(set) var staying: [Policy] = []
-  /// They select workloads, and without them a gateway would admit other requests than now.
+  /// Policies that select workloads, but whose removal would also change what a gateway admits.
   public private(set) var shared: [Policy] = []
 
   public init(_ objects: [StoredObject], settings: ReferenceRules.Settings) {
-    let scene = GuardScene(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
+    let scene = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
     let ports = GuardedPorts(scene)
     var closedWithoutThem: Set<GuardedPort> = []
     var wide: [(key: ObjectKey, policy: AuthorizationPolicy, doors: [GuardedPort])] = []
@@ -38,7 +38,7 @@ public struct LiftObstacles: Codable, Hashable, Sendable {
     }
   }
 
-  private static func selectsWorkload(_ target: PolicyTarget, in namespace: String, _ scene: GuardScene) -> Bool {
+  private static func selectsWorkload(_ target: PolicyTarget, in namespace: String, _ scene: PolicyTargets) -> Bool {
     target.references.contains { $0.kind == "Service" || $0.kind == "ServiceEntry" }
       || scene.workloads(seenFrom: namespace).contains { target.selects($0.labels) }
   }

@@ -2,7 +2,7 @@ extension PolicyTarget {
   /// The labels that Istio gives the Pods of a Gateway of the Gateway API.
   private static let gatewayNameLabels = ["gateway.networking.k8s.io/gateway-name", "istio.io/gateway-name"]
 
-  /// The Gateway whose Pods the selector means. No Pods are made here, so the selector stands for a reference to it.
+  /// The Gateway whose Pods this selector would match in Istio. There are no Pods here, so it acts as a target reference.
   package var selectedGateway: String? {
     guard let matchLabels, matchLabels.keys.allSatisfy(Self.gatewayNameLabels.contains), Set(matchLabels.values).count == 1
     else {
@@ -11,17 +11,17 @@ extension PolicyTarget {
     return matchLabels.values.first
   }
 
-  /// Whether a selector names a workload with these labels; a policy for its whole namespace does not.
+  /// Whether a non-empty selector matches these labels. False for a namespace-wide policy.
   package func singlesOut(_ labels: [String: String]) -> Bool { matchLabels?.isEmpty == false && selects(labels) }
 }
 
-/// Finds out whether a guard applies to nothing: one with a slip in its selector or target leaves a door open.
+/// Detects access controls that match nothing, since a typo in a selector or target leaves traffic unprotected.
 struct PolicyReach {
-  private let scene: GuardScene
+  private let scene: PolicyTargets
   private let key: ObjectKey
   private var namespace: String { key.namespace }
 
-  init(_ scene: GuardScene, _ key: ObjectKey) {
+  init(_ scene: PolicyTargets, _ key: ObjectKey) {
     self.scene = scene
     self.key = key
   }
@@ -83,16 +83,16 @@ struct PolicyReach {
       ? "the namespace \(namespace) has no workload"
       : "no workload \(isOfMesh ? "" : "of the namespace \(namespace) ")has the labels \(GatewayAnalysis.text(labels))"
     let place = labels.isEmpty ? FieldPath.spec : path
-    // Policies come before their workloads where nothing is to be open for a moment.
+    // Users apply policies before starting their workloads, so that these are never unprotected.
     if !scene.services(expecting: labels, in: namespace).isEmpty {
       return [nothing(place, reason + " yet", hint: "it holds for those that start later", severity: .info)]
     }
     return [nothing(place, reason, hint: hint(for: target, workloads))]
   }
 
-  private func hint(for target: PolicyTarget, _ workloads: Set<GuardScene.Workload>) -> String {
+  private func hint(for target: PolicyTarget, _ workloads: Set<PolicyTargets.Workload>) -> String {
     let later: String = "it holds for those that start later; mesh-node services lists those that run"
-    let gateways: [GuardScene.Workload] = scene.settings.gateways
+    let gateways: [PolicyTargets.Workload] = scene.settings.gateways
     if scene.settings.teams.contains(namespace) { return later }
     let elsewhere = (workloads + gateways).filter { target.singlesOut($0.labels) }.map(\.namespace)
     if let namespace = elsewhere.min() { return "such workloads are in the namespace \(namespace)" }
@@ -143,7 +143,7 @@ struct PolicyReach {
     }
   }
 
-  /// Why no request passes a Gateway.
+  /// Returns the reason why a Gateway serves no traffic, or nil if it is served.
   private func refusal(of gateway: MeshObject) -> String? {
     if let name = gateway.foreignClass(among: { scene[$0] }) {
       return "the Gateway \(gateway.key.name) has the class \(name.prefix(80)), which the mesh does not serve"
@@ -155,7 +155,7 @@ struct PolicyReach {
 
   // MARK: Routes
 
-  /// The targets that exist and get no request. `LoginAttachments` knows the others.
+  /// Reports targets that exist but receive no requests. `LoginAttachments` reports the other cases.
   func gaps(of policy: LoginPolicy) -> [GuardGap] {
     policy.targets.compactMap { target in
       guard let object = scene[ObjectKey(kind: target.kind, namespace: namespace, name: target.name)] else { return nil }
@@ -170,7 +170,7 @@ struct PolicyReach {
     }
   }
 
-  /// Of a route with ExternalAuth filters: another route may serve its requests without them.
+  /// Reports if another route may serve this route's requests, bypassing its ExternalAuth filters.
   func gaps(ofRoute route: GatewayAPI.RouteParents) -> [GuardGap] {
     let reason: String? = route.parents.isEmpty ? "the \(key) has no parent" : refusal(ofRoute: key, route)
     return reason.map { [nothing(.spec / "parentRefs", "\($0), so its authorizer is not asked", hint: Self.statusHint)] } ?? []
@@ -178,7 +178,7 @@ struct PolicyReach {
 
   private static let statusHint: String = "mesh-node get -o yaml shows the status"
 
-  /// Why no Gateway serves a route that names only Gateways.
+  /// Returns the reason why a route whose parents are all Gateways is served by none of them.
   private func refusal(ofRoute route: ObjectKey, _ common: GatewayAPI.RouteParents) -> String? {
     let parents: [ObjectKey] = common.parents.compactMap { $0.key(from: route.namespace) }.filter {
       $0.kind == .kubernetesGateway || $0.kind == .listenerSet
@@ -192,7 +192,7 @@ struct PolicyReach {
 
   private func nothing(_ path: FieldPath, _ reason: String, hint: String?, severity: Finding.Severity = .warning) -> GuardGap {
     GuardGap(
-      .unattached, of: key, code: FindingCode.noMatchingWorkloads.rawValue, at: path, "it selects nothing: \(reason)",
+      .unattached, of: key, code: Code.noMatchingWorkloads, at: path, "it selects nothing: \(reason)",
       hint: hint, severity: severity)
   }
 }

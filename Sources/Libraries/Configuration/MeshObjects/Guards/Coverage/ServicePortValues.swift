@@ -1,6 +1,6 @@
 import Primitives
 
-/// Finds port numbers in a policy that are the Service's, where the policy sees only the port that the workload listens on.
+/// Finds policies that mistakenly list a Service port, although they match only the port that the workload listens on.
 struct ServicePortValues {
   private let key: ObjectKey
   private var values: [(port: UInt16, path: FieldPath)] = []
@@ -25,7 +25,7 @@ struct ServicePortValues {
     let written = Set(values.map(\.port))
     let byServicePort: [UInt16: GuardedPort] = Dictionary(ports.map { ($0.servicePort, $0) }) { first, _ in first }
     let found: [GuardGap] = values.compactMap { value in
-      // Whoever lists both numbers has missed nothing.
+      // Do not warn if the policy lists both the Service port and the workload port.
       guard !seen.contains(value.port), let port = byServicePort[value.port], !written.contains(port.number) else { return nil }
       return GuardGap(
         .remark, of: key, code: Finding.Code.neverMatches, at: value.path,

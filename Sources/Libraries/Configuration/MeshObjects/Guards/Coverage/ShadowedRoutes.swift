@@ -1,15 +1,15 @@
 import Primitives
 
-/// Finds the older route that takes the requests of a guarded one. Its guard then protects nothing, although it is attached.
+/// Finds an older route that shadows a protected route, so that requests bypass the latter's access control.
 final class ShadowedRoutes {
-  /// Of the older routes with the same match or host. People have a few, and each is joined with the Gateway's listeners.
+  /// The most older routes to check with the same match or host. A few is typical, and each is joined with the listeners.
   private static let rivalsMax: Int = 16
 
-  /// Of each VirtualService, as in `RuleReachability`.
+  /// The most rules compared for each VirtualService, as in `RuleReachability`.
   private static let comparedMax: Int = 256
 
-  private let scene: GuardScene
-  /// Oldest first, like the lists below.
+  private let scene: PolicyTargets
+  /// The routes indexed by match. Here and in the indexes below, each list is ordered oldest first.
   private lazy var byMatch: [Place: [StoredObject]] = index([.httpRoute, .grpcRoute]) { places(of: $0) }
   private lazy var byHost: [String: [StoredObject]] = index([.virtualService]) { hosts(of: $0) }
 
@@ -18,7 +18,7 @@ final class ShadowedRoutes {
     let match: GatewayAPI.HTTPMatch
   }
 
-  init(_ scene: GuardScene) { self.scene = scene }
+  init(_ scene: PolicyTargets) { self.scene = scene }
 
   /// - Parameters:
   ///   - rule: the name of the guarded one; nil for all.
@@ -86,7 +86,7 @@ final class ShadowedRoutes {
       .flatMap { gateway in service.hosts.map { "\(gateway) \($0.lowercased())" } }
   }
 
-  /// The beginnings of its paths; `/` for all.
+  /// Returns the path prefixes that a route matches, where `/` means all paths.
   ///
   /// - Parameter unconditional: only the prefixes of matches that ask for nothing else.
   private static func prefixes(of stored: StoredObject, unconditional: Bool) -> [String] {

@@ -1,27 +1,28 @@
+import Primitives
 import SnapshotModel
 
-/// Checks a guard that can judge only HTTP requests against the ports that it selects.
+/// Finds the non-HTTP ports among those selected by an access control that can evaluate only HTTP requests.
 struct UnjudgedProtocols {
-  /// What becomes of the connections and datagrams of one port that carry no requests.
+  /// What happens to the non-HTTP connections and datagrams on one port.
   private enum Fate: Comparable {
     case unselected
-    /// They pass, and the guard is written for certain requests, such as those for a path.
+    /// Non-HTTP traffic passes unchecked, but the access control only targets certain requests, such as those for a path.
     case beside
-    /// They pass, although the guard is written for every call.
+    /// Non-HTTP traffic passes unchecked, although the access control is meant to cover all traffic.
     case unjudged
     case closed
   }
 
   private let object: MeshObject
-  /// Such as `its authorizer`.
+  /// The phrase that names the check in messages, such as `its authorizer`.
   private let subject: String
   private let remedy: String
   private let fate: (GuardedPort) -> Fate
-  /// Of a filter that sees no outbound calls: it applies to nothing unless one of them fits a port.
+  /// The matches of an inbound-only filter, which applies to nothing unless one of them fits a port.
   private var inboundMatches: [FilterBinding.Match] = []
 
-  /// Nil for a guard that judges connections too, or nothing.
-  init?(_ object: MeshObject, _ scene: GuardScene) {
+  /// Returns nil for an access control that also checks TCP connections, or that checks nothing.
+  init?(_ object: MeshObject, _ scene: PolicyTargets) {
     self.object = object
     let elsewhere: String =
       "protect such ports with an ALLOW or DENY policy, and then add the annotation \(UnenforcedGuard.waiver): \"true\""
@@ -60,7 +61,7 @@ struct UnjudgedProtocols {
     return port.traffic == .undeclared && target.isChosen ? .closed : .unjudged
   }
 
-  /// Filters close the opaque connections of ports that may carry requests.
+  /// Only opaque TCP ports bypass a filter. On ports that may carry HTTP, filters close non-HTTP connections.
   private static func fate(of port: GuardedPort, under matches: [FilterBinding.Match]) -> Fate {
     (matches.isEmpty || matches.contains(where: port.fits)) && port.isOpaque ? .unjudged : .unselected
   }
@@ -70,7 +71,7 @@ struct UnjudgedProtocols {
     {
       return [
         GuardGap(
-          .unattached, of: object.key, code: FindingCode.noMatchingWorkloads.rawValue, at: .spec,
+          .unattached, of: object.key, code: Code.noMatchingWorkloads, at: .spec,
           "it selects nothing: its match fits none of \(all)",
           hint: "write the port that the workload listens on, and its context")
       ]
@@ -106,26 +107,24 @@ struct UnjudgedProtocols {
 
   private static func words(_ ports: [GuardedPort]) -> String? {
     let all: [String] = ports.map(\.words).removingRepeats()
-    let more: Int = all.count - ConfigLimits.namedPortsMax
-    return all.isEmpty
-      ? nil : all.prefix(ConfigLimits.namedPortsMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+    return all.isEmpty ? nil : all.listed(atMost: ConfigLimits.namedPortsMax)
   }
 }
 
 extension GuardedPort {
-  /// Gateways are clients.
+  /// Gateways count as clients when matching a filter's traffic direction.
   fileprivate func fits(_ match: FilterBinding.Match) -> Bool {
     (match.side == nil || (match.side == .client) == isOfGateway) && (match.ports.isEmpty || match.ports.contains(number))
   }
 }
 
 extension ConfigLimits {
-  /// Ports that one finding names: a policy of the whole mesh selects thousands.
+  /// The most ports listed in one finding, since a mesh-wide policy can select thousands.
   fileprivate static let namedPortsMax: Int = 4
 }
 
 extension EnvoyFilter.Patch {
-  /// The traffic of a patch that inserts an authorizer, or code that says it is one.
+  /// The traffic matched by a patch that inserts an authorizer, or code that identifies itself as one.
   fileprivate var guardedTraffic: FilterBinding.Match? {
     guard applyTo == .httpFilter, addsFilter, !isDisabled, proxy?.mismatch == nil,
       [.any, .inbound, .gateway].contains(match.context),

@@ -3,49 +3,44 @@ import Primitives
 extension Canary: FieldDecodable {
   init(_ fields: inout Fields) {
     fields.ignore("provider")
-    service = (fields.required("targetRef") as Target?)?.name ?? ""
+    service = fields.required("targetRef", Self.readTarget) ?? ""
     analysis = fields.object("analysis") ?? Analysis()
     progressDeadline = .seconds(fields.int("progressDeadlineSeconds", in: 1...86_400) ?? 600)
     skipsAnalysis = fields.bool("skipAnalysis") ?? false
     isSuspended = fields.bool("suspend") ?? false
-    _ = fields.object("service") as GeneratedService?
+    fields.object("service") { Self.checkService(&$0) }
     for name in ["autoscalerRef", "ingressRef", "routeRef", "upstreamRef", "metricsServer", "revertOnDeletion"] {
       fields.keep(name, "the mesh splits the Service's traffic itself, and analyzes its own counts")
     }
   }
 
-  private struct Target: FieldDecodable {
-    let name: String
-
-    init(_ fields: inout Fields) {
-      _ = fields.string("apiVersion")
-      let kind = fields.requiredString("kind")
-      if !kind.isEmpty, kind != "Service" {
-        fields.error(
-          "kind", "the mesh starts no workloads, so it cannot release a \(kind.prefix(60))",
-          hint: "name the Service, and change its selector to begin a release")
-      }
-      name = fields.requiredString("name")
-      if !name.isEmpty, !NameForm.isLabel(name) { fields.error("name", "'\(name.prefix(80))' is not the name of a Service") }
+  private static func readTarget(_ fields: inout Fields) -> String {
+    _ = fields.string("apiVersion")
+    let kind = fields.requiredString("kind")
+    if !kind.isEmpty, kind != "Service" {
+      fields.error(
+        "kind", "the mesh starts no workloads, so it cannot release a \(kind.prefix(60))",
+        hint: "name the Service, and change its selector to begin a release")
     }
+    let name = fields.requiredString("name")
+    if !name.isEmpty, !NameForm.isLabel(name) { fields.error("name", "'\(name.prefix(80))' is not the name of a Service") }
+    return name
   }
 
-  /// Flagger makes Services and routes of it.
-  private struct GeneratedService: FieldDecodable {
-    init(_ fields: inout Fields) {
-      _ = fields.port("port")
-      for name in fields.unread {
-        fields.keep(name, "the mesh writes no Service and no route for a Canary; write a VirtualService or a DestinationRule")
-      }
-      fields.ignoreOthers()
+  /// The settings from which Flagger generates Services and routes.
+  private static func checkService(_ fields: inout Fields) {
+    _ = fields.port("port")
+    for name in fields.unread {
+      fields.keep(name, "the mesh writes no Service and no route for a Canary; write a VirtualService or a DestinationRule")
     }
+    fields.ignoreOthers()
   }
 }
 
 extension Canary.Analysis: FieldDecodable {
   init(_ fields: inout Fields) {
     self.init()
-    // Steps of the counts are 10 s long.
+    // The minimum is 10 s, because request counts are collected in 10 s steps.
     interval = fields.duration("interval", min: .seconds(10)) ?? interval
     readWeights(&fields)
     var seen: Set<String> = []
@@ -95,8 +90,9 @@ extension Canary.Analysis: FieldDecodable {
 
     init(_ fields: inout Fields) {
       name = fields.requiredString("name")
-      let range: Bounds? = fields.object("thresholdRange")
-      let threshold = fields.number("threshold", in: Bounds.values)
+      let values: ClosedRange<Double> = 0...3_600_000
+      let range = fields.object("thresholdRange") { (min: $0.number("min", in: values), max: $0.number("max", in: values)) }
+      let threshold = fields.number("threshold", in: values)
       fields.keep("interval", "all requests of a release are analyzed")
       for gate in ["query", "templateRef", "templateVariables"] {
         fields.refuseGate(gate, "no query is run", hint: Self.advice)
@@ -104,7 +100,7 @@ extension Canary.Analysis: FieldDecodable {
       switch name {
       case "request-success-rate":
         successRate = range?.min ?? threshold
-        // At 100 no number of requests would be enough.
+        // No number of requests could demonstrate a success rate of 100%.
         if range?.max != nil || !(50...99.99).contains(successRate ?? 0) {
           fields.error("thresholdRange", "write min alone, from 50 to 99.99")
         }
@@ -119,21 +115,10 @@ extension Canary.Analysis: FieldDecodable {
 
     private static let advice: String = "use request-success-rate and request-duration"
   }
-
-  private struct Bounds: FieldDecodable {
-    static let values: ClosedRange<Double> = 0...3_600_000
-    let min: Double?
-    let max: Double?
-
-    init(_ fields: inout Fields) {
-      min = fields.number("min", in: Self.values)
-      max = fields.number("max", in: Self.values)
-    }
-  }
 }
 
 extension Fields {
-  /// Go's clients write empty values where nothing is set.
+  /// Whether the field has a non-zero value. Go clients serialise unset fields as zero values.
   private mutating func isSet(_ name: String) -> Bool {
     switch value(name)?.value {
     case nil, .bool(false), .int(0), .string(""): false
@@ -147,7 +132,7 @@ extension Fields {
     if isSet(name) { report.notEnforced(path / name, consequence) }
   }
 
-  /// To ignore a gate would promote what it should stop.
+  /// Rejects an unsupported gate, because ignoring it would promote releases that it should stop.
   fileprivate mutating func refuseGate(_ name: String, _ reason: String, hint: String) {
     if isSet(name) { error(name, "not supported: \(reason)", hint: hint) }
   }

@@ -103,7 +103,7 @@ extension AuthorizationPolicy.Operation: FieldDecodable {
 extension AuthorizationPolicy {
   static func port(_ text: String) -> UInt16? { UInt16(text).flatMap { $0 > 0 && !text.hasPrefix("+") ? $0 : nil } }
 
-  /// `namespace/account`, or the account alone: of the policy's namespace. There are no wildcards.
+  /// Validates a service account: `namespace/account`, or a bare name in the policy's namespace. Wildcards are invalid.
   static func problem(ofAccount text: String) -> String? {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false)
     if parts.count <= 2, !parts.contains(where: \.isEmpty), !text.utf8.contains(ASCII.asterisk), text.utf8.count <= 320 {
@@ -143,7 +143,7 @@ enum PathTemplate {
   private static func isLiteral(_ byte: UInt8) -> Bool { NameForm.isAlphanumeric(byte) || literalMarks.contains(byte) }
   private static let literalMarks = Set("-._~%!$&'()+,;:@=".utf8)
 
-  /// Values that may begin or end with one `*`.
+  /// Validates a value that may have one `*`, at its start or end. Returns the problem or nil.
   static func wildcardProblem(_ value: String) -> String? {
     let stars = value.utf8.count { $0 == ASCII.asterisk }
     let isAtEnd = value.hasPrefix("*") || value.hasSuffix("*")

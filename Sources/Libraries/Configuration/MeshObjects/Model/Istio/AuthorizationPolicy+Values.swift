@@ -11,7 +11,7 @@ extension AuthorizationPolicy {
 
     let attribute: Attribute
     let values: [String]
-    /// It is a `not…` list.
+    /// Whether the list is negated, such as `notPaths`.
     let isNegated: Bool
     let path: FieldPath
   }
@@ -73,9 +73,9 @@ extension AuthorizationPolicy.Condition {
   fileprivate var isOfRequests: Bool { key.hasPrefix("request.") }
 }
 
-// How a rule of a CUSTOM policy stands to opaque connections, about which an HTTP authorizer cannot be asked.
+// How a CUSTOM policy's rule applies to opaque TCP connections, which an HTTP authorizer cannot check.
 extension AuthorizationPolicy.Rule {
-  /// Whether it is written for all calls of some callers or ports, perhaps with exceptions, and not for certain requests.
+  /// Whether the rule targets all traffic of some callers or ports, exceptions aside, rather than specific requests.
   package var coversConnections: Bool {
     func isWide(_ values: AuthorizationPolicy.Values) -> Bool {
       values.any.isEmpty || values.any.contains { $0 == "*" || $0 == "/*" || $0 == "/{**}" }
@@ -84,7 +84,7 @@ extension AuthorizationPolicy.Rule {
       && (to.isEmpty || to.contains { isWide($0.hosts) && isWide($0.methods) && isWide($0.paths) })
   }
 
-  /// Whether it lists its ports, and asks nothing that only a request has.
+  /// Whether the rule lists its ports and has no HTTP-only conditions.
   package var isForWholePorts: Bool {
     guard !when.contains(where: \.isOfRequests), to.allSatisfy({ $0.hosts.isEmpty && $0.methods.isEmpty && $0.paths.isEmpty })
     else { return false }
@@ -101,6 +101,6 @@ extension AuthorizationPolicy.Rule {
 }
 
 extension PolicyTarget {
-  /// Whether it has a selector or references, and so is not for a whole namespace or mesh.
+  /// Whether the policy has a selector or `targetRefs`, rather than applying to a whole namespace or the mesh.
   package var isChosen: Bool { matchLabels?.isEmpty == false || !references.isEmpty }
 }

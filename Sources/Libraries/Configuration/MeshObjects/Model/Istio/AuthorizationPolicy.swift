@@ -4,7 +4,7 @@ public struct AuthorizationPolicy: Hashable, Sendable {
   public var action: Action
   /// CUSTOM only: an extension provider's name.
   public var provider: String?
-  /// Empty: with ALLOW nothing is allowed.
+  /// An ALLOW policy without rules allows nothing.
   public var rules: [Rule]
 
   public enum Action: String, CaseIterable, Hashable, Sendable {
@@ -43,7 +43,7 @@ public struct AuthorizationPolicy: Hashable, Sendable {
     public var values: Values
   }
 
-  /// A list and its negated twin; both hold together.
+  /// A list and its negation, such as `paths` and `notPaths`. A request must satisfy both.
   public struct Values: Hashable, Sendable {
     public var any: [String]
     public var none: [String]

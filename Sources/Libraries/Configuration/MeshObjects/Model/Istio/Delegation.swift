@@ -31,7 +31,7 @@ package enum Delegation {
       remove: root.remove + delegate.remove.filter { !removed.contains($0) })
   }
 
-  /// Every delegate match joined with a root match it lies within; nil when one of them fits none.
+  /// Merges each delegate match with a root match that covers it. Returns nil if a delegate match is not covered.
   private static func mergeMatches(
     _ root: [VirtualService.HTTPMatch], _ delegate: [VirtualService.HTTPMatch]
   ) -> [VirtualService.HTTPMatch]? {
@@ -74,7 +74,7 @@ package enum Delegation {
     let value: VirtualService.TextMatch?
   }
 
-  /// The inner condition when it lies within the outer one. Two regular expressions are never compared.
+  /// Returns the delegate's condition if the root's covers it. Two regular expressions are never compared.
   private static func narrower(_ root: VirtualService.TextMatch?, _ inner: VirtualService.TextMatch?) -> Narrowed? {
     guard let root else { return Narrowed(value: inner) }
     guard let inner else { return Narrowed(value: root) }

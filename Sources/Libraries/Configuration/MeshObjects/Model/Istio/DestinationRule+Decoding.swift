@@ -27,26 +27,24 @@ extension DestinationRule.TrafficPolicy: FieldDecodable {
     blocks = DestinationRule.Blocks(shared: &fields)
     portLevelSettings = fields.list("portLevelSettings")
     retryBudget = fields.object("retryBudget")
-    let tunnel: Tunnel? = fields.object("tunnel")
+    let hasTunnel = fields.object("tunnel") { Self.checkTunnel(&$0) } != nil
     proxyProtocol = fields.object("proxyProtocol") { $0.name("version") ?? ProxyProtocolVersion.v1 }
-    if tunnel != nil && proxyProtocol != nil { fields.error("tunnel", "tunnel and proxyProtocol exclude each other") }
-    if tunnel != nil { fields.report.notEnforced(fields.path / "tunnel", "connections are not tunnelled") }
-    let others = portLevelSettings.isEmpty && retryBudget == nil && tunnel == nil && proxyProtocol == nil
+    if hasTunnel && proxyProtocol != nil { fields.error("tunnel", "tunnel and proxyProtocol exclude each other") }
+    if hasTunnel { fields.report.notEnforced(fields.path / "tunnel", "connections are not tunnelled") }
+    let others = portLevelSettings.isEmpty && retryBudget == nil && !hasTunnel && proxyProtocol == nil
     if blocks.isEmpty && others && !fields.report.hasErrors {
       fields.error("", "the traffic policy is empty", hint: "leave it out")
     }
   }
 
-  private struct Tunnel: FieldDecodable {
-    init(_ fields: inout Fields) {
-      let name = fields.string("protocol") ?? "CONNECT"
-      if name != "CONNECT" && name != "POST" { fields.error("protocol", "must be CONNECT or POST") }
-      let host = fields.requiredString("targetHost")
-      if !host.isEmpty && !NameForm.isHost(host) && !AddressForm.isAddress(host) {
-        fields.error("targetHost", "must be a host name or an IP address")
-      }
-      _ = fields.requiredPort("targetPort")
+  private static func checkTunnel(_ fields: inout Fields) {
+    let name = fields.string("protocol") ?? "CONNECT"
+    if name != "CONNECT" && name != "POST" { fields.error("protocol", "must be CONNECT or POST") }
+    let host = fields.requiredString("targetHost")
+    if !host.isEmpty && !NameForm.isHost(host) && !AddressForm.isAddress(host) {
+      fields.error("targetHost", "must be a host name or an IP address")
     }
+    _ = fields.requiredPort("targetPort")
   }
 
 }
@@ -94,35 +92,31 @@ extension DestinationRule.LoadBalancer: FieldDecodable {
     if choices.count(where: { $0 }) > 1 {
       fields.error("", "more than one of simple, consistentHash and backendUtilization")
     }
-    if (fields.object("backendUtilization") as BackendUtilization?) != nil {
+    if fields.object("backendUtilization", { Self.checkUtilization(&$0) }) != nil {
       fields.report.notEnforced(fields.path / "backendUtilization", "LEAST_REQUEST applies instead")
     }
-    if (fields.object("zoneAwareLbSetting") as ZoneAwareness?) != nil {
+    if fields.object("zoneAwareLbSetting", { Self.checkZoneAwareness(&$0) }) != nil {
       fields.report.notEnforced(fields.path / "zoneAwareLbSetting", "zones do not change the choice")
       if locality != nil { fields.error("zoneAwareLbSetting", "zoneAwareLbSetting and localityLbSetting exclude each other") }
     }
     if simple == .leastConnections { fields.report.deprecated(fields.path / "simple", use: "LEAST_REQUEST") }
   }
 
-  /// Checked and kept.
-  private struct BackendUtilization: FieldDecodable {
-    init(_ fields: inout Fields) {
-      _ = fields.int("errorUtilizationPenaltyPercent", in: 0...Int(UInt32.max))
-      _ = fields.strings("metricNamesForComputingUtilization")
-      for name in ["weightExpirationPeriod", "weightStabilizationPeriod", "weightUpdatePeriod"] {
-        _ = fields.duration(name, min: .zero)
-      }
+  /// These settings are only validated and stored.
+  private static func checkUtilization(_ fields: inout Fields) {
+    _ = fields.int("errorUtilizationPenaltyPercent", in: 0...Int(UInt32.max))
+    _ = fields.strings("metricNamesForComputingUtilization")
+    for name in ["weightExpirationPeriod", "weightStabilizationPeriod", "weightUpdatePeriod"] {
+      _ = fields.duration(name, min: .zero)
     }
   }
 
-  /// Checked and kept.
-  private struct ZoneAwareness: FieldDecodable {
-    init(_ fields: inout Fields) {
-      _ = fields.bool("enabled")
-      _ = fields.list("failover") as [DestinationRule.LocalitySetting.Failover]
-      _ = fields.strings("failoverPriority")
-      _ = fields.int("minClusterSize", in: 1...Int(UInt32.max))
-    }
+  /// These settings are only validated and stored.
+  private static func checkZoneAwareness(_ fields: inout Fields) {
+    _ = fields.bool("enabled")
+    _ = fields.list("failover") as [DestinationRule.LocalitySetting.Failover]
+    _ = fields.strings("failoverPriority")
+    _ = fields.int("minClusterSize", in: 1...Int(UInt32.max))
   }
 
   private struct Warmup: FieldDecodable {
@@ -147,10 +141,9 @@ extension DestinationRule.ConsistentHash: FieldDecodable {
     let sourceAddress = fields.bool("useSourceIp") ?? false
     let query = fields.string("httpQueryParameterName")
     let ring: Ring? = fields.object("ringHash")
-    let maglev: Maglev? = fields.object("maglev")
+    let maglev: Int? = fields.object("maglev", Self.maglevSize)
     let older = fields.int("minimumRingSize", in: 0...8_388_608)
-    table =
-      maglev.map { .maglev(size: $0.tableSize) } ?? .ring(minimumSize: max(1, ring?.minimumRingSize ?? older ?? 1024))
+    table = maglev.map { .maglev(size: $0) } ?? .ring(minimumSize: max(1, ring?.minimumRingSize ?? older ?? 1024))
     if older != nil { fields.report.deprecated(fields.path / "minimumRingSize", use: "ringHash.minimumRingSize") }
     if older != nil && ring != nil { fields.error("minimumRingSize", "minimumRingSize and ringHash exclude each other") }
     if ring != nil && maglev != nil { fields.error("maglev", "ringHash and maglev exclude each other") }
@@ -176,29 +169,22 @@ extension DestinationRule.ConsistentHash: FieldDecodable {
 
   private struct Ring: FieldDecodable {
     var minimumRingSize: Int?
-    /// Envoy's largest ring.
+    /// The upper bound is Envoy's maximum ring size.
     init(_ fields: inout Fields) { minimumRingSize = fields.int("minimumRingSize", in: 0...8_388_608) }
   }
 
-  private struct Maglev: FieldDecodable {
-    /// Envoy's default.
-    var tableSize = 65_537
-    init(_ fields: inout Fields) {
-      guard let size = fields.int("tableSize", in: 0...Int(UInt32.max)) else { return }
-      tableSize = size
-      if size >= 5_000_011 { fields.error("tableSize", "must be below 5000011") }
-      if size < 5_000_011 && !Self.isPrime(size) { fields.error("tableSize", "\(size) is not a prime number") }
-    }
+  private static func maglevSize(_ fields: inout Fields) -> Int {
+    // The default is Envoy's.
+    let size = fields.int("tableSize", in: 0...Int(UInt32.max)) ?? 65_537
+    if size >= 5_000_011 { fields.error("tableSize", "must be below 5000011") }
+    if size < 5_000_011 && !isPrime(size) { fields.error("tableSize", "\(size) is not a prime number") }
+    return size
+  }
 
-    private static func isPrime(_ number: Int) -> Bool {
-      guard number >= 2 else { return false }
-      var divisor = 2
-      while divisor * divisor <= number {
-        if number % divisor == 0 { return false }
-        divisor += 1
-      }
-      return true
-    }
+  private static func isPrime(_ number: Int) -> Bool {
+    guard number >= 2 else { return false }
+    let divisors: Range<Int> = (2..<number).prefix(while: { (divisor: Int) in divisor * divisor <= number })
+    return !divisors.contains(where: number.isMultiple(of:))
   }
 
   private struct Cookie: FieldDecodable {
@@ -304,20 +290,17 @@ extension DestinationRule.ConnectionPool: FieldDecodable {
     upgradesHTTP1 = upgradePolicy.flatMap { $0 == .byDefault ? nil : $0 == .upgrade }
     useClientProtocol = fields.bool("useClientProtocol") ?? false
     maxConcurrentStreams = fields.count32("maxConcurrentStreams")
-    http2KeepAlive = (fields.object("http2KeepAlive") as HTTP2KeepAliveFields?)?.policy
+    http2KeepAlive = fields.object("http2KeepAlive", Self.readPings)
     if upgradePolicy == .upgrade && useClientProtocol {
       fields.error("useClientProtocol", "h2UpgradePolicy UPGRADE and useClientProtocol exclude each other")
     }
   }
 
-  private struct HTTP2KeepAliveFields: FieldDecodable {
-    var policy: HTTP2KeepAlive?
-    init(_ fields: inout Fields) {
-      for name in ["interval", "timeout"] where !fields.has(name) { fields.error(name, "required") }
-      let written = (fields.duration("interval"), fields.duration("timeout"))
-      guard let interval = written.0, let timeout = written.1 else { return }
-      policy = HTTP2KeepAlive(interval: interval, timeout: timeout)
-    }
+  private static func readPings(_ fields: inout Fields) -> HTTP2KeepAlive? {
+    for name in ["interval", "timeout"] where !fields.has(name) { fields.error(name, "required") }
+    let written = (fields.duration("interval"), fields.duration("timeout"))
+    guard let interval = written.0, let timeout = written.1 else { return nil }
+    return HTTP2KeepAlive(interval: interval, timeout: timeout)
   }
 }
 

@@ -28,7 +28,7 @@ public struct DestinationRule: Hashable, Sendable {
     public var proxyProtocol: ProxyProtocolVersion?
   }
 
-  /// What exists at destination and at port level. A port's blocks replace the destination's as a whole.
+  /// The settings that exist at both destination and port level. Port-level settings replace the destination's entirely.
   public struct Blocks: Hashable, Sendable {
     public var loadBalancer: LoadBalancer?
     public var connectionPool: ConnectionPool?
@@ -74,7 +74,7 @@ public struct DestinationRule: Hashable, Sendable {
     public var table: LoadBalancerPolicy.HashTable
     public enum Key: Hashable, Sendable {
       case header(String)
-      /// `attributes`: further ones of a cookie that is made, each `name` or `name=value`.
+      /// `attributes` are extra attributes for a generated cookie, each `name` or `name=value`.
       case cookie(name: String, path: String, ttl: Duration?, attributes: [String])
       case sourceAddress
       case queryParameter(String)
@@ -109,7 +109,7 @@ public struct DestinationRule: Hashable, Sendable {
     public var maxRequestsPerConnection: Int?
     public var maxRetries: Int?
     public var httpIdleTimeout: Duration?
-    /// nil: as the mesh says.
+    /// Nil means the mesh-wide default.
     public var upgradesHTTP1: Bool?
     public var useClientProtocol: Bool
     public var maxConcurrentStreams: Int?
@@ -140,7 +140,7 @@ public struct DestinationRule: Hashable, Sendable {
     public var subjectAltNames: [String]
     public var sni: String?
     public var insecureSkipVerify: Bool
-    /// `caCrl`: a file of certificates that were taken back.
+    /// `caCrl`: the path of a certificate revocation list.
     public var revocations: String?
     public enum Mode: String, CaseIterable, Hashable, Sendable {
       case disable = "DISABLE"
@@ -153,7 +153,7 @@ public struct DestinationRule: Hashable, Sendable {
   public struct RetryBudget: Hashable, Sendable {
     public var percent: Double
     public var minRetryConcurrency: Int
-    /// How long ago requests began that count; nil: those under way.
+    /// The window in which started requests count towards the budget. If nil, the requests in flight count.
     public var interval: Duration?
   }
 }

@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension ConfigLimits {
-  /// Of one EnvoyFilter. Each compile matches every patch against every workload of the node, and each route its first request.
+  /// The most patches per EnvoyFilter. Each is matched against every local workload per compile, and on a route's first request.
   static let patchesMax = 1024
 }
 
@@ -80,7 +80,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
     if !effects.isEmpty, operation == .mergeAndReplaceList, setsUpRoutes {
       value.report.notEnforced(path.enclosing / "operation", "the lists of routes are added to, as with MERGE")
     }
-    // An earlier release has accepted what it did not read.
+    // Tolerate errors in stored patches, because earlier releases accepted fields that they did not parse.
     if value.report.forgiveStored(from: before) { effects = PatchEffects() }
     report = value.report
   }

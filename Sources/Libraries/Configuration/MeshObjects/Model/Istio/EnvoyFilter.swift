@@ -50,7 +50,7 @@ public struct EnvoyFilter: Hashable, Sendable {
     public var filterClass = FilterClass.unspecified
     public var match = PatchMatch()
     public var proxy: ProxyMatch?
-    /// The network filter and the HTTP filter that `match` names, by their present names.
+    /// The network filter and the HTTP filter in `match`, with deprecated Envoy names replaced by current ones.
     public var filter: String?
     public var subFilter: String?
     /// `name` of the patch's value.
@@ -58,7 +58,7 @@ public struct EnvoyFilter: Hashable, Sendable {
     /// The filter runs only on routes that switch it on.
     public var isDisabled = false
     public var effects = PatchEffects()
-    /// The filter's package and the fields of the value, by which the native configuration is found.
+    /// The keywords for looking up `NativeAdvice`: the filter's package and the field names in the patch's value.
     var words: [String] = []
 
     var addsFilter: Bool { [.httpFilter, .extensionConfig].contains(applyTo) && operation != .remove && !operation.merges }
@@ -66,13 +66,13 @@ public struct EnvoyFilter: Hashable, Sendable {
 
     var insertsRoute: Bool { applyTo == .httpRoute && [.add, .insertFirst, .insertBefore, .insertAfter].contains(operation) }
 
-    /// Of a patch that merges settings into routes, or inserts a route with its settings.
+    /// Set for a patch that merges settings into routes, or inserts a route with its settings.
     public var level: RoutePatch.Level? {
       guard operation.merges || insertsRoute else { return nil }
       return [.httpRoute: .route, .virtualHost: .virtualHost, .routeConfiguration: .configuration][applyTo]
     }
 
-    /// Of a patch that changes the list of HTTP filters. Istio would put the last filter behind the router, where none can stand.
+    /// Where the patch changes the HTTP filter chain. Istio would put a last filter after the router, where none is allowed.
     public var placement: FilterPatch.Placement? {
       guard applyTo == .httpFilter else { return nil }
       return switch operation {
@@ -87,7 +87,7 @@ public struct EnvoyFilter: Hashable, Sendable {
     }
   }
 
-  /// The services that its authorizers and rate limits ask, as far as this object says.
+  /// The authorization and rate limit services that this EnvoyFilter refers to.
   var askedServices: [CalledService] {
     let placed = patches.map { PatchDefinitions.Placed($0, of: "") }
     let definitions = PatchDefinitions(placed, rootNamespace: "")

@@ -4,7 +4,7 @@ import Telemetry
 
 /// The `match` of a patch of an EnvoyFilter.
 struct EnvoyFilterMatch: FieldDecodable {
-  /// The parts of Envoy's configuration that a match may look at, and what may then be patched.
+  /// Maps each section of a `match` to the `applyTo` values that it is valid for.
   static let owners: [(part: String, targets: Set<EnvoyFilter.Target>)] = [
     ("listener", [.listener, .filterChain, .networkFilter, .httpFilter, .listenerFilter, .extensionConfig, .bootstrap]),
     ("routeConfiguration", [.routeConfiguration, .virtualHost, .httpRoute, .extensionConfig, .bootstrap]),
@@ -13,7 +13,7 @@ struct EnvoyFilterMatch: FieldDecodable {
 
   private(set) var conditions: PatchMatch
   let proxy: ProxyMatch?
-  /// The network filter, and the HTTP filter in it, by their present names.
+  /// The matched network filter and its HTTP filter, with deprecated Envoy names replaced by current ones.
   let filter: String?
   let subFilter: String?
   let parts: [String]
@@ -24,9 +24,13 @@ struct EnvoyFilterMatch: FieldDecodable {
     if let listener { conditions.listener = listener.conditions }
     filter = listener?.filter?.name
     subFilter = listener?.filter?.subFilter
-    if let routes: Routes = fields.object("routeConfiguration") { conditions.routes = routes.conditions }
-    if let cluster: Cluster = fields.object("cluster") { conditions.cluster = cluster.conditions }
-    _ = fields.object("waypoint") as Waypoint?
+    if let routes = fields.object("routeConfiguration", Self.readRoutes) { conditions.routes = routes }
+    if let cluster = fields.object("cluster", Self.readCluster) { conditions.cluster = cluster }
+    fields.object("waypoint") { waypoint in
+      _ = waypoint.port("portNumber")
+      _ = waypoint.object("filter") as Filter?
+      _ = waypoint.object("route") { $0.text("name") }
+    }
     proxy = fields.object("proxy")
     parts = ["listener", "routeConfiguration", "cluster", "waypoint"].filter { fields.has($0) }
     if parts.count > 1 { fields.error("", "a match looks at one of \(parts.joined(separator: ", "))") }
@@ -35,14 +39,30 @@ struct EnvoyFilterMatch: FieldDecodable {
     }
   }
 
-  private struct Cluster: FieldDecodable {
+  private static func readCluster(_ fields: inout Fields) -> PatchMatch.Cluster {
     var conditions = PatchMatch.Cluster()
-    init(_ fields: inout Fields) {
-      conditions.name = fields.text("name")
-      conditions.service = fields.text("service")
-      conditions.subset = fields.text("subset")
-      conditions.port = fields.portNumber("portNumber")
+    conditions.name = fields.text("name")
+    conditions.service = fields.text("service")
+    conditions.subset = fields.text("subset")
+    conditions.port = fields.portNumber("portNumber")
+    return conditions
+  }
+
+  private static func readRoutes(_ fields: inout Fields) -> PatchMatch.Routes {
+    var conditions = PatchMatch.Routes()
+    fields.object("vhost") { host in
+      host.object("route") { route in
+        conditions.route = route.text("name")
+        conditions.action = route.name("action") ?? .any
+      }
+      conditions.virtualHost = host.text("name")
+      conditions.domain = host.text("domainName")
     }
+    conditions.name = fields.text("name")
+    conditions.port = fields.portNumber("portNumber")
+    conditions.portName = fields.text("portName")
+    conditions.gateway = fields.text("gateway")
+    return conditions
   }
 
   private struct Listener: FieldDecodable {
@@ -84,42 +104,6 @@ struct EnvoyFilterMatch: FieldDecodable {
       subFilter = fields.object("subFilter") { $0.text("name") }.map(EnvoyFilterName.current)
     }
   }
-
-  private struct Routes: FieldDecodable {
-    var conditions: PatchMatch.Routes
-    init(_ fields: inout Fields) {
-      conditions = (fields.object("vhost") as Host?)?.conditions ?? PatchMatch.Routes()
-      conditions.name = fields.text("name")
-      conditions.port = fields.portNumber("portNumber")
-      conditions.portName = fields.text("portName")
-      conditions.gateway = fields.text("gateway")
-    }
-  }
-
-  private struct Host: FieldDecodable {
-    var conditions: PatchMatch.Routes
-    init(_ fields: inout Fields) {
-      conditions = (fields.object("route") as Route?)?.conditions ?? PatchMatch.Routes()
-      conditions.virtualHost = fields.text("name")
-      conditions.domain = fields.text("domainName")
-    }
-  }
-
-  private struct Route: FieldDecodable {
-    var conditions = PatchMatch.Routes()
-    init(_ fields: inout Fields) {
-      conditions.route = fields.text("name")
-      conditions.action = fields.name("action") ?? .any
-    }
-  }
-
-  private struct Waypoint: FieldDecodable {
-    init(_ fields: inout Fields) {
-      _ = fields.port("portNumber")
-      _ = fields.object("filter") as Filter?
-      fields.object("route") { $0.text("name") }
-    }
-  }
 }
 
 /// The conditions of a patch on the version and metadata of a proxy.
@@ -131,7 +115,7 @@ public struct ProxyMatch: Hashable, Sendable, FieldDecodable {
   ]
 
   private let metadata: [String: String]
-  /// Set where no proxy of the mesh meets the conditions.
+  /// Why no proxy in the mesh meets the conditions, or nil if some can.
   public private(set) var mismatch: String?
 
   init(_ fields: inout Fields) {
@@ -143,13 +127,13 @@ public struct ProxyMatch: Hashable, Sendable, FieldDecodable {
       mismatch = "ISTIO_VERSION is not \(Self.version), the version of Istio that the proxy stands for"
     }
     guard let written = fields.text("proxyVersion"), fields.checkPattern("proxyVersion", written) != nil else { return }
-    // Istio searches the version for the expression.
+    // Istio matches the regular expression anywhere in the version string.
     if (try? Pattern(".*(?:\(written)).*"))?.matches(Array(Self.version.utf8)) != true {
       mismatch = "proxyVersion does not match \(Self.version), the version of Istio that the proxy stands for"
     }
   }
 
-  /// Whether it holds for all workloads that the other conditions would, versions aside.
+  /// Whether this match selects every workload that `other` selects, ignoring version conditions.
   func includesWorkloads(of other: ProxyMatch?) -> Bool {
     metadata.allSatisfy { $0.key == "ISTIO_VERSION" || other?.metadata[$0.key] == $0.value }
   }
@@ -160,7 +144,7 @@ public struct ProxyMatch: Hashable, Sendable, FieldDecodable {
 }
 
 extension Fields {
-  /// Zero is no condition.
+  /// A port number of 0 means that there is no port condition.
   fileprivate mutating func portNumber(_ name: String) -> Int? {
     int(name, in: 0...Int(UInt32.max)).flatMap { $0 == 0 ? nil : $0 }
   }

@@ -39,7 +39,7 @@ extension Gateway.Server: FieldDecodable {
     var name: String
     var `protocol`: Gateway.PortProtocol?
     init(_ fields: inout Fields) {
-      // 0 stands with a Unix socket, which `checkBind` looks at.
+      // Port 0 is allowed for a Unix socket, which `checkBind` verifies.
       number = UInt16(truncatingIfNeeded: fields.requiredInt("number", in: 0...65535) ?? 0)
       name = fields.requiredString("name")
       if !fields.has("protocol") { fields.error("protocol", "required") }
@@ -88,7 +88,7 @@ extension Gateway.Server: FieldDecodable {
     }
   }
 
-  /// Those that Istio knows, by OpenSSL's names.
+  /// The cipher suites that Istio accepts, by their OpenSSL names.
   private static let cipherSuites: Set<String> = [
     "ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-RSA-AES128-GCM-SHA256", "ECDHE-ECDSA-AES256-GCM-SHA384",
     "ECDHE-RSA-AES256-GCM-SHA384", "ECDHE-ECDSA-CHACHA20-POLY1305", "ECDHE-RSA-CHACHA20-POLY1305", "ECDHE-ECDSA-AES128-SHA",
@@ -98,7 +98,7 @@ extension Gateway.Server: FieldDecodable {
 }
 
 extension Fields {
-  /// What a port speaks.
+  /// Reads a port's protocol.
   mutating func portProtocol(_ name: String) -> Gateway.PortProtocol? {
     protocolName(name, among: Gateway.PortProtocol.names).flatMap(Gateway.PortProtocol.init)
   }
@@ -138,7 +138,7 @@ extension Gateway.TLS: FieldDecodable {
       fields.report.error((fields.path / "alpnProtocols")[index], "a protocol's name has 1 to 255 bytes")
     }
 
-    // Before Istio 1.5, a credentialName needed these two beside it.
+    // Before Istio 1.5, `credentialName` required both file paths to be set to the placeholder "sds".
     if credentialName != nil, serverCertificate == "sds", privateKey == "sds" {
       serverCertificate = nil
       privateKey = nil
@@ -170,7 +170,7 @@ extension Gateway.TLS: FieldDecodable {
         fields.error("caCrl", "not allowed with SIMPLE or credentialName")
       }
     case .passthrough where fields.path.description.hasPrefix("spec.ingress"):
-      // A Sidecar's ingress ends TLS in every mode.
+      // A Sidecar's ingress terminates TLS in every mode.
       if caCertificates != nil || revocations != nil {
         fields.report.warning(
           fields.path, "clients are asked for no certificate, so none is checked", hint: "write mode: MUTUAL")
@@ -186,7 +186,7 @@ extension Gateway.TLS: FieldDecodable {
     }
   }
 
-  /// What may stand on a plaintext port: `httpsRedirect`, and what has no meaning there.
+  /// Whether this `tls` block is valid on a plaintext port: it has only `httpsRedirect` and fields without effect there.
   var terminatesNothing: Bool {
     (mode == .passthrough || mode == .autoPassthrough) && serverCertificate == nil && privateKey == nil && caCertificates == nil
   }

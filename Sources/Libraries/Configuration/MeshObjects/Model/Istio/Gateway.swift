@@ -55,7 +55,7 @@ public struct Gateway: Hashable, Sendable {
     public var publicKeyHashes: [String]
     /// Clients' certificates are asked for, and not verified.
     public var insecureSkipVerify = false
-    /// What is offered in the handshake (RFC 7301), best first; empty: what the server speaks.
+    /// The ALPN protocols to offer (RFC 7301), preferred first. If empty, they follow from the server's protocol.
     public var applicationProtocols: [String] = []
 
     public struct CertificateFiles: Hashable, Sendable {

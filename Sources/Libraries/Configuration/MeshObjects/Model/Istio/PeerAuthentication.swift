@@ -3,7 +3,7 @@ public struct PeerAuthentication: Hashable, Sendable {
   public var target: PolicyTarget
   /// nil: inherited.
   public var mode: Mode?
-  /// By the port the workload listens on.
+  /// The mode overrides, keyed by the port that the workload listens on.
   public var ports: [UInt16: Mode]
 
   public enum Mode: String, CaseIterable, Hashable, Sendable {

@@ -13,7 +13,7 @@ public struct PolicyTarget: Hashable, Sendable {
     public var name: String
   }
 
-  /// Whether a workload with these labels is meant, in the policy's namespace. References never mean a sidecar's workload.
+  /// Whether the policy selects a workload of its namespace with these labels. `targetRefs` never select a sidecar.
   public func selects(_ labels: [String: String]) -> Bool {
     references.isEmpty && Labels.match(matchLabels ?? [:], labels)
   }

@@ -1,7 +1,7 @@
 import SnapshotModel
 
 extension PortProtocol {
-  /// What a port speaks by its name, else by its number (Istio, protocol selection).
+  /// Infers a port's protocol from its name, or else from its number (Istio, protocol selection).
   public init(portName: String, number: UInt16) {
     self = ProtocolSelection.select(appProtocol: nil, name: portName, number: number)
   }

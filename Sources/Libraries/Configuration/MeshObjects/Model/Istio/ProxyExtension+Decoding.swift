@@ -17,20 +17,18 @@ struct ExtensionFields: FieldDecodable {
   init(_ fields: inout Fields) {
     let target = PolicyTarget(&fields)
     let module: WasmModule? = fields.object("wasm")
-    let script: Script? = fields.object("lua")
+    let script: String? = fields.object("lua", Self.readScript)
     if (module == nil) == (script == nil), !fields.report.hasErrors {
       fields.error("wasm", "exactly one of wasm and lua is required")
     }
-    let filter = module?.filter ?? ExtensionFilter(.lua(script?.source ?? ""), failStrategy: .reload)
+    let filter = module?.filter ?? ExtensionFilter(.lua(script ?? ""), failStrategy: .reload)
     value = ProxyExtension(filter, module, for: target, &fields)
   }
 
-  private struct Script: FieldDecodable {
-    let source: String
-    init(_ fields: inout Fields) {
-      source = fields.requiredString("inlineCode")
-      if source.utf8.count > 65_536 { fields.error("inlineCode", "at most 65536 bytes") }
-    }
+  private static func readScript(_ fields: inout Fields) -> String {
+    let source = fields.requiredString("inlineCode")
+    if source.utf8.count > 65_536 { fields.error("inlineCode", "at most 65536 bytes") }
+    return source
   }
 }
 
@@ -50,7 +48,7 @@ extension ProxyExtension {
       pullSecret: module?.pullSecret, pullsAlways: module?.pullsAlways ?? false)
   }
 
-  /// The selected requests that share their connection with others, or have none.
+  /// Describes the selected requests that have no connection of their own.
   private static func requestsWithoutConnection(_ matches: [FilterBinding.Match]) -> String? {
     var skipped: [String] = []
     if matches.isEmpty || matches.contains(where: { $0.side != .client }) {
@@ -105,7 +103,7 @@ private struct WasmModule: FieldDecodable {
     if fields.text("verificationKey") != nil {
       fields.report.notEnforced(fields.path / "verificationKey", "signatures are not checked; pin the module with sha256")
     }
-    for variable in (fields.object("vmConfig") as Machine?)?.variables ?? [] {
+    for variable in fields.object("vmConfig", Self.readVariables) ?? [] {
       if variable.isOfHost {
         plugin.hostVariables.append(variable.name)
       } else {
@@ -148,15 +146,13 @@ private struct WasmModule: FieldDecodable {
     return ModuleSource(url: url, sha256: digest)
   }
 
-  private struct Machine: FieldDecodable {
-    let variables: [Variable]
-    init(_ fields: inout Fields) {
-      variables = fields.list("env")
-      if variables.count > 256 { fields.error("env", "at most 256 variables") }
-      for (index, variable) in variables.enumerated() where variables[..<index].contains(where: { $0.name == variable.name }) {
-        fields.error("env", "the variable '\(variable.name.prefix(80))' stands twice")
-      }
+  private static func readVariables(_ fields: inout Fields) -> [Variable] {
+    let variables: [Variable] = fields.list("env")
+    if variables.count > 256 { fields.error("env", "at most 256 variables") }
+    for (index, variable) in variables.enumerated() where variables[..<index].contains(where: { $0.name == variable.name }) {
+      fields.error("env", "the variable '\(variable.name.prefix(80))' stands twice")
     }
+    return variables
   }
   private struct Variable: FieldDecodable {
     private enum Origin: String, CaseIterable {

@@ -36,7 +36,7 @@ extension ServiceEntry.Port: FieldDecodable {
 extension WorkloadEntry: FieldDecodable {
   init(_ fields: inout Fields) { self.init(&fields, needsAddress: true) }
 
-  /// A template's address comes with each workload.
+  /// A template needs no address, because each workload supplies its own.
   init(_ fields: inout Fields, needsAddress: Bool) {
     address = AddressForm.canonical(fields.string("address") ?? "")
     ports = fields.intMap("ports", in: 1...65535)

@@ -10,26 +10,26 @@ public struct Sidecar: Hashable, Sendable {
   public struct Port: Hashable, Sendable {
     public var number: UInt16
     public var name: String
-    /// `HTTP_PROXY` here, too: the listener is a proxy for all ports of its hosts.
+    /// The protocol. With `HTTP_PROXY`, the listener is an HTTP proxy for all ports of its hosts.
     public var `protocol`: String
 
     package static let proxy = "HTTP_PROXY"
     static let udp = "UDP"
   }
-  /// How connections come to a listener. Nothing is captured here, so that only `none` opens a port without `bind`.
+  /// How traffic reaches a listener. This mesh does not capture it, so only `none` opens a port without `bind`.
   public enum CaptureMode: String, CaseIterable, Hashable, Sendable {
     case byDefault = "DEFAULT"
     case iptables = "IPTABLES"
     case none = "NONE"
   }
   public struct Egress: Hashable, Sendable {
-    /// nil: the hosts that no other entry's port takes.
+    /// nil for the catch-all listener, which covers what no other listener's port does.
     public var port: Port?
     public var bind: String?
     public var captureMode: CaptureMode
     public var hosts: [Host]
 
-    /// It says nothing about the TCP port of the same number.
+    /// A UDP listener does not affect the TCP port with the same number.
     package var isUDP: Bool { port?.protocol == Port.udp }
   }
   /// `namespace/host`; a leading `~` of the namespace excludes.
@@ -48,7 +48,7 @@ public struct Sidecar: Hashable, Sendable {
     public var tls: Gateway.TLS?
     public var connectionPool: DestinationRule.ConnectionPool?
 
-    /// Whether others reach the application by an address of its own, beside the mesh port.
+    /// Whether this entry opens a dedicated listener for the application, in addition to the node's mesh port.
     package var opensListener: Bool { bind != nil || captureMode == .none || tls != nil }
   }
   public enum OutboundPolicy: String, CaseIterable, Hashable, Sendable {
@@ -58,7 +58,7 @@ public struct Sidecar: Hashable, Sendable {
 }
 
 extension Sidecar {
-  /// nil: no selector, every workload of the namespace.
+  /// Whether the selector matches the labels; nil if the Sidecar has no selector and covers the whole namespace.
   package func selects(_ labels: [String: String]) -> Bool? {
     guard let workloadSelector, !workloadSelector.isEmpty else { return nil }
     return Labels.match(workloadSelector, labels)

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 import Telemetry
 
@@ -49,16 +50,20 @@ extension TelemetryPolicy {
   private struct Tag: FieldDecodable {
     var tag: TelemetryPolicy.CustomTag?
     init(_ fields: inout Fields) {
-      let literal = fields.object("literal") { $0.requiredString("value") }
-      let formatter: Formatter? = fields.object("formatter")
-      let environment: Named? = fields.object("environment")
-      let header: Named? = fields.object("header")
-      let all: [TelemetryPolicy.CustomTag?] = [
-        literal.map { .literal($0) }, formatter.map { .formatter($0.value) },
-        environment.map { .environment(name: $0.name, defaultValue: $0.defaultValue) },
-        header.map { .header(name: $0.name, defaultValue: $0.defaultValue) },
-      ]
-      let written = all.compactMap { $0 }
+      let literal: CustomTag? = fields.object("literal") { .literal($0.requiredString("value")) }
+      let formatter: CustomTag? = fields.object("formatter") { inner -> CustomTag? in
+        let value = inner.requiredString("value")
+        // Validate the value as an access log format, which uses the same `%…%` operators.
+        _ = inner.logFormat("value") { () throws(AccessLogFormatError) in try AccessLogFormat(text: value) }
+        return .formatter(value)
+      }
+      let environment: CustomTag? = fields.object("environment") {
+        .environment(name: $0.requiredString("name"), defaultValue: $0.string("defaultValue") ?? "")
+      }
+      let header: CustomTag? = fields.object("header") {
+        .header(name: $0.requiredString("name"), defaultValue: $0.string("defaultValue") ?? "")
+      }
+      let written: [CustomTag] = [literal, formatter, environment, header].compactMap { $0 }
       tag = written.first
       if environment != nil {
         fields.report.notEnforced(
@@ -69,22 +74,6 @@ extension TelemetryPolicy {
       } else if written.isEmpty && !fields.report.hasErrors {
         fields.error("", "a tag needs literal, environment, header or formatter")
       }
-    }
-  }
-  private struct Formatter: FieldDecodable {
-    let value: String
-    init(_ fields: inout Fields) {
-      value = fields.requiredString("value")
-      // Checked as a line of a log, which has the same operators.
-      _ = fields.logFormat("value") { () throws(AccessLogFormatError) in try AccessLogFormat(text: value) }
-    }
-  }
-  private struct Named: FieldDecodable {
-    let name: String
-    let defaultValue: String
-    init(_ fields: inout Fields) {
-      name = fields.requiredString("name")
-      defaultValue = fields.string("defaultValue") ?? ""
     }
   }
 }
@@ -171,27 +160,26 @@ extension TelemetryPolicy.AccessLogging: FieldDecodable {
     mode = TelemetryPolicy.mode(&fields)
     providers = TelemetryPolicy.providers(&fields)
     disabled = fields.bool("disabled")
-    filter = (fields.object("filter") as Filter?)?.expression
+    filter = fields.object("filter", Self.readFilter)
   }
-  private struct Filter: FieldDecodable {
-    let expression: AttributeExpression?
-    init(_ fields: inout Fields) {
-      let written = fields.expression("expression", of: .logFilter)
-      expression = written?.isCondition == true ? written : nil
-      if let written, !written.isCondition {
-        fields.report.notEnforced(
-          fields.path / "expression",
-          "the filter is left out: '\(written.description.prefix(80))' is neither true nor false; "
-            + "write a condition, such as response.code >= 400")
-      }
+
+  private static func readFilter(_ fields: inout Fields) -> AttributeExpression? {
+    let written = fields.expression("expression", of: .logFilter)
+    if let written, !written.isCondition {
+      fields.report.notEnforced(
+        fields.path / "expression",
+        "the filter is left out: '\(written.description.prefix(80))' is neither true nor false; "
+          + "write a condition, such as response.code >= 400")
     }
+    return written?.isCondition == true ? written : nil
   }
 }
 
 extension Fields {
   enum ExpressionUse: String { case tag, logFilter = "filter", patch }
 
-  /// An expression over the attributes of a call. Of a Telemetry, Istio checks only the syntax of filters, so the rest only warns.
+  /// Reads an expression over request attributes. In a Telemetry, Istio checks only the syntax of filters, so other problems are
+  /// warnings.
   mutating func expression(_ name: String, of use: ExpressionUse = .patch) -> AttributeExpression? {
     guard let text = text(name) else { return nil }
     for call in text.split(separator: "matches").dropFirst() where !admitPattern(name, String(call)) { return nil }

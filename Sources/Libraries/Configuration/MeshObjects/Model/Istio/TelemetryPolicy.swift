@@ -41,7 +41,7 @@ public struct TelemetryPolicy: Hashable, Sendable {
   public struct Override: Hashable, Sendable {
     /// nil: all.
     public var metric: StandardMetric?
-    /// A name that none of the metrics here has.
+    /// The name of a metric that is not one of the standard metrics.
     public var customMetric: String?
     public var mode: Mode
     public var disabled: Bool?

@@ -93,7 +93,7 @@ extension VirtualService.TextMatch: FieldDecodable {
     } else if let prefix {
       self = .prefix(prefix)
     } else if let regex {
-      // Istio reads the regex `*` as "present" where presence can be asked for; it is no valid RE2 expression.
+      // `*` is not valid RE2, but Istio treats it as a presence match wherever such a match is allowed.
       self = regex == "*" ? .present : .regex(regex)
       if regex != "*" { fields.checkPattern("regex", regex) }
     } else {
@@ -125,7 +125,7 @@ extension VirtualService.HTTPDestination: FieldDecodable {
 }
 
 extension VirtualService.Destination {
-  /// Stands where decoding already failed.
+  /// A placeholder for a destination that failed to decode.
   fileprivate static let missing = VirtualService.Destination(host: "", subset: nil, port: nil)
 }
 
@@ -146,8 +146,7 @@ extension VirtualService.Redirect: FieldDecodable {
 extension VirtualService.DirectResponse: FieldDecodable {
   init(_ fields: inout Fields) {
     status = fields.requiredInt("status", in: 200...599) ?? 0
-    let written: Body? = fields.object("body")
-    body = written?.bytes ?? []
+    body = fields.object("body", Self.readBody) ?? []
     if body.count > ConfigLimits.directResponseBytesMax {
       fields.error("body", "\(body.count) bytes; at most \(ConfigLimits.directResponseBytesMax) are accepted")
     } else if body.count > ConfigLimits.directResponseBytesWarning {
@@ -155,20 +154,13 @@ extension VirtualService.DirectResponse: FieldDecodable {
     }
   }
 
-  private struct Body: FieldDecodable {
-    var bytes: [UInt8]
-    init(_ fields: inout Fields) {
-      let string = fields.string("string")
-      let base64 = fields.string("bytes")
-      if string != nil && base64 != nil { fields.error("bytes", "string and bytes exclude each other") }
-      bytes = string.map { Array($0.utf8) } ?? []
-      guard let base64 else { return }
-      guard let decoded = Base64.decode(base64) else {
-        fields.error("bytes", "not base64")
-        return
-      }
-      bytes = decoded
-    }
+  private static func readBody(_ fields: inout Fields) -> [UInt8]? {
+    let string = fields.string("string")
+    let base64 = fields.string("bytes")
+    if string != nil && base64 != nil { fields.error("bytes", "string and bytes exclude each other") }
+    if let base64, let decoded = Base64.decode(base64) { return decoded }
+    if base64 != nil { fields.error("bytes", "not base64") }
+    return string.map { Array($0.utf8) }
   }
 }
 

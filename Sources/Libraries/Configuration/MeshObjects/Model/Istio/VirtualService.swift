@@ -1,6 +1,6 @@
 /// Routing rules for hosts (`networking.istio.io` VirtualService).
 public struct VirtualService: Hashable, Sendable {
-  /// Empty: a delegate.
+  /// Empty if this VirtualService is a delegate.
   public var hosts: [String]
   /// As written; empty means the mesh.
   public var gateways: [String]
@@ -103,7 +103,7 @@ public struct VirtualService: Hashable, Sendable {
     /// nil: Istio's default conditions.
     public var retryOn: String?
     public var retryRemoteLocalities: Bool
-    /// Whether that is written, be it as false.
+    /// Whether `retryRemoteLocalities` is set explicitly, even if to false.
     var writesRemoteLocalities: Bool
     public var retryIgnorePreviousHosts: Bool
     public var backoff: Duration?
@@ -114,7 +114,7 @@ public struct VirtualService: Hashable, Sendable {
     public var abort: Abort?
     public struct Delay: Hashable, Sendable {
       public var fixedDelay: Duration?
-      /// 0–100; absent counts as 0 (`percent` only without it).
+      /// The percentage, 0–100. If it is unset, the legacy `percent` field applies, or else 0.
       public var percentage: Double
     }
     public struct Abort: Hashable, Sendable {

@@ -1,8 +1,6 @@
-import SnapshotModel
-
-/// Who sees which object (Istio, general rules). The compiler and `ReferenceResolver` both go by this.
+/// The `exportTo` visibility rules (Istio, general rules), shared by the compiler and `ReferenceResolver`.
 public enum Visibility {
-  /// The mesh's `default…ExportTo`, for objects that say nothing themselves; empty: everyone.
+  /// MeshConfig's `default…ExportTo` values, for objects without `exportTo`. Empty means all namespaces.
   public struct Defaults: Sendable, Hashable {
     public var services: [String] = []
     public var virtualServices: [String] = []
@@ -19,7 +17,8 @@ public enum Visibility {
 
   static let annotation: String = "networking.istio.io/exportTo"
 
-  /// Namespaces and `*`; `~` becomes the empty set. Where nothing is written the mesh's default holds, and without one everyone.
+  /// Resolves `exportTo` to namespaces and `*`; `~` becomes the empty set. If it is unset, the mesh's default applies, or else
+  /// `*`.
   package static func resolve(_ written: [String], own: String, byDefault: [String] = []) -> Set<String> {
     let exportTo = written.isEmpty ? byDefault : written
     if exportTo.isEmpty { return ["*"] }
@@ -34,7 +33,7 @@ public enum Visibility {
     (annotations[annotation] ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
   }
 
-  package static func of(_ service: KubernetesService, _ object: MeshObject, reach: TeamReach?, _ defaults: Defaults) -> Set<
+  package static func of(_ service: KubernetesService, _ object: MeshObject, reach: TeamScope?, _ defaults: Defaults) -> Set<
     String
   > {
     let exportTo = reach?.keepsPrivate(service) == true ? ["."] : written(in: object.meta.annotations)
@@ -46,7 +45,7 @@ public enum Visibility {
     return resolve(isPrivate ? ["."] : rule.exportTo, own: namespace, byDefault: defaults.destinationRules)
   }
 
-  /// Whether a gateway workload takes a VirtualService that names its Gateway.
+  /// Whether a VirtualService with this `exportTo` is visible to a workload of the Gateway that it references.
   package static func binds(_ exportTo: Set<String>, gatewayIn gateway: String, workloadIn workload: String) -> Bool {
     allows(exportTo, workload) || allows(exportTo, gateway)
   }
@@ -69,7 +68,7 @@ public enum Visibility {
 
     package func admits(exportTo: Set<String>, selector: [String: String]?, labels: [String: String]) -> Bool {
       if let selector { return namespace == client && Labels.match(selector, labels) }
-      // A client in the root namespace puts the mesh-wide rules there after those of the service.
+      // For a client in the root namespace, mesh-wide rules rank below the rules in the service's namespace.
       return isClientsOwn ? !isRoot || exportTo == [client] : Visibility.allows(exportTo, client)
     }
   }

@@ -2,25 +2,11 @@ import Primitives
 
 extension WorkloadGroup: FieldDecodable {
   init(_ fields: inout Fields) {
-    let metadata: Metadata? = fields.object("metadata")
+    let metadata = fields.object("metadata") { (labels: $0.stringMap("labels"), annotations: $0.stringMap("annotations")) }
     labels = metadata?.labels ?? [:]
     annotations = metadata?.annotations ?? [:]
-    template = (fields.required("template") as Template?)?.entry ?? WorkloadEntry.empty
+    template = fields.required("template") { WorkloadEntry(&$0, needsAddress: false) } ?? WorkloadEntry.empty
     probe = fields.object("probe")
-  }
-
-  private struct Metadata: FieldDecodable {
-    let labels: [String: String]
-    let annotations: [String: String]
-    init(_ fields: inout Fields) {
-      labels = fields.stringMap("labels")
-      annotations = fields.stringMap("annotations")
-    }
-  }
-  /// A WorkloadEntry whose address each workload brings.
-  private struct Template: FieldDecodable {
-    let entry: WorkloadEntry
-    init(_ fields: inout Fields) { entry = WorkloadEntry(&fields, needsAddress: false) }
   }
 }
 

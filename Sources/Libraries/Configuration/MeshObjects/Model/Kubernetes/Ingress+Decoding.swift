@@ -1,31 +1,26 @@
 import Primitives
 
-/// The fields of an Ingress beside its metadata, one annotation of which says what else its spec may say.
+/// The fields of an Ingress, decoded with its metadata because the class annotation affects what the spec may contain.
 struct IngressFields: FieldDecodable {
   let value: Ingress
 
   init(_ fields: inout Fields) {
-    let annotated = (fields.object("metadata") as Metadata?)?.ingressClass
+    let annotated = fields.object("metadata") { metadata -> String? in
+      metadata.ignoreOthers()
+      return metadata.stringMap("annotations")[Ingress.classAnnotation]
+    }
     if !fields.has("spec") { fields.error("spec", "required") }
     var spec: Ingress = fields.object("spec") ?? Ingress(className: nil, defaultBackend: nil, tls: [], rules: [])
     if let annotated { spec.className = annotated }
     value = spec
     fields.ignore("apiVersion", "kind", "status")
   }
-
-  private struct Metadata: FieldDecodable {
-    let ingressClass: String?
-    init(_ fields: inout Fields) {
-      ingressClass = fields.stringMap("annotations")[Ingress.classAnnotation]
-      fields.ignoreOthers()
-    }
-  }
 }
 
 extension Ingress: FieldDecodable {
   init(_ fields: inout Fields) {
     className = fields.text("ingressClassName")
-    defaultBackend = (fields.object("defaultBackend") as BackendFields?)?.value
+    defaultBackend = fields.object("defaultBackend", Self.readBackend)
     tls = fields.list("tls")
     rules = fields.list("rules")
     if rules.isEmpty && defaultBackend == nil && !fields.report.hasErrors {
@@ -47,7 +42,7 @@ extension Ingress.TLS: FieldDecodable {
 extension Ingress.Rule: FieldDecodable {
   init(_ fields: inout Fields) {
     host = (fields.text("host") ?? "").lowercased()
-    paths = (fields.object("http") as HTTP?)?.paths ?? []
+    paths = fields.object("http", Self.readPaths) ?? []
     if AddressForm.isAddress(host) {
       fields.error("host", "must be a DNS name, not an IP address")
     } else if !host.isEmpty, host == "*" || !NameForm.isWildcardHost(host) {
@@ -55,12 +50,10 @@ extension Ingress.Rule: FieldDecodable {
     }
   }
 
-  private struct HTTP: FieldDecodable {
-    let paths: [Ingress.Path]
-    init(_ fields: inout Fields) {
-      paths = fields.list("paths")
-      if paths.isEmpty && !fields.report.hasErrors { fields.error("paths", "required") }
-    }
+  private static func readPaths(_ fields: inout Fields) -> [Ingress.Path] {
+    let paths: [Ingress.Path] = fields.list("paths")
+    if paths.isEmpty && !fields.report.hasErrors { fields.error("paths", "required") }
+    return paths
   }
 }
 
@@ -69,7 +62,7 @@ extension Ingress.Path: FieldDecodable {
     path = fields.text("path") ?? ""
     if !fields.has("pathType") { fields.error("pathType", "required", hint: "write Prefix, Exact or ImplementationSpecific") }
     type = fields.name("pathType") ?? .implementationSpecific
-    backend = (fields.required("backend") as Ingress.BackendFields?)?.value
+    backend = fields.required("backend", Ingress.readBackend)
     if type != .implementationSpecific {
       if !path.hasPrefix("/") { fields.error("path", "must be an absolute path") }
       for part in ["//", "/./", "/../", "%2f", "%2F"] where path.contains(part) {
@@ -80,37 +73,31 @@ extension Ingress.Path: FieldDecodable {
 }
 
 extension Ingress {
-  fileprivate struct BackendFields: FieldDecodable {
-    let value: Backend?
-    init(_ fields: inout Fields) {
-      let service: Service? = fields.object("service")
-      value = service?.value
-      if fields.has("resource") {
-        fields.report.notEnforced(fields.path / "resource", "only Services are sent requests: those of this path get 404")
-        if service != nil { fields.error("", "service and resource exclude each other") }
-      } else if service == nil {
-        fields.error("service", "required")
-      }
+  fileprivate static func readBackend(_ fields: inout Fields) -> Backend? {
+    let service: Service? = fields.object("service")
+    if fields.has("resource") {
+      fields.report.notEnforced(fields.path / "resource", "only Services are sent requests: those of this path get 404")
+      if service != nil { fields.error("", "service and resource exclude each other") }
+    } else if service == nil {
+      fields.error("service", "required")
     }
+    return service?.value
   }
 
   private struct Service: FieldDecodable {
     let value: Backend?
     init(_ fields: inout Fields) {
       let name = fields.requiredString("name")
-      let port: Port? = fields.required("port")
-      value = port?.value.map { Backend(service: name, port: $0) }
+      let port: Backend.Port? = fields.required("port", Ingress.readPort)
+      value = port.map { Backend(service: name, port: $0) }
     }
   }
 
-  private struct Port: FieldDecodable {
-    let value: Backend.Port?
-    init(_ fields: inout Fields) {
-      let number = fields.port("number")
-      let name = fields.text("name")
-      value = number.map { .number($0) } ?? name.map { .name($0) }
-      if (number == nil) == (name == nil) && !fields.report.hasErrors { fields.error("", "write either number or name") }
-    }
+  private static func readPort(_ fields: inout Fields) -> Backend.Port? {
+    let number = fields.port("number")
+    let name = fields.text("name")
+    if (number == nil) == (name == nil) && !fields.report.hasErrors { fields.error("", "write either number or name") }
+    return number.map { .number($0) } ?? name.map { .name($0) }
   }
 }
 

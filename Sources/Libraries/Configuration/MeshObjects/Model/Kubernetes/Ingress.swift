@@ -1,6 +1,6 @@
 /// Rules for requests from outside (`networking.k8s.io` Ingress), as Istio's ingress controller follows them.
 public struct Ingress: Hashable, Sendable {
-  /// By annotation, or as written in the spec; nil: it names none.
+  /// The ingress class, from the annotation or the spec; nil if neither sets it.
   public var className: String?
   public var defaultBackend: Backend?
   public var tls: [TLS]

@@ -1,13 +1,12 @@
 import Primitives
-import SnapshotModel
 
-/// What Ingresses come to, in the words of Istio's own objects: a Gateway for each, and a VirtualService for each host
-/// (Istio, `pilot/pkg/config/kube/ingress`).
+/// Translates Ingresses into Istio objects: a Gateway for each Ingress and a VirtualService for each host (Istio,
+/// `pilot/pkg/config/kube/ingress`).
 package struct IngressRules {
   private let ingresses: [StoredObject]
   private var classes: [String: IngressClass] = [:]
   private var services: [String: KubernetesService] = [:]
-  /// What the names of services end in.
+  /// The domain suffix of service names.
   private let domain: String
   private let rootNamespace: String
   private let adopted: AdoptedClasses
@@ -28,19 +27,19 @@ package struct IngressRules {
     ingresses = objects
   }
 
-  /// No name that somebody writes has an underscore.
+  /// User-defined names cannot contain an underscore, so generated names never collide with them.
   private static func name(_ parts: String...) -> String { parts.joined(separator: "_") }
 
-  /// Whether an object was made of an Ingress.
+  /// Whether an object was generated from an Ingress.
   package static func made(_ key: ObjectKey) -> Bool { key.name.utf8.contains(ASCII.underscore) }
 
-  /// The Ingress that a Gateway was made of, or else the Gateway.
+  /// Returns the Ingress that a Gateway was generated from, or the Gateway itself if it was not generated.
   package static func origin(of gateway: ObjectKey) -> ObjectKey {
     let parts = gateway.name.split(separator: "_").map(String.init)
     return parts.count == 2 ? ObjectKey(kind: .ingress, namespace: parts[0], name: parts[1]) : gateway
   }
 
-  /// In the order of the Ingresses' ages.
+  /// The generated objects, ordered by the age of their Ingresses.
   package var objects: [StoredObject] {
     var result: [StoredObject] = []
     var hosts: [String] = []
@@ -59,7 +58,7 @@ package struct IngressRules {
     let oldest = ingresses.map(\.created).min() ?? 0
     for (index, host) in hosts.enumerated() {
       guard let entry = found[host] else { continue }
-      // Stable: of routes alike the oldest Ingress's comes first.
+      // The sort is stable, so among equal routes the oldest Ingress's comes first.
       let sorted = entry.routes.sorted { $0.comesBefore($1) }
       let key = ObjectKey(
         kind: .virtualService, namespace: entry.first.key.namespace, name: Self.name(entry.first.key.name, "\(index)"))
@@ -70,7 +69,7 @@ package struct IngressRules {
     return result
   }
 
-  /// By annotation or class, as Istio's controller decides by default.
+  /// Whether the Ingress's class or class annotation selects this mesh, by the default rules of Istio's controller.
   private func isServed(_ ingress: Ingress) -> Bool {
     guard let name = ingress.className else { return false }
     if adopted.names.contains(name) { return true }
@@ -142,7 +141,7 @@ package struct IngressRules {
     switch path.type {
     case .exact: texts = [.exact(path.path)]
     case .prefix:
-      // Segment by segment; a slash at the end says nothing.
+      // Match by whole path segments, ignoring a trailing slash.
       let trimmed = path.path.hasSuffix("/") ? String(path.path.dropLast()) : path.path
       texts = trimmed.isEmpty ? [.prefix("/")] : [.exact(trimmed), .prefix(trimmed + "/")]
     case .implementationSpecific: texts = Self.legacy(path.path)

@@ -1,47 +1,27 @@
 import Primitives
 
-/// `Endpoints`.
 struct EndpointsFields: FieldDecodable {
   let value: KubernetesEndpoints
   init(_ fields: inout Fields) {
-    let subsets: [Subset] = fields.list("subsets")
+    value = KubernetesEndpoints(serviceName: nil, groups: fields.list("subsets", Self.readSubset))
     fields.ignoreUnread()
-    value = KubernetesEndpoints(
-      serviceName: nil,
-      groups: subsets.map { subset in
-        let ready = subset.addresses.map {
-          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: true, zone: "", hostname: $0.hostname)
-        }
-        let waiting = subset.notReady.map {
-          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: false, zone: "", hostname: $0.hostname)
-        }
-        return KubernetesEndpoints.Group(addresses: ready + waiting, ports: subset.ports)
-      })
   }
 
-  private struct Subset: FieldDecodable {
-    let addresses: [Item]
-    let notReady: [Item]
-    let ports: [KubernetesEndpoints.Port]
-    init(_ fields: inout Fields) {
-      addresses = fields.list("addresses")
-      notReady = fields.list("notReadyAddresses")
-      ports = fields.list("ports")
-    }
+  private static func readSubset(_ fields: inout Fields) -> KubernetesEndpoints.Group {
+    let ready = fields.list("addresses") { readAddress(&$0, isReady: true) }
+    let waiting = fields.list("notReadyAddresses") { readAddress(&$0, isReady: false) }
+    return KubernetesEndpoints.Group(addresses: ready + waiting, ports: fields.list("ports"))
   }
-  private struct Item: FieldDecodable {
-    let ip: String
-    let hostname: String
-    init(_ fields: inout Fields) {
-      hostname = fields.endpointHostname()
-      ip = fields.requiredString("ip")
-      if !ip.isEmpty && !AddressForm.isAddress(ip) { fields.error("ip", "'\(ip.prefix(80))' is not an IP address") }
-      fields.ignoreUnread()
-    }
+
+  private static func readAddress(_ fields: inout Fields, isReady: Bool) -> KubernetesEndpoints.Address {
+    let hostname = fields.endpointHostname()
+    let ip = fields.requiredString("ip")
+    if !ip.isEmpty && !AddressForm.isAddress(ip) { fields.error("ip", "'\(ip.prefix(80))' is not an IP address") }
+    fields.ignoreUnread()
+    return KubernetesEndpoints.Address(address: AddressForm.canonical(ip), isReady: isReady, zone: "", hostname: hostname)
   }
 }
 
-/// `EndpointSlice`.
 struct EndpointSliceFields: FieldDecodable {
   let value: KubernetesEndpoints
   private enum AddressType: String, CaseIterable {
@@ -52,14 +32,9 @@ struct EndpointSliceFields: FieldDecodable {
   init(_ fields: inout Fields) {
     let type = fields.name("addressType") as AddressType?
     if type == nil && !fields.report.hasErrors { fields.error("addressType", "required") }
-    let items: [Item] = fields.list("endpoints")
+    let addresses: [KubernetesEndpoints.Address] = Array(fields.list("endpoints", Self.readEndpoint).joined())
     let ports: [KubernetesEndpoints.Port] = fields.list("ports")
     fields.ignoreUnread()
-    let addresses = items.flatMap { item in
-      item.addresses.map {
-        KubernetesEndpoints.Address(address: $0, isReady: item.isReady, zone: item.zone, hostname: item.hostname)
-      }
-    }
     if type != .name {
       for address in addresses where !AddressForm.isAddress(address.address) {
         fields.error("endpoints", "'\(address.address.prefix(80))' is not an IP address")
@@ -69,26 +44,17 @@ struct EndpointSliceFields: FieldDecodable {
       serviceName: nil, groups: [KubernetesEndpoints.Group(addresses: addresses, ports: ports)])
   }
 
-  private struct Item: FieldDecodable {
-    let addresses: [String]
-    let isReady: Bool
-    let zone: String
-    let hostname: String
-    init(_ fields: inout Fields) {
-      addresses = fields.strings("addresses").map(AddressForm.canonical)
-      let conditions: Conditions? = fields.object("conditions")
-      isReady = conditions?.isReady ?? true
-      zone = fields.string("zone") ?? ""
-      hostname = fields.endpointHostname()
-      fields.ignoreUnread()
+  private static func readEndpoint(_ fields: inout Fields) -> [KubernetesEndpoints.Address] {
+    let addresses = fields.strings("addresses").map(AddressForm.canonical)
+    var isReady = true
+    fields.object("conditions") { conditions in
+      isReady = conditions.bool("ready") ?? true
+      conditions.ignoreUnread()
     }
-  }
-  private struct Conditions: FieldDecodable {
-    let isReady: Bool
-    init(_ fields: inout Fields) {
-      isReady = fields.bool("ready") ?? true
-      fields.ignoreUnread()
-    }
+    let zone = fields.string("zone") ?? ""
+    let hostname = fields.endpointHostname()
+    fields.ignoreUnread()
+    return addresses.map { KubernetesEndpoints.Address(address: $0, isReady: isReady, zone: zone, hostname: hostname) }
   }
 }
 

@@ -31,7 +31,7 @@ extension KubernetesService: FieldDecodable {
     let families = fields.strings("ipFamilies")
     let policy = fields.string("ipFamilyPolicy")
     wantsIPv6 = families.contains("IPv6") || policy == "PreferDualStack" || policy == "RequireDualStack"
-    // Kubernetes owns this schema and adds to it; what is not read here does not describe the mesh.
+    // Ignore unknown fields: Kubernetes keeps extending this schema, and the other fields do not affect the mesh.
     fields.ignoreUnread()
   }
 
@@ -57,8 +57,8 @@ private enum SessionAffinity: String, CaseIterable {
   case clientIP = "ClientIP"
 }
 
-/// How long a client without traffic is remembered. The choice here follows from the client's address alone, so that it holds
-/// longer than any such time, for as long as the endpoints are the same.
+/// The affinity timeout. This mesh picks the endpoint by client address alone, so affinity outlasts any timeout while the
+/// endpoints stay the same.
 private struct SessionAffinityConfig: FieldDecodable {
   var hasTimeout = false
   init(_ fields: inout Fields) {

@@ -11,7 +11,7 @@ public struct KubernetesService: Hashable, Sendable {
   public var publishesNotReadyAddresses = false
   /// `ipFamilies` has IPv6, or `ipFamilyPolicy` asks for both families.
   public var wantsIPv6 = false
-  /// The name it stands for, of the mesh or outside of it: in lower case, and without a last dot.
+  /// The alias target, inside or outside the mesh, in lower case and without a trailing dot.
   public var externalName: String?
   /// `sessionAffinity: ClientIP`: one client's connections and requests go to one endpoint.
   public var isSticky: Bool

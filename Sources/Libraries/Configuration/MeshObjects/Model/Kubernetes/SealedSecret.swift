@@ -1,13 +1,13 @@
 import Primitives
 
-/// How a Secret leaves memory: its values sealed for the log and the disk, and left out everywhere else.
+/// Serialises Secrets: values are encrypted (sealed) for the Raft log and the disk, and omitted everywhere else.
 enum SealedSecret {
   /// Fields that hold values.
   static let valueFields = ["data", "stringData", "sealed"]
   /// Stands for a value in what is printed.
   static let redaction = "REDACTED"
 
-  /// `data` with the keys that are there and nothing of their values.
+  /// Returns the Secret's `data` with its keys kept and its values redacted.
   static func redacted(_ document: YAMLNode) -> [YAMLEntry] {
     var keys: Set<String> = []
     for field in ["data", "stringData"] {
@@ -19,7 +19,7 @@ enum SealedSecret {
     return [YAMLEntry(key: "data", position: start, value: YAMLNode(.mapping(entries), at: start))]
   }
 
-  /// A stored Secret with its values back in place; any other document as it is.
+  /// Decrypts the values of a stored Secret. Any other document is returned unchanged.
   static func opened(_ document: YAMLNode, _ open: ((_ sealed: [UInt8]) -> [UInt8]?)?) throws(CanonicalError) -> YAMLNode {
     guard case .string("Secret")? = document["kind"]?.value, case .mapping(let entries) = document.value,
       case .string(let sealed)? = document["sealed"]?.value, let open

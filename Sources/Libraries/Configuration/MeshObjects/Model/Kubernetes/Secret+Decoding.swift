@@ -14,7 +14,7 @@ extension Secret: FieldDecodable {
       let compact = String(
         decoding: text.utf8.filter { $0 != ASCII.newline && $0 != ASCII.carriageReturn && $0 != ASCII.space }, as: UTF8.self)
       guard let bytes = Base64.decode(compact) else {
-        // The value itself must not reach a message.
+        // Never include the secret value in an error message.
         fields.report.error(fields.path / "data" / key, "not base64", hint: "plain text belongs into stringData")
         continue
       }

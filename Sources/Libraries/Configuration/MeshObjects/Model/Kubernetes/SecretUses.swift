@@ -1,8 +1,8 @@
 import SnapshotModel
 
-/// The Secrets that the configuration has a workload use. Worker nodes get these, and no others.
+/// Finds the Secrets that each workload needs. Worker nodes receive only these Secrets.
 package struct SecretUses: Sendable {
-  /// The kinds that name Secrets, and those that decide whom such an object is for.
+  /// The kinds that refer to Secrets, and the kinds that decide which workloads those objects apply to.
   package static let kinds: Set<ObjectKind> = [
     .gateway, .destinationRule, .wasmPlugin, .trafficExtension, .ingress, .ingressClass, .gatewayClass, .kubernetesGateway,
     .listenerSet, .referenceGrant, .backendTLSPolicy, .service, .namespace, .configMap, .ipAddressPool,
@@ -31,7 +31,7 @@ package struct SecretUses: Sendable {
     }
   }
 
-  /// Some may not exist, and those of a gateway may be in other namespaces.
+  /// The Secrets that a workload uses. Some may not exist, and a gateway's may be in other namespaces.
   ///
   /// - Parameter hosts: the addresses of the workload's node.
   package func secrets(of workload: WorkloadRecord, hosts: [String]) -> Set<ObjectKey> {
@@ -97,7 +97,7 @@ package struct SecretUses: Sendable {
         $0.credentialNames + [$0.credentialName, $0.caCredentialName].compactMap(\.self)
       }
       guard IngressRules.made(stored.key) else { return names.flatMap(credential) }
-      // An Ingress names `namespace/name`; the gateway's own Secret of that name stands in for a missing one.
+      // An Ingress refers to `namespace/name`. If that Secret is missing, the gateway's namespace is the fallback.
       return names.map { $0.split(separator: "/").map(String.init) }.filter { $0.count == 2 }.flatMap { parts in
         [parts[0], workload.namespace].map { ObjectKey(kind: .secret, namespace: $0, name: parts[1]) }
       }
@@ -118,7 +118,7 @@ package struct SecretUses: Sendable {
 }
 
 extension Secret {
-  /// The values that a node acts on; an application's password beside them stays where it is.
+  /// Only the values that a node uses. Other values, such as an application's password, are left out.
   package var usedValues: [String: [UInt8]] {
     data.filter {
       ["tls.crt", "cert", "tls.key", "key", "ca.crt", "cacert", "ca.crl", "crl", ".dockerconfigjson"].contains($0.key)
@@ -127,7 +127,7 @@ extension Secret {
 }
 
 extension MeshObject {
-  /// A sealed Secret with the values that another node has opened; any other object as it is.
+  /// Fills a sealed Secret with values that another node decrypted. Any other object is returned unchanged.
   package func holding(_ values: [String: [UInt8]]) -> MeshObject {
     guard case .secret(var secret) = spec else { return self }
     secret.data = values

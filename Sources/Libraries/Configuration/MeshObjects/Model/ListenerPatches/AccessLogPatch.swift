@@ -4,7 +4,7 @@ import Telemetry
 
 /// Reads one entry of a connection manager's `access_log`.
 enum AccessLogPatch {
-  /// Envoy's line, where a log has no format.
+  /// Envoy's default access log format.
   private static let defaultFormat = """
     [%START_TIME%] "%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL%" %RESPONSE_CODE% %RESPONSE_FLAGS% \
     %BYTES_RECEIVED% %BYTES_SENT% %DURATION% %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% "%REQ(X-FORWARDED-FOR)%" "%REQ(USER-AGENT)%" \

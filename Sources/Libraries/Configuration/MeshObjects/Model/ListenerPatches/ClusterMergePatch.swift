@@ -1,6 +1,6 @@
 import SnapshotModel
 
-/// Reads a `Cluster` that is merged into those of services.
+/// Reads a MERGE patch for the Envoy clusters of services.
 private struct ClusterMergePatch {
   private(set) var settings: [ClusterSetting] = []
   private(set) var keyFormat: HeaderKeyFormat?
@@ -44,7 +44,7 @@ private struct ClusterMergePatch {
   private mutating func readProtocols(_ fields: inout Fields, choosesHTTP2: Bool) -> Bool? {
     readCommon(&fields)
     _ = fields.message("http_protocol_options") { options -> Bool? in
-      // Every connection does these.
+      // These options are always on for every connection.
       for name in ["accept_http_10", "enable_trailers"] { _ = options.envoyBool(name) }
       keyFormat = HeaderKeyFormat(&options) ?? keyFormat
       return nil
@@ -69,11 +69,11 @@ private struct ClusterMergePatch {
 
   private static func thresholds(_ fields: inout Fields) -> [ClusterSetting]? {
     guard fields.envoyChoice("priority", ["DEFAULT", "HIGH"]) != "HIGH" else {
-      // As in Istio, no route has this priority.
+      // Ignore the thresholds for this routing priority: as in Istio, no route uses it.
       fields.ignoreOthers()
       return nil
     }
-    // Zero stays unread and is reported: a pool cannot be closed altogether.
+    // A limit of zero is not applied and is reported, because a pool cannot be closed altogether.
     func limit(_ snake: String) -> Int? {
       fields.peek(snake).number == 0 ? nil : fields.envoyInt(snake, in: 1...Int(UInt32.max))
     }
@@ -115,7 +115,7 @@ private struct ClusterMergePatch {
 }
 
 extension Fields {
-  /// A field as it is written. It stays unread.
+  /// Returns a field's raw value without marking it as read.
   fileprivate func peek(_ snake: String) -> DocumentTree {
     DocumentTree(entries.first { $0.key == snake || $0.key.lowercased() == snake.filter { $0 != "_" } }?.value)
   }

@@ -41,7 +41,7 @@ private enum CompressorPatch {
     }
   }
 
-  /// The fields from before there were two directions. False where the filter is switched off.
+  /// Reads the legacy fields that predate per-direction settings. Returns false if the filter is disabled.
   private static func readOlder(_ fields: inout Fields, into compressor: inout Compressor) -> Bool {
     readHeaderRules(&fields, into: &compressor)
     return readCommon(&fields, length: "content_length", flag: "runtime_enabled", into: &compressor)
@@ -50,7 +50,7 @@ private enum CompressorPatch {
   private static func readHeaderRules(_ fields: inout Fields, into compressor: inout Compressor) {
     if fields.envoyBool("disable_on_etag_header") == true { compressor.sparesResponsesWithETag = true }
     if fields.envoyBool("remove_accept_encoding_header") == true { compressor.removesAcceptEncoding = true }
-    // Every strong tag is weakened.
+    // The proxy always weakens strong ETags when it compresses.
     _ = fields.envoyBool("weaken_etag_on_compress")
   }
 
@@ -96,7 +96,7 @@ private enum CompressorPatch {
         fields.spelling("compression_level"), "'\(written.prefix(60))' is no level",
         hint: "write DEFAULT_COMPRESSION, BEST_SPEED, BEST_COMPRESSION, or COMPRESSION_LEVEL_1 to COMPRESSION_LEVEL_9")
     }
-    // By zlib's numbers, and then as the older filter calls the first and the third.
+    // Ordered by zlib's strategy numbers, followed by the older filter's names for the first and third.
     let strategies = ["DEFAULT_STRATEGY", "FILTERED", "HUFFMAN_ONLY", "RLE", "FIXED", "DEFAULT", "HUFFMAN"]
     let strategy = fields.envoyChoice("compression_strategy", strategies).flatMap(strategies.firstIndex).map {
       [0, 1, 2, 3, 4, 0, 2][$0]

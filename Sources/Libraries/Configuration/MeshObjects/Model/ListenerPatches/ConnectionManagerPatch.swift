@@ -50,7 +50,7 @@ struct ConnectionManagerPatch {
     }
     add(.stripsHostPort(.matching), if: "strip_matching_host_port", &fields)
     add(.stripsHostPort(.any), if: "strip_any_host_port", &fields)
-    // The parser always does.
+    // The parser always strips a trailing dot from the host.
     _ = fields.envoyBool("strip_trailing_host_dot")
   }
 
@@ -75,7 +75,7 @@ struct ConnectionManagerPatch {
     add(.usesRemoteAddress, if: "use_remote_address", &fields)
     add(.skipsForwardedFor, if: "skip_xff_append", &fields)
     let modes = ["SANITIZE", "FORWARD_ONLY", "APPEND_FORWARD", "SANITIZE_SET", "ALWAYS_FORWARD_ONLY"]
-    // Whoever writes SANITIZE relies on it.
+    // This field must be honoured, because users who set SANITIZE rely on it.
     add(
       fields.envoyChoice("forward_client_cert_details", modes).flatMap(ForwardedClientCertificate.init).map {
         .clientCertificate($0)
@@ -109,7 +109,7 @@ struct ConnectionManagerPatch {
   }
 
   private static func http1Options(_ fields: inout Fields) -> [ListenerSetting]? {
-    // Every listener does these.
+    // These options are always on for every listener.
     for name in ["accept_http_10", "enable_trailers", "allow_absolute_url"] { _ = fields.envoyBool(name) }
     var settings =
       HeaderKeyFormat(&fields).map { [$0 == .preserved ? ListenerSetting.preservesCase : .capitalisesResponses] } ?? []
@@ -162,7 +162,7 @@ enum HeaderKeyFormat {
 }
 
 extension Fields {
-  /// A text that the proxy writes into a header; nil for an empty one.
+  /// Reads a string that the proxy will send as a header value; nil if it is empty.
   mutating func headerValue(_ snake: String) -> String? {
     guard let text = envoyString(snake), !text.isEmpty else { return nil }
     if text.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete }) { return text }
@@ -186,7 +186,7 @@ extension PatchTranslation {
           : ConnectionManagerPatch(&fields).settings
         return fields.unread.count < written ? ListenerPatch(settings) : nil
       }
-      // A patch of which nothing is translated is named as a whole.
+      // If nothing was translated, drop the per-field findings: the patch is reported as a whole.
       if read == nil, !value.report.hasErrors { value.report = before }
       return read
     },

@@ -2,7 +2,7 @@ import SnapshotModel
 
 /// Reads Envoy's `Listener` and its listener filters.
 private enum ListenerFilterPatch {
-  /// Gateways do the job of these without being asked.
+  /// Gateways have the function of these listener filters built in.
   private static let builtIn = ["tls_inspector", "http_inspector"]
 
   static func listener(_ patch: EnvoyFilter.Patch, _ value: inout Fields) -> ListenerPatch? {
@@ -14,7 +14,7 @@ private enum ListenerFilterPatch {
     }.flatMap { $0 }
     if let bytes = value.bufferBytes() { settings.append(.bufferBytes(bytes)) }
     if let probes = keepAlive(&value), isForGateways(patch, "socket_options", &value) { settings.append(.keepAlive(probes)) }
-    // Each connection goes to the worker that has the fewest.
+    // Exact balancing is built in: each connection goes to the worker thread with the fewest connections.
     _ = value.message("connection_balance_config") { $0.has($0.spelling("exact_balance")) }
     return value.unread.count < written ? ListenerPatch(settings) : nil
   }

@@ -1,22 +1,22 @@
 /// Bounds of the settings that patches give to listeners. A larger value is lowered, with a warning.
 enum ListenerLimits {
-  /// A head is held whole for each connection that sends one, and has to fit `HTTP2Limits.sentHeadBytes`.
+  /// Each connection buffers its request headers in full, and they must fit `HTTP2Limits.sentHeadBytes`.
   static let headKiB = 512
-  /// Some operations on a head compare each field with each other one.
+  /// Some operations on a request head are quadratic in the number of headers.
   static let headerCount = 2000
-  /// Each stream holds a request.
+  /// Concurrent streams are limited because each keeps a request in memory.
   static let concurrentStreams = 1024
   /// Bytes that a client may make the node hold, on one stream and on one connection.
   static let streamWindow = 16 << 20
   static let connectionWindow = 64 << 20
-  /// The proxy's own buffers are no smaller.
+  /// The minimum buffer limit, because the proxy's own buffers are at least this large.
   static let bufferBytesMin = 64 << 10
-  /// The same as for `directResponse`.
+  /// The maximum body size of a local reply, the same as for `directResponse`.
   static let replyBytes = 1 << 20
   /// Higher levels compress a few MB a second, during which a worker serves nobody else.
   static let brotliQuality = 6
   static let zstdLevel = 9
-  /// An encoder holds twice its window.
+  /// The window is limited because a Brotli encoder needs twice the window size in memory.
   static let brotliWindowBits = 22
 }
 

@@ -9,7 +9,7 @@ extension ResponseCondition {
       fields.message("duration_filter") { comparison(&$0) { .milliseconds($0) } },
       fields.message("response_flag_filter", flags), fields.message("header_filter", header),
       fields.message("and_filter") { list(&$0).map { .all($0) } }, fields.message("or_filter") { list(&$0).map { .any($0) } },
-      // Only Envoy's health check filter marks requests so.
+      // This always matches, because only Envoy's health check filter marks requests as health checks.
       fields.message("not_health_check_filter") { _ in ResponseCondition.all([]) },
       fields.message("extension_filter", expression),
     ]

@@ -11,7 +11,7 @@ extension PatchTranslation {
           context.message("common_tls_context") { common in common.message("tls_params") { $0.tlsParameters() } }
         }
       }
-      // A patch of which nothing is translated is named as a whole.
+      // If nothing was translated, drop the per-field findings: the patch is reported as a whole.
       if parameters == nil, !value.report.hasErrors { value.report = before }
       return parameters.map { ListenerPatch([.tls($0)]) }
     },

@@ -1,12 +1,12 @@
 import SnapshotModel
 import Telemetry
 
-/// Where requests may be logged.
+/// Validates the paths of access log files.
 enum AccessLogFile {
-  /// Names of the node's own files beside the log.
+  /// Reserved names: the node keeps its own files in the same directory as the access log.
   private static let taken: Set<String> = ["node.json", "admin.sock", "pki", "spiffe-bundles", "key-sets", "raft.initialised"]
 
-  /// Why nothing can be logged there; nil for what can be, and for nothing at all.
+  /// Why the path cannot be used for an access log; nil if it is valid or empty.
   static func problem(_ path: String) -> String? {
     if path.isEmpty || path == "/dev/stdout" || path == "/dev/stderr" { return nil }
     guard path.hasPrefix("/") else { return "is a relative path" }
@@ -38,7 +38,7 @@ extension AccessLogLabel.Entry {
 }
 
 extension Fields {
-  /// A file that requests are logged to has to be one that can be: nodes write it into their data directory, under its own name.
+  /// Validates an access log path. Nodes write the file into their data directory, under its base name.
   mutating func checkLogFile(_ path: String, _ name: String) {
     if let problem = AccessLogFile.problem(path) {
       report.errorUnlessStored(
@@ -46,7 +46,7 @@ extension Fields {
     }
   }
 
-  /// A format that is written in a field; what it asks for in vain is said there.
+  /// Parses the log format in a field, and reports unsupported parts at that field.
   mutating func logFormat(
     _ name: String, _ make: () throws(AccessLogFormatError) -> AccessLogFormat
   ) -> AccessLogFormat? {
@@ -84,7 +84,7 @@ extension AccessLog {
     }
   }
 
-  /// Writes to the files of providers that are used by default, where no file is named.
+  /// Falls back to the log files of the default providers if `accessLogFile` is unset.
   mutating func use(_ telemetry: TelemetryDefaults) {
     guard file?.isEmpty ?? true else { return }
     let logs = telemetry.accessLogging.compactMap { name -> Self? in
@@ -96,7 +96,7 @@ extension AccessLog {
     others = Array(logs.dropFirst())
   }
 
-  /// `accessLogFormat` of lines in JSON is itself an object in JSON.
+  /// Parses `accessLogFormat` for JSON encoding, where the format is itself a JSON object.
   private static func labels(_ text: String) throws(AccessLogFormatError) -> AccessLogFormat {
     guard case .mapping(let entries)? = YAMLParser.parse(Array(text.utf8)).documents.first?.value else {
       throw AccessLogFormatError(description: "with accessLogEncoding JSON, an object in JSON is expected")

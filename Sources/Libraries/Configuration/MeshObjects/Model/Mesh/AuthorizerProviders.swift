@@ -86,7 +86,7 @@ extension Fields {
       host: String(decoding: host.utf8.map(ASCII.lowercased), as: UTF8.self), port: writtenPort("port"))
   }
 
-  /// In quotes, too, as Istio's own examples have it.
+  /// Reads a port number, which may be quoted as in Istio's own examples.
   fileprivate mutating func writtenPort(_ name: String) -> UInt16 {
     let before = report.findings.count
     switch intOrString(name) {
@@ -99,7 +99,7 @@ extension Fields {
     return 0
   }
 
-  /// Names of header fields, by their beginning or end with a `*` there.
+  /// Reads header name patterns, in which `*` makes a prefix or suffix match.
   fileprivate mutating func fieldPatterns(_ name: String) -> [ValueMatch] {
     strings(name).enumerated().compactMap { index, text in
       let text = text.utf8.map(ASCII.lowercased)

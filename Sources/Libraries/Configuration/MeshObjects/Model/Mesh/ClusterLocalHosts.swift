@@ -1,11 +1,12 @@
-/// MeshConfig's `serviceSettings`: the hosts whose own names lead to other sites, too. Unlike in Istio, the default is none.
+/// MeshConfig's `serviceSettings`: the hosts whose ordinary names also route to other sites. Unlike in Istio, the default is
+/// none.
 public struct ClusterLocalHosts: Hashable, Sendable {
-  /// By host or wildcard.
+  /// The `clusterLocal` setting, keyed by host or wildcard.
   private var isLocal: [String: Bool] = [:]
 
   public init() {}
 
-  /// Earlier versions stored the field unread, so nothing in it is an error.
+  /// Never reports errors, because earlier releases stored this field without validating it.
   init(of fields: inout Fields) {
     let items: [DocumentTree] = fields.value("serviceSettings").map { DocumentTree($0).items } ?? []
     for (index, item) in items.enumerated() {

@@ -1,7 +1,7 @@
 import SnapshotModel
 
-/// `defaultConfig.connectionSettings`. What it says of header names is honoured; connections and their buffers, times and numbers
-/// are limited by the node's own settings.
+/// `defaultConfig.connectionSettings`. The header name settings are honoured; buffers, timeouts and connection limits come from
+/// the node's own settings.
 struct ConnectionSettings: FieldDecodable {
   let underscores: HeadersWithUnderscores
 

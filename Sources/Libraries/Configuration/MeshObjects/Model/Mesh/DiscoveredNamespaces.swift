@@ -5,9 +5,9 @@ import SnapshotModel
 public struct DiscoveredNamespaces: Sendable {
   package static let remedy: String = "label the namespace, or select it in the mesh's discoverySelectors"
 
-  /// One of them has to match; none: every namespace is seen.
+  /// A namespace is discovered if any selector matches it, or if there are no selectors.
   package var selectors: [GatewayAPI.Selector]
-  /// Of namespaces that have an object.
+  /// The labels of each namespace that has a Namespace object.
   private var labels: [String: [String: String]] = [:]
 
   package init(_ selectors: [GatewayAPI.Selector] = []) { self.selectors = selectors }
@@ -26,7 +26,7 @@ public struct DiscoveredNamespaces: Sendable {
       || key.kind == .ipAddressPool || key.kind == .l2Advertisement || contains(key.namespace)
   }
 
-  /// Takes the labels of a namespace, nil when it has no object any more. True when it is seen now and was not, or the reverse.
+  /// Updates a namespace's labels (nil if its object was deleted). Returns true if its visibility changed.
   package mutating func use(_ labels: [String: String]?, of namespace: String) -> Bool {
     let before = contains(namespace)
     self.labels[namespace] = labels
@@ -44,7 +44,7 @@ public struct DiscoveredNamespaces: Sendable {
     for stored in objects { use(stored.object, at: stored.key) }
   }
 
-  /// The objects that the mesh sees, of a whole configuration.
+  /// Filters a whole configuration down to the objects that `discoverySelectors` include.
   public static func visible(_ objects: [StoredObject]) -> [StoredObject] {
     let namespaces = DiscoveredNamespaces(of: objects)
     return objects.filter { namespaces.contains($0.key) }

@@ -1,7 +1,9 @@
-/// The annotation by which a Service has new calls wait while it has no endpoint.
+import Primitives
+
+/// The Service annotation that queues new requests while the Service has no endpoints.
 package enum EndpointWait {
   private static let annotation: String = "mesh-node.io/wait-for-endpoint"
-  /// Longer than clients wait by themselves, and than systemd gives a service to stop and start.
+  /// The maximum wait. It exceeds clients' own timeouts, and the time that systemd gives a service to restart.
   private static let limit: Duration = .seconds(300)
 
   package static func time(in meta: ObjectMeta) -> Duration? {

@@ -8,16 +8,13 @@ struct EntryVisibility: FieldDecodable {
   }
   init(_ fields: inout Fields) {
     _ = fields.name("defaultVisibility") as Visibility?
-    _ = fields.list("policies") as [Policy]
-    // Without it, proxies beside applications go by exportTo, as those of nodes do.
+    _ = fields.list("policies") { policy in
+      _ = policy.name("visibility") as Visibility?
+      _ = policy.list("matchingRules") { $0.required("namespaceSelector") as GatewayAPI.Selector? }
+    }
+    // Without `applyToSidecars`, Istio's sidecars follow exportTo, as this mesh's proxies do.
     if fields.bool("applyToSidecars") == true {
       fields.report.notEnforced(fields.path / "applyToSidecars", "who sees a ServiceEntry is said by its exportTo")
-    }
-  }
-  private struct Policy: FieldDecodable {
-    init(_ fields: inout Fields) {
-      _ = fields.name("visibility") as Visibility?
-      _ = fields.list("matchingRules") { $0.required("namespaceSelector") as GatewayAPI.Selector? }
     }
   }
 }

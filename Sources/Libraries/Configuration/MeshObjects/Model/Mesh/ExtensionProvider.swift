@@ -31,7 +31,7 @@ struct ExtensionProvider: FieldDecodable {
     case "envoyOtelAls": return fields.object(kind, recordLog).map { .log($0) } ?? .other
     case "envoyHttpAls": return fields.object(kind, httpLogService).map { .log($0) } ?? .other
     case "envoyTcpAls": return fields.object(kind, tcpLogService).map { .log($0) } ?? .other
-    case "opentelemetry": return (fields.object(kind) as OpenTelemetry?).map { .tracer($0.policy) } ?? .other
+    case "opentelemetry": return fields.object(kind, openTelemetry).map { .tracer($0) } ?? .other
     case "zipkin": return (fields.object(kind) as Zipkin?).map { .tracer($0.policy) } ?? .other
     case "envoyExtAuthzHttp", "envoyExtAuthzGrpc", "": return .other
     default:
@@ -99,34 +99,28 @@ struct ExtensionProvider: FieldDecodable {
 
   // MARK: Traces
 
-  private struct OpenTelemetry: FieldDecodable {
-    let policy: TracingPolicy
-    init(_ fields: inout Fields) {
-      let service = fields.calledService()
-      let http: HTTPService? = fields.object("http")
-      let grpc: GRPCService? = fields.object("grpc")
-      if http != nil && grpc != nil { fields.error("http", "only one of http and grpc can be set") }
-      var receiver = TelemetryReceiver(service, http.map { .otlpHTTP(path: $0.path) } ?? .otlpGRPC)
-      receiver.headers = http?.headers ?? grpc?.headers ?? []
-      receiver.timeout = http?.timeout ?? grpc?.timeout ?? receiver.timeout
-      if (fields.object("resourceDetectors") as Detectors?)?.readsEnvironment == true { receiver.detectedResource = "" }
-      var policy = TracingPolicy(receiver: receiver)
-      policy.urlBytesMax = fields.tagLength() ?? policy.urlBytesMax
-      self.policy = policy
-      fields.note("dynatraceSampler", "randomSamplingPercentage of a Telemetry says what is traced")
-      if fields.string("serviceAttributeEnrichment") == "OTEL_SEMANTIC_CONVENTIONS" {
-        fields.report.notEnforced(
-          fields.path / "serviceAttributeEnrichment", "services are named by their canonical name")
-      }
+  private static func openTelemetry(_ fields: inout Fields) -> TracingPolicy {
+    let service = fields.calledService()
+    let http = fields.object("http") {
+      (path: $0.urlPath("path") ?? "/v1/traces", timeout: $0.duration("timeout"), headers: $0.sentHeaders("headers"))
     }
-  }
-
-  private struct Detectors: FieldDecodable {
-    let readsEnvironment: Bool
-    init(_ fields: inout Fields) {
-      readsEnvironment = fields.has("environment")
-      fields.note("dynatrace", "Dynatrace's files are not read")
+    let grpc = fields.object("grpc") { (timeout: $0.duration("timeout"), headers: $0.sentHeaders("initialMetadata")) }
+    if http != nil && grpc != nil { fields.error("http", "only one of http and grpc can be set") }
+    var receiver = TelemetryReceiver(service, http.map { .otlpHTTP(path: $0.path) } ?? .otlpGRPC)
+    receiver.headers = http?.headers ?? grpc?.headers ?? []
+    receiver.timeout = http?.timeout ?? grpc?.timeout ?? receiver.timeout
+    fields.object("resourceDetectors") { detectors in
+      if detectors.has("environment") { receiver.detectedResource = "" }
+      detectors.note("dynatrace", "Dynatrace's files are not read")
     }
+    var policy = TracingPolicy(receiver: receiver)
+    policy.urlBytesMax = fields.tagLength() ?? policy.urlBytesMax
+    fields.note("dynatraceSampler", "randomSamplingPercentage of a Telemetry says what is traced")
+    if fields.string("serviceAttributeEnrichment") == "OTEL_SEMANTIC_CONVENTIONS" {
+      fields.report.notEnforced(
+        fields.path / "serviceAttributeEnrichment", "services are named by their canonical name")
+    }
+    return policy
   }
 
   private struct Zipkin: FieldDecodable {
@@ -149,29 +143,9 @@ struct ExtensionProvider: FieldDecodable {
       }
     }
   }
-
-  private struct HTTPService: FieldDecodable {
-    let path: String
-    let timeout: Duration?
-    let headers: [TelemetryReceiver.Header]
-    init(_ fields: inout Fields) {
-      path = fields.urlPath("path") ?? "/v1/traces"
-      timeout = fields.duration("timeout")
-      headers = fields.sentHeaders("headers")
-    }
-  }
-
-  private struct GRPCService: FieldDecodable {
-    let timeout: Duration?
-    let headers: [TelemetryReceiver.Header]
-    init(_ fields: inout Fields) {
-      timeout = fields.duration("timeout")
-      headers = fields.sentHeaders("initialMetadata")
-    }
-  }
 }
 
-/// A header field with every message to a provider.
+/// A header sent with every request to a provider.
 private struct SentHeader: FieldDecodable {
   let header: TelemetryReceiver.Header?
   init(_ fields: inout Fields) {

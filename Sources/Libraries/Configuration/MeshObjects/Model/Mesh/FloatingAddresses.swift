@@ -1,6 +1,6 @@
 import Primitives
 
-/// The ranges within which a further address of a host leads to that host's workloads.
+/// The ranges of floating IPs: a host's additional address in one of them routes to that host's workloads.
 ///
 /// They stand in a ConfigMap of their own, a line for each range, so that nodes of earlier versions can store them.
 public struct FloatingAddresses: Hashable, Sendable {
@@ -15,9 +15,9 @@ public struct FloatingAddresses: Hashable, Sendable {
     }
   }
 
-  public static let key: ObjectKey = .init(kind: .configMap, namespace: "istio-system", name: "floating-addresses")
+  public static let key = ObjectKey(kind: .configMap, namespace: "istio-system", name: "floating-addresses")
   public static let dataKey: String = "ranges"
-  /// Each node compares its addresses with all of them several times a second.
+  /// Ranges are limited because each node checks its addresses against all of them several times a second.
   private static let rangesMax: Int = 1_024
 
   public var ranges: [Range] = []
@@ -27,7 +27,7 @@ public struct FloatingAddresses: Hashable, Sendable {
     ranges = Self.lines(of: map).prefix(Self.rangesMax).compactMap(Self.range)
   }
 
-  /// Why no host can hold the addresses of a block for the others; nil where one can.
+  /// Why a block cannot be used for floating addresses; nil if it can.
   public static func obstacle(of block: AddressBlock) -> String? {
     let reserved = AddressBlock.virtual + ["127.0.0.0/8", "::1"].compactMap { AddressBlock($0) }
     if let other = reserved.first(where: { $0.contains(block.address) || block.contains($0.address) }) {
@@ -37,7 +37,7 @@ public struct FloatingAddresses: Hashable, Sendable {
     return hasHostBits ? "\(block) would allow its whole network; for one address, leave out /\(block.bits)" : nil
   }
 
-  /// The value of `dataKey`.
+  /// The ranges in the text format that is stored under `dataKey`.
   public var text: String { ranges.map { (["\($0.block)"] + $0.workerNodes).joined(separator: " ") + "\n" }.joined() }
 
   /// - Parameter workerNode: the name of the holder, where that is a worker node.

@@ -56,7 +56,7 @@ extension MeshConfiguration: FieldDecodable {
 
   private mutating func check(_ fields: inout Fields) {
     for (name, retry) in [("defaultHttpRetryPolicy", httpRetry), ("defaultInboundHttpRetryPolicy", inboundRetry)] {
-      if let retry { RetryWords.check(retry, at: fields.path / name, into: &fields.report) }
+      if let retry { RetryOnNames.check(retry, at: fields.path / name, into: &fields.report) }
     }
     let exports = [
       ("defaultServiceExportTo", serviceExportTo), ("defaultVirtualServiceExportTo", virtualServiceExportTo),
@@ -91,25 +91,22 @@ extension MeshConfiguration: FieldDecodable {
         let meant = Spelling.nearest(to: name, among: telemetry.providers.keys.sorted())
         fields.report.warning(
           (defaults / field)[index], "there is no provider '\(name.prefix(80))' in extensionProviders",
-          hint: meant.map { "did you mean \($0)?" }, code: FindingCode.invalidTelemetryProvider.rawValue)
+          hint: meant.map { "did you mean \($0)?" }, code: Code.invalidTelemetryProvider)
       }
     }
   }
 
-  /// Fields that exist and that nothing here acts on, with what becomes of what they ask for.
+  /// Reports the valid fields that this mesh does not act on, with the consequence of each.
   private mutating func noteOthers(_ fields: inout Fields) {
     for (name, consequence) in Self.unread { fields.note(name, consequence) }
     for (name, usual, consequence) in Self.ofIngresses {
-      // Of any type: YAML reads the mode OFF as false.
+      // Accept a value of any type, because YAML parses the mode OFF as the boolean false.
       guard let node = fields.value(name), !usual.contains(DocumentTree(node).text ?? "") else { continue }
       fields.report.notEnforced(fields.path / name, consequence)
     }
-    // Without effect where there is no ambient mode, no injection and no discovery server.
-    fields.ignore(
+    fields.noteIdle(
       "proxyListenPort", "proxyInboundListenPort", "proxyHttpPort", "serviceScopeConfigs", "configSources",
-      "enableEnvoyAccessLogService",
-      "disableEnvoyListenerLog",
-      "verifyCertificateAtClient", "thriftConfig", "hboneIdleTimeout")
+      "enableEnvoyAccessLogService", "disableEnvoyListenerLog", "verifyCertificateAtClient", "thriftConfig", "hboneIdleTimeout")
     fields.noteRetired(
       "mixerCheckServer", "mixerReportServer", "disablePolicyChecks", "policyCheckFailOpen", "disableMixerHttpReports",
       "reportBatchMaxEntries", "reportBatchMaxTime", "disableReportBatch", "enableClientSidePolicyCheck", "sdsUdsPath",
@@ -129,7 +126,7 @@ extension MeshConfiguration: FieldDecodable {
   ]
 
   private struct Outbound: FieldDecodable {
-    /// Whom nobody defines is looked up by name here in any case, so that the two that allow any are one.
+    /// Unknown hosts are always resolved by name here, so the two ALLOW_ANY modes behave the same.
     private enum Mode: String, CaseIterable {
       case registryOnly = "REGISTRY_ONLY"
       case allowAny = "ALLOW_ANY"
@@ -162,7 +159,7 @@ extension MeshConfiguration: FieldDecodable {
     init(_ fields: inout Fields) {
       curves = fields.strings("ecdhCurves")
       _ = fields.name("minProtocolVersion") as Gateway.TLS.Version?
-      fields.ignore("cipherSuites")
+      fields.noteIdle("cipherSuites")
     }
   }
   private struct CertificateData: FieldDecodable {
@@ -173,13 +170,13 @@ extension MeshConfiguration: FieldDecodable {
       let domains = fields.strings("trustDomains")
       let source = pem.map { TrustedAuthority.Source.pem($0) } ?? url.flatMap { Self.bundle(at: $0, &fields) }
       authority = source.map { TrustedAuthority(source: $0, trustDomains: domains) }
-      // Names of Kubernetes' own signers, whose authority this is: trusted as any other (Istio, `CertificateData`).
-      fields.ignore("certSigners")
+      // `certSigners` names the Kubernetes signers of this CA, which is trusted like any other (Istio, `CertificateData`).
+      fields.noteIdle("certSigners")
       if pem != nil && url != nil { fields.error("", "pem and spiffeBundleUrl exclude each other") }
       if let pem, !pem.hasPrefix("-----BEGIN CERTIFICATE-----") { fields.error("pem", "not a certificate in PEM") }
     }
 
-    /// Istio takes an address without a scheme for one of https, too.
+    /// As in Istio, an address without a scheme defaults to https.
     private static func bundle(at text: String, _ fields: inout Fields) -> TrustedAuthority.Source? {
       let url = text.contains("://") ? text : "https://" + text
       do throws(NameError) { return .bundle(try HTTPURL(parsing: url, onlySecure: true)) } catch {
@@ -212,34 +209,39 @@ extension ProxyDefaults: FieldDecodable {
     terminationDrain = fields.duration("terminationDrainDuration", min: .zero)
     drain = fields.duration("drainDuration", min: .zero)
     underscores = (fields.object("connectionSettings") as ConnectionSettings?)?.underscores ?? .allow
-    fields.ignore("tracing")
-    // It adds Envoy's own statistics to Istio's standard metrics. There is no Envoy here: all there is, is always shown.
-    _ = fields.object("proxyStatsMatcher") as StatsMatcher?
+    // `proxyStatsMatcher` enables extra Envoy statistics. This proxy is not Envoy, and always exposes all its metrics.
+    fields.object("proxyStatsMatcher") { Self.checkStatsMatcher(&$0) }
     // Zero asks for a thread for each core.
     if fields.has("concurrency"), fields.tree("concurrency").number != 0 {
       fields.report.notEnforced(fields.path / "concurrency", "`start --workers` says how many threads serve")
     }
-    // Of Envoy's own process, of its injection into pods, and of the control plane, none of which there is. Commands are
-    // never started before their proxy, and listeners that go are drained.
-    fields.ignore(
+    for (name, value) in fields.tree("proxyMetadata").entries where name != "OTEL_RESOURCE_ATTRIBUTES" {
+      let path = fields.path / "proxyMetadata" / name
+      if name == "METRICS_LOCALHOST_ACCESS_ONLY", value.isTrue {
+        fields.report.dropped(path, "other hosts can read the metrics", hint: "close their port in the hosts' firewalls")
+      } else {
+        fields.report.idle(path)
+      }
+    }
+    // The first two fields are decoded elsewhere. The third is implied: applications always start after the proxy.
+    fields.ignore("tracing", "proxyMetadata", "holdApplicationUntilProxyStarts")
+    fields.noteIdle(
       "configPath", "binaryPath", "serviceCluster", "tracingServiceName", "discoveryAddress",
       "discoveryRefreshDelay", "zipkinAddress", "statsdUdpAddress", "envoyMetricsServiceAddress", "proxyAdminPort",
       "availabilityZone", "controlPlaneAuthPolicy", "customConfigFile", "statNameLength", "proxyBootstrapTemplatePath",
-      "interceptionMode", "sds", "envoyAccessLogService", "envoyMetricsService", "proxyMetadata", "runtimeValues", "statusPort",
-      "extraStatTags", "meshId", "readinessProbe", "holdApplicationUntilProxyStarts", "caCertificatesPem", "image",
+      "interceptionMode", "sds", "envoyAccessLogService", "envoyMetricsService", "runtimeValues", "statusPort",
+      "extraStatTags", "meshId", "readinessProbe", "caCertificatesPem", "image",
       "privateKeyProvider", "fileFlushInterval", "fileFlushMinSizeKb", "statsCompression", "statsEvictionInterval",
       "proxyHttpPort")
     fields.noteRetired("connectTimeout", "parentShutdownDuration")
   }
 
-  private struct StatsMatcher: FieldDecodable {
-    init(_ fields: inout Fields) {
-      for name in ["inclusionPrefixes", "inclusionSuffixes"] { _ = fields.strings(name) }
-      for (index, pattern) in fields.strings("inclusionRegexps").enumerated()
-      where fields.admitPattern("inclusionRegexps", pattern) {
-        do throws(PatternError) { _ = try Pattern(pattern) } catch {
-          fields.report.error((fields.path / "inclusionRegexps")[index], error.reason)
-        }
+  private static func checkStatsMatcher(_ fields: inout Fields) {
+    for name in ["inclusionPrefixes", "inclusionSuffixes"] { _ = fields.strings(name) }
+    for (index, pattern) in fields.strings("inclusionRegexps").enumerated()
+    where fields.admitPattern("inclusionRegexps", pattern) {
+      do throws(PatternError) { _ = try Pattern(pattern) } catch {
+        fields.report.error((fields.path / "inclusionRegexps")[index], error.reason)
       }
     }
   }
@@ -258,8 +260,8 @@ extension ProxyDefaults.Headers: FieldDecodable {
     clientCertificate = fields.name("forwardedClientCert")
     certificateDetails = fields.object("setCurrentClientCertDetails") ?? .init()
     preservesCase = fields.bool("preserveHttp1HeaderCase") ?? false
-    // Workloads tell each other who they are by certificate; there are no such headers to leave out.
-    fields.ignore("metadataExchangeHeaders")
+    // This has no effect: peers are identified by certificate, so metadata exchange headers are never sent.
+    fields.noteIdle("metadataExchangeHeaders")
     tellsHost = fields.object("xForwardedHost") { $0.bool("enabled") } ?? false
     tellsPort = fields.object("xForwardedPort") { $0.bool("enabled") } ?? false
   }
@@ -287,6 +289,8 @@ extension ProxyDefaults.CertificateDetails: FieldDecodable {
 }
 
 extension Fields {
+  fileprivate mutating func noteIdle(_ names: String...) { for name in names where has(name) { report.idle(path / name) } }
+
   /// Settings that Istio once had and ignores today. They live on in the ConfigMaps of clusters that were upgraded.
   fileprivate mutating func noteRetired(_ names: String...) {
     for name in names where has(name) {

@@ -12,7 +12,7 @@ public struct MeshConfiguration: Hashable, Sendable {
   public var trustDomain: String?
   /// Other trust domains whose identities are taken for the mesh's own.
   public var trustDomainAliases: [String]
-  /// Authorities that are trusted besides the mesh's own.
+  /// CAs that are trusted in addition to the mesh's own.
   public var caCertificates: [TrustedAuthority]
   public var rootNamespace: String?
   public var usesAutoMTLS: Bool?
@@ -23,37 +23,37 @@ public struct MeshConfiguration: Hashable, Sendable {
   public var pathNormalization: PathNormalizationMode?
   public var httpRetry: VirtualService.Retries?
   public var inboundRetry: VirtualService.Retries?
-  /// Fills the blocks that a DestinationRule leaves out.
+  /// The default traffic policy, for the settings that a DestinationRule omits.
   public var trafficPolicy: DestinationRule.Blocks?
   public var locality: DestinationRule.LocalitySetting?
   public var serviceExportTo: [String]
   public var clusterLocalHosts: ClusterLocalHosts
   public var virtualServiceExportTo: [String]
   public var destinationRuleExportTo: [String]
-  /// Whether a node's page of metrics has those of its applications, too.
+  /// Whether a node's metrics endpoint also includes the metrics of its applications.
   public var mergesApplicationMetrics: Bool
   public var tlsDefaults: TLSDefaults
   /// OpenSSL's names of groups for key exchange between workloads; empty: the default.
   public var meshCurves: [String]
   /// Whether applications listen on loopback only (`inboundTrafficPolicy: LOCALHOST`).
   public var callsLocalhost: Bool
-  /// How long a connection may be silent until it is taken for opaque; nil: for ever.
+  /// How long a connection may stay silent before it is treated as opaque TCP; nil means no limit.
   public var protocolDetectionTimeout: Duration?
-  /// How long a name's answer is good for that says nothing of it itself.
+  /// How long to cache a DNS response that has no TTL of its own.
   public var dnsRefreshRate: Duration?
   /// Selects the namespaces that the mesh sees, by their labels; empty: all.
   public var discoverySelectors: [GatewayAPI.Selector]
   public var accessLog: AccessLog
-  /// Whether it names the file of that log itself, rather than by a provider.
+  /// Whether MeshConfig names the access log file directly, rather than through a provider.
   public var hasAccessLogFile: Bool
   public var telemetry: TelemetryDefaults
   public var proxy: ProxyDefaults
-  /// Who may be asked by policies with the action CUSTOM, by name.
+  /// The external authorizers available to CUSTOM policies, by provider name.
   public var authorizers: [String: ExternalAuthorizer]
 }
 
 extension MeshConfiguration {
-  /// The mesh's own among the objects of a configuration; nil where the defaults hold.
+  /// Extracts the MeshConfig from its object; nil if the defaults apply.
   package static func of(_ object: MeshObject?) -> MeshConfiguration? {
     guard let object, object.key == key, case .configMap(let map) = object.spec, let text = map.data[dataKey] else {
       return nil
@@ -62,7 +62,6 @@ extension MeshConfiguration {
     return read(text, into: &report)
   }
 
-  /// Checks what the ConfigMap says.
   static func check(_ map: ConfigMap, meta: ObjectMeta, into report: inout Report) {
     guard meta.name == key.name else { return }
     let data = FieldPath.root / "data"

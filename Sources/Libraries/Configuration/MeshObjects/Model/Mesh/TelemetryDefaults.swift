@@ -1,14 +1,14 @@
 import SnapshotModel
 import Telemetry
 
-/// What a MeshConfig says of telemetry: who can be sent something, and who is where no Telemetry says otherwise.
+/// The telemetry settings of a MeshConfig: the available providers, and the defaults that a Telemetry can override.
 public struct TelemetryDefaults: Hashable, Sendable {
   public enum Provider: Hashable, Sendable {
-    /// As a workload is traced that uses it and says no more.
+    /// A tracing provider, with the policy of a workload that uses it without overrides.
     case tracer(TracingPolicy)
     case log(RequestLog)
     case prometheus
-    /// Of a kind that nothing is sent to.
+    /// A kind of provider to which the mesh sends no telemetry.
     case other
   }
 
@@ -21,13 +21,13 @@ public struct TelemetryDefaults: Hashable, Sendable {
   public var accessLogging: [String] = []
   public var tracer = Tracer()
 
-  /// `defaultConfig.tracing`, which holds where a Telemetry leaves something out.
+  /// `defaultConfig.tracing`, which supplies defaults for the settings that a Telemetry omits.
   public struct Tracer: Hashable, Sendable {
     public var samplingPercentage: Double?
     public var hasIstioTags: Bool?
     public var tags: [Keyed<TelemetryPolicy.CustomTag>] = []
     public var urlBytesMax: Int?
-    /// While neither a Telemetry nor a default provider says who gets spans.
+    /// The tracing policy used when neither a Telemetry nor a default provider selects a tracer.
     public var byDefault: TracingPolicy?
   }
 
@@ -50,7 +50,7 @@ public struct TelemetryDefaults: Hashable, Sendable {
     }
   }
 
-  /// Those that providers are.
+  /// The services that back the providers.
   var services: [CalledService] {
     (Array(providers.values) + [tracer.byDefault.map { .tracer($0) }].compactMap { $0 }).compactMap { provider in
       switch provider {

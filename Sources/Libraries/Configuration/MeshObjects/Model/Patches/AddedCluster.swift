@@ -15,7 +15,7 @@ extension PatchTranslation {
       let endpoints = value.tree("load_assignment")["endpoints"].items.flatMap { $0[snake: "lb_endpoints"].items }
       let socket = endpoints.first?["endpoint"]["address"][snake: "socket_address"]
       let name = value.requiredString("name")
-      // The service's own objects say how it is reached.
+      // Ignore the cluster's connection settings: the target service's own configuration applies instead.
       value.ignoreOthers()
       guard let host = socket?["address"].text, let port = socket?[snake: "port_value"].number.flatMap(UInt16.init(exactly:))
       else { return nil }

@@ -14,7 +14,7 @@ extension PatchTranslation {
 extension Fields {
   private static let timeout = Duration.milliseconds(200)
 
-  /// Nil where the filter would not decide as in Envoy, so that it is refused as a guard.
+  /// Returns nil if the filter would not behave as in Envoy, so that it is rejected as an unenforced access control.
   fileprivate mutating func authorizer() -> InsertedAuthorizer? {
     ignore("transport_api_version", "transportApiVersion", "use_alpha", "useAlpha")
     var isExact = true
@@ -51,7 +51,7 @@ extension Fields {
     form.told = told
     if let prefix = envoyString("path_prefix"), !prefix.isEmpty {
       if !ExternalAuthorizer.HTTPForm.isPathPrefix(prefix) {
-        // A stored authorizer has to go on refusing requests.
+        // Do not fail an object that is already stored, because its authorizer must keep denying requests.
         report.errorUnlessStored(
           path / spelling("path_prefix"), "must be a path that begins with a slash", hint: "percent-encode blanks and line ends"
         )

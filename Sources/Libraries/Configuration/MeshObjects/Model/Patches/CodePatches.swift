@@ -37,7 +37,7 @@ extension PatchTranslation {
 
 extension Fields {
   fileprivate mutating func luaScripts() -> LuaScripts? {
-    // A script that has changed the head always has its request routed again.
+    // A request is always routed again after a script changes its headers, so this option is redundant.
     ignore("clear_route_cache", "clearRouteCache")
     let usual = envoyString("inline_code").map(Self.script) ?? message("default_source_code") { $0.script() }
     let names = tree("source_codes").entries.map(\.key)
@@ -64,7 +64,7 @@ extension Fields {
     return effects.isEmpty ? UnconfiguredFilter() : effects
   }
 
-  /// The entries for Envoy's and Istio's other filters stay unread.
+  /// Reads the metadata for Lua scripts, ignoring the entries for other Envoy and Istio filters.
   fileprivate mutating func scriptMetadata() -> ScriptMetadata? {
     var byFilter: [String: ScriptMetadata.Values] = [:]
     for name in entries.map(\.key) where name.contains("lua") || !["envoy.", "istio"].contains(where: name.hasPrefix) {
@@ -75,7 +75,7 @@ extension Fields {
 
   private static func structure(_ written: DocumentTree) -> ScriptMetadata.Values? {
     guard let text = written.node.map(JSONText.canonical) else { return nil }
-    // The document's own limits hold already.
+    // The enclosing document has already been checked against its limits.
     let limits = JSONValue.Limits(bytes: text.count, depth: ConfigLimits.depthMax, values: text.count)
     guard case .object(let members)? = try? JSONValue(parsing: text, limits: limits) else { return nil }
     return members
@@ -85,7 +85,7 @@ extension Fields {
     envoyBool("disabled") == true ? DisabledFilter() : UnconfiguredFilter()
   }
 
-  /// A `DataSource`.
+  /// Reads a Lua script from an Envoy `DataSource`.
   private mutating func script() -> ExtensionFilter? {
     let bytes = envoyString("inline_bytes").flatMap { Base64.decode($0) }
     return (envoyString("inline_string") ?? bytes.map { String(decoding: $0, as: UTF8.self) }).map(Self.script)
@@ -93,7 +93,7 @@ extension Fields {
 
   private static func script(_ source: String) -> ExtensionFilter { ExtensionFilter(.lua(source), failStrategy: .reload) }
 
-  /// A `PluginConfig`.
+  /// Reads an Envoy Wasm `PluginConfig`.
   fileprivate mutating func plugin() -> ExtensionFilter? {
     ignore("name")
     let machine = message(has("inline_vm_config") ? "inline_vm_config" : "vm_config") { $0.machine() }
@@ -117,7 +117,7 @@ extension Fields {
     return written["@type"].text?.hasSuffix(".BytesValue") == true ? Base64.decode(text) ?? [] : Array(text.utf8)
   }
 
-  /// A `VmConfig`.
+  /// Reads an Envoy Wasm `VmConfig`.
   private mutating func machine() -> WasmPlugin? {
     // Each plug-in has a VM of its own, which compiles the module itself.
     ignore(
@@ -127,7 +127,7 @@ extension Fields {
     let file = code["local"]["filename"].text
     let source: ModuleSource
     if let url = code["remote"][snake: "http_uri"]["uri"].text, ["http", "https", "oci"].contains(WrittenURL(url)?.scheme) {
-      // Istio's agent takes both of these for no digest.
+      // Istio's agent treats both "" and "nil" as no digest.
       let digest = code["remote"]["sha256"].text.flatMap { ["", "nil"].contains($0) ? nil : $0.lowercased() }
       if let digest { ModuleSource.check(digest: digest, at: path / "code" / "remote" / "sha256", into: &report) }
       source = ModuleSource(url: url, sha256: digest)

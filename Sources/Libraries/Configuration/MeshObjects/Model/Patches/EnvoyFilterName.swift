@@ -21,7 +21,7 @@ enum EnvoyFilterName {
   /// The type of a `typed_config`; for a `TypedStruct`, of its content.
   static func type(of config: DocumentTree) -> String? { typeKeys.lazy.compactMap { config[$0].text }.first }
 
-  /// The word that says which filter it is, such as `lua`: from the type, and without one from the name.
+  /// Returns the filter's short name, such as `lua`, derived from its type URL or else from its name.
   static func package(named name: String, config: DocumentTree) -> String {
     let parts = (type(of: config) ?? "").split { $0 == "." || $0 == "/" }
     guard let version = parts.lastIndex(where: { $0.hasPrefix("v2") || $0.hasPrefix("v3") }), version > 0 else {

@@ -55,7 +55,7 @@ extension Fields {
     }
   }
 
-  /// A `HeaderValue`, whose value may have operators.
+  /// Reads an Envoy `HeaderValue`, which may contain `%…%` command operators.
   mutating func headerValue() -> HeaderOperations.Field? {
     let name = requiredString("key").lowercased()
     let value = scalar("value") ?? ""
@@ -118,13 +118,13 @@ private enum AppendAction: String, CaseIterable {
 }
 
 extension CalledService {
-  /// By Istio's name of its cluster: `outbound|8081||ratelimit.default.svc.cluster.local`.
+  /// Parses an Istio cluster name, such as `outbound|8081||ratelimit.default.svc.cluster.local`.
   init?(cluster: String) {
     guard cluster.hasPrefix("outbound|"), let name = ClusterName(cluster), let port = UInt16(name.port) else { return nil }
     self.init(named: name.host[...], port: port)
   }
 
-  /// By a URL, or a host with its port.
+  /// Parses a URL or `host:port`.
   init?(target: String) {
     let rest = target.firstRange(of: "://").map { target[$0.upperBound...] } ?? target[...]
     let parts = (rest.split(separator: "/").first ?? "").split(separator: ":")

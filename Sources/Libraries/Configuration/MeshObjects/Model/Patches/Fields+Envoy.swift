@@ -1,6 +1,6 @@
 /// Reads Envoy's messages as protobuf's JSON mapping allows them to be written.
 extension Fields {
-  /// The spelling that is written of a field that has two in JSON: that of Protobuf, or camel case.
+  /// Returns the spelling that the document uses for a field: protobuf's snake case, or camel case.
   mutating func spelling(_ snake: String) -> String {
     if has(snake) { return snake }
     let words = snake.split(separator: "_")
@@ -43,9 +43,9 @@ extension Fields {
     }
   }
 
-  /// Reports the fields that were not asked for as not enforced, each with the native field where there is one.
+  /// Reports each unread field as not enforced, and suggests the native equivalent if there is one.
   mutating func reportUntranslated() {
-    // The statistics of the proxy have their own names.
+    // Skip `stat_prefix`, because this proxy does not use Envoy's statistic names.
     let names = unread.filter { !["stat_prefix", "statPrefix", "@type"].contains($0) }
     // Istio, too, only warns of a field that Envoy does not have.
     for name in names {

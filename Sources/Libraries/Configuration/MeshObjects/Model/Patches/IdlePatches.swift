@@ -11,7 +11,7 @@ struct IdlePatches {
     }
   }
 
-  /// For the whole object; nil when all its patches have an effect.
+  /// A summary for the whole EnvoyFilter; nil if all its patches have an effect.
   var summary: String? {
     found.first.map { "configPatches[\($0.index)]: \($0.reason)" + (found.count > 1 ? " (and \(found.count - 1) more)" : "") }
   }

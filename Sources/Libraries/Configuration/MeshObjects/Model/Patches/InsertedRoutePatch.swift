@@ -11,7 +11,7 @@ extension PatchTranslation {
 }
 
 extension InsertedRoute {
-  /// The part that a workload's own proxy leaves out.
+  /// Describes the part of the inserted route that is not applied outside gateways; nil if all of it is.
   func gapAtWorkloads(_ effects: PatchEffects) -> String? {
     guard isForWorkloads else { return "only gateways get this route; write context: GATEWAY, or a VirtualService" }
     let isPlain = effects.all.allSatisfy { settings in
@@ -45,7 +45,7 @@ extension Fields {
       default: .last
       }
     var route = InsertedRoute(patch.name, match, action, at: place)
-    // The calls to a workload have one route.
+    // A workload has only a single inbound route.
     route.isForWorkloads =
       response != nil && (place == .first || place == .before) && (!namesRoute || patch.match.context == .inbound)
     guard route.isForWorkloads || patch.match.holds(in: .gateway) else { return nil }
@@ -53,7 +53,7 @@ extension Fields {
     return effects
   }
 
-  /// Nil where a condition is not translated: without it, the route would take other requests.
+  /// Returns nil if a condition is unsupported, because dropping it would make the route match other requests.
   private mutating func routeMatch() -> RouteMatch? {
     func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
     let prefix = scalar("prefix")
@@ -74,7 +74,7 @@ extension Fields {
         continue
       }
       match.withoutHeaders.append(condition.field)
-      // In Envoy, a header that is missing has no other value either.
+      // In Envoy, an inverted value match does not match a missing header, so require the header to be present.
       if condition.field.match != .present { match.headers.append(FieldMatch(name: condition.field.name, match: .present)) }
     }
     for (written, parameter) in zip(tree("query_parameters").items, parameters) {

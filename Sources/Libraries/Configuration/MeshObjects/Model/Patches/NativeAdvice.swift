@@ -1,6 +1,6 @@
 /// The configuration to write instead of a filter or field of Envoy that is not translated.
 enum NativeAdvice {
-  /// By the package of a filter, the name of a field, or `applyTo`.
+  /// The advice, keyed by a filter's package, a field name or an `applyTo` value.
   static let table: [(words: [String], native: String)] = [
     (["cors"], "corsPolicy of a VirtualService"),
     (["fault"], "fault of a VirtualService"),

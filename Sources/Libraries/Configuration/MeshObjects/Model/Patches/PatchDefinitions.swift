@@ -34,7 +34,7 @@ package struct PatchDefinitions {
     }
   }
 
-  /// The settings of a filter with what it names filled in. A `DiscoveredFilter` stays where nothing defines it.
+  /// A filter's settings with its references resolved. A `DiscoveredFilter` without a definition stays unresolved.
   package func effects(of filter: Placed) -> PatchEffects {
     var effects = filter.patch.effects
     if effects[DiscoveredFilter.self] != nil { effects = find(.extensionConfig, filter.patch.name, for: filter) ?? effects }

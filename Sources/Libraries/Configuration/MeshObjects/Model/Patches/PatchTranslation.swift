@@ -26,8 +26,8 @@ struct PatchTranslation: Sendable {
   enum Subject: Sendable {
     /// Fields of `patch.value`. Several translations may read one value.
     case value(of: Set<EnvoyFilter.Target>, read: @Sendable (EnvoyFilter.Patch, inout Fields) -> (any PatchSettings)?)
-    /// The `typed_config` of an HTTP filter, and its entry in `typed_per_filter_config`, both out of their wrappers. A reader for
-    /// routes returns `DisabledFilter` to switch the filter off. The name is that of its package, such as `lua`.
+    /// Reads an HTTP filter's unwrapped `typed_config` and its `typed_per_filter_config` entry. `readForRoute` returns
+    /// `DisabledFilter` to disable the filter. The string is the filter's package name, such as `lua`.
     case httpFilter(String, read: Reader, readForRoute: Reader? = nil)
   }
 

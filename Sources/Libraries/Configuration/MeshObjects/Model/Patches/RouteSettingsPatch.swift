@@ -75,7 +75,7 @@ extension Fields {
     return message("append") { $0.headerOption() } ?? removal
   }
 
-  /// A workload's own routes lead to its application, where the caller's timeout and retries hold.
+  /// Reads a route action. On inbound routes, the caller's timeout and retries apply instead of the patch's.
   mutating func action(ofRoute isRoute: Bool, isInbound: Bool) -> PatchEffects? {
     var effects = PatchEffects()
     var descriptors = RouteDescriptors(descriptorRules())
@@ -91,7 +91,7 @@ extension Fields {
   private mutating func retries() -> RetryPatch {
     var patch = RetryPatch()
     if let words = envoyString("retry_on") {
-      let parsed = RetryWords.parse(words)
+      let parsed = RetryOnNames.parse(words)
       patch.conditions = parsed.conditions
       patch.statusCodes = parsed.statusCodes
       if let word = parsed.unknown.first {

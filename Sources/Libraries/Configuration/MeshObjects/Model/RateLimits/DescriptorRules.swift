@@ -2,30 +2,25 @@ import SnapshotModel
 
 extension Fields {
   /// The `rate_limits` of a route, a virtual host or a filter.
-  mutating func descriptorRules() -> [RateLimitDescriptorRule] {
-    (list(spelling("rate_limits")) as [DescriptorRules.Rule]).compactMap(\.descriptor)
-  }
+  mutating func descriptorRules() -> [RateLimitDescriptorRule] { list(spelling("rate_limits"), DescriptorRules.rule) }
 }
 
 /// Envoy's `RateLimit` and its actions.
 private enum DescriptorRules {
-  struct Rule: FieldDecodable {
-    private(set) var descriptor: RateLimitDescriptorRule?
-    init(_ fields: inout Fields) {
-      let actions: [Action] = fields.list("actions")
-      let stage = fields.int("stage", in: 0...10) ?? 0
-      fields.note("limit", "nothing here writes the metadata that would override the limit")
-      let addend = fields.spelling("hits_addend")
-      fields.note(addend, "each request counts once")
-      let late = fields.spelling("apply_on_stream_done")
-      if fields.bool(late) == true { fields.report.notEnforced(fields.path / late, "requests are counted when they come") }
-      // Runtime keys, which are off unless a runtime says otherwise.
-      fields.ignore("disable_key", "disableKey")
-      fields.ignoreUnread()
-      if actions.isEmpty { fields.error("actions", "required") }
-      let understood = actions.compactMap(\.action)
-      if understood.count == actions.count { descriptor = RateLimitDescriptorRule(actions: understood, stage: stage) }
-    }
+  static func rule(_ fields: inout Fields) -> RateLimitDescriptorRule? {
+    let actions: [Action] = fields.list("actions")
+    let stage = fields.int("stage", in: 0...10) ?? 0
+    fields.note("limit", "nothing here writes the metadata that would override the limit")
+    let addend = fields.spelling("hits_addend")
+    fields.note(addend, "each request counts once")
+    let late = fields.spelling("apply_on_stream_done")
+    if fields.bool(late) == true { fields.report.notEnforced(fields.path / late, "requests are counted when they come") }
+    // Ignore `disable_key`, which has an effect only if it is set in Envoy's runtime configuration.
+    fields.ignore("disable_key", "disableKey")
+    fields.ignoreUnread()
+    if actions.isEmpty { fields.error("actions", "required") }
+    let understood = actions.compactMap(\.action)
+    return understood.count == actions.count ? RateLimitDescriptorRule(actions: understood, stage: stage) : nil
   }
 
   private struct Action: FieldDecodable {
@@ -36,14 +31,14 @@ private enum DescriptorRules {
         ("request_headers", { $0.object($1, DescriptorRules.requestHeaders) }),
         ("remote_address", { $0.object($1) { _ in .remoteAddress } }),
         ("generic_key", { $0.object($1, DescriptorRules.genericKey) }),
-        ("header_value_match", { ($0.object($1) as HeaderValueMatch?)?.action }),
+        ("header_value_match", { $0.object($1, DescriptorRules.headerValueMatch) }),
         ("destination_cluster", { $0.object($1) { _ in .destinationCluster } }),
         ("source_cluster", { $0.object($1) { _ in .sourceCluster } }),
         ("masked_remote_address", { $0.object($1, DescriptorRules.maskedAddress) }),
         ("metadata", { $0.message($1) { $0.metadataAction() } }),
         ("dynamic_metadata", { $0.message($1) { $0.metadataAction() } }),
         ("query_parameters", { $0.message($1) { $0.queryAction() } }),
-        ("extension", { ($0.object($1) as Extension?)?.action }),
+        ("extension", { $0.object($1, DescriptorRules.expression) }),
       ]
       for parser in parsers {
         let name = fields.spelling(parser.name)
@@ -83,43 +78,31 @@ private enum DescriptorRules {
       ipv6Bits: fields.int(fields.spelling("v6_prefix_mask_len"), in: 0...128) ?? 128)
   }
 
-  private struct HeaderValueMatch: FieldDecodable {
-    private(set) var action: RateLimitAction?
-    init(_ fields: inout Fields) {
-      let value = fields.requiredString(fields.spelling("descriptor_value"))
-      let key = fields.string(fields.spelling("descriptor_key")) ?? "header_match"
-      let matchers: [EnvoyHeaderMatcher] = fields.list("headers")
-      let expected = fields.bool(fields.spelling("expect_match")) ?? true
-      if matchers.isEmpty { fields.error("headers", "required") }
-      let conditions = matchers.compactMap(\.condition)
-      guard conditions.count == matchers.count else { return }
-      action = .headerValueMatch(key: Array(key.utf8), value: Array(value.utf8), conditions: conditions, expected: expected)
-    }
+  private static func headerValueMatch(_ fields: inout Fields) -> RateLimitAction? {
+    let value = fields.requiredString(fields.spelling("descriptor_value"))
+    let key = fields.string(fields.spelling("descriptor_key")) ?? "header_match"
+    let matchers: [EnvoyHeaderMatcher] = fields.list("headers")
+    let expected = fields.bool(fields.spelling("expect_match")) ?? true
+    if matchers.isEmpty { fields.error("headers", "required") }
+    let conditions = matchers.compactMap(\.condition)
+    guard conditions.count == matchers.count else { return nil }
+    return .headerValueMatch(key: Array(key.utf8), value: Array(value.utf8), conditions: conditions, expected: expected)
   }
 
-  /// Of the expressions that Envoy can compute, the caller's identity.
-  private struct Extension: FieldDecodable {
-    private struct Config: FieldDecodable {
-      let key: String
-      let text: String
-      init(_ fields: inout Fields) {
-        key = fields.string(fields.spelling("descriptor_key")) ?? ""
-        text = fields.string("text") ?? ""
-        fields.ignoreOthers()
-      }
-    }
-    private(set) var action: RateLimitAction?
-    init(_ fields: inout Fields) {
-      let config: Config? = fields.object(fields.spelling("typed_config"))
-      fields.ignore("name")
-      guard let config, !config.key.isEmpty, config.text == "connection.uri_san_peer_certificate" else { return }
-      action = .principal(key: Array(config.key.utf8))
+  /// An Envoy expression descriptor. Only the caller's identity is supported.
+  private static func expression(_ fields: inout Fields) -> RateLimitAction? {
+    fields.ignore("name")
+    return fields.object(fields.spelling("typed_config")) { config -> RateLimitAction? in
+      let key = config.string(config.spelling("descriptor_key")) ?? ""
+      let text = config.string("text")
+      config.ignoreOthers()
+      return !key.isEmpty && text == "connection.uri_san_peer_certificate" ? .principal(key: Array(key.utf8)) : nil
     }
   }
 }
 
 extension Fields {
-  /// Nil for the metadata of routes.
+  /// Reads a `metadata` rate limit action. Returns nil if its source is route metadata.
   fileprivate mutating func metadataAction() -> RateLimitAction? {
     let key = requiredString(spelling("descriptor_key"))
     let place = tree("metadata_key")

@@ -8,7 +8,7 @@ struct EnvoyHeaderMatcher: FieldDecodable {
   init(_ fields: inout Fields) {
     let name = Array(fields.requiredString("name").lowercased().utf8)
     var isInverted = fields.bool(fields.spelling("invert_match")) ?? false
-    let expression: Expression? = fields.object(fields.spelling("safe_regex_match"))
+    let expression: StringMatch? = fields.object(fields.spelling("safe_regex_match"), Self.readRegex)
     let text: Text? = fields.object(fields.spelling("string_match"))
     let isPresent = fields.bool(fields.spelling("present_match"))
     var older: StringMatch?
@@ -22,18 +22,14 @@ struct EnvoyHeaderMatcher: FieldDecodable {
     }
     fields.ignoreUnread()
     if isPresent == false { isInverted.toggle() }
-    let match = expression?.match ?? text?.match ?? older ?? .present
+    let match = expression ?? text?.match ?? older ?? .present
     condition = RateLimitCondition(FieldMatch(name: name, match: match), isInverted: isInverted)
   }
 
-  private struct Expression: FieldDecodable {
-    private(set) var match: StringMatch?
-    init(_ fields: inout Fields) {
-      let text = fields.requiredString("regex")
-      fields.ignore("google_re2", "googleRe2")
-      if text.isEmpty { return }
-      match = fields.checkPattern("regex", text).map { .regex($0) }
-    }
+  private static func readRegex(_ fields: inout Fields) -> StringMatch? {
+    let text = fields.requiredString("regex")
+    fields.ignore("google_re2", "googleRe2")
+    return text.isEmpty ? nil : fields.checkPattern("regex", text).map { .regex($0) }
   }
 
   private struct Text: FieldDecodable {
@@ -52,8 +48,7 @@ struct EnvoyHeaderMatcher: FieldDecodable {
     private(set) var match: StringMatch?
     init(_ fields: inout Fields) {
       let ignoresCase = fields.bool(fields.spelling("ignore_case")) ?? false
-      let expression: Expression? = fields.object(fields.spelling("safe_regex"))
-      match = expression?.match
+      match = fields.object(fields.spelling("safe_regex"), EnvoyHeaderMatcher.readRegex)
       for form in Form.allCases {
         if let value = fields.string(form.rawValue) { match = form.match(value, ignoringCase: ignoresCase) }
       }

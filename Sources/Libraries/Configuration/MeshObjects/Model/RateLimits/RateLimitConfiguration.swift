@@ -16,7 +16,7 @@ public enum RateLimitConfiguration {
     }
   }
 
-  /// At most, told without reading them.
+  /// An upper bound on the compiled size of the limits, estimated without parsing them.
   static func compiledBytes(of map: ConfigMap) -> Int {
     map.data.values.filter(mayHoldLimits).sum { text in
       let hasAliases = text.utf8.contains(ASCII.ampersand) && text.utf8.contains(ASCII.asterisk)
@@ -24,7 +24,7 @@ public enum RateLimitConfiguration {
     }
   }
 
-  /// Whether it has both keys, as YAML or JSON spell them.
+  /// Whether the text contains both the `domain` and `descriptors` keys, in YAML or JSON syntax.
   private static func mayHoldLimits(_ text: String) -> Bool {
     ["descriptors", "domain"].allSatisfy { key in [":", " :", "\"", "'"].contains { text.contains(key + $0) } }
   }
@@ -41,7 +41,7 @@ public enum RateLimitConfiguration {
       if let error, error.reason.contains(YAMLTreeBuilder.aliasRule) {
         report.errorUnlessStored(.root / "data" / name, "line \(error.position.line): \(error.reason)", hint: nil)
       }
-      // Whatever else a ConfigMap holds is its owner's.
+      // Ignore ConfigMap data that is not a rate limit configuration.
       guard let document = documents.first, document["domain"] != nil,
         document["descriptors"] != nil
       else { return nil }
@@ -76,7 +76,7 @@ public enum RateLimitConfiguration {
       if fields.bool("quota_mode") == true {
         fields.report.notEnforced(fields.path / "quota_mode", "the limit holds by itself")
       }
-      // What the service's own statistics and answers say.
+      // These fields affect only the rate limit service's own statistics and responses.
       fields.ignore("detailed_metric", "value_to_metric", "metadata")
       rule.next = fields.level()
       if isShared && value?.contains(ASCII.asterisk) != true {
@@ -121,7 +121,7 @@ extension Fields {
 }
 
 extension RateLimitDomain.Level {
-  /// False when there is one for the same already.
+  /// Returns false if the descriptor is a duplicate.
   fileprivate mutating func add(_ item: RateLimitConfiguration.Descriptor) -> Bool {
     guard let value = item.value else { return others.updateValue(item.rule, forKey: item.key) == nil }
     guard value.contains(ASCII.asterisk) else {

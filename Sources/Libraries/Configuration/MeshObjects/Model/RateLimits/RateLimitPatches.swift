@@ -21,25 +21,25 @@ extension PatchTranslation {
         + "For routes: `rate_limits`, `vh_rate_limits`"))
 }
 
-private enum StandingHeaders: String, CaseIterable {
+private enum RateLimitHeaders: String, CaseIterable {
   case off = "OFF"
   case draft = "DRAFT_VERSION_03"
 }
 
 extension ConfigLimits {
-  /// Buckets of one descriptor without a value: a request searches them under a lock.
+  /// The maximum number of buckets for a descriptor without a value. A request searches them under a lock.
   static let limitedValuesMax = 4096
 }
 
 extension Fields {
   fileprivate mutating func localLimit() -> (any PatchSettings)? {
     let bucket = tokenBucket()
-    // Envoy counts and enforces nothing until both are written.
+    // As in Envoy, `filter_enabled` and `filter_enforced` both default to 0%.
     var limit = LocalRateLimit(
       bucket: bucket ?? LocalRateLimit.Bucket(maxTokens: 1, fillInterval: .seconds(1)),
       enabledPartsPerMillion: runtimeFraction("filter_enabled") ?? 0,
       enforcedPartsPerMillion: runtimeFraction("filter_enforced") ?? 0, status: refusalStatus("status"),
-      responseHeaders: refusalHeaders(), addsStanding: addsStanding())
+      responseHeaders: refusalHeaders(), addsRateLimitHeaders: addsRateLimitHeaders())
     limit.descriptors = messages("descriptors") { descriptor in
       let entries = descriptor.messages("entries") { entry in
         RateLimitDomain.Level.Entry(
@@ -85,7 +85,7 @@ extension Fields {
     filter.deniesOnFailure = envoyBool("failure_mode_deny") ?? false
     filter.refusesAsExhausted = envoyBool("rate_limited_as_resource_exhausted") ?? false
     filter.marksRefusals = envoyBool("disable_x_envoy_ratelimited_header") != true
-    filter.addsStanding = addsStanding()
+    filter.addsRateLimitHeaders = addsRateLimitHeaders()
     filter.status = refusalStatus("rate_limited_status")
     filter.failureStatus = httpStatus("status_on_error") ?? filter.failureStatus
     filter.responseHeaders = refusalHeaders()
@@ -93,7 +93,7 @@ extension Fields {
       service.ignore("transport_api_version", "transportApiVersion")
       return service.grpcService("grpc_service")
     }
-    // Envoy knows only the filter's own timeout; an author who writes the other one means it.
+    // Envoy uses only the filter's own timeout. Fall back to the service's timeout, since its author intended one.
     if let timeout = envoyDuration("timeout") ?? asked?.timeout, timeout > .zero { filter.timeout = timeout }
     if let type = envoyString("request_type"), !["", "both"].contains(type) {
       report.notEnforced(path / spelling("request_type"), "requests from inside and outside are limited alike")
@@ -110,7 +110,7 @@ extension Fields {
     return limit
   }
 
-  /// Envoy takes a status that is no refusal for the usual one.
+  /// As in Envoy, a status below 400 is replaced by the default, 429.
   private mutating func refusalStatus(_ snake: String) -> UInt16 { httpStatus(snake).flatMap { $0 >= 400 ? $0 : nil } ?? 429 }
 
   private mutating func refusalHeaders() -> [HeaderOperations.Field] {
@@ -122,5 +122,7 @@ extension Fields {
     }
   }
 
-  private mutating func addsStanding() -> Bool { name(spelling("enable_x_ratelimit_headers")) == StandingHeaders.draft }
+  private mutating func addsRateLimitHeaders() -> Bool {
+    name(spelling("enable_x_ratelimit_headers")) == RateLimitHeaders.draft
+  }
 }

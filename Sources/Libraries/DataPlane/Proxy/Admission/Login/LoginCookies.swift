@@ -24,7 +24,7 @@ final class LoginCookies {
     name = Self.name(of: policy)
   }
 
-  /// The beginning of the names of a policy's cookies.
+  /// The name prefix of a policy's cookies.
   static func name(of policy: String) -> String {
     RequestCookies.loginPrefix + hexString(SHA256.hash(Array(policy.utf8)).prefix(4))
   }
@@ -39,7 +39,7 @@ final class LoginCookies {
   }
 
   func seal(_ content: [UInt8], as purpose: Purpose, host: String) -> String {
-    // The client chooses a part of an attempt, which is therefore not compressed.
+    // A login attempt contains client-controlled data, so it is not compressed before encryption.
     let packed: [UInt8]? = purpose == .attempt ? nil : Zlib.system?.compress(content)
     let plain: [UInt8] = [(packed == nil ? Packing.plain : Packing.deflated).rawValue] + (packed ?? content)
     let nonce: [UInt8] = secureRandom(count: AEAD.nonceBytes)
@@ -65,7 +65,7 @@ final class LoginCookies {
 
   // MARK: Sessions
 
-  /// The sealed session. Its first part begins with the number of parts, so that a leftover of a longer one does no harm.
+  /// Reassembles the encrypted session. The first cookie holds the part count, so stale extra parts are ignored.
   func sessionValue(in cookies: RequestCookies) -> [UInt8]? {
     guard let first = cookies["\(name)-0"], let digit = first.first else { return nil }
     let count = Int(digit) - Int(ASCII.zero)
@@ -100,7 +100,7 @@ final class LoginCookies {
 
   private func attemptName(_ challenge: String) -> String { "\(name)-a\(challenge.prefix(12))" }
 
-  /// Only the callback gets this cookie, and gets it from the provider's site too.
+  /// The `Set-Cookie` value for a login attempt. The cookie is sent only to the callback, even cross-site.
   ///
   /// - Parameter verifier: nil clears it.
   func attemptHeader(challenge: String, verifier: String?) -> String {
@@ -109,19 +109,20 @@ final class LoginCookies {
       oidc.sameSite == .strict ? .lax : oidc.sameSite)
   }
 
-  /// Nil when another browser has begun the attempt.
+  /// The attempt's PKCE code verifier; nil if a different browser started the attempt.
   func verifier(of attempt: LoginAttempt, in cookies: RequestCookies) -> String? {
     let verifier: String? = cookies[attemptName(attempt.challenge)].map { String(decoding: $0, as: UTF8.self) }
     return verifier.flatMap { Self.challenge(of: $0) == attempt.challenge ? $0 : nil }
   }
 
-  /// RFC 7636 4.2.
+  /// Derives the PKCE code challenge from the verifier (RFC 7636 4.2).
   static func challenge(of verifier: String) -> String { Base64.encode(SHA256.hash(Array(verifier.utf8)), .url) }
   static func nonce(of verifier: String) -> String { challenge(of: "nonce \(verifier)") }
 
   // MARK: Links that are too long for `state`
 
-  /// Nil for other links, and for one that does not fit. All attempts share one cookie, so that abandoned ones do not pile up.
+  /// The cookie for a return URL too long for `state`; nil if it is not needed or does not fit. All attempts share one cookie, so
+  /// that abandoned ones do not pile up.
   func targetHeader(_ target: String, of attempt: LoginAttempt, host: String) -> String? {
     guard target != attempt.target, LoginAttempt.isLocal(target) else { return nil }
     let value: String = seal(Array((attempt.challenge + target).utf8), as: .target, host: host)
@@ -140,10 +141,10 @@ final class LoginCookies {
 
   // MARK: The ID token for the logout
 
-  /// Sealed, the longest hint takes two cookies.
+  /// Once encrypted, the longest ID token hint needs two cookies.
   private var idTokenNames: [String] { ["\(name)-id", "\(name)-id1"] }
 
-  /// Clears the cookies for nil, and for a token that is too long.
+  /// The `Set-Cookie` values that store the ID token, or that clear it if it is nil or too long.
   func idTokenHeaders(_ token: String?, host: String) -> [String] {
     let size: Int = LoginLimits.cookieBytesMax
     var value: [UInt8] = []

@@ -48,14 +48,14 @@ struct OpenIDFlow {
 
   // MARK: Requests to the application
 
-  /// Passes with the session in `admitted`.
-  func admit(_ head: RequestHead, _ passage: LoginPassage, _ admitted: inout WorkerLogins.OpenedSession?) -> StepResult {
+  /// On success, stores the session in `admitted`.
+  func admit(_ head: RequestHead, _ passage: LoginProgress, _ admitted: inout WorkerLogins.OpenedSession?) -> StepResult {
     if let refreshed = passage.refreshed {
       admitted = refreshed
       return .passed
     }
     guard let opened = session else { return begin(head, clearing: []) }
-    // The policy may have come to forward a token that the cookie lacks.
+    // The policy may have been changed to forward a token that the cookie lacks.
     let lacksToken: Bool =
       oidc.forwardsAccessToken && opened.session.accessToken.isEmpty
       || oidc.idTokenHeader != nil && opened.session.idToken.isEmpty
@@ -105,7 +105,7 @@ struct OpenIDFlow {
       return .refused(replies.challenge(page, headers: LoginPage.headers, cookies: cleared))
     }
     let callback: String = callback(for: origin)
-    // Otherwise the browser would drop the cookies.
+    // The callback host must share cookies with this host, or the browser would drop them.
     guard let callbackHost = (try? HTTPURL(parsing: callback))?.host, sharesCookies(with: callbackHost) else {
       return .refused(replies.defect("cookies of \(host) do not reach \(callback); correct redirectURL or cookieDomain"))
     }
@@ -136,19 +136,19 @@ struct OpenIDFlow {
 
   // MARK: The callback
 
-  /// Those of an authorization response that no user can cause (RFC 6749 4.1.2.1).
+  /// The authorization error codes that indicate misconfiguration, since no user can cause them (RFC 6749 4.1.2.1).
   private static let errorsOfSettings: Set<String> = [
     "invalid_request", "invalid_client", "unauthorized_client", "unsupported_response_type", "invalid_scope",
   ]
 
-  /// Nil unless the request's `state` is of this login.
+  /// Decodes the login attempt from the `state` parameter; nil if it does not belong to this login.
   func attempt(of head: RequestHead) -> LoginAttempt? {
     head.formParameter("state").flatMap { sealer.open(Array($0.utf8), as: .attempt, host: host) }.flatMap {
       LoginAttempt(bytes: $0)
     }
   }
 
-  /// A failure never redirects to the provider, which would send the browser straight back.
+  /// Handles the callback. A failure never redirects to the provider, which would cause a redirect loop.
   func finish(_ head: RequestHead) -> StepResult {
     let found: LoginAttempt? = attempt(of: head)
     let isNavigation = head.isNavigation
@@ -166,7 +166,7 @@ struct OpenIDFlow {
           "the login took too long, or the browser has not kept its cookie, which needs HTTPS; open the page again"))
     }
     let used: String = sealer.attemptHeader(challenge: attempt.challenge, verifier: nil)
-    // RFC 9207.
+    // Check the `iss` parameter to prevent mix-up attacks (RFC 9207).
     if let issuer = head.formParameter("iss"), ![issuer, issuer + "/"].contains(oidc.issuer), issuer != oidc.issuer + "/" {
       return .refused(denial("the login comes from another issuer", cookies: [used]))
     }
@@ -174,7 +174,7 @@ struct OpenIDFlow {
       let error: String = head.formParameter("error") ?? "no code"
       let reason: String = error.printableStart + ProviderTokens.description(head.formParameter("error_description"))
       let refusal: Admission.Refusal = denial("the provider has refused the login: \(reason)", cookies: [used])
-      // Any visitor can write the description, so operators get only the code.
+      // Report only the error code to operators, because any visitor can forge the error description.
       return Self.errorsOfSettings.contains(error) ? ask(.rejection(error)) { _ in .refused(refusal) } : .refused(refusal)
     }
     let nonce: String = LoginCookies.nonce(of: verifier)
@@ -193,7 +193,7 @@ struct OpenIDFlow {
     guard oidc.sameSite == .strict else {
       return replies.reply(event, 302, "", "login_done", headers: [("location", place)], cookies: cookies)
     }
-    // A redirect still counts as coming from the provider's site, and would lack a strict cookie. A page's own navigation has it.
+    // Navigate from an HTML page: a redirect would still be cross-site, and so omit a SameSite=Strict cookie.
     let escaped: String = place.utf8.map { "&#\($0);" }.joined()
     return replies.reply(
       event, 200, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url=\(escaped)\">", "login_done",
@@ -210,7 +210,7 @@ struct OpenIDFlow {
         linkingTo: "/")
       return .refused(replies.reply(.admitted, 200, page, "login_ended", headers: LoginPage.headers))
     }
-    // From the application's pages, a provider that still has its session would log the browser in again.
+    // End on a logged-out page. An application page would log the user in again if the provider still has a session.
     let home: String = head.isNavigation ? "\(oidc.logoutPath)?\(LoginPage.endedQuery)" : "/"
     let idToken: String? = sealer.idToken(in: sent, host: host)
     let cookies: [String] = sealer.clearing(of: sent) + sealer.idTokenHeaders(nil, host: host)
@@ -226,7 +226,7 @@ struct OpenIDFlow {
 }
 
 extension LoginFailure {
-  /// Of a refresh. Only while the provider is away would a new login fail, too.
+  /// Whether a failed refresh starts a new login. That would fail too only while the provider is unavailable.
   fileprivate func leadsToNewLogin(mayBeRedirected: Bool) -> Bool {
     switch self {
     case .refused: true

@@ -4,16 +4,16 @@ import SnapshotModel
 import Synchronization
 import Traffic
 
-/// Work for a login that no worker thread may do.
+/// A login operation that worker threads must delegate to the `LoginService`.
 public enum LoginQuestion: Sendable {
-  /// Answered once the desk has the key of the login's cookies.
+  /// Completes once the login service has the key for the login's cookies.
   case key
   case provider
   case code(String, verifier: String, nonce: String, callback: String)
   case refresh(LoginSession)
   /// Tells that a browser has come back from the provider with this error.
   case rejection(String)
-  /// Answered with the provider, where that is known.
+  /// Logs the session out. The reply contains the provider's configuration, if it is known.
   case logout(LoginSession?)
   case password([UInt8], hash: String)
   case dashboard(HTTPRequest)
@@ -22,7 +22,7 @@ public enum LoginQuestion: Sendable {
 public enum LoginAnswer: Sendable {
   case done
   case provider(OpenIDProvider)
-  /// With the ID token, where there is a new one.
+  /// A session, with its ID token if a new one was issued.
   case session(LoginSession, idToken: String?)
   case page(HTTPResponse)
   case failed(LoginFailure)
@@ -34,7 +34,7 @@ public final class LoginClient: Sendable {
 
   public init() {}
 
-  /// Nobody reads the answer any more.
+  /// Whether the client has gone, so that the result is no longer needed.
   public var hasLeft: Bool { left.load(ordering: .relaxed) }
 
   public func leave() { left.store(true, ordering: .relaxed) }
@@ -50,11 +50,11 @@ public final class SharedLoginState: Sendable {
   public struct Facts: Sendable {
     /// By `Login.keyName`.
     public var keys: [String: [UInt8]] = [:]
-    /// By policy.
+    /// The revoked logins, by policy.
     public var revoked: [String: RevokedLogins] = [:]
     /// What keeps logins from working, a sentence for each policy.
     public var problems: [String: String] = [:]
-    /// What may keep some from working.
+    /// Warnings about conditions that may break some logins.
     public var warnings: [String: String] = [:]
     public weak var service: (any LoginService)?
   }
@@ -79,6 +79,6 @@ public final class SharedLoginState: Sendable {
 }
 
 extension Login {
-  /// Each policy has a key of its own, and another one when it is created anew.
+  /// The name of the policy's cookie key, which changes if the policy is deleted and recreated.
   public var keyName: String { "\(policy)@\(created)" }
 }

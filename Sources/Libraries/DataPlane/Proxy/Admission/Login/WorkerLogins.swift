@@ -28,11 +28,11 @@ final class WorkerLogins {
   /// The `ServingState.policyNumber` that the caches hold for.
   private var policyNumber: UInt64 = 0
   private var cookies: [String: LoginCookies] = [:]
-  /// By policy, then by the hash of the key, so that the time of a lookup says nothing about keys.
+  /// API clients by policy and API key hash. Hashing prevents lookup timing from leaking the keys.
   private var clients: [String: [[UInt8]: String]] = [:]
   private var sessions: [[UInt8]: OpenedSession] = [:]
   private var sessionBytes: Int = 0
-  var passwords: RightPasswords = .init()
+  var passwords = PasswordCache()
   private var counts: [String: [Event: UInt64]] = [:]
 
   init(_ desk: SharedLoginState) {
@@ -46,7 +46,7 @@ final class WorkerLogins {
     return copy.facts
   }
 
-  /// Before the caches are asked about a request of that state.
+  /// Call this before using the caches for a request served with `state`.
   func adopt(_ state: ServingState) {
     guard state.policyNumber != policyNumber else { return }
     policyNumber = state.policyNumber
@@ -65,7 +65,7 @@ final class WorkerLogins {
     return cookies[name]
   }
 
-  /// Nil for a cookie that is missing, changed, another's, ended or revoked.
+  /// Decrypts the session; nil if the cookie is missing, tampered with, for another login, expired or revoked.
   func session(in sent: RequestCookies, of login: Login, _ sealer: LoginCookies, host: String, at now: UInt64) -> OpenedSession?
   {
     guard let value = sealer.sessionValue(in: sent) else { return nil }
@@ -112,8 +112,8 @@ final class WorkerLogins {
   }
 }
 
-/// Passwords that were right within the last minute, by a keyed hash.
-public struct RightPasswords: Sendable {
+/// Caches the passwords verified within the last minute, by a keyed hash.
+public struct PasswordCache: Sendable {
   private let key: [UInt8] = secureRandom(count: SHA256.byteCount)
   private var checked: [[UInt8]: Instant] = [:]
 

@@ -4,15 +4,15 @@ import SnapshotModel
 import Synchronization
 import Traffic
 
-/// Borrows from the nodes that keep the mesh's budgets.
+/// Requests quota from the nodes that own the mesh's global rate limit budgets.
 public protocol RateLimitLender: Sendable {
   /// Among how many nodes budgets are divided.
   var nodes: Int { get }
   /// - Parameter then: hears of the loan on any thread; nil when nobody who keeps the budget answers.
-  func lend(_ ask: RateLimitAsk, then: @escaping @Sendable (RateLimitLoan?) -> Void)
+  func lend(_ ask: QuotaRequest, then: @escaping @Sendable (RateLimitLoan?) -> Void)
 }
 
-/// The budgets of rate limits that this node has borrowed from, for all workers.
+/// The global rate limit budgets from which this node has obtained quota, shared by all workers.
 public final class RateLimitBudgets: Sendable {
   private struct Book {
     var lender: (any RateLimitLender)?
@@ -28,7 +28,7 @@ public final class RateLimitBudgets: Sendable {
     return found?.allowance.giveBack(at: EventLoop.monotonicNow()) ?? 0
   }
 
-  /// The rest of a budget as this node knows it; nil when it has not used the budget lately.
+  /// The budget's remaining quota as this node knows it; nil if the node has not used the budget recently.
   public func standing(of budget: [UInt8]) -> (remaining: Int, resetSeconds: Int)? {
     book.withLock { $0.found[budget] }?.allowance.standing(at: EventLoop.monotonicNow())
   }
@@ -48,7 +48,7 @@ public final class RateLimitBudgets: Sendable {
   }
 }
 
-/// Values by keys that clients choose: what is not asked for goes with the next change of generations.
+/// A cache for client-controlled keys. Entries that are not used are evicted at the next change of generation.
 struct Generations<Value> {
   private var recent: [[UInt8]: Value] = [:]
   private var older: [[UInt8]: Value] = [:]
@@ -71,7 +71,7 @@ struct Generations<Value> {
   }
 }
 
-/// The node's loan from one budget, and the workers whose requests wait for more.
+/// This node's quota from one budget, and the workers whose requests wait for more.
 final class RateLimitBudget: Sendable {
   let allowance: RateLimitAllowance
   private let lender: any RateLimitLender
@@ -82,7 +82,7 @@ final class RateLimitBudget: Sendable {
     self.lender = lender
   }
 
-  /// Wakes the worker's requests with the next answer.
+  /// Registers the worker to be woken when the next quota response arrives.
   func wake(_ worker: LoopBound<Worker>) { waiting.withLock { $0.append(worker) } }
 
   /// - Parameter denies: without an answer nothing more passes.

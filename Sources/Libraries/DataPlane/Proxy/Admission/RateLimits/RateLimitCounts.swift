@@ -25,7 +25,7 @@ struct RateLimitCounts {
     }
   }
 
-  /// None where there have been no such limits.
+  /// Empty if no global rate limit has been used.
   var metrics: [MetricFamily] {
     if domains.isEmpty { return [] }
     func family(_ name: String, _ help: String, _ value: (Count) -> UInt64) -> MetricFamily {

@@ -33,7 +33,7 @@ final class RateLimitWait: TimerHandler {
     worker.rateLimiter.waiting[key, default: []].append(self)
     guard isFirst, let own = worker.peer(worker.index) else { return }
     budget.wake(own)
-    // An answer may have come before the worker was known to wait.
+    // The quota response may have arrived before the worker was registered as waiting.
     if !budget.allowance.isWaitingForLoan {
       worker.loop.schedule(after: .zero) { [worker] in worker.rateLimiter.wakeRequests(waitingFor: budget) }
     }
@@ -50,7 +50,7 @@ final class RateLimitWait: TimerHandler {
     then?(response)
   }
 
-  /// An owner that is only slow must not let everybody in.
+  /// On a timeout, do not fail open merely because the budget's owner is slow.
   func timerFired(_ token: TimerToken) {
     guard token == timer, then != nil else { return }
     if case .decided(let response) = worker.rateLimiter.take(by: question, isLate: true) {
@@ -88,8 +88,8 @@ final class RateLimiter {
   ///
   /// - Parameter local: the workload whose limits they are, an index into the local workloads of `state`.
   func verdict(on question: RateLimitQuestion, for local: Int, in state: ServingState) -> AuthorizerVerdict? {
-    // Response headers reach the request only by a pending check.
-    if question.filter.addsStanding || hasInstances(of: question.service, for: local, in: state) { return nil }
+    // The fast path cannot add rate limit response headers, which need a `PendingCheck`.
+    if question.filter.addsRateLimitHeaders || hasInstances(of: question.service, for: local, in: state) { return nil }
     guard case .decided(let response) = take(by: question) else { return nil }
     return verdict(of: question.filter, on: response)
   }
@@ -100,7 +100,7 @@ final class RateLimiter {
     return filter.verdict(on: response)
   }
 
-  /// Asks the service that keeps the limits; nil where the mesh does, as the service has no instances.
+  /// Queries the external rate limit service; nil if it has no instances, so that the mesh enforces the limits.
   func ask(
     _ question: RateLimitQuestion, for local: Int, in state: ServingState, _ parent: TraceSpan?, _ depth: CallDepth,
     then: @escaping (RateLimitResponse?) -> Void
@@ -119,12 +119,11 @@ final class RateLimiter {
 
   private func hasInstances(of service: CalledService?, for local: Int, in state: ServingState) -> Bool {
     guard let service, let cluster = state.snapshot.localWorkloads[local].calledServices[service] else { return false }
-    // An orderly start or stop is no failure of the service.
+    // Ignore endpoints that are starting or stopping normally, which must not count as a failure of the service.
     return state.snapshot.clusters[cluster].endpoints.contains { $0.health != .starting && $0.health != .leaving }
   }
 
-  /// Takes one request from each of its budgets, or from none: a client that is over its own limit uses up nothing of what is there for
-  /// all.
+  /// Charges the request to all of its budgets or to none, so a client over its own limit consumes no shared quota.
   ///
   /// - Parameter isLate: the request has waited for as long as it may.
   fileprivate func take(by question: RateLimitQuestion, isLate: Bool = false) -> Taking {
@@ -141,7 +140,9 @@ final class RateLimiter {
         (outcome, _) = budget.allowance.take(at: now)
       }
       if asks { budget.borrow(for: outcome == .waits ? 1 : 0, denies: filter.deniesOnFailure, at: now) }
-      if filter.addsStanding { response.standings.append(RateLimitResponse.Standing(match.limit, budget.allowance, at: now)) }
+      if filter.addsRateLimitHeaders {
+        response.standings.append(RateLimitResponse.DescriptorStatus(match.limit, budget.allowance, at: now))
+      }
       if outcome == .admitted {
         taken.append(budget.allowance)
         continue
@@ -168,7 +169,7 @@ final class RateLimiter {
   }
 }
 
-extension RateLimitResponse.Standing {
+extension RateLimitResponse.DescriptorStatus {
   fileprivate init(_ limit: RateLimit, _ allowance: RateLimitAllowance, at now: Instant) {
     self.init(limit: allowance.limit, seconds: limit.unit.seconds)
     name = Array(limit.name.utf8)

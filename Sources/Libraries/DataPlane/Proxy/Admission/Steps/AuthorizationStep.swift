@@ -12,7 +12,7 @@ enum AuthorizationStep {
     return .passed
   }
 
-  /// A user who has logged in with the wrong account needs to see that, and a way out.
+  /// Adds a page to the denial, so that a user logged in with the wrong account sees this and can log out.
   @inline(never) private static func withPage(
     _ plain: Admission.Refusal, for subject: some AdmissionSubject, _ pipeline: AdmissionPipeline
   ) -> Admission.Refusal {
@@ -27,7 +27,7 @@ enum AuthorizationStep {
     return refusal
   }
 
-  /// A later filter could still give the request another route, so with one the refusal stands.
+  /// Whether a denied request may still get an HTTPS redirect or preflight reply. Not if a later filter could reroute it.
   @inline(never) private static func passesWithoutIdentity(_ subject: some AdmissionSubject, _ pipeline: AdmissionPipeline)
     -> Bool
   {
@@ -37,11 +37,11 @@ enum AuthorizationStep {
     else { return false }
     let outcome: RouteOutcome = exchange.routing.plan.outcome
     let isRedirect: Bool = outcome == .redirectToHTTPS || outcome == .redirect && exchange.route?.onlyRedirectsToHTTPS == true
-    guard isRedirect && !exchange.caller.isTLS || outcome.isPreflight else { return false }
+    guard isRedirect && !exchange.isHTTPS || outcome.isPreflight else { return false }
     return pipeline.withCall(of: subject) { policies.allowsWithoutIdentity($0) }
   }
 
-  /// The index of the rules allows most requests before their attributes are gathered.
+  /// Fast path: the rule index allows most requests without collecting all their attributes.
   @inline(__always) static func run(request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     var peer: PeerIdentity?
     if !pipeline.point.kind.isBeforeUpstream {

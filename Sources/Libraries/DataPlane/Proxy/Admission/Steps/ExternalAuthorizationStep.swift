@@ -17,13 +17,13 @@ enum ExternalAuthorizationStep {
     }
   }
 
-  /// Asks those of the route's rule, then those of the chosen backend. The route has not changed the request yet.
+  /// Calls the authorizers of the route's rule, then of the chosen backend, before the route modifies the request.
   static func runForRoute(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     guard let exchange = request.routedRequest else { return .passed }
     let all = (exchange.route?.authorizers ?? []) + (exchange.chosenDestination?.authorizers ?? [])
     let number = pipeline.cursor.authorizer
     guard number < all.count else { return .passed }
-    // An authorizer that does not exist is answered like such a backend.
+    // A missing authorizer gets the same response as a missing backend.
     guard let cluster = all[number].cluster, request.sourceLocal != nil else {
       return .refused(Admission.Refusal(.noCluster(isGatewayAPI: true)))
     }

@@ -1,7 +1,7 @@
 import Traffic
 
-/// The rules for routing a request whose admission has begun. Gateways that share a port have policies and filters of their own, and the
-/// route says whose apply: a second routing must not lead past them.
+/// Routes a request during admission. Gateways that share a port have separate policies and filters, which the route selects, so
+/// routing a request again must not bypass them.
 ///
 /// The route is chosen before authorizers change the request. It is chosen again after the JWT step, and after a filter or an
 /// authorizer with `clearRouteCache` has changed the head.
@@ -21,8 +21,8 @@ enum GatewayRouting {
     return exchange.policies(atGateway: gateway)
   }
 
-  /// Routes a request for its filters. Some run before the JWT step, with the settings of this route: a client must not choose it by
-  /// a header that only a token may set.
+  /// Routes a request to select its filters. Some run before the JWT step with this route's settings, so a client must not be
+  /// able to choose the route by spoofing a claim header.
   static func routeForFilters(_ exchange: Exchange) {
     guard let gateway = exchange.caller.gateway(in: exchange.state) else { return }
     repeat {
@@ -39,7 +39,7 @@ enum GatewayRouting {
     return exchange.policies(atGateway: gateway) === pipeline.policies ? .passed : .refused(bypass)
   }
 
-  /// Routes a request that passes filters again. It is refused when its new route has other policies, or further filters.
+  /// Routes a request again after filters ran. It is rejected if the new route has other policies or extra filters.
   static func routeAgain(_ exchange: Exchange, _ pipeline: AdmissionPipeline) -> Admission.Refusal? {
     exchange.filters?.isRouteStale = false
     let before = exchange.routing.plan.route

@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Verifies the request's token. The request goes on as the application may see it, and later steps read the claims.
+/// Verifies the request's JWT, edits the request for the application, and stores the claims for later steps.
 enum JWTStep {
   static func run(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     guard let policies = pipeline.policies else { return .passed }

@@ -5,7 +5,7 @@ import Traffic
 /// Keeps the cookies of logins from everybody but the gateway, and lets no client send the headers that logins set. Browsers send a
 /// cookie to every port of a host, and with `cookieDomain` to other hosts, so this runs at listeners without a login too.
 enum LoginFieldsStep {
-  /// Before all other steps: a filter, a route or an error page could copy a cookie elsewhere.
+  /// Runs before all other steps, because a filter, route or error page could otherwise leak a login cookie.
   static func run(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     guard case .gateway(let gateway) = pipeline.point.kind, let exchange = request.routedRequest,
       let logins = exchange.snapshot.gateways[gateway].access.logins
@@ -15,16 +15,16 @@ enum LoginFieldsStep {
       exchange.head.headers.containsSpelling(of: $0.name)
     }
     if cookies == nil, sent.isEmpty { return .passed }
-    let passage = LoginPassage()
+    let passage = LoginProgress()
     passage.cookies = cookies ?? RequestCookies()
     passage.reservedHeaders = sent
     pipeline.findings.login = passage
-    // Otherwise a route that matches the header `cookie` could guess a cookie piece by piece.
+    // Route again without the login cookies, or a route matching on `cookie` could guess them piece by piece.
     return cookies == nil ? .passed : StepResult(GatewayRouting.routeAgain(exchange, pipeline))
   }
 
-  /// Once the route is final.
-  static func finish(_ exchange: Exchange, _ passage: LoginPassage, _ logins: GatewayLogins) {
+  /// Runs the rest of the step once the route is final.
+  static func finish(_ exchange: Exchange, _ passage: LoginProgress, _ logins: GatewayLogins) {
     guard case .forward(let cluster, _) = exchange.routing.plan.outcome else { return }
     for header in passage.reservedHeaders {
       let namespace: String = exchange.route?.origin?.namespace ?? ""
@@ -36,7 +36,7 @@ enum LoginFieldsStep {
     if !passage.cookies.isEmpty { handOn(passage.cookies, to: cluster, of: exchange, logins) }
   }
 
-  /// A gateway behind this one may have the login. A team's gets only the cookies of that team's logins.
+  /// Forwards login cookies to an upstream gateway that may enforce the login. A team's gateway gets only its own.
   private static func handOn(
     _ cookies: RequestCookies, to cluster: ClusterIndex, of exchange: Exchange, _ logins: GatewayLogins
   ) {
@@ -49,7 +49,7 @@ enum LoginFieldsStep {
     guard logins.teams.contains(namespace) else { return cookies.add(beginningWith: [""], to: &exchange.head) }
     let own: [String] = logins.all.filter { $0.namespace == namespace }.map { LoginCookies.name(of: $0.policy) }
     let others: [String] = logins.all.filter { $0.namespace != namespace }.map { LoginCookies.name(of: $0.policy) }
-    // A team can choose a policy's name so that its cookies are called like another's.
+    // A team could name a policy so that its cookie names collide with those of another policy.
     cookies.add(beginningWith: Array(Set(own).subtracting(others)), to: &exchange.head)
   }
 }

@@ -11,7 +11,7 @@ struct LoginStep {
   private let pipeline: AdmissionPipeline
   private let logins: GatewayLogins
   private let gateway: Int
-  private let passage: LoginPassage
+  private let passage: LoginProgress
   private let caches: WorkerLogins
 
   private init?(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) {
@@ -22,7 +22,7 @@ struct LoginStep {
     self.pipeline = pipeline
     self.logins = logins
     self.gateway = gateway
-    passage = pipeline.findings.login ?? LoginPassage()
+    passage = pipeline.findings.login ?? LoginProgress()
     pipeline.findings.login = passage
     caches = exchange.worker.loginCaches
     caches.adopt(exchange.state)
@@ -32,13 +32,13 @@ struct LoginStep {
     guard let step = LoginStep(request, pipeline) else { return .passed }
     let result: StepResult = step.run()
     if case .passed = result { return result }
-    step.exchange.original.maySetLoginCookie = true
+    step.exchange.expectLoginCookie()
     return result
   }
 
-  /// Claims, filters and authorizers may have given the request another route since.
+  /// Checks the login again for the final route, since claims, filters and authorizers may have changed the route.
   static func runForFinalRoute(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
-    // At a listener without logins, only a request with their cookies or headers has a passage.
+    // At a listener without logins, only a request that carries login cookies or headers has a `LoginProgress`.
     guard pipeline.findings.login != nil, let step = LoginStep(request, pipeline) else { return .passed }
     let result: StepResult = step.logins.guardsRoutes ? step.judgeFinalRoute() : .passed
     if case .passed = result { LoginFieldsStep.finish(step.exchange, step.passage, step.logins) }
@@ -48,15 +48,15 @@ struct LoginStep {
   private var selection: LoginSelection {
     LoginSelection(
       logins, for: exchange.head, on: exchange.routing.plan.route, in: exchange.snapshot.gateways[gateway].table,
-      isHTTPS: exchange.caller.isTLS, pipeline.findings.claims)
+      isHTTPS: exchange.isHTTPS, pipeline.findings.claims)
   }
 
   private func isExempt(_ selection: LoginSelection) -> Bool {
-    selection.isExempt(exchange.routing.plan.outcome, isHTTPS: exchange.caller.isTLS)
+    selection.isExempt(exchange.routing.plan.outcome, isHTTPS: exchange.isHTTPS)
   }
 
   private func run() -> StepResult {
-    // A gateway that verifies tokens has not routed by their claims yet. With filters it has a route that they were chosen for.
+    // Route now if JWT claims may affect the route. With filters, keep the route for which they were selected.
     if pipeline.filters == nil, exchange.routing.plan.route == nil || pipeline.findings.claims != nil { exchange.routeAgain() }
     let selection: LoginSelection = selection
     if isExempt(selection) { return .passed }
@@ -88,7 +88,7 @@ struct LoginStep {
   private func enforce(_ login: Login, isGuest: Bool, isAmbiguous: Bool) -> StepResult {
     let replies = LoginReplies(login: login, caches: caches)
     guard login.problem == nil else { return .refused(replies.unusable) }
-    // A client that no login could get in must not be able to try passwords.
+    // A client that would be denied whatever its login must not be able to try passwords.
     if let policies = pipeline.policies, policies.steps.contains(.authorization),
       let refusal = pipeline.withCall(of: exchange, { policies.refusal(beforeLoginOf: $0) })
     {
@@ -128,7 +128,7 @@ struct LoginStep {
       headers.append((oidc.idTokenHeader, (oidc.idTokenHeader == "authorization" ? "Bearer " : "") + admitted.session.idToken))
     }
     if let oidc = login.oidc, let claims { headers += oidc.headers(for: claims) }
-    // Before the request gets the user's tokens, which are meant for another route.
+    // Reject an ambiguous path before the request gets the user's tokens, which are meant for another route.
     if isAmbiguous { return .refused(.ambiguousPath) }
     removeWhatOnlyLoginsSay(with: login.identityHeaders)
     if let session, !isGuest { pipeline.policies?.addClaimHeaders(ofLogin: session, to: &exchange.head) }
@@ -136,7 +136,7 @@ struct LoginStep {
     for (name, value) in headers {
       if let header = name.flatMap({ HeaderName($0) }) { _ = exchange.head.headers.set(header, Array(value.utf8)) }
     }
-    // The claims of a token that the gateway has verified say more than the name of a user or client.
+    // Prefer the claims of a verified JWT to the mere user or client name from a password or API key.
     if !isGuest, login.oidc != nil || pipeline.findings.claims == nil { pipeline.findings.claims = claims }
     passage.policy = login.policy
     passage.issuer = login.oidc?.issuer
@@ -144,14 +144,14 @@ struct LoginStep {
     return .passed
   }
 
-  /// Also on open routes, which may lead to the same application.
+  /// Removes the headers that only logins may set, even on open routes, which may lead to the same application.
   private func removeWhatOnlyLoginsSay(with own: [String] = []) {
     let names: [[UInt8]] = own.map { Array($0.utf8) } + logins.reservedHeaders.filter(\.isEverywhere).map(\.name)
     for name in names { exchange.head.headers.removeSpellings(of: name) }
     passage.reservedHeaders.removeAll { !exchange.head.headers.containsSpelling(of: $0.name) }
   }
 
-  /// Nil for a right password.
+  /// Returns nil if the password is correct.
   private func checkPassword(_ passwords: PasswordLogin, _ replies: LoginReplies) -> StepResult? {
     if passage.isPasswordRight { return nil }
     let text: String = "the user or the password is missing or wrong"
@@ -162,7 +162,7 @@ struct LoginStep {
     guard let (user, password) = exchange.head.basicCredentials else {
       return .refused(replies.challenge(text, headers: headers()))
     }
-    // An unknown user takes as long as a known one.
+    // Checking an unknown user takes as long as checking a known one, so timing does not reveal user names.
     let isKnown: Bool = passwords.hashes[user] != nil
     let hash: String = passwords.hashes[user] ?? passwords.hashes.first?.value ?? ""
     if hash.hasPrefix("{SHA}") {
@@ -185,7 +185,7 @@ struct LoginStep {
     return .asks(.login(wait))
   }
 
-  /// The key is made, or borrowed, a moment after its policy is served.
+  /// The cookie key is created or fetched shortly after its policy takes effect.
   private func waitForKey(of login: Login) -> StepResult {
     if passage.hasWaitedForKey { return .refused(LoginReplies(login: login, caches: caches).unusable) }
     passage.hasWaitedForKey = true
@@ -194,7 +194,7 @@ struct LoginStep {
 
   // MARK: The gateway's own paths
 
-  /// Logins of one host may share a path: `state` or the cookie tells which is meant.
+  /// Serves a callback or logout path. If several logins share it, `state` or the cookie selects the login.
   private func serve(_ path: [UInt8], of owners: [Login]) -> StepResult {
     let head: RequestHead = exchange.head
     passage.isCallback = true
@@ -228,7 +228,7 @@ struct LoginStep {
 
   // MARK: Open streams
 
-  /// Ends a long request whose route has got a login that it has not passed, or whose user or client is gone.
+  /// Ends a long-lived request if its route now needs a login that it has not passed, or its user or client was removed.
   static func refusal(of stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
     guard let caller = stream.downstream, caller.port.isGateway, stream.hasPassedGateway, let gateway = caller.gateway(in: new),
       let logins = new.snapshot.gateways[gateway].access.logins, logins.guardsRoutes, stream.isLongLived,
@@ -236,7 +236,7 @@ struct LoginStep {
     else { return nil }
     let findings: AdmissionPipeline.Findings? = stream.pipeline?.gateway
     let selection = LoginSelection(
-      logins, routing: head, at: new.snapshot.gateways[gateway], isHTTPS: caller.isTLS, findings?.claims)
+      logins, routing: head, at: new.snapshot.gateways[gateway], isHTTPS: head.isHTTPS, findings?.claims)
     guard let index = selection.required else { return nil }
     let login: Login = logins[index]
     if let passage = findings?.login, passage.policy == login.policy, login.problem == nil, passage.holds(for: login) {

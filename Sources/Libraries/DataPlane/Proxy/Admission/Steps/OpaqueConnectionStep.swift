@@ -1,10 +1,10 @@
 import SnapshotModel
 import Traffic
 
-/// Keeps opaque connections from the HTTP ports of a workload whose guards judge only requests. The application might understand as
-/// a request what the proxy does not.
+/// Blocks opaque connections to the HTTP ports of a workload whose access controls check only requests. The application might
+/// parse as a request what the proxy does not.
 enum OpaqueConnectionStep {
-  /// Refuses those that an HTTP authorizer would have to allow, and asks the other authorizers about the rest.
+  /// Rejects connections that would need an HTTP authorizer's approval, and checks the rest with the other authorizers.
   static func runForAuthorizers(_ connection: some ConnectionSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     if case .workload(let target) = pipeline.point.kind, target.declared.isHTTP, let policies = pipeline.policies,
       let refusal = pipeline.withCall(of: connection, { policies.refusal(ofOpaque: $0, at: target.declared) })

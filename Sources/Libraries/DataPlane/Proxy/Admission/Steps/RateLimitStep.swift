@@ -46,7 +46,7 @@ enum RateLimitStep {
       case .forward(let chosen, _), .passthrough(let chosen): cluster = snapshot.clusters[chosen].name
       default: return nil
       }
-      context = RequestContext(port: port, isHTTPS: exchange.isGateway && exchange.caller.isTLS)
+      context = RequestContext(port: port, isHTTPS: exchange.isGateway && exchange.isHTTPS)
     }
     let facts = pipeline.withCall(of: request) { $0.facts }
     var call = RateLimitCall(

@@ -5,7 +5,7 @@ final class BuiltinFilterChain {
   /// Nil where no filter applies.
   @inline(__always) static func select(for head: inout RequestHead, on route: SelectedRoute) -> BuiltinFilterChain? {
     var chain: BuiltinFilterChain?
-    // The filters that a request selects, the one next to the client first. Every request asks, so they check cheap things first.
+    // Select the filters, nearest to the client first. This runs for every request, so each does its cheap checks first.
     add(GRPCWebFilter.select(for: &head, on: route), to: &chain)
     return chain
   }
@@ -16,7 +16,7 @@ final class BuiltinFilterChain {
     chain?.filters.append(filter)
   }
 
-  /// For a filter that the response selects.
+  /// Inserts a filter at the client's end of the chain, for filters that are selected by the response.
   static func add(nextToClient filter: some BuiltinFilter, to chain: inout BuiltinFilterChain?) {
     if chain == nil { chain = BuiltinFilterChain() }
     chain?.filters.insert(filter, at: 0)

@@ -5,10 +5,10 @@ import Traffic
 final class ServedRoute: Sendable {
   let route: PatchedRoute
   let filters: [SelectedFilter]
-  /// With those of the filters that the route switches off, since the request may take another.
+  /// Includes the steps of filters that this route disables, since the request may be rerouted.
   let steps: AdmissionSteps
   let mayRunCode: Bool
-  /// Of the route; then of the filters, the last one first.
+  /// The route's response header changes, followed by those of the filters in reverse order.
   let responseHeaders: [HeaderChange]
   let translatesGRPCWeb: Bool
   let builtins: RouteFilters
@@ -26,7 +26,7 @@ final class ServedRoute: Sendable {
       filters.append(
         SelectedFilter(route.responses.map(\.patch).joined(separator: " "), .admitted, .responses(route.responses)))
     }
-    // A caller's route changes the request when it is sent. A workload's has no later moment than this.
+    // Apply an inbound route's request header changes here. Outbound routes apply theirs when the request is sent.
     if place.site.context == .inbound, !route.headers.request.isEmpty {
       filters.append(SelectedFilter("", .admitted, .headers(route.headers.request)))
     }

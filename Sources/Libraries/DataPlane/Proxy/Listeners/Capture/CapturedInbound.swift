@@ -30,8 +30,8 @@ struct CapturedInbound {
 }
 
 extension EndpointAddress {
-  /// To an application of this node. A captured connection keeps both of its addresses: the application sees its real client, and
-  /// is reached at no address that it does not listen on.
+  /// Targets a local application. A captured connection keeps its source and destination addresses, so the application sees the
+  /// real client and is reached only at an address that it listens on.
   init(_ inboundAdmission: InboundAdmission, for caller: DownstreamConnectionInfo, in state: ServingState) {
     self.init(inboundAdmission, in: state)
     if let client = state.clientAddresses.client(of: caller, at: inboundAdmission.target) {
@@ -44,7 +44,7 @@ extension EndpointAddress {
     host = original.description
     // The kernel has said that the workload listens at that address.
     if caller.portOwner != nil { port = inboundAdmission.target.port }
-    key.endpoint = UpstreamKey.endpoint("\(client) \(host)", port)
+    key = UpstreamKey(toApplication: UpstreamKey.endpoint("\(client) \(host)", port))
     security = .transparent(client: client)
   }
 }

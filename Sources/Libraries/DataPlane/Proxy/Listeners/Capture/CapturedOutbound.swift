@@ -14,7 +14,7 @@ struct CapturedOutbound {
     guard case .captured(let workload) = port.listener.kind, port.localWorkload >= 0 else { return }
     let original = socket.originalDestination(of: peer) ?? port.address
     guard let address = original.ip?.unmapped, let number = original.port else { return }
-    // At a virtual address, the caller means a name server that is a service.
+    // Intercept DNS, except to a virtual address, where the name server is itself a mesh service.
     if number == Self.dnsPort, !address.isVirtual {
       return NameConnection(socket, to: .ip(address, port: number), for: workload, worker).open()
     }
@@ -56,7 +56,7 @@ struct CapturedOutbound {
       guard let found, callsServerFirst(caller, found), let input = routeInput(for: found.request, of: caller) else {
         return syn.decide(.accept)
       }
-      let end = HeldEnd(syn, of: workload, on: port, worker: worker)
+      let end = DeferredAccept(syn, of: workload, on: port, worker: worker)
       let forwarding = TCPForwarding(end, from: caller, for: input, worker: worker)
       end.forwarding = forwarding
       forwarding.open()
@@ -74,13 +74,15 @@ struct CapturedOutbound {
     return !isRoutedByRequests && (caller.callsWorkload || !TCPRouter.needsServerName(found.request, in: routes))
   }
 
-  /// The service has gone, or none of its endpoints is ready, and its calls do not wait for one.
+  /// Whether the service has no ready endpoint and is not configured to wait for one.
   private func isDown(_ request: TCPRequest, in routes: TCPRouteTable) -> Bool {
     let snapshot = worker.state.snapshot
-    guard let index = routes.ownCluster(for: request) else { return snapshot.names.unclaimedHost(at: request.address) != nil }
+    guard let index = routes.ownCluster(for: request) else { return false }
     let endpoints = snapshot.clusters[index].endpoints
-    return !endpoints.isEmpty && !endpoints.contains { $0.health == .healthy || $0.health == .unreachable }
-      && snapshot.clusters[index].service.flatMap { snapshot.services[$0].waitLimit } == nil
+    let service = snapshot.clusters[index].service.map { snapshot.services[$0] }
+    // A Service object without endpoints accepts the connection, so that an HTTP client gets 503.
+    if endpoints.isEmpty { return service?.isAbsent == true }
+    return service?.waitLimit == nil && !endpoints.contains { $0.health == .healthy || $0.health == .unreachable }
   }
 
   private func names(of caller: DownstreamConnectionInfo) -> NameTable? {
@@ -105,7 +107,7 @@ struct CapturedOutbound {
     owners.ask(about: place, of: node) { owner in bound.loop.post { bound.value(owner) } }
   }
 
-  /// Notes at `caller` how its calls are routed.
+  /// Resolves the original destination, and records in `caller` how its requests are routed.
   private func identify(_ address: IPAddress, _ port: UInt16, owner: PortOwner, for caller: DownstreamConnectionInfo)
     -> CapturedDestination?
   {
@@ -120,19 +122,19 @@ struct CapturedOutbound {
     return found
   }
 
-  /// The way to a virtual address is not the way to the server, so there only an address counts that the caller has bound.
+  /// The source address to preserve. A virtual address has a different route, so only an explicit bind counts there.
   private func ownAddress(of caller: DownstreamConnectionInfo, calling address: IPAddress) -> IPAddress? {
     guard let own = caller.address.ip?.unmapped, !own.isLoopback else { return nil }
     if let network = caller.port.network { return PrivateNetworks.at(network)?.container == nil ? nil : own }
     return address.isVirtual && own == worker.hostAddresses.usualSource(toVirtual: address, at: worker.loop.now) ? nil : own
   }
 
-  /// Then nothing is done before its first bytes, and the connection is spared the detour through protocol detection.
+  /// If the client speaks first, nothing happens before its first bytes, so the connection can skip protocol detection.
   private func clientSpeaksFirst(_ declared: PortProtocol) -> Bool {
     declared != .auto && worker.state.snapshot.settings.protocolDetectionTimeout == nil
   }
 
-  /// On a busy node they are there before the connection is accepted.
+  /// Whether the client has sent data. On a busy node, it arrives before the connection is accepted.
   private func hasSentBytes(_ descriptor: Int32) -> Bool { cl_peek(descriptor, worker.relayScratch.baseAddress, 1) > 0 }
 
   /// Takes back a connection that was expected to speak HTTP, and whose first bytes are no request line, or not yet one.

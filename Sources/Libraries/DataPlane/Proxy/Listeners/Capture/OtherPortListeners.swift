@@ -3,9 +3,9 @@ import SnapshotModel
 
 /// Tells a workload's sockets from the others of the host's network.
 public struct SocketOwnership: Sendable {
-  /// False also at an excluded port.
+  /// Whether a listening socket belongs to the workload and its port is not excluded from capture.
   let owns: @Sendable (ListenerTable.Entry) -> Bool
-  /// No socket unit listens for the workload outside its control group.
+  /// Whether all the workload's listeners are in its cgroup, with no systemd socket unit outside it.
   let isComplete: Bool
 
   public init(isComplete: Bool = false, _ owns: @escaping @Sendable (ListenerTable.Entry) -> Bool) {
@@ -30,11 +30,11 @@ struct OtherPortListeners: Sendable {
   private struct Unit {
     let key: String
     let sockets: SocketOwnership
-    /// At which the mesh calls it. A server on loopback or on a bridge stays out of the reach of other hosts.
+    /// The addresses at which the mesh calls the unit. A server on loopback or a bridge stays unreachable from other hosts.
     let addresses: [IPAddress]
   }
 
-  /// By index into the snapshot's `localWorkloads`, those in the host's network.
+  /// The workloads in the host's network, by index into the snapshot's `localWorkloads`.
   private var units: [Int: Unit] = [:]
 
   /// - Parameter owners: by `namespace/name`.
@@ -55,7 +55,7 @@ struct OtherPortListeners: Sendable {
     return units.values.first { listeners.allSatisfy($0.sockets.owns) }.map { .workload($0.key) } ?? .otherProgram
   }
 
-  /// Whether another server has the number of a workload's port at this address.
+  /// Whether a program other than the workload listens on the workload's port number at this address.
   func isOfOtherServer(_ address: SocketAddress, thanLocal index: Int) -> Bool {
     guard let sockets = units[index]?.sockets, sockets.isComplete, let port = address.port else { return false }
     let bound = (ListenerTable.ofThisHost.entries(port: port) ?? []).filter {

@@ -20,7 +20,7 @@ public final class RemotePortOwners: Sendable {
 
   public func use(_ ask: Ask?) { book.withLock { $0.ask = ask } }
 
-  /// Nil where the node has to be asked.
+  /// The cached owner of the port; nil if the remote node must be queried.
   func known(at address: SocketAddress, of node: NodeName, now: Instant) -> PortOwner? {
     book.withLock { book in
       if let known = book.owners[address], now < known.until { return known.owner }
@@ -28,7 +28,7 @@ public final class RemotePortOwners: Sendable {
     }
   }
 
-  /// Without an answer the call goes on as one outside the mesh, and the other host judges it as such.
+  /// If the node does not respond, the call proceeds as non-mesh traffic, and the other host authorizes it as such.
   public func ask(about address: SocketAddress, of node: NodeName, then: @escaping @Sendable (PortOwner) -> Void) {
     guard let ask = book.withLock({ $0.ask }) else { return then(.nobody) }
     ask(node, address, ProxyLimits.portOwnerTimeout) { then(self.note($0, at: address, of: node)) }
@@ -36,13 +36,13 @@ public final class RemotePortOwners: Sendable {
 
   private func note(_ given: PortOwner?, at address: SocketAddress, of node: NodeName) -> PortOwner {
     var answer = given
-    // A node speaks for its own workloads only.
+    // Trust a node's response only if it names one of that node's own workloads.
     if case .workload(let key) = answer, !key.hasSuffix("@\(node)") { answer = nil }
     let now = EventLoop.monotonicNow()
     book.withLock { book in
       if book.owners.count >= ProxyLimits.portOwnersMax { book.owners.removeAll() }
       book.silentUntil[node] = answer == nil ? now + ProxyLimits.portOwnerSilence : nil
-      // A closed port may open at any moment.
+      // Do not cache a closed port, which may open at any moment.
       if let answer, answer != .nobody { book.owners[address] = (answer, now + ProxyLimits.portOwnerKnownFor) }
     }
     return answer ?? .nobody

@@ -18,7 +18,7 @@ final class SYNQueueReader: EventHandler, TimerHandler {
     takeQueue()
   }
 
-  /// During a reload the previous process still has it.
+  /// Binds the queue, which the previous process still holds during a reload.
   private func takeQueue() {
     if let queue = try? SYNQueue(of: port.address) {
       if let registration = try? loop.register(queue.descriptor, self) { return open = (queue, registration) }
@@ -38,10 +38,10 @@ final class SYNQueueReader: EventHandler, TimerHandler {
   private func read() {
     for _ in 0..<ProxyLimits.acceptsPerTurn {
       guard let syn = open?.queue.next() else { return }
-      // During a reload the next process may accept the socket, and the server would get a second connection that stays empty.
+      // Do not connect ahead during a reload: the new process may accept the socket, leaving an unused upstream connection.
       if DescriptorStore.shared.isFrozen { syn.decide(.accept) } else { port.hold(syn) }
     }
-    // More may wait, and no edge will come for those.
+    // More SYNs may be waiting, and edge-triggered epoll will not report them again.
     timer = loop.schedule(after: .zero, self)
   }
 

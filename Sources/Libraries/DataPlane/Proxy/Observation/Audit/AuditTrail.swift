@@ -11,12 +11,12 @@ final class AuditTrail {
   private var denied = AuditBudget(burst: ProxyLimits.deniedAtOnce)
   private var asked = AuditBudget(burst: ProxyLimits.auditedAtOnce)
   private var lines: [UInt8] = []
-  /// A line will say how many were left out.
+  /// Whether lines were dropped; a later line reports how many.
   private var isBehind = false
 
   init(of worker: Worker) { self.worker = worker }
 
-  /// Hands the lines of a turn to the log together.
+  /// Writes the lines of one event loop iteration to the log as a batch.
   func flush() {
     guard !lines.isEmpty else { return }
     worker.state.options.auditLog?(lines)
@@ -105,7 +105,7 @@ extension AuditLine {
     add("destination_port", place.port)
   }
 
-  /// Without the query, where secrets may stand.
+  /// Adds the request's details, without the query string, which may contain secrets.
   fileprivate mutating func add(_ head: RequestHead) {
     add("method", head.headers.copy(head.methodName))
     add("authority", head.headers.copy(head.authority))

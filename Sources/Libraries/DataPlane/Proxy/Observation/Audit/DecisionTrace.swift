@@ -11,10 +11,9 @@ final class DecisionTrace {
     var port: UInt16
     var isGateway: Bool
     var state: ServingState
-    /// Set where the workload calls a service outside the mesh, an index into the snapshot's: its own node has decided.
+    /// For an egress decision, which the caller's node makes, the snapshot index of the external service.
     var service: Int?
 
-    /// The workload.
     var facts: WorkloadFacts? {
       let snapshot = state.snapshot
       guard snapshot.localWorkloads.indices.contains(localWorkload) else { return nil }
@@ -41,7 +40,7 @@ final class DecisionTrace {
     auditLine = worker.audit.line(denial, opinions.audit, of: call, at: place)
   }
 
-  /// For an opaque connection, called once it is known that it carries no requests, which are judged by themselves.
+  /// For an opaque connection, call this once it is known to carry no HTTP requests, which are authorized individually.
   func record(on worker: Worker) {
     if let dryRun { worker.dryRuns.count(dryRun, by: policies, ofRequest: isRequest, at: place) }
     if let auditLine { worker.audit.write(auditLine) }

@@ -12,13 +12,13 @@ struct DryRunTelemetry {
   }
   private struct Cells {
     var policies: [DryRunMetrics.Cell]
-    /// nil where no policy has the action.
+    /// The counter for dry-run DENY policies; nil if there are none.
     var deny: DryRunMetrics.Cell?
     var allow: DryRunMetrics.Cell?
   }
 
   private(set) var metrics = DryRunMetrics()
-  /// Found once for each state, whose policies are objects of their own.
+  /// Cached for each serving state, since every state has its own policy objects.
   private var known: [Key: Cells] = [:]
   private var generation: UInt64 = 0
   /// The rules of the policies that are counted.

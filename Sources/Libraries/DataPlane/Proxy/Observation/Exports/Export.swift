@@ -43,7 +43,7 @@ final class Export: TimerHandler {
   var waitingBytes: Int { queue.byteCount }
   var isFailing: Bool { queue.isFailing }
   var isIdle: Bool { queue.isEmpty && spans.count == 0 && recordCount == 0 }
-  /// Nothing more will come of waiting for it now.
+  /// Whether there is no point in waiting: the export is idle or stuck.
   var isSettled: Bool { isIdle || queue.isStuck }
   func dropOldest() -> Bool { queue.dropOldest() }
 
@@ -116,7 +116,7 @@ final class Export: TimerHandler {
     let isCalled = worker.serviceCalls.call(key.receiver, request(batch), for: key.workload) { [self] verdict in
       ended(batch, verdict)
     }
-    // Nobody knows the receiver's service now.
+    // The receiver's service is currently unknown.
     if !isCalled { worker.loop.schedule(after: .zero) { [self] in ended(batch, .later(after: nil)) } }
   }
 
@@ -158,7 +158,7 @@ final class Export: TimerHandler {
     }
     let source = (node: node, cluster: resource.first?.value ?? "", log: key.receiver.logName)
     let message = AccessLogEntry.message(batch.bytes, isTCP: isTCP, source: source)
-    // A batch that is written before the stream is open is not known to have left.
+    // Keep the first batch until the stream opens, because until then it may not have been sent.
     var first: ExportQueue.Batch? = batch
     let opened = ServiceStream.open(
       "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs", of: key.receiver, message, for: key.workload, on: worker
@@ -172,7 +172,7 @@ final class Export: TimerHandler {
     if opened == nil { worker.loop.schedule(after: .zero) { [self] in ended(batch, .later(after: nil)) } }
   }
 
-  /// An endless call must not hold up the end of the workload that it is to.
+  /// A never-ending export stream must not block the draining of the workload that receives it.
   func leaveEndpoint(unlessServedBy new: ServingState) {
     guard let open = stream, !open.isServed(in: new) else { return }
     stream = nil

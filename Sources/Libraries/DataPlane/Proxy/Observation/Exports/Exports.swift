@@ -3,23 +3,23 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// Spans and log records on their way from one worker to the services that are told of them.
+/// One worker's spans and log records on their way to telemetry receivers.
 ///
 /// Each worker sends its own, in the name of the workload that they are of: no lock, and no order between workers, which receivers do
 /// not ask for. All of them together wait in `TelemetryLimits.exportBytesMax`.
 final class Exports {
   private unowned let worker: Worker
   private var all: [Export.Key: Export] = [:]
-  /// By the tracer that the present state has.
+  /// The span recorder for each tracer of the current state.
   private var byTracer: [ObjectIdentifier: SpanRecorder] = [:]
   private var latestRecorder: SpanRecorder?
   private var logs: [LogPlace: [Export]] = [:]
   private struct LogPlace: Hashable {
-    /// The generation of the state that knows the workload by this index.
+    /// The generation of the serving state in which the workload index is valid.
     var generation: UInt64
     var workload: Int
   }
-  /// The counts of exports that are gone, and of metrics.
+  /// The accumulated counts of removed exports and of metric exports.
   private var past: [ExportStatus.Subject: ExportCounts] = [:]
 
   /// From the loop's clock to Unix time, in nanoseconds, and until when that holds.
@@ -27,7 +27,8 @@ final class Exports {
 
   init(of worker: Worker) { self.worker = worker }
 
-  /// Nanoseconds from the loop's clock to Unix time. Moments of one second keep their order and distance.
+  /// The offset from the loop's clock to Unix time, in nanoseconds. Fixed for a second, so timestamps keep their order and
+  /// spacing.
   func unixOffset(at now: Instant) -> UInt64 {
     if let known = clockOffset, now < known.until { return known.nanoseconds }
     let offset = wallClockNanoseconds() &- EventLoop.monotonicNow().nanoseconds
@@ -71,7 +72,7 @@ final class Exports {
     found.log(record, texts)
   }
 
-  /// Before another state is served: what nobody is told any more by that one is sent in time.
+  /// Call before serving a new state. It flushes the exports whose receivers that state no longer uses.
   func prepare(for new: ServingState) {
     byTracer = [:]
     latestRecorder = nil
@@ -79,7 +80,7 @@ final class Exports {
     for (key, export) in all {
       export.leaveEndpoint(unlessServedBy: new)
       guard !new.tells(key) else {
-        // Without a receiver to be seen it was asked less and less often.
+        // Retries have backed off while the receiver was unreachable; the new state can reach it.
         if export.isFailing, new.reaches(key), !worker.state.reaches(key) {
           worker.loop.schedule(after: .zero) { export.flush() }
         }
@@ -94,7 +95,7 @@ final class Exports {
 
   var failingReceivers: [String] { all.filter { $1.isFailing && worker.state.tells($0) }.map(\.value.subject.receiver) }
 
-  /// Drops the oldest batch of whoever has most, until there is room.
+  /// Drops the oldest batch of the export with the largest backlog, until there is room.
   func makeRoom() {
     while all.values.reduce(0, { $0 + $1.waitingBytes }) > TelemetryLimits.exportBytesMax {
       guard all.values.max(by: { $0.waitingBytes < $1.waitingBytes })?.dropOldest() ?? false else { return }
@@ -104,7 +105,7 @@ final class Exports {
   /// Sends all there is, now.
   func flush() { for export in all.values { export.flush() } }
 
-  /// All is sent that can be.
+  /// Whether everything that can be sent has been sent.
   var isSettled: Bool { all.values.allSatisfy(\.isSettled) }
 
   func count(pushed counts: ExportCounts, to receiver: TelemetryReceiver) {

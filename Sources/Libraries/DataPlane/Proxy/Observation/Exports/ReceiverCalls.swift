@@ -10,7 +10,7 @@ extension ServiceCall.Request {
   /// - Parameter message: as `OTLPMessage` builds it.
   init?(_ signal: OTLPSignal, _ message: [UInt8], to receiver: TelemetryReceiver) {
     if case .otlpHTTP(let path) = receiver.form {
-      // The configured path is that of traces.
+      // The configured path is for traces, so derive the other signals' paths from its base.
       let base = path.hasSuffix(OTLPSignal.traces.path) ? String(path.dropLast(OTLPSignal.traces.path.count)) : nil
       self.init(postTo: base.map { $0 + signal.path } ?? path, of: receiver, message, type: "application/x-protobuf")
     } else {
@@ -30,7 +30,7 @@ extension ServiceCall.Request {
     tell(receiver)
   }
 
-  /// A call of gRPC that lasts.
+  /// Creates the request for a long-lived gRPC stream.
   init?(streamOf method: String, to receiver: TelemetryReceiver, _ message: [UInt8]) {
     let fields = [("content-type", "application/grpc"), ("te", "trailers")].map { (Array($0.0.utf8), Array($0.1.utf8)) }
     guard
@@ -65,7 +65,7 @@ extension ExportVerdict {
       self.init(httpStatus: answer.head.status, retryAfter: value("retry-after", headers), body: answer.body)
       return
     }
-    // An answer without a body has its status in the head.
+    // A trailers-only gRPC response has its status in the headers.
     let end = answer.trailers ?? headers
     self.init(
       grpcStatus: GRPCStatus.read(end) ?? GRPCStatus.read(headers) ?? 14, details: value("grpc-status-details-bin", end),

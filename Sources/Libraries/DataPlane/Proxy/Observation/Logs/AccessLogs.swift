@@ -1,7 +1,7 @@
 import SnapshotModel
 import Telemetry
 
-/// One worker's lines for access logs. They leave together at the end of a turn.
+/// One worker's access log lines, flushed together at the end of each event loop iteration.
 final class AccessLogs {
   private struct OtherLog {
     var writer: AccessLogWriter
@@ -101,7 +101,7 @@ final class AccessLogs {
       worker.exports.log(record, texts, to: receiver, format: format, of: local, in: state)
     case .file(let format, let sink):
       guard scopedLines?.logs === logs else {
-        // The call began under other settings than the worker has now.
+        // The log settings have changed since the call began, so use a temporary writer with the old format.
         var writer = AccessLogWriter(format)
         var line = [UInt8]()
         writer.append(record, texts, to: &line)

@@ -2,7 +2,7 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// A request, as expressions ask about it at its end.
+/// The attributes of a finished request, for evaluating expressions.
 struct ExchangeAttributes: CallAttributes {
   private let exchange: Exchange
   private let values: ExchangeValues
@@ -29,7 +29,7 @@ struct ExchangeAttributes: CallAttributes {
     case .source(let fact):
       return exchange.snapshot.value(of: fact, workload: exchange.peers.source, proven: exchange.caller.peer?.identity)
     case .destination(let fact):
-      let workload = exchange.attempt.endpoint?.workload ?? exchange.peers.destination
+      let workload = exchange.lease.endpoint?.workload ?? exchange.peers.destination
       return exchange.snapshot.value(of: fact, workload: workload, proven: nil)
     case .service(let fact):
       let routed = exchange.routing.cluster.flatMap { index in
@@ -41,7 +41,7 @@ struct ExchangeAttributes: CallAttributes {
   }
 }
 
-/// An opaque connection, as expressions ask about it at its end.
+/// The attributes of a finished opaque connection, for evaluating expressions.
 struct ConnectionAttributes: CallAttributes {
   private let forwarding: TCPForwarding
 

@@ -1,7 +1,7 @@
 import SnapshotModel
 import Telemetry
 
-/// Logs that workloads of this node have of their own (Istio, Telemetry API), made ready for the workers.
+/// The per-workload access logs of this node (Istio, Telemetry API), prepared for the worker threads.
 final class ScopedLogs: Sendable {
   typealias Open = @Sendable (_ path: String) -> (@Sendable ([UInt8]) -> Void)?
 
@@ -17,7 +17,7 @@ final class ScopedLogs: Sendable {
     let output: Int
     let filter: AttributeExpression?
   }
-  /// The logs of one local workload; nil where it logs as the mesh does.
+  /// The access logs of one local workload. A nil side uses the mesh-wide log.
   struct Sides: Sendable {
     var client: [Log]?
     var server: [Log]?
@@ -64,7 +64,7 @@ final class ScopedLogs: Sendable {
     self.asksForPast = asksForPast
   }
 
-  /// nil where all workloads log as the mesh does. Files stay open, and lines in order, while nothing changes.
+  /// Returns nil if all workloads use the mesh-wide log. Unchanged settings keep their open files and line order.
   static func of(_ snapshot: MeshSnapshot, adding added: [RequestLog], _ open: Open?, after old: ScopedLogs?) -> ScopedLogs? {
     let wanted = snapshot.localWorkloads.map { Wanted(client: $0.telemetry?.client.logs, server: $0.telemetry?.server.logs) }
     guard !added.isEmpty || wanted.contains(where: { $0.client != nil || $0.server != nil }) else { return nil }
@@ -92,7 +92,7 @@ struct ScopedLines {
     lines = Array(repeating: [], count: logs.outputs.count)
   }
 
-  /// Returns whether there are enough lines to hand on before the turn ends.
+  /// Returns whether enough lines are buffered to flush before the event loop iteration ends.
   mutating func append(_ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, to output: Int) -> Bool {
     writers[output]?.append(record, texts, to: &lines[output])
     return lines[output].count >= ProxyLimits.logBatchBytes

@@ -4,9 +4,9 @@ import Traffic
 
 /// One worker's store of requests that have ended, and its taps.
 struct KeptRequests {
-  /// Before this moment an ordinary request is not looked at any further.
+  /// Ordinary requests that end before this time are not considered for keeping.
   private(set) var nextOrdinary = Instant.zero
-  /// The same for a sampled request.
+  /// Traced requests that end before this time are not considered for keeping.
   private(set) var nextTraced = Instant.zero
   private(set) var isTapped = false
 
@@ -20,7 +20,7 @@ struct KeptRequests {
   private var usual: [Int: UInt64] = [:]
   private var taps: [Tap] = []
 
-  /// Somebody who looks at what passes.
+  /// A subscriber that watches live requests.
   private struct Tap {
     var question: TapQuestion
     var until: Instant
@@ -50,11 +50,11 @@ struct KeptRequests {
     let tracedRate = Self.share(of: PastRequestLimits.tracedPerSecond, workers)
     let isSampled = isTraced && traced.admits(at: now, perSecond: tracedRate)
     if isTraced, !isSampled { nextTraced = now + .nanoseconds(1_000_000_000 / Int64(tracedRate)) }
-    // A sampled request serves as an ordinary one, too.
+    // A traced request also counts against the budget for ordinary requests.
     if isSampled { ordinary.charge(at: now, perSecond: rate) }
     guard isSampled || ordinary.admits(at: now, perSecond: rate) else {
       if !isTapped { nextOrdinary = now + .nanoseconds(1_000_000_000 / Int64(rate)) }
-      // On a busy node the ordinary requests take all of their budget.
+      // Slow requests have their own budget, because on a busy node the ordinary budget is always used up.
       return isSlow && slow.admits(at: now, perSecond: rate) ? .slow : nil
     }
     let before = usual[cluster] ?? took
@@ -62,7 +62,7 @@ struct KeptRequests {
     return isSlow ? .slow : .sampled
   }
 
-  /// Whether its rules and policies are worked out for the record.
+  /// Whether the budget allows adding the request's rules and policies to its record.
   mutating func hasRoomForAccount(at now: Instant, workers: Int) -> Bool {
     accounts.admits(at: now, perSecond: Self.share(of: PastRequestLimits.accountsPerSecond, workers))
   }
@@ -71,12 +71,12 @@ struct KeptRequests {
 
   func latest(_ question: PastRequestQuestion) -> [PastRequest] { store.latest(question) }
 
-  /// Another snapshot has other clusters.
+  /// Resets the average durations, because cluster indices change with the snapshot.
   mutating func forgetUsual() { usual.removeAll(keepingCapacity: true) }
 
   // MARK: Taps
 
-  /// Begins to look, or goes on; what has passed since the last time.
+  /// Starts or renews a tap, and returns the requests seen since the last poll.
   mutating func look(_ question: TapQuestion, at now: Instant) -> TapReport {
     dropEnded(at: now)
     var index = taps.firstIndex { $0.question == question }
@@ -97,7 +97,7 @@ struct KeptRequests {
     isTapped = !taps.isEmpty
   }
 
-  /// Tells a request to those who want to see it.
+  /// Delivers a request to the taps that match it.
   ///
   /// - Parameter request: made only where somebody does.
   mutating func pass(

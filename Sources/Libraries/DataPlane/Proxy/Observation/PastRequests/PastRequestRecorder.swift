@@ -20,10 +20,10 @@ struct PastRequestRecorder {
   private var caller: DownstreamConnectionInfo { exchange.caller }
   private var now: Instant { exchange.now }
 
-  /// An ordinary request pays for this check alone.
+  /// Decides whether to keep the finished request. For most requests, this check is the only cost.
   ///
   /// - Parameter isTraced: as all nodes on its way have decided, which so keep the whole of it.
-  @inline(__always) func keepIfTelling(isTraced: Bool) {
+  @inline(__always) func tailSample(isTraced: Bool) {
     guard
       isTraced && now >= worker.kept.nextTraced || exchange.info.status >= 400 || exchange.info.status == 0
         || !exchange.info.flags.isEmpty
@@ -43,7 +43,7 @@ struct PastRequestRecorder {
     guard exchange.head.headers.contains(.requestID) else { return }
     let place = exchange.routing.cluster ?? -1 - (exchange.peers.inbound?.localWorkload ?? 0)
     let workers = worker.workerCount
-    // An upgraded connection lasts as long as both sides like.
+    // Ignore the duration of an upgraded connection, which does not indicate slowness.
     let time = exchange.info.status == 101 ? 0 : took
     guard
       let interest = worker.kept.interest(
@@ -60,7 +60,7 @@ struct PastRequestRecorder {
   }
 
   private func tellTaps(_ took: UInt64, isFailed: Bool) {
-    // The calling node tells of calls within the site.
+    // Calls within the site are reported by the calling node.
     guard exchange.peers.inbound == nil || caller.peer?.isForeign != false else { return }
     let bytes = exchange.head.headers.bytes
     let names = (source: sourceName, service: serviceName, workload: workloadName)
@@ -78,10 +78,10 @@ struct PastRequestRecorder {
   // MARK: Names
 
   private var workloadName: String {
-    snapshot.name(ofWorkload: exchange.peers.destination ?? exchange.attempt.endpoint?.workload)
+    snapshot.name(ofWorkload: exchange.peers.destination ?? exchange.lease.endpoint?.workload)
   }
 
-  /// Also the name of a service that could not be called.
+  /// The service's name, even if the service could not be called.
   private var serviceName: String {
     if let inbound = exchange.peers.inbound { return inbound.service.map(snapshot.name(ofService:)) ?? "" }
     if let service = exchange.calledService { return snapshot.name(ofService: service) }
@@ -128,7 +128,7 @@ struct PastRequestRecorder {
     return request
   }
 
-  /// Before any rewrite, without the query.
+  /// The request's original path, before any rewrite and without the query.
   private var pathAsSent: Range<Int> {
     guard let target = exchange.original.target else { return exchange.head.path }
     let end = target.first { exchange.head.headers.bytes[$0] == ASCII.questionMark } ?? target.upperBound
@@ -170,26 +170,25 @@ struct PastRequestRecorder {
     }
     var context = exchange.routeContext
     if exchange.isGateway, let gateway = caller.gateway(in: exchange.state) {
-      context = RequestContext(port: snapshot.gateways[gateway].port, isHTTPS: caller.isTLS)
+      context = RequestContext(port: snapshot.gateways[gateway].port, isHTTPS: exchange.isHTTPS)
     }
     var past = PastRequest.Routing(
       asked, context, exchange.pipeline?.gateway.claims, by: exchange.routing.plan, in: table, cluster: exchange.wantedCluster)
     past.timeout = exchange.timers.timeLimit.map(exchange.milliseconds)
     if let cluster = exchange.routing.cluster, snapshot.clusters.indices.contains(cluster) {
       past.add(
-        exchange.info.flags.contains(.noHealthyUpstream) ? nil : exchange.attempt.endpoint,
+        exchange.info.flags.contains(.noHealthyUpstream) ? nil : exchange.lease.endpoint,
         of: snapshot.clusters[cluster],
-        exchange.routing.clusterState?.balancer, tried: exchange.retries.failures?.tries.count ?? 0, at: now,
+        exchange.lease.cluster?.balancer, tried: exchange.retries.failures?.tries.count ?? 0, at: now,
         snapshot)
     }
     return past
   }
 
-  /// Called before the next attempt begins.
-  func note(failedAttempt outcome: AttemptOutcome) {
+  /// The request's failed attempts, with the one that has just ended.
+  func failures(adding outcome: AttemptOutcome) -> FailedAttempts {
     let failures = exchange.retries.failures ?? FailedAttempts()
-    exchange.retries.failures = failures
-    guard failures.tries.count < PastRequestLimits.triesMax else { return }
+    guard failures.tries.count < PastRequestLimits.triesMax else { return failures }
     let cause = exchange.info.upstreamCause.map { Interruption($0, at: .server).text }
     let failure =
       switch outcome {
@@ -202,9 +201,10 @@ struct PastRequestRecorder {
       }
     failures.tries.append(
       PastRequest.Try(
-        endpoint: exchange.attempt.endpoint.map { AddressForm.hostPort($0.address, $0.port) } ?? "",
-        workload: snapshot.name(ofWorkload: exchange.attempt.endpoint?.workload), failure: failure,
+        endpoint: exchange.lease.endpoint.map { AddressForm.hostPort($0.address, $0.port) } ?? "",
+        workload: snapshot.name(ofWorkload: exchange.lease.endpoint?.workload), failure: failure,
         duration: (now.nanoseconds &- exchange.attempt.began.nanoseconds) / 1000))
+    return failures
   }
 }
 
@@ -230,9 +230,9 @@ private func wallClockMicroseconds() -> UInt64 {
 struct ConnectionTap {
   let forwarding: TCPForwarding
 
-  /// Tells of an opaque connection when it is open, and when it ends.
+  /// Reports an opaque connection to taps when it opens and when it ends.
   func tell(isEnd: Bool) {
-    // One that ends before it was open is told of once, and the calling node tells of those within the site.
+    // A connection that ends before it opened is reported once. Those within the site are reported by the calling node.
     guard isEnd || forwarding.phase != .closed,
       forwarding.routeInput.sourceLocal != nil || forwarding.caller.peer?.isForeign != false
     else {
@@ -274,13 +274,13 @@ struct ConnectionTap {
   }
 }
 
-/// Shows the copy for a mirror to taps, as a call to the mirror's service.
+/// Reports a mirrored request to taps, as a call to the mirror's service.
 final class MirrorTap {
   var status: UInt16 = 0
   private var request: PastRequest
   private let began: Instant
 
-  /// Nil while nobody taps.
+  /// Returns nil if no tap is active.
   init?(of exchange: Exchange, _ head: RequestHead, bodyBytes: Int, to cluster: ClusterIndex) {
     let snapshot = exchange.snapshot
     guard exchange.worker.kept.isTapped, snapshot.clusters.indices.contains(cluster) else { return nil }

@@ -24,17 +24,17 @@ struct RequestTracing {
   }
 
   /// Called once the request is canonical, and only where this node traces anything.
-  func beginTrace(ownID: RequestID?) {
+  func beginTrace(ownID: RequestID?) -> RequestTrace? {
     guard let local = exchange.peers.sourceLocal, exchange.state.tracers.indices.contains(local),
       let tracer = exchange.state.tracers[local]?.client,
       let span = worker.spans.beginSpan(
         tracer, exchange.isGateway ? .server : .client, &exchange.head, ownID: ownID, at: exchange.info.began)
-    else { return }
+    else { return nil }
     span.write(to: &exchange.head.headers)
-    exchange.trace = RequestTrace(span)
+    return RequestTrace(span)
   }
 
-  /// Another node may name its own span.
+  /// Whether to keep the request's span name header, which is trusted only from another node.
   var keepsOperation: Bool { exchange.state.traces && exchange.peers.inbound != nil && caller.peer != nil }
 
   /// Each attempt of a gateway has a span of its own.
@@ -68,7 +68,7 @@ struct RequestTracing {
     }
   }
 
-  /// `host:port` with the route's path; of a route with several destinations its object's name in place of the host (Istio).
+  /// Appends Istio's span name: `host:port` and the path. With several destinations, the object name replaces the host.
   private func appendOperation(to out: inout [UInt8]) {
     guard case .forward(let cluster, _) = exchange.routing.plan.outcome, let route = exchange.route,
       snapshot.clusters.indices.contains(cluster)
@@ -125,7 +125,6 @@ struct RequestTracing {
   }
 
   func endTrace(_ trace: RequestTrace, _ finished: FinishedRequest) {
-    exchange.trace = nil
     guard let recorder = worker.exports.recorder(of: trace.span.tracer) else { return }
     let labels = spanLabels(of: recorder)
     endAttemptSpan(of: trace, by: recorder, labels, status: finished.status, finished.flags)

@@ -6,8 +6,8 @@ import Telemetry
 import Traffic
 
 extension SpanFactory {
-  /// Begins the span of a call to a service that decides about a sampled request, and tells that service. Other calls of the mesh
-  /// itself are not sampled.
+  /// Begins the span of an authorization or rate limit call for a sampled request, and propagates it. The mesh's other own calls
+  /// are not sampled.
   ///
   /// - Returns: ends the span, where there is one.
   func trace(_ request: inout ServiceCall.Request, to cluster: ClusterIndex) -> ((ServiceCall.Answer?) -> Void)? {

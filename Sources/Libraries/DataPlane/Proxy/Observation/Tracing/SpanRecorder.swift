@@ -6,7 +6,7 @@ import Traffic
 final class SpanRecorder {
   let tracer: Tracer
   let export: Export
-  /// For a value that is put together from parts.
+  /// A reusable buffer for building tag values.
   var scratch: [UInt8] = []
   private var known: [SpanLabels.Key: SpanLabels] = [:]
   private var latestKey = SpanLabels.Key.inbound(port: 0)
@@ -17,7 +17,7 @@ final class SpanRecorder {
     self.export = export
   }
 
-  /// A tracer belongs to one snapshot, so the indices in a key keep their meaning.
+  /// Returns the cached labels. A tracer belongs to one snapshot, so the indices in its keys stay valid.
   func labels(for key: SpanLabels.Key, _ names: () -> (operation: [UInt8], cluster: String)) -> SpanLabels {
     if latestKey == key, let latest { return latest }
     if known.count >= ProxyLimits.spanLabels { known = [:] }
@@ -37,10 +37,10 @@ final class SpanLabels {
   }
 
   let operation: [UInt8]
-  /// The name of a gateway's span for one try.
+  /// The name of a gateway's span for one attempt.
   let attempt: [UInt8]
   let cluster: SpanWriter.Tags
-  /// The same with status 200 and no response flags.
+  /// The cluster's tags together with status 200 and no response flags.
   let success: SpanWriter.Tags
 
   init(_ names: (operation: [UInt8], cluster: String), _ form: SpanWriter.Form) {

@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// A request as the tags of its span tell it, in the names that Envoy has for them.
+/// The request details from which a span's tags are written, under Envoy's tag names.
 struct SpanSubject {
   /// nil where the workload itself calls.
   var caller: DownstreamConnectionInfo?
@@ -11,7 +11,7 @@ struct SpanSubject {
   var responseBytes: UInt64
   /// The decision of dry-run policies.
   var decision: DecisionTrace?
-  /// For the values of operators; nil of a call that the mesh itself makes.
+  /// The exchange that supplies the values of `%…%` operators; nil for a call that the proxy originates.
   var exchange: Exchange?
 }
 
@@ -50,7 +50,7 @@ extension SpanWriter {
     tag("user_agent", bytes.extracting(agent))
   }
 
-  /// The tags that spans of tries have as well.
+  /// Adds the tags that request spans and attempt spans share.
   mutating func describe(_ labels: SpanLabels, _ status: UInt16, _ flags: ResponseFlags) {
     if status == 200, flags.isEmpty { return add(labels.success) }
     add(labels.cluster)
@@ -89,7 +89,7 @@ extension SpanWriter {
       for part in format.parts {
         switch part {
         case .text(let fixed): text += fixed
-        // The exchange may go on after this span.
+        // Use this span's own status, because the exchange may continue with another attempt.
         case .command(.responseCode, _): text += String(finished.status).utf8
         case .command(let command, let max):
           let start = text.count
@@ -104,6 +104,6 @@ extension SpanWriter {
 }
 
 extension FinishedRequest {
-  /// The server's fault, or no answer.
+  /// Whether the result is a server error or no response at all.
   var hasFailed: Bool { status == 0 || status >= 500 || isGRPC && grpcStatus ?? 0 != 0 }
 }

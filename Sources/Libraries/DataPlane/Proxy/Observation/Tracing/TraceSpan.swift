@@ -11,7 +11,7 @@ final class TraceSpan {
   let context: TraceContext
   let kind: SpanWriter.Kind
   let began: Instant
-  /// Its name, where others have chosen it.
+  /// The span's operation name, if it overrides the default.
   var operation: [UInt8]?
 
   init(_ tracer: Tracer, _ context: TraceContext, _ kind: SpanWriter.Kind, at began: Instant) {
@@ -31,7 +31,7 @@ final class RequestTrace {
   let span: TraceSpan
   /// At a gateway, the span of the attempt in flight.
   var attempt: TraceSpan?
-  /// The request's headers say which span it comes from.
+  /// Whether the parent span has been written into the request's headers.
   var isTold = true
 
   init(_ span: TraceSpan) { self.span = span }
@@ -41,7 +41,7 @@ final class RequestTrace {
 struct SpanFactory {
   let worker: Worker
 
-  /// Takes a request into its trace, or lets it begin one. The caller writes a span into the headers.
+  /// Starts a span in the request's trace, or in a new trace. The caller must propagate it in the headers.
   ///
   /// - Returns: nil where it is not sampled.
   @inline(__always) func beginSpan(
@@ -49,7 +49,7 @@ struct SpanFactory {
   ) -> TraceSpan? {
     let start = tracer.sampling.start(head.headers, ownID: ownID, random: &worker.random)
     guard start.isSampled, tracer.hasReceiver else {
-      // The next hop has to follow the same decision.
+      // Propagate the sampling decision, so that the next hop follows it.
       if start.reason != nil {
         tracer.sampling.writeRoot(isSampled: start.isSampled, to: &head.headers, random: &worker.random)
       }
@@ -121,7 +121,7 @@ extension HeaderBlock {
 }
 
 extension ServingState {
-  /// `host:port/*`, as Istio names what calls a service.
+  /// Istio's span name for calls to a service: `host:port/*`.
   fileprivate func operation(ofService index: Int, _ port: UInt16) -> [UInt8] {
     guard snapshot.services.indices.contains(index) else { return Array("ingress".utf8) }
     return Array("\(snapshot.services[index].host):\(port)/*".utf8)

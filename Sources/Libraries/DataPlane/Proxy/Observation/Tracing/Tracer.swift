@@ -5,7 +5,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// How one side of a local workload's calls is traced, with all that is the same in each of its spans.
+/// The tracing settings for a local workload's inbound or outbound calls, with the data that all their spans share.
 final class Tracer: Sendable {
   let policy: TracingPolicy
   let sampling: TraceSampling
@@ -16,10 +16,10 @@ final class Tracer: Sendable {
   let form: SpanWriter.Form
   /// OpenTelemetry's resource attributes of the spans.
   let resource: [(name: String, value: String)]
-  /// The same in Zipkin's.
+  /// The equivalent of `resource` in Zipkin's format.
   let origin: [UInt8]
   let tags: SpanWriter.Tags
-  /// Tags of one's own whose values are the request's.
+  /// Custom tags whose values come from the request.
   let filledTags: [(name: [UInt8], value: Value)]
 
   enum Value: Sendable {
@@ -63,12 +63,12 @@ final class Tracer: Sendable {
     filledTags = filled
   }
 
-  /// As Istio names what its proxies send: `<app>.<namespace>`.
+  /// The resource attributes, with Istio's service name: `<app>.<namespace>`.
   static func resource(of facts: WorkloadFacts) -> [(name: String, value: String)] {
     [("service.name", "\(facts.app.isEmpty ? facts.name : facts.app).\(facts.namespace)")]
   }
 
-  /// As Istio's proxies call themselves.
+  /// The node ID in the format of Istio's proxies.
   static func nodeID(of local: LocalWorkload, _ facts: WorkloadFacts) -> String {
     "\(local.isGateway ? "router" : "sidecar")~\(local.address)~\(facts.name).\(facts.namespace)~\(facts.namespace).svc.cluster.local"
   }

@@ -1,6 +1,6 @@
 import Protobuf
 
-/// The fields of one protobuf message by number. Of a field that stands twice the last one counts.
+/// The fields of one protobuf message, by number. If a field is repeated, the last value wins.
 struct MessageFields {
   struct TooManyFields: Error {}
 

@@ -85,7 +85,7 @@ struct ProcessingResponse {
 
   /// Applies `mode_override`, whose fields are numbered like the steps.
   func overrideModes(of processor: inout ExternalProcessor) {
-    // As in Envoy, full duplex is settled before a stream begins.
+    // As in Envoy, full-duplex mode cannot be overridden once the stream has started.
     guard let modes, processor.request.body != .fullDuplex, processor.response.body != .fullDuplex else { return }
     let unchanged: UInt64 = 0
     let send: UInt64 = 1
@@ -148,7 +148,7 @@ extension ExternalProcessor {
 }
 
 private enum Field {
-  /// Of messages that have one field.
+  /// The field number in messages that have a single field.
   static let only = 1
 
   enum Headers {

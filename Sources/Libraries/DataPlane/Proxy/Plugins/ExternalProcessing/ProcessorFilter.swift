@@ -15,16 +15,16 @@ final class ProcessorFilter: StreamFilter {
   private var awaited: [ProcessingStep: TimerToken] = [:]
   /// Steps whose time limit the service has extended; it may do so once.
   private var extended: Set<ProcessingStep> = []
-  /// Directions whose body the service has replaced before it came.
+  /// Replacement bodies that the processor sent before the original body arrived, by direction.
   private var replaced: [FilterDirection: [UInt8]] = [:]
-  /// Directions whose trailers wait for the answer about their body.
+  /// The directions whose trailers wait for the processor's response about their body.
   private var heldTrailers: Set<FilterDirection> = []
   private var resized: Set<FilterDirection> = []
-  /// The full-duplex bodies that the service has got a part of, and has not ended.
+  /// The full-duplex bodies that the processor has started to receive and has not finished returning.
   private var duplex: [FilterDirection: DuplexBody] = [:]
 
   private struct DuplexBody {
-    /// Bytes that the service may still send. Nothing slows it down, so it gets a limit on how much it adds.
+    /// The bytes that the processor may still send. There is no backpressure on it, so the growth of a body is limited.
     var credit = FilterLimits.bodyBytes
     var hasEnded = false
   }
@@ -77,7 +77,7 @@ final class ProcessorFilter: StreamFilter {
     [.buffered, .bufferedPartial].contains(processor[direction].body)
   }
 
-  /// The answer about a buffered body may still change the headers.
+  /// The processor's response about a buffered body may still change the headers.
   private func continueAfterHeaders(_ direction: FilterDirection) {
     let waits = buffersBody(direction) || replaced[direction] != nil
     if waits, !self[direction].held.hasEnd { buffer(direction) } else { resume(direction) }
@@ -97,7 +97,7 @@ final class ProcessorFilter: StreamFilter {
 
   // MARK: Full duplex
 
-  /// Hands the service all that has arrived but the head. The end passes on when the service sends it.
+  /// Streams the received body and trailers to the processor. The message ends when the processor sends its end.
   private func stream(_ direction: FilterDirection, isTrailers: Bool) {
     let body = exchange(&self[direction].held.body, with: [])
     let ends = exchange(&self[direction].held.hasEnd, with: false)
@@ -150,7 +150,7 @@ final class ProcessorFilter: StreamFilter {
   private func send(_ message: [UInt8], _ step: ProcessingStep, isTimed: Bool = true) {
     if call == nil { call = FilterCall(processor.cluster, grpc: Self.method, of: instance, in: nil) { [self] in handle($0) } }
     guard let call else { return fail("the cluster \(processor.cluster) does not exist or has too many calls") }
-    // The end of a stream is told in a moment, and says whether it is a failure.
+    // If the gRPC stream has ended, its end event follows shortly and says whether it failed.
     guard call.send(message) || call.hasEnded else { return fail("the service does not take its messages") }
     extended.remove(step)
     if isTimed {
@@ -179,7 +179,7 @@ final class ProcessorFilter: StreamFilter {
     }
   }
 
-  /// The service wants to see no more.
+  /// Called when the processor wants no further messages.
   private func withdraw() {
     guard duplex.isEmpty else { return fail("the stream has ended within a full-duplex body") }
     for direction in [FilterDirection.request, .response] { skipRest(of: direction) }
@@ -229,7 +229,7 @@ final class ProcessorFilter: StreamFilter {
   private func fail(_ reason: String, status: UInt64 = 500) {
     guard !isBypassed else { return }
     instance.report(failure: reason)
-    // A body that the service has taken cannot pass without it.
+    // Failing open is impossible once the processor has consumed part of a full-duplex body.
     fail(duplex.isEmpty ? failStrategy : .close, with: Admission.Refusal(status: status, details: "ext_proc_error"))
     call.take()?.cancel()
     endStream()

@@ -1,7 +1,7 @@
 import Primitives
 
 extension JSONValue {
-  /// What `decode` of `LuaStreamInfoAPI` reads: for each value a letter, a count of bytes or of items, a colon, and those.
+  /// The encoding for `decode` in `LuaStreamInfoAPI`: a type letter, a byte or item count, a colon, then the content.
   var luaEncoded: [UInt8] {
     var bytes: [UInt8] = []
     encodeForLua(to: &bytes)
@@ -28,7 +28,7 @@ extension JSONValue {
 }
 
 extension DynamicMetadata.Value {
-  /// The script parses its own JSON, in slices: the host would keep its worker for the whole of a large value.
+  /// The script parses JSON itself, in time slices. Parsing a large value in the host would block the worker.
   var luaEncoded: [UInt8] {
     if case .bytes = self { "s\(text.count):".utf8 + text } else { "j\(text.count):".utf8 + text }
   }

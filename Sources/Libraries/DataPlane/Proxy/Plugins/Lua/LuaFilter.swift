@@ -5,7 +5,7 @@ import Traffic
 final class LuaFilter: StreamFilter {
   private let machine: LuaVM
   let id: [UInt8]
-  /// Directions whose function has returned.
+  /// The directions whose script handler has returned.
   private var finished: Set<FilterDirection> = []
   private var resized: Set<FilterDirection> = []
   private var calls: [FilterDirection: FilterCall] = [:]
@@ -66,7 +66,7 @@ final class LuaFilter: StreamFilter {
     let status = UInt64(arguments.number())
     var body = arguments.bytes()
     var headers = arguments.pairs()
-    // The proxy writes gRPC's message from the body.
+    // For gRPC, move `grpc-message` into the body, from which the proxy generates that header.
     if isGRPC, let message = headers.first(named: "grpc-message") {
       if body.isEmpty { body = PercentEscape.decoded(message[...]) }
       headers.removeAll { $0.name.elementsEqual("grpc-message".utf8) }

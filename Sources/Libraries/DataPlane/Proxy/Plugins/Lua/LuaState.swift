@@ -79,7 +79,7 @@ package final class LuaState {
 
   private func callHost(_ arguments: clua_strings) -> clua_strings {
     let items = UnsafeBufferPointer(start: arguments.items, count: arguments.count)
-    // The chain judges the length of a body.
+    // The filter chain enforces the limit on body length.
     let fits =
       items.reduce(0) { $0 + $1.count } <= FilterLimits.bodyBytes + FilterLimits.headerBytes
       || UnsafeRawBufferPointer(start: items[0].bytes, count: items[0].count).elementsEqual("write".utf8)
@@ -90,11 +90,11 @@ package final class LuaState {
 }
 
 extension LuaState.Strings {
-  /// Any string is true in Lua, and no value is false.
+  /// Encodes a boolean for Lua: true as one empty string, which is truthy, and false as no value.
   static func truth(_ value: Bool) -> Self { value ? [[]] : [] }
 }
 
-/// Copies of strings at addresses that stay.
+/// Copies of strings at stable addresses.
 private final class CStrings {
   private let items: UnsafeMutableBufferPointer<clua_string>
 

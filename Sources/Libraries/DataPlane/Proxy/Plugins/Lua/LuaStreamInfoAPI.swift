@@ -1,6 +1,6 @@
 import Primitives
 
-/// The part of `LuaPrelude` that tells of a stream and keeps values: metadata, filter state, TLS and metrics. `ScriptStreamInfo` answers.
+/// The stream info part of `LuaPrelude`: metadata, filter state, TLS and metrics. `ScriptStreamInfo` is the host's side.
 enum LuaStreamInfoAPI {
   static let source = #"""
     local function unescape(digits) return string.char(tonumber(digits, 16)) end

@@ -1,14 +1,14 @@
 import Primitives
 
-/// A token of a script, as far as finding names needs them.
+/// A Lua token, with just enough detail to find the identifiers that a script uses.
 enum LuaToken: Hashable {
-  /// Also keywords, and the parts of numbers.
+  /// An identifier, a keyword or part of a number.
   case name(String)
-  /// With its escapes as written.
+  /// A string literal, with its escape sequences undecoded.
   case string(String)
   case sign(Unicode.Scalar)
 
-  /// Without blanks and comments.
+  /// Tokenises the source, skipping whitespace and comments.
   static func all(of source: String) -> [LuaToken] {
     var rest = Array(source.utf8)[...]
     var tokens: [LuaToken] = []

@@ -7,7 +7,7 @@ import Synchronization
 final class LuaVM: FilterVM {
   let instance: FilterInstance
   let queue: CallbackQueue
-  /// A script that never names `setBytes` keeps the lengths of bodies.
+  /// Whether the script mentions `setBytes`. If not, it cannot change a body's length.
   let writesBodies: Bool
   private let isGuard: Bool
   private let environment: [String: String]
@@ -66,7 +66,8 @@ final class LuaVM: FilterVM {
     case "abort":
       let problem = arguments.text()
       instance.report(failure: problem)
-      // As in Envoy, a request goes on after an error of its script; but not past a guard that Envoy would have run to its end.
+      // As in Envoy, a request continues after a script error, unless the script controls access and would not have failed in
+      // Envoy.
       if isGuard, MissingLuaAPI.isCause(of: problem) { running?.filter.fail(.close, with: .filterFailed) }
     case "verify": return [Array((Self.signatureProblem(&arguments) ?? "").utf8)]
     case "microseconds": return [Array(String(wallClockNanoseconds() / 1_000).utf8)]
@@ -97,13 +98,13 @@ final class LuaVM: FilterVM {
     return []
   }
 
-  /// Never one of the node's environment, which may hold its secrets.
+  /// Looks up a variable for `os.getenv`, but never in the node's environment, which may hold secrets.
   private func variable(_ name: String) -> String? {
     environment[name]
       ?? SidecarVariable(rawValue: name)?.value(for: instance.workload, in: instance.worker.state.snapshot.settings.cluster)
   }
 
-  /// The result as text; nothing after an error.
+  /// Runs a metric operation, and returns its result as text, or no value on error.
   private func metric<Result: Sendable>(_ action: (inout PluginMetrics) throws -> Result) -> LuaState.Strings {
     (try? instance.store.metrics.withLock { try action(&$0) }).map { [Array("\($0)".utf8)] } ?? []
   }
@@ -126,6 +127,6 @@ struct LuaArguments {
   mutating func bytes() -> [UInt8] { rest.popFirst() ?? [] }
   mutating func text() -> String { String(decoding: bytes(), as: UTF8.self) }
   mutating func number() -> UInt32 { UInt32(clamping: parseDecimal(bytes()) ?? 0) }
-  /// All that are left.
+  /// Reads all remaining arguments as name and value pairs.
   mutating func pairs() -> [HeaderPair] { (0..<rest.count / 2).map { _ in (bytes(), bytes()) } }
 }

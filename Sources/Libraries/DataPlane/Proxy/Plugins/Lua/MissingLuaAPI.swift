@@ -1,13 +1,14 @@
 import Primitives
 import Telemetry
 
-/// The things that a script uses and does not get here. One that stops at such a name would have run on in Envoy, perhaps to a refusal.
+/// The Envoy Lua APIs that a script uses but this proxy lacks. The script stops at them, whereas in Envoy it might have gone on
+/// to deny the request.
 package struct MissingLuaAPI: Equatable {
   /// Functions, modules and object factories that Envoy has and the sandbox leaves out.
   private(set) var names: Set<String> = []
   /// Methods that neither Envoy's API nor the script itself has.
   private(set) var methods: Set<String> = []
-  /// Of `os.getenv`.
+  /// The unavailable variables that the script reads with `os.getenv`.
   private(set) var variables: Set<String> = []
   /// Namespaces of metadata that only Envoy's own filters fill.
   private(set) var namespaces: Set<String> = []
@@ -20,7 +21,7 @@ package struct MissingLuaAPI: Equatable {
   ]
   private static let modules = ["bit", "coroutine", "math", "os", "string", "table", "table.new", "table.clear", "_G"]
 
-  /// Only a script that responds by itself can refuse a request.
+  /// Whether the script may act as an access control, which requires it to call `respond`.
   static func isGuard(_ source: String) -> Bool { source.contains("respond") }
 
   /// Whether LuaJIT's message is about a missing name.
@@ -34,7 +35,7 @@ package struct MissingLuaAPI: Equatable {
     isGuard = Self.isGuard(source)
     let tokens = LuaToken.all(of: source)
     func token(_ index: Int) -> LuaToken? { tokens.indices.contains(index) ? tokens[index] : nil }
-    // The script may define these itself.
+    // The names that the script may define itself, which are not reported as missing.
     var own: Set<String> = []
     var globals: [(name: String, shown: String)] = []
     for (index, current) in tokens.enumerated() {
@@ -96,7 +97,7 @@ package struct MissingLuaAPI: Equatable {
     return found
   }
 
-  /// A sentence for each kind, with its effect.
+  /// One warning for each kind of missing API, with its consequence.
   package var warnings: [String] {
     let skipped = "a request that reaches such a line goes on without the rest of the script"
     let refused = "a request that reaches such a line gets 503"

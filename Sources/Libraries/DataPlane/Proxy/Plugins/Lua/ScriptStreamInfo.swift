@@ -85,13 +85,13 @@ struct ScriptStreamInfo {
 
   private func state(_ key: String, field: String) -> [UInt8]? {
     if field.isEmpty, let stored = chain.properties.state(key, of: workload) { return stored }
-    // Istio's keys for the two workloads of the call.
+    // Istio's filter state keys describe the call's downstream and upstream workloads.
     let path = "filter_state['\(key)']" + (field.isEmpty ? "" : ".\(field)")
     guard case .string(let text) = chain.attribute(path, on: instance.worker) else { return nil }
     return Array(text.utf8)
   }
 
-  /// Only a connection that ends at the script's own workload: one between nodes carries the requests of others, too.
+  /// Drains only a connection that ends at the script's own workload, since one between nodes carries others' requests too.
   private func drain() {
     guard let exchange, !exchange.caller.port.isMeshInbound, isInbound == (exchange.peers.inbound != nil) else { return }
     if let stream = exchange.client as? HTTP2Downstream { return instance.worker.filters.later(stream.drainConnection) }

@@ -5,7 +5,7 @@ import SnapshotModel
 /// The TLS by which a request has reached a script's workload. A certificate that has failed verification counts as none.
 struct ScriptTLS {
   private let session: TLSSession?
-  /// Where the mesh knows the two identities without a handshake between them: within a node, or inside a tunnel.
+  /// The peer's and own identities if they are known without a direct handshake: within a node, or inside a tunnel.
   private let identities: (peer: String, own: String)?
 
   /// nil for plaintext.

@@ -2,7 +2,7 @@ import JOSE
 import Protobuf
 import WebAssembly
 
-/// Those of Envoy's foreign functions whose result depends on their arguments alone.
+/// Envoy's proxy-wasm foreign functions that depend only on their arguments.
 enum ForeignFunctions {
   static func compress(_ bytes: [UInt8]) throws -> [UInt8] {
     guard let packed = try zlib().compress(bytes) else { throw WasmStatus.serializationFailure }

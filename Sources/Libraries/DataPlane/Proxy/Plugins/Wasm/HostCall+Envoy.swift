@@ -17,7 +17,7 @@ extension HostCall {
     case "expr_create": result = try createExpression(String(decoding: arguments, as: UTF8.self)).wasmBytes
     case "expr_evaluate": result = try evaluate(found(machine.expressions[token(arguments)]))
     case "expr_delete": machine.expressions[try token(arguments)] = nil
-    // A changed request is always routed again, and properties are bytes.
+    // Both are no-ops: a changed request is always rerouted, and properties are untyped bytes.
     case "clear_route_cache", "declare_property": break
     default: throw WasmStatus.notFound
     }
@@ -30,7 +30,7 @@ extension HostCall {
     let value = 2
     let key = String(decoding: fields.bytes(path) ?? [], as: UTF8.self)
     try require(!key.isEmpty && key.utf8.count <= FilterLimits.nameBytes)
-    // Envoy's other keys steer its own filters. A plug-in must not believe that it has chosen a cluster or a server name.
+    // Reject Envoy's other keys, which control its own filters, so a plug-in cannot assume it has chosen a cluster or SNI.
     guard !key.hasPrefix("envoy.") || key == "envoy.string" else { throw WasmStatus.notFound }
     let chain = try found(stream?.chain)
     try require(chain.properties.set(StreamProperties.name(ofState: key), fields.bytes(value) ?? [], of: machine.instance))
@@ -76,7 +76,7 @@ extension HostCall {
 }
 
 extension WasmVM {
-  /// The count, the seconds that each address lives, then each address with port 0 and a zero byte. Nothing for a failure.
+  /// Delivers a DNS result: the count, each address's TTL, then each address with port 0 and a NUL. Empty on failure.
   fileprivate func resolved(_ id: UInt32, _ addresses: [IPAddress], life: Duration) {
     lookups -= 1
     if !addresses.isEmpty { callData = UInt32(addresses.count).wasmBytes }

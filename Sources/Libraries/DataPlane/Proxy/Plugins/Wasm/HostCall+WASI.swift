@@ -76,7 +76,7 @@ extension HostCall {
     try put(UInt32(0))
   }
 
-  /// `NAME=value` with a zero byte.
+  /// The environment, as NUL-terminated `NAME=value` strings.
   private var environment: [[UInt8]] {
     let plugin = machine.plugin
     let workload = machine.instance.workload

@@ -23,7 +23,7 @@ struct HostCall {
     return choice
   }
 
-  /// An address and a length.
+  /// Reads the guest memory given by the next two arguments, an address and a length.
   mutating func bytes(upTo limit: Int = FilterLimits.bodyBytes) throws -> [UInt8] {
     let address = number()
     let count = Int(number())
@@ -36,7 +36,7 @@ struct HostCall {
 
   mutating func pairs() throws -> [HeaderPair] { try WasmPairs.decode(bytes()) }
 
-  /// The next argument is an address.
+  /// Whether the next argument, the address for a result, is non-null.
   var wantsResult: Bool { UInt32(truncatingIfNeeded: arguments[position]) != 0 }
 
   /// Writes a result to the address in the next argument.
@@ -47,7 +47,7 @@ struct HostCall {
 
   /// Copies a result into memory that the module allocates, and writes its address and length.
   mutating func put(bytes: [UInt8]) throws {
-    // An allocator that asked the host for bytes would recurse.
+    // Reject calls made from inside the module's allocator, which would recurse.
     guard let guest = machine.guest, let allocator = machine.allocator, !machine.isAllocating else {
       throw WasmStatus.invalidMemoryAccess
     }

@@ -5,18 +5,18 @@ struct PluginMetrics {
   private struct Metric {
     let name: String
     let kind: MetricKind
-    /// Of a histogram: the sum.
+    /// For a histogram, the sum of its samples.
     var value: Int64 = 0
     var buckets: [UInt64]
   }
 
-  /// By proxy-wasm's numbers.
+  /// The metric kinds, indexed by their proxy-wasm ABI value.
   private static let kinds: [MetricKind] = [.counter, .gauge, .histogram]
   /// Envoy's default buckets.
   private static let scale = HistogramScale(shownBounds: [
     0.5, 1, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 600_000, 1_800_000, 3_600_000,
   ])
-  /// The node's own metrics begin so.
+  /// The prefixes reserved for the node's own metrics.
   private static let reservedPrefixes = ["mesh_", "istio_", "process_", "envoy_"]
 
   private var metrics: [Metric] = []

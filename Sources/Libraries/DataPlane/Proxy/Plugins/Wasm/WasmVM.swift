@@ -32,7 +32,7 @@ final class WasmVM: FilterVM {
   /// The result of a call, during its callback.
   var callResponse: FilterCall.Response?
   var callStatus: (code: UInt32, message: [UInt8]) = (0, [])
-  /// The result of a lookup, during its callback.
+  /// The result of a DNS lookup, available during its callback.
   var callData: [UInt8] = []
   var lookups = 0
   var expressions: [UInt32: AttributeExpression] = [:]
@@ -118,7 +118,7 @@ final class WasmVM: FilterVM {
     return filter
   }
 
-  /// For a context, a call or an expression.
+  /// Allocates an ID for a context, a call or an expression.
   func nextID() -> UInt32 {
     repeat {
       lastID &+= 1

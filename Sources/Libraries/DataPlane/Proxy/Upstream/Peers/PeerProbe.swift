@@ -2,8 +2,8 @@ import Glibc
 import Networking
 import Traffic
 
-/// Opens a connection to a node's mesh port and ends it without a byte. The kernel accepts for a frozen process too, but only a
-/// running proxy ends its own side.
+/// Probes a node by connecting to its mesh port and half-closing. The kernel accepts connections even for a frozen process, but
+/// only a running proxy closes its side.
 final class PeerProbe: EventHandler {
   typealias Report = (PeerReachability.Input) -> Void
 
@@ -33,7 +33,7 @@ final class PeerProbe: EventHandler {
   }
 
   func ready(_ readiness: Readiness) {
-    // A proxy that is overloaded resets new connections.
+    // A reset also proves that the peer is alive, because an overloaded proxy resets new connections.
     guard [0, ECONNRESET].contains(socket.pendingError) else { return end(with: .probeRefused) }
     if readiness.contains(.readable) { return end(with: .probeAnswered(roundTrip: Socket.roundTrip(of: socket.descriptor))) }
     if readiness.contains(.writable), !exchange(&isConnected, with: true) { socket.shutdownWrite() }

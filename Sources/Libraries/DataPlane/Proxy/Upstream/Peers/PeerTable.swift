@@ -10,7 +10,7 @@ public final class PeerTable: Sendable {
   private struct Peer {
     var name: NodeName
     var reachability = PeerReachability()
-    /// Known from the first doubt on.
+    /// The address to probe, set when a connection first reports that the peer's response is overdue.
     var meshPort: SocketAddress?
     var timerAt: Instant = .distantFuture
   }
@@ -47,7 +47,7 @@ public final class PeerTable: Sendable {
   /// `changed` is called on any thread, whenever `unreached` has changed.
   public func observe(_ changed: @escaping @Sendable () -> Void) { state.withLock { $0.changed = changed } }
 
-  /// Takes the other members, by address, and forgets all further peers.
+  /// Sets the other cluster members, by address, and forgets all peers that are not among them.
   public func follow(_ members: [String: Member]) {
     let changed: [String: Member] = state.withLock { state in
       for (host, peer) in state.peers where members[host]?.name != peer.name {

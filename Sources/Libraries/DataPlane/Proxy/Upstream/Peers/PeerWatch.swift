@@ -3,13 +3,13 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Connects one HTTP/2 connection with the state of its peer: doubts go up to the `PeerTable`, and the state comes down with the
-/// snapshot, whose endpoints already follow it.
+/// Links an HTTP/2 connection to its peer's reachability. It reports late responses to the `PeerTable`, and reads the resulting
+/// state from the snapshot, whose endpoints already reflect it.
 struct PeerWatch {
   var connection: ConnectionReach
   /// The peer's state, as of the last `follow`.
   private(set) var reach: Reach = .reached
-  /// Nil where a workload's own Envoy or gRPC server listens.
+  /// The peer node's address; nil if the peer is a workload's own Envoy or gRPC server.
   private let host: String?
   private let address: SocketAddress
   private(set) var isDoubting: Bool = false
@@ -49,7 +49,7 @@ struct PeerWatch {
 }
 
 extension Endpoint {
-  /// Other sites have no state here, so an endpoint that is known to be out of reach there gets only a short try.
+  /// Other sites' reachability is not tracked here, so an endpoint known to be unreachable there gets a short timeout.
   func connectTimeout(_ written: Duration) -> Duration {
     health == .unreachable && mesh?.isOfNode == false ? min(written, ProxyLimits.connectOutOfSight) : written
   }

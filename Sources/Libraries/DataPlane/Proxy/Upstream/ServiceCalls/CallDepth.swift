@@ -1,12 +1,12 @@
 import HTTPCodec
 
-/// How many calls of the mesh to authorizers and rate-limit services a request lies inside. It travels in a header, since the services
-/// that ask each other may be on different nodes. A client that sends the header only shortens its own chain.
+/// The nesting depth of the proxy's calls to authorizers and rate limit services. It travels in a header, because those services
+/// may be on different nodes. A client that forges the header only lowers its own limit.
 struct CallDepth {
   private let count: Int
   private static let name = HeaderName("x-mesh-call-depth")
 
-  /// The depth of a call that is made about this request; nil is an opaque connection.
+  /// The depth for a call made on behalf of this request. `head` is nil for a TCP connection.
   init(about head: RequestHead?) {
     guard let head, let name = Self.name, let value = head.headers.value(name) else {
       count = 1
@@ -21,7 +21,7 @@ struct CallDepth {
     if let name = Self.name { head.headers.set(name, Array(String(count).utf8)) }
   }
 
-  /// For a server outside the mesh, which has no proxy that would read it.
+  /// Removes the depth header for a server outside the mesh, which has no proxy to read it.
   static func remove(from head: inout RequestHead) {
     if let name { head.headers.remove(name) }
   }

@@ -9,9 +9,9 @@ import Traffic
 /// balancing, TLS, limits and outlier detection, as all requests do, and enters a workload of this node like them (Envoy,
 /// `AsyncClient`).
 final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
-  /// In whose name it is made.
+  /// The caller on whose behalf the call is made.
   struct Source {
-    /// The client whose request is copied; nil: the workload itself calls.
+    /// The client whose request is mirrored; nil if the call is made as the workload itself.
     var caller: DownstreamConnectionInfo?
     /// The calling workload, an index into the state's local workloads.
     var local: Int?
@@ -24,7 +24,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     var triesMax = 1
     /// The call may run twice, whatever its method.
     var isRepeatable = false
-    /// Never on a connection that a client's request could have, so that copies cannot make requests wait.
+    /// Mirrored requests use separate connections, so that they cannot make clients' requests wait.
     var isMirror = false
     /// More of the request may follow for as long as the call lasts.
     var isStream = false
@@ -38,23 +38,20 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private let request: RequestHead
   private let requestBody: [UInt8]
   private let cluster: ClusterIndex
-  private var clusterState: ClusterState
-  /// Held until the end, so that the two do not keep each other.
+  private var lease = EndpointLease()
+  /// Cleared when the call ends, to break the retain cycle.
   private var observer: (any ClusterCallObserver)?
 
-  /// As this try sends it.
+  /// The request head as the current attempt sends it.
   var head: RequestHead
   private var body: [UInt8] = []
-  private var ticket: HostTicket?
-  private var endpoint: Endpoint?
-  private var tried: [UInt64] = []
   private var tries = 0
   private var hasResponse = false
   private var upstream: (any Upstream)?
   private var timer = TimerToken.none
   private var began: Instant
   private var isBeginning = true
-  /// At a workload of this node.
+  /// Set while the call is at a workload of this node.
   var inboundAdmission: InboundAdmission?
   var pipeline: AdmissionPipeline?
   private var filters: CallFilters?
@@ -71,7 +68,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     _ request: RequestHead, body: [UInt8], requestMessages: UInt64, to cluster: ClusterIndex, from source: Source,
     _ terms: Terms, _ worker: Worker, for observer: any ClusterCallObserver
   ) {
-    guard let clusterState = worker.clusterManager[cluster] else { return nil }
+    lease.bind(to: cluster, of: worker.state, on: worker)
+    guard lease.cluster != nil else { return nil }
     self.worker = worker
     state = worker.state
     self.source = source
@@ -80,7 +78,6 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     head = request
     requestBody = body
     self.cluster = cluster
-    self.clusterState = clusterState
     self.observer = observer
     began = worker.loop.now
     result = FinishedRequest(
@@ -95,7 +92,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     isBeginning = false
   }
 
-  /// The observer hears nothing more.
+  /// Cancels the call; the observer gets no further events.
   func cancel() {
     observer = nil
     end(nil)
@@ -103,22 +100,20 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
 
   // MARK: A try
 
+  private var endpoint: Endpoint? { lease.endpoint }
+
   private func beginAttempt() {
     tries += 1
     let target = state.snapshot.clusters[cluster]
-    let request = PickRequest(tried: tried)
-    clusterState = worker.clusterState(cluster, of: state) ?? clusterState
-    guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: worker.loop.now, random: &worker.random),
-      !tried.contains(ticket.key), var endpoint = worker.clusterManager.endpoint(of: ticket, in: cluster, of: state.snapshot)
-    else { return end(lastError ?? .noHealthyUpstream) }
+    let request = PickRequest(tried: lease.tried)
+    lease.bind(to: cluster, of: state, on: worker)
+    let picked = lease.pick(request, in: cluster, of: state.snapshot, on: worker) { !request.tried.contains($0.key) }
+    guard var endpoint = picked else { return end(lastError ?? .noHealthyUpstream) }
     if endpoint.isForOtherPorts {
       endpoint = endpoint.at(source.caller?.destination?.port ?? self.request.port ?? 80, isTunnel: false)
     }
-    guard clusterState.load.beginRequest(target.connectionPool) else { return end(.overflow) }
-    clusterState.balancer.started(ticket)
-    self.ticket = ticket
-    self.endpoint = endpoint
-    tried.append(ticket.key)
+    guard lease.acquire(.ownRequest, within: target.connectionPool, at: worker.loop.now) else { return end(.overflow) }
+    lease.beginAttempt(at: endpoint)
     head = self.request
     body = requestBody
     if endpoint.isLocal {
@@ -140,7 +135,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     guard let endpoint, endpoint.mesh == nil, let address = SocketAddress(endpoint: endpoint.address, port: endpoint.port),
       let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now)
     else { return connect() }
-    let place = EndpointAddress(endpoint, in: state.snapshot.clusters[cluster], source: source.local, nil, state)
+    let place = EndpointAddress(endpoint, in: cluster, source: source.local, nil, state)
     if admit(to: application.target, by: AddressedCall(application, endpoint.key, place, to: address)) { connect() }
   }
 
@@ -194,29 +189,31 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private func connect() {
     guard let endpoint else { return }
     let target = state.snapshot.clusters[cluster]
-    let address = EndpointAddress(endpoint, in: target, source: source.local, inboundAdmission, state)
+    let address = EndpointAddress(endpoint, in: cluster, source: source.local, inboundAdmission, state)
     var key = address.key
-    // An application with limits has no connections but those that are counted.
+    key.confine(toPool: worker.clusterState(cluster, of: state)?.poolHash, inboundAdmission)
+    // Mirrors get no separate pool at an application with limits, since all its connections must be counted.
     key.isMirror = terms.isMirror && inboundAdmission?.limits == nil
-    if key.security == .mesh { tellNode() } else { head.headers.remove(Names.betweenNodes) }
-    if key.security != .mesh, inboundAdmission == nil { CallDepth.remove(from: &head) }
-    // gRPC is HTTP/2, whatever the port is said to speak; a copy goes as its request would.
+    if key.isMesh { tellNode() } else { head.headers.remove(Names.betweenNodes) }
+    if !key.isMesh, inboundAdmission == nil { CallDepth.remove(from: &head) }
+    // gRPC uses HTTP/2 whatever the port declares, but a mirrored request uses the protocol that the original would.
     let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (target.protocol == .auto || !terms.isMirror)
-    if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) { return begin(on: place) }
+    if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) {
+      return begin(on: place, isReady: place.isReady)
+    }
     if !speaksHTTP2, let idle = worker.upstreams.take(key, now: worker.loop.now, mustBeFresh: true) {
-      upstream = idle
-      return upstreamConnected(idle)
+      return begin(on: idle, isReady: true)
     }
     open(key, address, target.connectionPool, http2: speaksHTTP2)
   }
 
-  /// A place that is not ready tells once it is connected.
-  private func begin(on place: HTTP2Upstream) {
-    upstream = place
-    if place.isReady { upstreamConnected(place) }
+  /// Starts the attempt. An upstream that is not ready yet calls `upstreamConnected` later.
+  private func begin(on upstream: any Upstream, isReady: Bool) {
+    self.upstream = upstream
+    if isReady { upstreamConnected(upstream) }
   }
 
-  /// Which workload calls, and which service.
+  /// Adds the headers that tell the other node the calling workload and the called service.
   private func tellNode() {
     if let local = source.local, let line = state.sourceLines[local] { head.headers.set(line) }
     if state.hasSharedServices, let line = state.serviceLine(of: cluster) { head.headers.set(line) }
@@ -230,22 +227,14 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
       return failAttempt(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
     }
     let timeout = endpoint?.connectTimeout(policy.connectTimeout) ?? policy.connectTimeout
+    let limits = UpstreamConnectionLimits(
+      policy, lease.cluster?.load, inboundAdmission?.limits, application: inboundAdmission?.target.endpoint)
     do throws(ProxyError.ConnectFailure) {
-      if http2 {
-        let place = try worker.connector.openHTTP2Upstream(
-          key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state, within: timeout,
-          for: self)
-        if let place { return begin(on: place) }
-      } else {
-        let connection = try worker.connector.openUpstream(
-          key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state)
-        upstream = connection
-        try connection?.open(for: self, within: timeout)
-      }
-      if upstream == nil { fail(503, .upstreamOverflow, .overflow) }
+      let opened = try worker.connector.openUpstream(
+        key, to: target, address.security, limits, state, http2: http2, within: timeout, for: self)
+      guard let opened else { return fail(503, .upstreamOverflow, .overflow) }
+      begin(on: opened.upstream, isReady: opened.isReady)
     } catch {
-      upstream?.cancel()
-      upstream = nil
       failAttempt(UpstreamFailure(.connect(error), isSent: false))
     }
   }
@@ -255,9 +244,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private func failAttempt(_ failure: UpstreamFailure) {
     if failure.reason == .connect(.outOfFiles) { return fail(503, .overloadManager, failure.error) }
     let isConnect = if case .connect = failure.reason { true } else { false }
-    if isConnect || failure.isSilent, let ticket {
-      clusterState.balancer.report(.connectFailed, ticket, now: worker.loop.now)
-      countForRelease(.failure)
+    if isConnect || failure.isSilent {
+      report(.connectFailed, as: .failure)
     } else if failure.reason != .notProcessed {
       settle(status: 0)
     }
@@ -266,7 +254,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     switch decision(after: failure) {
     case .giveUp: return end(failure.error)
     // Another connection to the same server may do.
-    case .reconnect, .repick: tried.removeLast()
+    case .reconnect, .repick: lease.allowLastEndpointAgain()
     // The next try goes to another endpoint, so it needs no pause.
     case .retry: break
     }
@@ -295,15 +283,11 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     end(error)
   }
 
-  private func settle(status: Int) {
-    guard let ticket else { return }
-    clusterState.balancer.report(
-      status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)), ticket, now: worker.loop.now)
-    countForRelease(AnswerClass(ofAttempt: UInt16(clamping: status)))
-  }
+  private func settle(status: Int) { report(HostResult(status: status), as: AnswerClass(ofAttempt: UInt16(clamping: status))) }
 
-  private func countForRelease(_ answer: AnswerClass) {
-    if let side = endpoint?.side { state.snapshot.clusters[cluster].release?.count(side, answer) }
+  private func report(_ result: HostResult, as answer: AnswerClass) {
+    lease.report(result, at: worker.loop.now)
+    if lease.isActive, let side = endpoint?.side { state.snapshot.clusters[cluster].release?.count(side, answer) }
   }
 
   private func end(_ error: ProxyError?, trailers: HeaderBlock? = nil) {
@@ -311,30 +295,24 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     finish { $0.callEnded(error, trailers: trailers) }
   }
 
-  /// Gives everything back; `tell` comes last, as the observer may begin something new.
+  /// Releases all resources. `tell` runs last, because the observer may start a new call.
   private func finish(_ tell: @escaping (any ClusterCallObserver) -> Void) {
     guard timer != .none else { return }
-    worker.loop.cancel(timer)
-    timer = .none
+    timer.cancel(on: worker.loop)
     leaveEndpoint()
     guard let observer else { return }
     self.observer = nil
     if isBeginning { worker.loop.schedule(after: .zero) { tell(observer) } } else { tell(observer) }
   }
 
-  /// Ends what the endpoint of this try has of the call.
+  /// Releases what the current attempt holds at its endpoint.
   private func leaveEndpoint() {
     pipeline?.cancel()
     if let filters = filters.take() { filters.close() }
-    let left = upstream
-    upstream = nil
+    let left = upstream.take()
     left?.cancel()
     leaveWorkload()
-    guard let ticket else { return }
-    self.ticket = nil
-    clusterState.load.endRequest()
-    clusterState.balancer.finished(ticket)
-    worker.connectionQueues.wakeNext(of: clusterState.load)
+    lease.release(on: worker)
   }
 
   private func leaveWorkload() {
@@ -369,7 +347,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     upstream.flush()
   }
 
-  /// Nothing more follows.
+  /// Ends the request body.
   func finishRequest() {
     guard let upstream else { return cancel() }
     upstream.end(trailers: nil)
@@ -379,7 +357,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   /// Bytes that the endpoint has not taken.
   var pendingOutput: Int { upstream?.pendingOutput ?? 0 }
 
-  /// Whether its endpoint is still called in a newer state.
+  /// Whether the call's endpoint still receives traffic in a newer serving state.
   func isServed(in new: ServingState) -> Bool {
     guard let endpoint else { return true }
     let clusters = new.snapshot.clusters
@@ -420,7 +398,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   func upstreamEnded(trailers: HeaderBlock?) {
     if terms.isGRPC, let trailers, result.grpcStatus == nil { result.grpcStatus = GRPCStatus.read(trailers) }
     settle(status: terms.isGRPC && result.status == 200 ? result.grpcStatus.map(GRPCStatus.http) ?? 200 : Int(result.status))
-    // The connection looks after itself: it is idle in its pool, or closed.
+    // The connection needs no clean-up: it is already back in its pool, or closed.
     upstream = nil
     end(nil, trailers: trailers)
   }

@@ -7,7 +7,7 @@ protocol ClusterCallObserver: AnyObject {
   func callOpened()
   func callResponded(_ head: borrowing ResponseHead)
   func callReceived(_ bytes: UnsafeBufferPointer<UInt8>)
-  /// Once.
+  /// Called exactly once.
   ///
   /// - Parameter error: nil when the answer is whole.
   func callEnded(_ error: ProxyError?, trailers: HeaderBlock?)

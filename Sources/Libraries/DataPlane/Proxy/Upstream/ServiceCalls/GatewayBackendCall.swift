@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Sends a GET to the backend that a gateway's route leads to, in the gateway's name and past its logins and policies.
+/// Sends a GET to the backend of a gateway's route with the gateway's identity, bypassing its logins and policies.
 public struct GatewayBackendCall: Sendable {
   public enum Outcome: Sendable {
     case noRoute

@@ -33,7 +33,7 @@ public struct KeyServerCall: Sendable {
       let index = state.snapshot.clusters.index(named: caller.clusterName, near: caller.cluster)
     else { return then(changed) }
     let cluster = state.snapshot.clusters[index]
-    // Clusters with and without TLS share a name.
+    // Never fetch an HTTPS URL in plaintext: the cluster's name does not show whether it originates TLS.
     guard cluster.tls.originates || !url.isSecure else { return then(changed) }
     for endpoint in cluster.endpoints where endpoint.mesh == nil && !endpoint.isLocal {
       if let reason = refusal(endpoint.address) { return then(.failure(reason)) }

@@ -6,16 +6,16 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// A call to a service that decides something about requests, in the name of a workload of this node.
+/// A call that the proxy makes on behalf of a local workload, such as to an authorizer or rate limit service.
 final class ServiceCall: ClusterCallObserver {
   struct Request {
     var head: RequestHead
     var body: [UInt8] = []
     var timeout: Duration
     var isGRPC = false
-    /// The span of the request about which the service is asked, where that is sampled.
+    /// The span of the request being checked, if that request is sampled.
     var parent: TraceSpan?
-    /// Set for a call that decides about a request.
+    /// The nesting depth, set for authorization and rate limit calls.
     var depth: CallDepth?
 
     /// A unary call of gRPC.
@@ -88,7 +88,7 @@ final class ServiceCall: ClusterCallObserver {
     call.begin()
   }
 
-  /// Tells of a call that has not begun, once its caller knows it.
+  /// Reports that the call could not start, deferred until the caller has received the call object.
   private func fail() { worker.loop.schedule(after: .zero) { [self] in finish(nil) } }
 
   /// Nobody waits for the answer any more.
@@ -132,7 +132,7 @@ final class ServiceCalls {
 
   init(of worker: Worker) { self.worker = worker }
 
-  /// Calls a service of the mesh. The answer comes in a later turn of the loop; nil when there was none in time.
+  /// Calls a service of the mesh. The response comes in a later event loop iteration, and is nil on a timeout.
   ///
   /// - Parameters:
   ///   - route: the cluster that a route of `state` names; nil: the mesh's settings name the service.
@@ -147,7 +147,7 @@ final class ServiceCalls {
     let key = { state.snapshot.workloads[state.snapshot.localWorkloads[local].workload].key }
     guard let own = state === worker.state ? local : worker.state.localWorkload(key: key()) else { return nil }
     let snapshot = worker.state.snapshot
-    // The latest state may have no policy any more that names the service.
+    // Fall back to the call's own state, since the latest one may no longer reference the service.
     let before = route ?? state.snapshot.localWorkloads[local].calledServices[service]
     let found = before.flatMap { snapshot.clusters.index(named: state.snapshot.clusters.name($0), near: $0) }
     let named = route == nil ? snapshot.localWorkloads[own].calledServices[service] : nil

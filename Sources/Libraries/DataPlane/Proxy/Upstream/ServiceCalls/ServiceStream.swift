@@ -4,7 +4,7 @@ import Protobuf
 import SnapshotModel
 import Traffic
 
-/// A call to a service that only listens: messages go to it for as long as both live (gRPC, client streaming).
+/// A long-lived client-streaming gRPC call to a service.
 final class ServiceStream: ClusterCallObserver {
   private let worker: Worker
   private var call: ClusterCall?
@@ -28,12 +28,12 @@ final class ServiceStream: ClusterCallObserver {
 
   func send(_ message: [UInt8]) { call?.write(GRPCMessages.framed(message)) }
 
-  /// The service takes what it is sent.
+  /// Whether the service is keeping up, so that more may be written.
   var hasRoom: Bool { call.map { $0.pendingOutput < ProxyLimits.exportStreamBytes } ?? false }
 
   func isServed(in new: ServingState) -> Bool { call?.isServed(in: new) ?? false }
 
-  /// No more is sent; nobody hears of it.
+  /// Ends the stream without notifying the owner.
   func end() {
     changed = nil
     isOpen = false

@@ -4,7 +4,7 @@ import MeshActors
 import MeshObjects
 import Primitives
 
-/// Changes from the page: first shown as a difference, then made on the revision that was shown, or refused.
+/// Handles dashboard edits: previews a diff, then applies it only if the previewed revision is still current.
 struct ChangesPanel {
   let node: NodeServices
   let client: AuditedClient
@@ -15,28 +15,28 @@ struct ChangesPanel {
     let service: String
     /// The rule, as `VirtualService default/reviews http[1]`; nil where the service has none.
     let origin: String?
-    /// Percent by version; nil: the rule as it is.
+    /// The traffic percentage for each version; nil leaves the rule unchanged.
     let weights: [String: Int]?
-    /// nil: only show the difference.
+    /// The revision to apply the change to; nil only previews the diff.
     let revision: UInt64?
   }
 
   struct RollbackQuestion: Decodable {
     let to: UInt64
-    /// nil: only show the difference.
+    /// The revision to apply the change to; nil only previews the diff.
     let revision: UInt64?
   }
 
   /// The planned or actual effect of a change.
   struct ChangeAnswer: Encodable {
     var diffs: [ShownDifference] = []
-    /// Objects whose difference is left out.
+    /// The number of objects whose diffs are omitted.
     var more = 0
     /// The warnings that `analyze` would give.
     var warnings: [String] = []
-    /// Services among which an HTTPRoute shares out; nil elsewhere, where they are the versions of one.
+    /// The services among which an HTTPRoute splits traffic; nil if the split is among versions of one service.
     var backends: [String]?
-    /// The one it was planned on; of a change that was made, the one that holds it.
+    /// The revision that the plan is based on or, once applied, the revision that contains the change.
     let revision: UInt64
     var served: [String] = []
     /// The nodes that do not serve the revision, each with the reason.
@@ -88,7 +88,7 @@ struct ChangesPanel {
 
   // MARK: Weights
 
-  /// The object that holds a rule, and the rule's place in it; nil when it is not there any more.
+  /// The object that contains a routing rule, and the rule's position in it; nil if the rule no longer exists.
   private func written(_ origin: String, in control: ControlState) throws -> (object: MeshObject, rule: Int)? {
     guard let end = origin.lastIndex(of: " "), origin.last == "]", let bracket = origin.lastIndex(of: "["), bracket > end,
       let rule = Int(origin[origin.index(after: bracket)...].dropLast()),
@@ -97,7 +97,7 @@ struct ChangesPanel {
     return (try MeshObject.decode(canonical: record.value.bytes, opening: node.cluster.secrets.open), rule)
   }
 
-  /// The YAML that gives the weights.
+  /// Generates the YAML that sets the traffic weights.
   private func source(
     of weights: RouteWeights, _ request: WeightsRequest, in control: ControlState
   ) throws(RouteWeights.Refusal) -> String {
@@ -120,7 +120,7 @@ struct ChangesPanel {
       )
     }
     let route = weights.newVirtualService(name, namespace: namespace, host: name)
-    // A DestinationRule of this name should have the subsets; a warning stands beside the difference when it lacks one.
+    // Assume that a DestinationRule of this name has the subsets. The diff shows a warning if one is missing.
     return exists(.destinationRule)
       ? route : weights.newDestinationRule(name, namespace: namespace, host: name) + "---\n" + route
   }

@@ -9,7 +9,7 @@ struct ConfigurationPanel {
 
   func configuration() async -> ConfigurationView {
     let control = node.cluster.view.control
-    let findings = await node.state.dashboard.review.findings(in: control, of: node)
+    let findings = await node.state.dashboard.review.findings(in: control, of: node) ?? [:]
     let times = await times(in: control)
     return ConfigurationView(
       revision: control.revision.number,
@@ -27,11 +27,10 @@ struct ConfigurationPanel {
       })
   }
 
-  /// nil when there is none.
   func object(_ id: String) async -> ObjectView? {
     let control = node.cluster.view.control
     guard let (key, stored) = control.objects.first(where: { ShownDifference.id(of: $0.key) == id }) else { return nil }
-    let findings = await node.state.dashboard.review.findings(in: control, of: node)[id] ?? []
+    let findings = await node.state.dashboard.review.findings(in: control, of: node)?[id] ?? []
     let times = await times(in: control)
     let text = StoredDifference.text(key, stored.bytes)
     return ObjectView(
@@ -41,7 +40,7 @@ struct ConfigurationPanel {
       })
   }
 
-  /// nil when the history does not have it.
+  /// The changes made by a revision; nil if it is not in the history.
   func change(of wanted: UInt64) async -> RevisionView? {
     let control = node.cluster.view.control
     guard let index = control.revisions.all.firstIndex(where: { $0.number.number == wanted }) else { return nil }
@@ -61,7 +60,7 @@ struct ConfigurationPanel {
       diffs: differences, more: revision.changes.count - differences.count)
   }
 
-  /// When revisions were made, in milliseconds since 1970: as nodes saw them, or as objects that they left behind say.
+  /// The time of each revision in milliseconds since 1970, as nodes observed it or from the objects that it wrote.
   private func times(in control: ControlState) async -> [UInt64: UInt64] {
     var times = await RecentPanel(node: node).revisionTimes()
     var left: [RecordKey: ObjectRecord?] = [:]

@@ -3,41 +3,48 @@ import Consensus
 import MeshActors
 import MeshObjects
 import Networking
+import Proxy
+import SnapshotModel
 
-/// The findings of `analyze` for the configuration in force, computed on demand and once a revision.
+/// The findings of `analyze` for the configuration in force, computed on demand and once for each snapshot.
 actor ConfigurationReview {
   typealias Findings = [String: [Finding]]
-  private var latest: (revision: LogIndex, work: Task<Findings, Never>)?
+
+  private var latest: (versions: [UInt64], findings: Findings)?
+  /// Throttles re-analysis after workload changes, which may be constant, to 5% of a core.
+  private var restsUntil: ContinuousClock.Instant = .now
+  private var isRunning: Bool = false
 
   /// By object, as `VirtualService default/reviews`; the lines are those of the object's own YAML.
-  func findings(in control: ControlState, of node: NodeServices) async -> Findings {
-    if let latest, latest.revision == control.revision { return await latest.work.value }
-    let work = Task { await Self.analyze(control, node) }
-    latest = (control.revision, work)
-    return await work.value
+  ///
+  /// Returns nil when the time is up. The analysis then goes on, for the next caller.
+  func findings(in control: ControlState, of node: NodeServices, within time: Duration = .seconds(60)) async -> Findings? {
+    let deadline = ContinuousClock.now + time
+    let versions = [control.revision.number, node.proxy.snapshot?.revision ?? 0, node.proxy.snapshot?.registryVersion ?? 0]
+    while .now < deadline, !Task.isCancelled {
+      if let latest, zip(latest.versions, versions).prefix(.now < restsUntil ? 2 : 3).allSatisfy(>=) { return latest.findings }
+      if !exchange(&isRunning, with: true) { Task { await run(control, node, versions) } }
+      try? await Task.sleep(for: .milliseconds(5))
+    }
+    return nil
+  }
+
+  private func run(_ control: ControlState, _ node: NodeServices, _ versions: [UInt64]) async {
+    let began = ContinuousClock.now
+    latest = (versions, await Self.analyze(control, node))
+    restsUntil = .now + began.duration(to: .now) * 20
+    isRunning = false
   }
 
   private static func analyze(_ control: ControlState, _ node: NodeServices) async -> Findings {
-    let now = node.clock.seconds
-    var input = AnalysisInput { Certificate.problem(ofChain: $0, now: now) }
-    input.nodesOpenPorts = true
-    input.guardFacts = node.features.guards.facts(in: control)
-    input.isolatesTenants = node.settings.isolatesTenants
-    input.use(credentialProblems: AnalysisSource(node: node).credentialProblems())
-    input.add(ConfigSource(name: "", text: await AnalysisSource(node: node).registeredObjects()))
-    // Each is a source of its own, so that places are those within it.
+    // Each object is a separate source, so that line numbers are relative to its own YAML.
     let sources = control.sortedObjects.map { key, stored in
       ConfigSource(name: ShownDifference.id(of: key), text: StoredDifference.text(key, stored.bytes))
     }
-    for source in sources { input.add(source) }
-    var found = ChangeSet(sources).findings
-    for analyzer in Analyzer.all {
-      guard [.configuration, .everything].contains(analyzer.scope) || analyzer.scope == .workloads && input.hasWorkloads else {
-        continue
-      }
-      found += analyzer.findings(in: input)
+    let analysis = ConfigurationAnalysis(
+      live: await AnalysisSource(node: node).facts(), stored: sources, now: node.clock.seconds)
+    return Dictionary(grouping: analysis.findings().filter { $0.severity >= .warning }) {
+      $0.source.isEmpty ? $0.object : $0.source
     }
-    let told = found.map(\.asAnalyzed).filter { $0.severity >= .warning && !$0.source.isEmpty && !input.suppresses($0) }
-    return Dictionary(grouping: told.removingRepeats(), by: \.source)
   }
 }

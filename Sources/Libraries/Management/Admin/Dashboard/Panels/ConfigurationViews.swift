@@ -15,7 +15,7 @@ struct ObjectSummary: Encodable {
 }
 
 struct ShownFinding: Encodable {
-  /// 1: something does not do what was meant; 2: requests fail.
+  /// The severity: 1 if something does not work as intended, 2 if requests fail.
   let level: Int
   let code: String
   let message: String
@@ -39,7 +39,7 @@ struct RevisionSummary: Encodable {
   let before: UInt64
   let time: UInt64?
   let author: String
-  /// The first of them.
+  /// The first few of the revision's `count` changes.
   let changes: [ObjectAction]
   let count: Int
 }
@@ -63,7 +63,7 @@ struct RevisionView: Encodable {
   let time: UInt64?
   let author: String
   let diffs: [ShownDifference]
-  /// Objects that are left out.
+  /// The number of objects omitted.
   let more: Int
 }
 

@@ -1,7 +1,7 @@
 import HTTPCodec
 import Primitives
 
-/// Lists of unlike values in JSON, as the dashboard's page gets its long tables. Names of fields would be most of them, and an encoder
+/// Writes the dashboard's long tables as JSON arrays of mixed values. Field names would make up most of the bytes, and an encoder
 /// takes ten times as long.
 struct DashboardTable {
   private(set) var json: [UInt8] = []
@@ -9,7 +9,7 @@ struct DashboardTable {
 
   init() {}
 
-  /// Begins the object of a response. Its other members are named lists, which belong to this shape of the map.
+  /// Opens the response's JSON object. `shape` identifies the graph layout to which the lists that follow refer.
   init(shape: UInt32) { json = Array("{\"shape\":\(shape)".utf8) }
 
   private mutating func begin() {
@@ -27,7 +27,7 @@ struct DashboardTable {
     json.appendDecimal(UInt64(clamping: number))
   }
 
-  /// Three figures of it.
+  /// Writes the number with three significant figures.
   mutating func number(_ number: Double?) {
     begin()
     guard let number else { return json += "null".utf8 }
@@ -64,7 +64,7 @@ struct DashboardTable {
     HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/json")], body: json + "}".utf8)
   }
 
-  /// A number as people read it: three figures.
+  /// Rounds to three significant figures for display.
   static func short(_ value: Double) -> Double {
     let (digits, scale) = figures(of: value)
     return Double(digits) / Double(scale)

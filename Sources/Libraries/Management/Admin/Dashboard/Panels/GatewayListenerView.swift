@@ -50,17 +50,17 @@ struct GatewayListenerView: Encodable {
     if !listener.httpsRedirectHosts.isEmpty {
       rows.append(RouteRow(hosts: listener.httpsRedirectHosts, match: "*", destinations: ["redirect to HTTPS"]))
     }
-    // Routes are compiled when they are first read, so those past the limit are left alone.
+    // Stop at the limit, because reading a route for the first time compiles it.
     for host in listener.table.ports.flatMap(\.virtualHosts) where rows.count <= DashboardLimits.gatewayRoutesMax {
       let hosts = host.domains.filter { !$0.contains(":") || $0.hasSuffix("]") }
       for route in host.routes {
         var row = RouteRow(
-          hosts: hosts.isEmpty ? host.domains : hosts, match: RouteWords.match(route), destinations: [],
+          hosts: hosts.isEmpty ? host.domains : hosts, match: RouteText.match(route), destinations: [],
           object: route.origin?.object)
         if case .forward(let destinations) = route.action {
           row.lead(to: destinations)
         } else {
-          row.destinations = [RouteWords.destination(route)]
+          row.destinations = [RouteText.destination(route)]
         }
         rows.append(row)
       }

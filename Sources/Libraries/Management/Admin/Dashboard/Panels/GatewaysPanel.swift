@@ -13,7 +13,7 @@ struct GatewaysView: Encodable {
   struct LoginRow: Encodable {
     var policy: String
     var methods: [String]
-    /// By the label `event` of the metric.
+    /// Counts keyed by the metric's `event` label.
     var events: [String: Double]
     var problem: String?
   }
@@ -30,7 +30,7 @@ struct GatewaysView: Encodable {
     var flows: Double
     var fromClients: Double
     var fromServers: Double
-    /// By reason, without zeros.
+    /// Drop counts by reason, omitting zeros.
     var dropped: [String: Double]
   }
   struct ResponseRow: Encodable {
@@ -45,18 +45,18 @@ struct GatewaysView: Encodable {
   /// The nodes that run a gateway.
   var nodes: [String]
   var listeners: [GatewayListenerView]
-  var addresses: [AddressHolding]
+  var addresses: [VIPOwnership]
   var certificates: [CertificateReport]
   var logins: [LoginRow]
   var udpPorts: [UDPPort]
   var udpTraffic: [UDPTraffic]
   var responses: [ResponseRow]
-  /// Responses by coding, and those that went out plain by reason.
+  /// The counts of compressed responses by encoding, and of uncompressed ones by reason.
   var compressed: [String: Double]
   var notCompressed: [String: Double]
 }
 
-/// Shows the front door: listeners, routes, moving addresses, certificates by ACME, logins, UDP, error pages and compression.
+/// Shows the gateways: listeners, routes, VIPs, ACME certificates, logins, UDP, error pages and compression.
 struct GatewaysPanel {
   let node: NodeServices
 

@@ -9,7 +9,7 @@ import Problems
 import Telemetry
 
 /// The state of the mesh, for the line on top of each view.
-struct MeshNow: Encodable {
+struct MeshSummary: Encodable {
   struct Problem: Encodable {
     var level: Int
     var since: UInt64
@@ -35,17 +35,16 @@ struct MeshNow: Encodable {
   var node: String
   var cluster: String
   var revision: UInt64
-  /// Another one when `shape` has another answer.
+  /// Changes whenever the response of the `shape` endpoint changes.
   var shape: UInt32
-  /// The cause first.
+  /// Causes come before their consequences.
   var problems: [Problem]
   var services: Int
   var nodes: Int
   /// Requests a second that come into the mesh.
   var rate: Double
-  /// The session may change nothing.
   var isReadOnly: Bool
-  /// A trial of the configuration that runs, or was just dropped.
+  /// The configuration trial that is running or was just rolled back.
   var trial: String?
 }
 
@@ -53,20 +52,20 @@ struct MeshNow: Encodable {
 struct MapPanel {
   let node: NodeServices
 
-  func now(isReadOnly: Bool) async -> MeshNow {
+  func now(isReadOnly: Bool) async -> MeshSummary {
     let overview = await node.state.overview.overview()
     let view = node.cluster.view
-    return MeshNow(
+    return MeshSummary(
       node: node.name.string, cluster: node.settings.cluster.string, revision: view.control.revision.number,
       shape: overview.shape,
-      problems: overview.health.problems.map(MeshNow.Problem.init),
+      problems: overview.health.problems.map(MeshSummary.Problem.init),
       services: overview.graph.services.count { $0.party.kind == .service },
       nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate),
       isReadOnly: isReadOnly, trial: TrialHandlers(node: node).news)
   }
 
-  /// `services`: namespace, name, `service`, `gateway` or `outside`, versions, and for the address of a node's host that node.
-  /// `calls`: from and to, as indices into them.
+  /// Returns the graph's structure. Each of `services` has namespace, name, kind (`service`, `gateway` or `outside`), versions
+  /// and, for a node's address, that node. Each of `calls` has two indices into `services`: from and to.
   func shape() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
     let hosts = MemberHosts(node.cluster.view)
@@ -96,11 +95,10 @@ struct MapPanel {
     return table.response
   }
 
-  /// In the order of the shape that they name. `calls`: requests a second, percent that fail, p99 in milliseconds, 0 where some travel in
-  /// the clear, 1 for TLS to a server outside, else 2, and the level.
-  /// `services`: level, requests a second, percent that fail, p99, endpoints that answer, all,
-  /// percent by version, and where some are down the same two counts by version. `refusals`: caller, service, reason, detail, the count
-  /// of the last minute and that of 15 minutes.
+  /// Returns the graph's metrics, in the order of `shape()`. `calls`: requests per second, failure percentage, p99 in ms,
+  /// encryption (0: some plaintext, 1: TLS to an external server, else 2) and health level. `services`: level, requests per
+  /// second, failure percentage, p99, responding and total endpoints, percentage by version and, if some are down, both counts by
+  /// version. `refusals`: caller, service, reason, detail, and counts for 1 and 15 minutes.
   func numbers() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
     let graph = overview.graph

@@ -18,7 +18,7 @@ struct HostsView: Encodable {
     var workloads: Int
     var revision: UInt64
     var roles: [String]
-    /// The grant of a worker node.
+    /// The namespaces and service accounts granted to a worker node.
     var allow: [String]?
   }
   /// The calls of the last minute from one node to another.
@@ -29,24 +29,14 @@ struct HostsView: Encodable {
     var level: Int
     var attempts: UInt64
     var failures: UInt64
-    /// Whether the calling node says that it does not get through now.
+    /// Whether the calling node reports that it currently cannot reach the other.
     var isUnreached: Bool
   }
   struct Events: Encodable {
-    /// Since when they are known.
+    /// The start of the period for which events are known.
     var from: UInt64
     /// Oldest first.
-    var list: [Event]
-  }
-  /// A change of a role or of a node.
-  struct Event: Encodable {
-    var time: UInt64
-    var role: String?
-    var holder: String?
-    var epoch: UInt64?
-    var reason: String?
-    var node: String?
-    var state: String?
+    var list: [ClusterEvent]
   }
   struct Certificate: Encodable {
     var id: String
@@ -88,13 +78,13 @@ struct NodesPanel {
     }
     // The present holders of roles are shown even if no node remembers the events.
     let story = ClusterEvent.merged([events, ClusterEvents.roles(view.control)]).filter { $0.revision == nil }.map { event in
-      let posture: String? = event.node.flatMap { try? NodeName($0) }.map { "\(view.control.posture(of: $0))" }
-      return HostsView.Event(
-        time: event.time, role: event.role, holder: event.holder, epoch: event.epoch, reason: event.reason, node: event.node,
-        state: event.state.map { MemberState.shown($0, posture: posture) })
+      let posture: String? = event.node.flatMap { try? NodeName($0) }.map { "\(view.control.desiredState(of: $0))" }
+      var shown = event
+      shown.state = event.state.map { MemberState.shown($0, posture: posture) }
+      return shown
     }
     var spans: [NodeName: [CertificateSpan]] = await held
-    // A node reports no CA of another node; this one has them all.
+    // Use this node's full certificate list, since reports omit the CAs of other nodes.
     spans[node.name] = await node.control.certificates.map(\.span)
     let links = Self.links(await breakdown, overview.health.problems, overview.traffic.links)
     return HostsView(
@@ -103,7 +93,7 @@ struct NodesPanel {
       events: HostsView.Events(from: story.first?.time ?? now, list: story), sites: await SiteDirectory(node: node).sites())
   }
 
-  /// Those that fail come first.
+  /// The links between nodes, with failing links first.
   private static func links(_ breakdown: CallBreakdown, _ problems: [MeshProblem], _ states: LinkStates) -> [HostsView.Link] {
     let sums = breakdown.sums { $0.link }
     let blamed = (problems + problems.flatMap(\.consequences)).compactMap { problem in
@@ -120,7 +110,7 @@ struct NodesPanel {
     }.sorted { rank($0) < rank($1) }
   }
 
-  /// Each node's own, and the authorities once.
+  /// Lists each node's own certificates, and each CA only once.
   private static func certificates(_ held: [NodeName: [CertificateSpan]]) -> [HostsView.Certificate] {
     var seen: Set<CertificateSpan> = []
     return held.sorted { $0.key < $1.key }.flatMap { node, spans in

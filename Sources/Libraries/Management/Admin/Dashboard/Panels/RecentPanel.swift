@@ -2,11 +2,11 @@ import Cluster
 import Inspection
 import MeshActors
 
-/// Some numbers of the last 15 minutes, in steps.
+/// Traffic metrics for the last 15 minutes, as time series.
 struct RecentSeries: Encodable {
-  /// Seconds of a step.
+  /// The length of a time step in seconds.
   var step = Int(CallSeriesSteps.seconds)
-  /// When the last one ended, in milliseconds since 1970.
+  /// The end of the last time step, in milliseconds since 1970.
   var end: UInt64
   /// Requests a second.
   var rate: [Double]
@@ -15,7 +15,7 @@ struct RecentSeries: Encodable {
   // Only for a single service. In milliseconds; 0 without requests.
   var p99: [Double]?
   var p50: [Double]?
-  /// Requests under way at once, on average.
+  /// The average number of requests in flight.
   var busy: [Double]?
 
   init(_ requests: [CallNumbers], failuresOf all: [CallNumbers], at milliseconds: UInt64) {
@@ -34,22 +34,11 @@ struct RecentSeries: Encodable {
 }
 
 struct MeshRecent: Encodable {
-  struct Change: Encodable {
-    var time: UInt64
-    var revision: UInt64
-    var author: String
-  }
-  struct Event: Encodable {
-    var time: UInt64
-    var node: String
-    var state: String
-  }
-
   var series: RecentSeries
   /// Newest first.
-  var changes: [Change]
+  var changes: [ClusterEvent]
   /// Members that came or went, oldest first.
-  var events: [Event]
+  var events: [ClusterEvent]
 }
 
 /// Shows the last 15 minutes of the whole mesh.
@@ -63,17 +52,7 @@ struct RecentPanel {
     let hasGateways = sums[0].contains { $0.requests > 0 }
     return MeshRecent(
       series: RecentSeries(hasGateways ? sums[0] : sums[1], failuresOf: sums[1], at: node.clock.milliseconds()),
-      changes: Self.changes(events),
-      events: events.compactMap { event in
-        guard let node = event.node, let state = event.state else { return nil }
-        return MeshRecent.Event(time: event.time, node: node, state: state)
-      })
-  }
-
-  static func changes(_ events: [ClusterEvent]) -> [MeshRecent.Change] {
-    events.reversed().compactMap { event in
-      event.revision.map { MeshRecent.Change(time: event.time, revision: $0, author: event.author ?? "") }
-    }
+      changes: events.reversed().filter { $0.revision != nil }, events: events.filter { $0.state != nil })
   }
 
   /// When revisions were made, in milliseconds since 1970, as far as a node remembers it.

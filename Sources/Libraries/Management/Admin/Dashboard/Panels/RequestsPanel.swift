@@ -34,7 +34,7 @@ struct RequestsPanel {
     return requests.prefix(Self.failuresShown).map(DashboardFailure.init)
   }
 
-  /// More are behind `explain --latest`.
+  /// `explain --latest` shows more failures.
   private static let failuresShown = 5
 }
 
@@ -59,7 +59,7 @@ struct DashboardFailure: Codable, Sendable, Hashable {
   }
 }
 
-/// A past request on one time axis.
+/// The timeline of a past request.
 struct DashboardRequest: Codable, Sendable, Hashable {
   struct Hop: Codable, Sendable, Hashable {
     var from: String
@@ -67,11 +67,11 @@ struct DashboardRequest: Codable, Sendable, Hashable {
     /// `namespace/name` of the service.
     var service: String
     var node: String
-    /// Milliseconds after the first one began.
+    /// The start time, in milliseconds after the first call began.
     var start: Double
     var took: Double
     var status: UInt16
-    /// Why it did not end well; empty: it did.
+    /// The reason for the failure; empty on success.
     var detail: String
     var route: String
     var workload: String
@@ -91,7 +91,7 @@ struct DashboardRequest: Codable, Sendable, Hashable {
   /// Nodes that have not answered, each with the reason.
   var missing: [String]
 
-  init?(_ story: RequestStory, id: String, missing: [String]) {
+  init?(_ story: RequestTree, id: String, missing: [String]) {
     guard let first = story.hops.first?.request else { return nil }
     self.id = id
     time = first.began / 1000

@@ -16,7 +16,7 @@ struct ServiceView: Encodable {
     var all: Int
   }
   struct EndpointView: Encodable {
-    /// Of its workload; empty outside the mesh.
+    /// The workload's name; empty outside the mesh.
     var name: String
     var address: String
     var version: String
@@ -55,13 +55,13 @@ struct ServiceView: Encodable {
   var name: String
   var kind: String
   var host: String
-  /// nil where it has none that is known.
+  /// Nil if the service has no known port.
   var port: UInt16?
   var level: Int
-  /// Its calls are connections, which have no status and no duration.
+  /// Whether the service's traffic is TCP connections, for which there is no status or latency.
   var isTCP: Bool
   var series: RecentSeries
-  var changes: [MeshRecent.Change]
+  var changes: [ClusterEvent]
   var versions: [Version]
   var release: ReleaseInfo?
   var rules: [ServiceRule]
@@ -91,7 +91,7 @@ struct ServicePanel {
     let snapshot = node.proxy.snapshot
     let known = snapshot?.service(withID: id).flatMap { snapshot?.services[$0] }
     let sums = await histories
-    // Nobody calls a gateway from within.
+    // A gateway has no callers inside the mesh.
     let numbers = service.callers.isEmpty ? sums[1] : sums[0]
     let shares = overview.graph.shares(of: index)
     let received = await receivedRequests
@@ -115,7 +115,7 @@ struct ServicePanel {
       ignored: await ignored(known?.host), failures: await latest)
   }
 
-  /// By its calls, or without any by its ports.
+  /// Decides from the service's calls or, if there are none, from its ports.
   private static func isTCP(_ service: Service?, _ numbers: [CallNumbers]) -> Bool {
     if numbers.contains(where: { $0.requests > 0 }) { return numbers.allSatisfy { $0.durations.percentile(0.5) == nil } }
     guard let ports = service?.ports, !ports.isEmpty else { return service?.udpPorts.isEmpty == false }
@@ -157,12 +157,12 @@ struct ServicePanel {
   }
 
   /// Changes of objects that carry the service's name.
-  private func changes(touching party: CallParty, _ events: [ClusterEvent]) -> [MeshRecent.Change] {
+  private func changes(touching party: CallParty, _ events: [ClusterEvent]) -> [ClusterEvent] {
     let revisions = node.cluster.view.control.revisions.all.filter { revision in
       revision.changes.contains { $0.key.name == party.name && $0.key.namespace == party.namespace }
     }
     let numbers = Set(revisions.map(\.number.number))
-    return RecentPanel.changes(events).filter { numbers.contains($0.revision) }
+    return events.reversed().filter { event in event.revision.map { numbers.contains($0) } ?? false }
   }
 
   private static func policies(of service: Service, _ snapshot: MeshSnapshot) -> [ServiceView.Policy] {
@@ -184,13 +184,13 @@ struct ServicePanel {
       switch cluster.tls {
       case .automatic, .istioMutual: service.isExternal ? "no: outside the mesh" : "between nodes, always"
       case .disabled: "disabled"
-      case .simple: "TLS of the server alone"
+      case .simple: "one-way TLS"
       case .mutual: "with a certificate of its own"
       }
     return [
-      ServiceView.Policy(name: "Balancing", value: Self.words(for: cluster.loadBalancer.algorithm), object: rule),
+      ServiceView.Policy(name: "Load balancing", value: Self.words(for: cluster.loadBalancer.algorithm), object: rule),
       ServiceView.Policy(name: "Mutual TLS", value: tls),
-      ServiceView.Policy(name: "Ejection", value: ejection ?? "none", object: ejection == nil ? nil : rule),
+      ServiceView.Policy(name: "Outlier detection", value: ejection ?? "none", object: ejection == nil ? nil : rule),
       ServiceView.Policy(
         name: "Connections", value: limits.isEmpty ? "no limit" : "at most \(limits.joined(separator: ", "))",
         object: limits.isEmpty ? nil : rule),
@@ -202,7 +202,7 @@ struct ServicePanel {
     case .leastRequest: "least requests"
     case .roundRobin: "round robin"
     case .random: "random"
-    case .passthrough: "the client's own destination"
+    case .passthrough: "passthrough"
     case .consistentHash: "consistent hashing"
     }
   }

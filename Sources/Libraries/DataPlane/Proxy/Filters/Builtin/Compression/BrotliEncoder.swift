@@ -29,7 +29,7 @@ final class BrotliEncoder: StreamEncoder {
     guard let library = Self.library, let state = library.create(nil, nil, nil) else { return nil }
     self.library = library
     self.state = state
-    // From a hint of 1 MiB on, the library takes tables of 4 MiB and more.
+    // Cap the size hint: from 1 MiB upwards, the library allocates tables of 4 MiB or more.
     let hint = Int32(min(length ?? .max, 1 << 19))
     for (parameter, value) in [(Parameter.mode, mode), (.quality, quality), (.windowBits, windowBits), (.sizeHint, hint)] {
       guard library.set(state, parameter.rawValue, value) != 0 else { return nil }

@@ -24,7 +24,7 @@ final class CompressionFilter: BuiltinFilter {
       }
       return nil
     }
-    // The client has stored the compressed response, with its weak tag.
+    // Weaken the ETag of a 304 too, to match the compressed response that the client has cached.
     if head.status == 304 { CompressibleResponse.weakenETag(in: &head.headers) }
     guard method != .head, head.framing != .none else { return nil }
     guard budget.reserve(library.encoderBytes) else {

@@ -3,7 +3,7 @@ import WebAssembly
 /// gzip (RFC 1952) by the system's zlib.
 final class GzipEncoder: StreamEncoder {
   private let library: Zlib
-  /// zlib keeps its address.
+  /// Allocated on the heap, because zlib keeps a pointer to the stream.
   private let stream: UnsafeMutablePointer<Zlib.Stream>
 
   init?(level: Int32, windowBits: Int32, memoryLevel: Int32, strategy: Int32) {

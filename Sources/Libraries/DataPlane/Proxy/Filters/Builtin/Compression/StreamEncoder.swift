@@ -8,7 +8,7 @@ protocol StreamEncoder: AnyObject {
 }
 
 extension Compressor.Library {
-  /// The first call opens the library.
+  /// Whether the compression library is available. The first call loads it.
   public var isInstalled: Bool {
     switch self {
     case .gzip: Zlib.system != nil

@@ -10,7 +10,7 @@ final class GRPCWebFilter: BuiltinFilter {
 
   private let isText: Bool
   private let suffix: [UInt8]
-  /// Base64 digits that do not make four yet.
+  /// Leftover base64 characters that do not yet form a group of four.
   private var digits: [UInt8] = []
 
   /// Applies where the destination's port or the gateway's (Istio, `GRPC-WEB`) declares gRPC-Web, or a patch asks for it.
@@ -34,7 +34,7 @@ final class GRPCWebFilter: BuiltinFilter {
     guard suffix.isEmpty || suffix.first == UInt8(ascii: "+") else { return nil }
   }
 
-  /// The text may be several base64 texts one after another, each with its padding and in either alphabet.
+  /// Decodes the text variant, which may be several concatenated, padded base64 chunks in either alphabet.
   func decode(_ body: inout [UInt8], isLast: Bool) throws(MessageError) {
     guard isText else { return }
     digits += body.lazy.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }

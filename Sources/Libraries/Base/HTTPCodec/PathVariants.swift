@@ -1,0 +1,93 @@
+import Primitives
+
+/// The variants to which servers may normalise a path. They decode escapes, treat backslashes as slashes, drop `;` parameters,
+/// merge slashes and resolve dots in differing combinations, and may be chained, so every order is tried.
+public struct PathVariants: Sendable {
+  /// The most variants generated for one path. `/a/..%2fb;c//d` has about twenty.
+  private static let countMax: Int = 64
+  /// The limit on the total bytes of all variants, so that a long path does not multiply the work.
+  private static let bytesMax: Int = 128 << 10
+
+  /// The variants, excluding the original path.
+  public private(set) var paths: [[UInt8]] = []
+  /// False if a limit was reached, so that `paths` lacks some variants.
+  public private(set) var isComplete: Bool = true
+  /// Whether some server would find a `..` segment in the path.
+  public private(set) var climbs: Bool = false
+
+  public init(of path: [UInt8]) {
+    if Self.isPlain(path.span) { return }
+    var known = Set([path])
+    var due = [path]
+    var bytes = 0
+    while let next = due.popLast() {
+      climbs = climbs || next.split(separator: ASCII.slash).contains { $0.elementsEqual([ASCII.dot, ASCII.dot]) }
+      for reading in Self.steps(from: next) where known.insert(reading).inserted {
+        bytes += reading.count
+        guard paths.count < Self.countMax, bytes <= Self.bytesMax else {
+          isComplete = false
+          climbs = true
+          return
+        }
+        paths.append(reading)
+        due.append(reading)
+      }
+    }
+  }
+
+  /// Whether all servers interpret the path alike. This is the common case, and takes one pass.
+  public static func isPlain(_ path: Span<UInt8>) -> Bool {
+    var previous: UInt8 = 0
+    for index in path.indices {
+      let byte = path[index]
+      if !ByteClass.has(byte, ByteClass.pathAsIs) || byte == ASCII.semicolon { return false }
+      if previous == ASCII.slash, byte == ASCII.dot || byte == ASCII.slash { return false }
+      previous = byte
+    }
+    return true
+  }
+
+  private static func steps(from path: [UInt8]) -> [[UInt8]] {
+    guard path.first == ASCII.slash else { return [] }
+    return [
+      decodingAllButSlashes(path), PathNormalization.unescapingSlashes(path),
+      path.map { $0 == ASCII.backslash ? ASCII.slash : $0 },
+      withoutParameters(path), PathNormalization.mergeSlashes(path), PathNormalization.resolveDotSegments(path),
+      withoutAuthority(path),
+    ]
+  }
+
+  /// Decodes percent-escapes except slashes. Bytes that are not allowed in a path stay escaped, in canonical form.
+  private static func decodingAllButSlashes(_ path: [UInt8]) -> [UInt8] {
+    var text = [UInt8]()
+    var at = 0
+    while at < path.count {
+      let escaped = PercentEscape.byte(in: path.span, at: at)
+      let byte = escaped ?? path[at]
+      let isSlash = byte == ASCII.slash || byte == ASCII.backslash
+      if isSlash ? escaped == nil : byte == ASCII.percent || ByteClass.has(byte, ByteClass.pathAsIs) {
+        text.append(byte)
+      } else {
+        PercentEscape.append(byte, to: &text)
+      }
+      at += escaped == nil ? 1 : 3
+    }
+    return text
+  }
+
+  /// Strips `;` path parameters, as servlet containers do.
+  private static func withoutParameters(_ path: [UInt8]) -> [UInt8] {
+    var isParameter = false
+    return path.filter { byte in
+      isParameter = byte == ASCII.semicolon || isParameter && byte != ASCII.slash
+      return !isParameter
+    }
+  }
+
+  /// Drops the first segment of a path such as `//a/b`, which URL parsers treat as a host.
+  private static func withoutAuthority(_ path: [UInt8]) -> [UInt8] {
+    guard path.starts(with: [ASCII.slash, ASCII.slash]), let slash = path.dropFirst(2).firstIndex(of: ASCII.slash), slash > 2
+    else { return path }
+    return Array(path[slash...])
+  }
+}

@@ -1,0 +1,94 @@
+import CLinux
+import Glibc
+import Primitives
+import Synchronization
+
+/// Connects to one network's applications with the client's source address, where the firewalls allow that.
+///
+/// Such a connection has a foreign address on loopback, which rules against spoofing drop, such as wg-quick's and
+/// Tailscale's. So each connection shows whether the way is open for its client.
+public final class TransparentDialer: Sendable {
+  /// Creates an unconnected `IP_TRANSPARENT` socket for the address's family, marked so that replies stay in its namespace.
+  typealias MakeSocket = (IPAddress) throws(SystemError) -> Socket
+
+  public static let ofThisHost = TransparentDialer()
+
+  /// Source ports below the ephemeral ranges of Linux, Windows and macOS, so that a connection never has the same four-tuple as
+  /// one that the client opened itself.
+  private static let sourcePorts: Range<UInt16> = 16_384..<32_768
+  private static let connections: Atomic<UInt16> = Atomic(0)
+
+  /// When each client's source address was last found to be blocked.
+  private let closed: Mutex<[IPAddress: Instant]> = Mutex([:])
+
+  /// Returns the clients whose source IP was recently blocked, and replaced with `TransparentProxy.standIn`.
+  public func hiddenClients(at now: Instant) -> [IPAddress] {
+    closed.withLock { $0.filter { now - $0.value < SocketLimits.closedWayReportedFor }.map(\.key) }
+  }
+
+  /// Whether this client's source address was recently found to be blocked.
+  func isClosed(for client: IPAddress, at now: Instant) -> Bool {
+    closed.withLock { $0[client] }.map { now - $0 < SocketLimits.closedWayKnownFor } ?? false
+  }
+
+  /// Starts connecting from the client's IP. Returns nil if a firewall blocks it or the server cannot reply over loopback.
+  func connect(to address: SocketAddress, as client: IPAddress, among listeners: ListenerTable?, make: MakeSocket)
+    throws(SystemError) -> Socket?
+  {
+    let now = EventLoop.monotonicNow()
+    if isClosed(for: client, at: now) { return nil }
+    let socket = try Self.connect(to: address, as: client, make: make)
+    // Over loopback the kernel completes a handshake within `connect`, unless the server refuses it or is behind with accepting.
+    if Self.isEstablished(socket, within: .zero) { return socket }
+    guard let server = address.ip, let port = address.port else { return socket }
+    if listeners?.entries(port: port)?.contains(where: { $0.isBoundToDevice && $0.accepts(at: server) }) == true { return nil }
+    guard !isOpen(to: server, as: client, at: now, make: make),
+      !Self.isEstablished(socket, within: .zero)
+    else { return socket }
+    return nil
+  }
+
+  /// Tests whether firewalls allow the client's IP. It counts as blocked only if a later plain connection completes first.
+  func isOpen(to server: IPAddress, as client: IPAddress, at now: Instant, make: MakeSocket) -> Bool {
+    let isStopped = (try? Self.isStopped(to: server, as: client, make: make)) == true
+    closed.withLock { closed in
+      if closed.count >= SocketLimits.closedWaysMax { closed.removeAll() }
+      closed[client] = isStopped ? now : nil
+    }
+    return !isStopped
+  }
+
+  private static func isStopped(to server: IPAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Bool {
+    let listener = try make(server)
+    try Socket.bind(listener.descriptor, to: .ip(server, port: 0))
+    guard listen(listener.descriptor, 8) == 0, let place = listener.localAddress else { return false }
+    let tried = try connect(to: place, as: client, make: make)
+    let plain = try make(server)
+    try plain.beginConnecting(to: place)
+    let isStopped =
+      isEstablished(plain, within: SocketLimits.loopbackHandshake) && !isEstablished(tried, within: SocketLimits.loopbackLag)
+    _ = consume listener
+    return isStopped
+  }
+
+  private static func connect(to address: SocketAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Socket {
+    for _ in 0..<SocketLimits.transparentPortAttempts {
+      let offset = connections.wrappingAdd(1, ordering: .relaxed).newValue % UInt16(sourcePorts.count)
+      let socket = try make(client)
+      _ = cl_set_reuse_address(socket.descriptor)
+      do throws(SystemError) {
+        try Socket.bind(socket.descriptor, to: .ip(client, port: sourcePorts.lowerBound + offset))
+        try socket.beginConnecting(to: address)
+        return socket
+      } catch {
+        guard error.code == EADDRINUSE || error.code == EADDRNOTAVAIL else { throw error }
+      }
+    }
+    throw SystemError("connect to \(address) as \(client)", code: EADDRNOTAVAIL)
+  }
+
+  private static func isEstablished(_ socket: borrowing Socket, within timeout: Duration) -> Bool {
+    var entry = pollfd(fd: socket.descriptor, events: Int16(POLLOUT), revents: 0)
+    return poll(&entry, 1, Int32(timeout.inMilliseconds)) > 0 && entry.revents == Int16(POLLOUT)
+  }
+}

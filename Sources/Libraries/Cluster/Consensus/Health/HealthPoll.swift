@@ -1,0 +1,183 @@
+import Primitives
+
+/// Gives every node the leader's view of the cluster. The leader polls all running members, each responds with a report, and the
+/// next poll carries the results. A node that receives no poll queries the voters.
+public struct HealthPoll: Sendable {
+  /// What the node knows at the moment of an input.
+  public struct Situation: Sendable {
+    /// The Raft status, including the leader and voters that the node knows of as an observer.
+    public var raft: RaftStatus
+    public var state: ControlState
+    public var recent: RecentEntries
+    public var report: MemberReport
+    /// The other members that run according to gossip, sorted.
+    public var live: [NodeName]
+    public var refusals: [Refusal] = []
+    /// Nodes of version 0.3, which have no health poll. Remove this when support for 0.3 ends.
+    public var older: Set<NodeName> = []
+    /// Whether the Raft log, or its snapshot, covers the last entry that was applied to the state (`Raft.covers`).
+    public var logCoversState: Bool = true
+    /// The grace period for CPU overload only, because health polls never wait for a disk.
+    public var gracePeriod: Duration = .zero
+
+    public init(raft: RaftStatus, state: ControlState, recent: RecentEntries, report: MemberReport, live: [NodeName]) {
+      self.raft = raft
+      self.state = state
+      self.recent = recent
+      self.report = report
+      self.live = live
+    }
+
+    var memberTimeout: Duration { HealthLimits.memberTimeout + gracePeriod }
+    var outageTimeout: Duration { HealthLimits.outageTimeout + gracePeriod }
+    var freshness: Duration { HealthLimits.freshness + gracePeriod }
+  }
+
+  public enum Input: Sendable {
+    case tick
+    case received(HealthPollMessage, from: NodeName)
+  }
+
+  public enum Effect: Sendable, Equatable {
+    case send(HealthPollMessage, to: [NodeName])
+    /// This node's history has diverged, so it must install the named leader's state. A leader names itself if its log has lost
+    /// entries that were applied to its state.
+    case takeState(of: NodeName)
+    case transferLeadership(to: NodeName)
+  }
+
+  /// When to feed `tick` next. Feed one also when the leader changes.
+  public private(set) var nextDeadline: Instant
+  /// How long the cluster had been unable to commit as of `lookedAt`, as far as this node knows.
+  private var unwritable: Duration = .zero
+  private var lookedAt: Instant
+  private var heard: (leader: NodeName, roll: PollResult, at: Instant)?
+  private var answers: [NodeName: (answer: HealthPollMessage.Answer, at: Instant)] = [:]
+  private var askers: [NodeName: Instant] = [:]
+  private var roster: PollResponses?
+  private var nextHandover: Instant = .zero
+
+  public init(at now: Instant) {
+    nextDeadline = now
+    lookedAt = now
+  }
+
+  public mutating func handle(_ input: Input, in situation: Situation, at now: Instant, into effects: inout [Effect]) {
+    unwritable += now - lookedAt
+    lookedAt = now
+    // A leader that was itself paused could not receive responses, so do not blame the members for the silence.
+    if situation.raft.state != .leader || roster?.term != situation.raft.term || now - nextDeadline > situation.freshness {
+      roster = nil
+    }
+    switch input {
+    case .tick: tick(situation, at: now, into: &effects)
+    case .received(.call(let roll, let age), let peer):
+      if peer == situation.raft.leader { hear(roll, aged: age, from: peer, situation, at: now) }
+      effects.append(.send(.answer(answer(situation, at: now)), to: [peer]))
+    case .received(.ask, let peer):
+      if situation.raft.configuration.isVoter(peer) { askers[peer] = now }
+      // Spare a node that has just found this leader from reporting an outage while it waits for the next poll.
+      if let heard, roster != nil, heard.leader == situation.raft.local, unwritable < situation.freshness {
+        effects.append(.send(.call(heard.roll, age: unwritable), to: [peer]))
+      }
+      effects.append(.send(.answer(answer(situation, at: now)), to: [peer]))
+    case .received(.answer(let answer), let peer):
+      roster?.note(answer.report, of: peer, situation, at: now)
+      if !situation.state.rights.isWorker(peer) { answers[peer] = (answer, now) }
+    case .received(.diverged(let head), let peer):
+      // The message may refer to a state that this node has since discarded.
+      if situation.recent.digest(at: head.index) == head.digest { effects.append(.takeState(of: peer)) }
+    }
+  }
+
+  public func health(in situation: Situation, at now: Instant) -> ClusterHealth {
+    var health = ClusterHealth()
+    let duration = unwritable + (now - lookedAt)
+    if let heard, now - heard.at < situation.memberTimeout {
+      health.roll = heard.roll
+    } else {
+      health.roll.refusals = situation.refusals
+    }
+    guard duration >= situation.outageTimeout, !mutated(.quorumByGossip) else { return health }
+    let voters = situation.raft.configuration.voters
+    var reports = answers.mapValues(\.answer.report)
+    reports[situation.raft.local] = situation.report
+    let leader = voters.compactMap { answers[$0]?.answer.leader }.first { $0 != situation.raft.local }
+    health.outage = ClusterHealth.Outage(
+      duration: duration, leaderElsewhere: leader, reports: reports.filter { voters.contains($0.key) })
+    return health
+  }
+
+  /// The time that the latest write took on the slowest of these voters.
+  public func slowestSync(among voters: [NodeName]) -> Duration {
+    voters.compactMap { answers[$0]?.answer.report.sync }.max() ?? .zero
+  }
+
+  private mutating func tick(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
+    nextDeadline = now + HealthLimits.callInterval * (situation.live.count < HealthLimits.smallClusterMax ? 1 : 2)
+    if unwritable < situation.outageTimeout { nextDeadline = min(nextDeadline, now + (situation.outageTimeout - unwritable)) }
+    answers = answers.filter { now - $0.value.at < situation.freshness }
+    askers = askers.filter { now - $0.value < situation.freshness }
+    if situation.raft.state == .leader { return call(situation, at: now, into: &effects) }
+    if let leader = situation.raft.leader, situation.older.contains(leader) { unwritable = .zero }
+    guard unwritable >= situation.freshness else { return }
+    effects.append(.send(.ask, to: situation.raft.configuration.voters.filter(situation.live.contains)))
+  }
+
+  private mutating func call(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
+    var roster = roster ?? PollResponses(term: situation.raft.term, at: now)
+    defer { self.roster = roster }
+    let local = situation.raft.local
+    if situation.raft.confirmedAt != nil, !situation.logCoversState, situation.state.applied.term <= situation.raft.term {
+      effects.append(.takeState(of: local))
+    }
+    let age = roster.timeWithoutCommit(situation, at: now)
+    if age == nil, now - roster.since < HealthLimits.callInterval {
+      nextDeadline = now + HealthLimits.firstCallInterval
+      return
+    }
+    var roll = PollResult()
+    roll.revision = situation.state.revision.number
+    roll.members = roster.review(situation, at: now, into: &effects)
+    roll.refusals = situation.refusals
+    for copy in answers.sorted(by: { $0.key < $1.key }).flatMap(\.value.answer.copies)
+    where !roll.refusals.contains(where: { $0.node == copy.node && $0.host == copy.host }) {
+      roll.refusals.append(copy)
+    }
+    let members = situation.live.filter { !situation.older.contains($0) }
+    // A leader that has committed nothing cannot report the age of its last commit, as it may have just started.
+    guard let age else { return effects.append(.send(.ask, to: members)) }
+    hear(roll, aged: age, from: local, situation, at: now)
+    effects.append(.send(.call(roll, age: age), to: members))
+    // Heartbeats need no disk, so nobody would replace this leader before the next change hangs.
+    if case .stalled? = situation.report.fault,
+      let voter = situation.raft.configuration.voters.first(where: { roll[$0]?.isFit == true && answers[$0] != nil })
+    {
+      effects.append(.transferLeadership(to: voter))
+    } else if now >= nextHandover, let voter = betterConnectedVoter(roll, situation) {
+      nextHandover = now + HealthLimits.handoverPause
+      effects.append(.transferLeadership(to: voter))
+    }
+  }
+
+  /// Returns a voter that is reachable from all the voters that cannot reach this leader.
+  private func betterConnectedVoter(_ roll: PollResult, _ situation: Situation) -> NodeName? {
+    let voters = situation.raft.configuration.voters
+    let cutOff = Set(voters.filter { roll[$0]?.trouble == .cutOff })
+    guard !cutOff.isEmpty else { return nil }
+    return voters.first { roll[$0]?.isFit == true && cutOff.isSubset(of: answers[$0]?.answer.askers ?? []) }
+  }
+
+  private mutating func hear(
+    _ roll: PollResult, aged age: Duration, from leader: NodeName, _ situation: Situation, at now: Instant
+  ) {
+    unwritable = age
+    if age < situation.freshness { heard = (leader, roll, now) }
+  }
+
+  private func answer(_ situation: Situation, at now: Instant) -> HealthPollMessage.Answer {
+    HealthPollMessage.Answer(
+      report: situation.report, leader: unwritable < situation.freshness ? heard?.leader : nil, askers: askers.keys.sorted(),
+      copies: situation.refusals.filter { $0.kind == .copy })
+  }
+}

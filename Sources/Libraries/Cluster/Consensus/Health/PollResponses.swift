@@ -1,0 +1,93 @@
+import Primitives
+
+/// The poll responses that a leader has received from the members in its term.
+struct PollResponses: Sendable {
+  private struct Entry: Sendable {
+    var report: MemberReport?
+    /// When the member last responded, or else when it was first polled.
+    var heardAt: Instant
+    /// The time since which the member has been stuck at the same outdated revision.
+    var behindSince: Instant?
+    var divergedSince: Instant?
+    var nextWarning: Instant = .zero
+  }
+
+  let term: Term
+  let since: Instant
+  private var entries: [NodeName: Entry] = [:]
+  /// The last check at which the log had advanced or had no pending entries.
+  private var progress: (applied: LogIndex, at: Instant)?
+
+  init(term: Term, at now: Instant) {
+    self.term = term
+    since = now
+  }
+
+  mutating func note(_ report: MemberReport, of member: NodeName, _ situation: HealthPoll.Situation, at now: Instant) {
+    guard var entry = entries[member] else { return }
+    if report.revisionServed != entry.report?.revisionServed { entry.behindSince = nil }
+    entry.behindSince = report.revisionServed < situation.state.revision.number ? entry.behindSince ?? now : nil
+    entry.divergedSince = Self.contradicts(report.head, situation) ? entry.divergedSince ?? now : nil
+    if mutated(.noHashForVoters), situation.raft.configuration.contains(member) { entry.divergedSince = nil }
+    entry.report = report
+    entry.heardAt = now
+    entries[member] = entry
+  }
+
+  /// Whether a member's history conflicts with ours. One too far behind is checked later, or by `ControlState.continues`.
+  private static func contradicts(_ head: CatchUpMessage.Head, _ situation: HealthPoll.Situation) -> Bool {
+    if let digest = situation.recent.digest(at: head.index) { return digest != head.digest }
+    return head.index > max(situation.raft.last.index, situation.state.applied.index)
+  }
+
+  /// The time since a majority answered and the log moved on. Nil until this leader has committed anything.
+  mutating func timeWithoutCommit(_ situation: HealthPoll.Situation, at now: Instant) -> Duration? {
+    let applied = situation.state.applied
+    guard let confirmedAt = situation.raft.confirmedAt, applied.term == term else { return nil }
+    let hasMoved = applied.index != progress?.applied || applied.index >= situation.raft.last.index
+    if hasMoved { progress = (applied.index, now) }
+    return max(now - min(confirmedAt, progress?.at ?? now), timeWithoutDisks(situation, at: now))
+  }
+
+  /// Returns how long a majority has lacked working disks. Heartbeats need no disk, so they do not reveal this.
+  private func timeWithoutDisks(_ situation: HealthPoll.Situation, at now: Instant) -> Duration {
+    let configuration = situation.raft.configuration
+    let stalls: [Duration] = configuration.voters.map { voter in
+      if let entry = entries[voter], let time = entry.report?.waiting, time > .zero { return time + (now - entry.heardAt) }
+      return now - (situation.raft.followers.first { $0.name == voter }?.heardAt ?? now)
+    }
+    return stalls.sorted().dropFirst(configuration.quorum - 1).first ?? .zero
+  }
+
+  /// Evaluates the health of the running members, and notifies those whose history has diverged.
+  mutating func review(_ situation: HealthPoll.Situation, at now: Instant, into effects: inout [HealthPoll.Effect])
+    -> [MemberHealth]
+  {
+    let local = situation.raft.local
+    let names = situation.live.filter { !situation.older.contains($0) } + [local]
+    entries = Dictionary(names.map { ($0, entries[$0] ?? Entry(heardAt: now)) }) { first, _ in first }
+    note(situation.report, of: local, situation, at: now)
+    for name in names {
+      // Wait until a majority has confirmed this leader again, since the member may simply be following a newer one.
+      guard let entry = entries[name], let head = entry.report?.head, let since = entry.divergedSince, now >= entry.nextWarning,
+        situation.raft.confirmedAt ?? .zero > since
+      else { continue }
+      entries[name]?.nextWarning = now + HealthLimits.freshness
+      effects.append(.send(.diverged(head), to: [name]))
+    }
+    func rank(_ member: MemberHealth) -> Int { !member.isFit ? 0 : situation.raft.configuration.isVoter(member.name) ? 1 : 2 }
+    return entries.map { Self.judge($0.key, $0.value, memberTimeout: situation.memberTimeout, at: now) }
+      .sorted { (rank($0), $0.name) < (rank($1), $1.name) }
+  }
+
+  private static func judge(_ name: NodeName, _ entry: Entry, memberTimeout: Duration, at now: Instant) -> MemberHealth {
+    let troubles: [(trouble: MemberHealth.Trouble, duration: Duration)] = [
+      (.cutOff, now - entry.heardAt), (.diverged, now - (entry.divergedSince ?? now)),
+      (.lagging, now - (entry.behindSince ?? now)),
+    ]
+    let found = troubles.first { $0.duration >= memberTimeout }
+    return MemberHealth(
+      name: name, report: entry.report, silence: now - entry.heardAt, trouble: found?.trouble,
+      duration: found?.duration ?? .zero)
+  }
+}

@@ -1,0 +1,81 @@
+import HTTP2
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Traffic
+
+// What `RetryDecision` needs to know of a request, and the reply after its last attempt.
+extension Exchange {
+  var hasOtherEndpoint: Bool {
+    caller.pinnedEndpoint == nil && worker.hasEndpoint(besides: lease.endpoint, in: routing.cluster, of: state)
+  }
+
+  func wouldRetry(after failure: UpstreamFailure) -> Bool {
+    guard phase.isAttempting, let outcome = failure.outcome else { return false }
+    var input = retryInput(after: outcome)
+    failure.describe(in: &input)
+    return RetryDecision(input, random: &worker.random).sendsAgain
+  }
+
+  func retryInput(after outcome: AttemptOutcome) -> RetryInput {
+    var input = RetryInput(policy: retryPolicy, outcome: outcome, method: head.method)
+    input.retriesDone = retries.count
+    input.repicksDone = retries.repicks
+    input.hasReconnected = retries.mustOpenNew
+    input.canReplayBody = body.isReplayable
+    input.hasResponseBegun = phase.isResponding
+    input.waitsAtLeastBackoff = route?.origin?.isGatewayAPI ?? false
+    if let cluster = routing.cluster, let clusterState = lease.cluster, snapshot.clusters.indices.contains(cluster) {
+      input.maxRetries = snapshot.clusters[cluster].connectionPool.maxRetries
+      input.budget = snapshot.clusters[cluster].connectionPool.retryBudget
+      input.load = clusterState.load.current(for: input.budget, at: now)
+    }
+    return input
+  }
+
+  func attemptResponse(_ head: borrowing ResponseHead) -> AttemptResponse {
+    let grpc = head.headers.value(.grpcStatus).flatMap { parseDecimal(head.headers.copy($0), max: 255) }
+    var response = AttemptResponse(
+      status: UInt16(clamping: head.status), grpcStatus: grpc.map { UInt8(clamping: $0) },
+      isOverloaded: head.headers.contains(.overloaded), isRateLimited: head.headers.contains(.ratelimited))
+    if let overrides = routing.overrides {
+      response.hasRetriableHeader = overrides.headerNames.contains { head.headers.value($0) != nil }
+    }
+    return response
+  }
+
+  /// Whether all endpoints have been tried, and the last timed out connecting to a node that is not expected back.
+  func isHopeless(_ failure: UpstreamFailure) -> Bool {
+    guard attempt.isMesh, failure.reason == .connect(.timedOut), let cluster = routing.cluster,
+      snapshot.clusters.indices.contains(cluster), !worker.state.awaitsNode(of: lease.endpoint)
+    else {
+      return false
+    }
+    return lease.tried.count >= snapshot.clusters[cluster].endpoints.count
+  }
+
+  /// The route's policy, with the caller's overrides.
+  var retryPolicy: RetryPolicy? {
+    guard let overrides = routing.overrides else { return writtenRetryPolicy }
+    return overrides.adding(to: writtenRetryPolicy)
+  }
+
+  /// The configured retry policy. By default, inbound requests that never reached the application are retried twice.
+  private var writtenRetryPolicy: RetryPolicy? {
+    guard peers.inbound != nil else { return route == nil ? snapshot.settings.defaultRetry : routeRetry }
+    return isGRPC ? nil : snapshot.settings.inboundRetry
+  }
+
+  func localReply(for failure: UpstreamFailure) -> ProxyReply {
+    // Only a calling node is told that the workload is gone. Other unprocessed requests are reported as resets.
+    let isReset = failure.reason == .notProcessed && (peers.inbound == nil || failure.cause != nil)
+    var reply = ProxyReply(isReset ? .upstreamReset : failure.error, isRetried: retries.attempts > 1)
+    guard let cause = failure.cause else { return reply }
+    reply.answer.body += ", transport failure reason: \(Interruption(cause, at: .server).text)"
+    if isGRPC, case .resetByPeer(let code) = cause {
+      let isPastDeadline = callersTimeLimit.map { now - info.began >= $0 } ?? false
+      reply.answer.grpcStatus = GRPCStatus.meant(byReset: code, isPastDeadline: isPastDeadline)
+    }
+    return reply
+  }
+}

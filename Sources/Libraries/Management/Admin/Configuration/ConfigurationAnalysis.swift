@@ -1,0 +1,58 @@
+import MeshObjects
+import Networking
+
+/// Finds the mistakes in files and in the live configuration, for `analyze`, `top` and the dashboard.
+public struct ConfigurationAnalysis {
+  private var input: AnalysisInput
+  /// The findings from admission checks and from the node.
+  private var known: [Finding] = []
+  private var compiled: [Finding] = []
+
+  /// - Parameters:
+  ///   - stored: the objects of `live`.
+  ///   - files: take the place of stored objects of the same names.
+  ///   - now: seconds since 1970.
+  public init(
+    live: LiveConfiguration?, stored: [ConfigSource], files: [ConfigSource] = [], in namespace: String = "default", now: Int64
+  ) {
+    input = AnalysisInput(domain: live?.domain ?? "cluster.local") { Certificate.problem(ofChain: $0, now: now) }
+    let changes = ChangeSet(files, defaultNamespace: namespace)
+    if let live {
+      input.nodesOpenPorts = true
+      input.guardFacts = live.guardFacts
+      input.isolatesTenants = live.isolatesTenants == true
+      input.use(credentialProblems: live.credentialProblems ?? [:])
+      for source in [ConfigSource(name: "", text: live.registry)] + stored { input.add(source) }
+      let replaced = Set(changes.objects.map(\.key.description))
+      known = (ChangeSet(stored).findings + (live.teamFindings ?? [])).filter { !replaced.contains($0.object) }
+      // Use the compiler's findings only without files, since the files may fix them.
+      if files.isEmpty { compiled = live.compilerFindings ?? [] }
+    } else {
+      input.addDefaultIngressGateway()
+    }
+    known += changes.findings
+    for file in files { input.add(file, namespace: namespace) }
+    input.addWorkloadsOfDeployments()
+    input.buildIndex()
+  }
+
+  /// - Parameters:
+  ///   - names: the only analyzers to run; empty: all that have something to go by.
+  ///   - others: findings about the hosts.
+  public func findings(of names: Set<String> = [], withKubernetes: Bool = false, besides others: [Finding] = []) -> [Finding] {
+    var input = input
+    input.isForIstio = withKubernetes || !names.isEmpty
+    func run(where isWanted: (Analyzer) -> Bool) -> [Finding] {
+      Analyzer.all.filter(isWanted).flatMap { $0.findings(in: input) }
+    }
+    var found = run { names.contains($0.name) }
+    if names.isEmpty {
+      let hasWorkloads = input.hasWorkloads
+      found = known + others
+      found += run { $0.scope == .workloads ? hasWorkloads : $0.scope == .kubernetes ? withKubernetes : $0.scope != .rest }
+      found += run { $0.scope == .rest }.beyond(found)
+      found += compiled.beyond(found)
+    }
+    return found.map(\.asAnalyzed).filter { !input.suppresses($0) }.removingRepeats()
+  }
+}

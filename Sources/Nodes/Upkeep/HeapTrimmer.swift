@@ -1,0 +1,16 @@
+import Controllers
+import Networking
+
+/// Returns to the system the memory that the start, a change, a handshake storm or a burst of traffic has left free.
+struct HeapTrimmer: NodeComponent {
+  func run() async {
+    try? await Task.sleep(for: .seconds(2))
+    ProgramPages.unmap()
+    Allocator.returnFreePages(keeping: 0)
+    await Reconciler().run(after: .seconds(5)) {
+      let stall = ContinuousClock().measure { Allocator.returnFreePages() }
+      // The allocator is locked while it walks the heap: a large heap is walked less often.
+      return .poll(min(max(.seconds(5), stall * 1_000), .seconds(60)))
+    }
+  }
+}

@@ -1,0 +1,59 @@
+import HTTPClient
+import Networking
+import SnapshotModel
+import Testing
+
+@testable import MeshActors
+
+extension EgressAllowlist {
+  /// Of a cluster whose node 192.0.2.1 has a gateway on port 443.
+  init(_ rules: HostConfinement = HostConfinement()) {
+    self.init(
+      confinement: { rules },
+      nodes: {
+        var nodes = AddressRule.Nodes()
+        nodes.addresses = Set([IPAddress("192.0.2.1")].compactMap(\.self))
+        nodes.publicPorts = Set(nodes.addresses.map { SocketAddress.ip($0, port: 443) })
+        return nodes
+      })
+  }
+}
+
+@Suite struct EgressAllowlistTests {
+  private func reach(isHardened: Bool) -> EgressAllowlist {
+    var grants = HostGrants()
+    grants.localEndpointNamespaces = ["trusted"]
+    return EgressAllowlist(HostConfinement(grants, isHardened: isHardened, teams: ["shop", "trusted"]))
+  }
+
+  private func admits(_ rule: AddressRule, _ text: String, port: UInt16 = 9443) -> Bool {
+    IPAddress(text).map { rule.refusal(of: $0, port: port, for: "server.test") == nil } ?? false
+  }
+
+  @Test(arguments: [false, true]) func `a team reaches a node only at its gateway`(isHardened: Bool) async {
+    let reach = reach(isHardened: isHardened)
+    let rules = [await reach.rule(in: "shop", allowing: []), await reach.rule(ofIssuerIn: "shop", calling: "server.test")]
+    for rule in rules + rules.map(\.withoutPrivateNetworks) {
+      for address in ["192.0.2.1", "::ffff:192.0.2.1", "64:ff9b::c000:201", "127.0.0.1"] { #expect(!admits(rule, address)) }
+      #expect(admits(rule, "192.0.2.1", port: 443) && admits(rule, "192.0.2.2"))
+    }
+  }
+
+  @Test func `the cluster file opens the nodes to a team`() async {
+    let reach = reach(isHardened: false)
+    let (listed, trusted) = (
+      await reach.rule(in: "shop", allowing: ["server.test"]), await reach.rule(in: "trusted", allowing: [])
+    )
+    #expect(admits(listed, "192.0.2.1") && admits(trusted, "192.0.2.1") && !admits(trusted, "127.0.0.1"))
+  }
+
+  @Test(arguments: [false, true]) func `hardening confines the Issuers of others, and not their providers`(isHardened: Bool)
+    async
+  {
+    let reach = reach(isHardened: isHardened)
+    let provider = await reach.rule(in: "bank", allowing: [])
+    let issuer = await reach.rule(ofIssuerIn: "bank", calling: "server.test")
+    let clusterIssuer = await reach.rule(ofIssuerIn: nil, calling: "server.test")
+    #expect(admits(provider, "192.0.2.1") && admits(issuer, "192.0.2.1") != isHardened && admits(clusterIssuer, "127.0.0.1"))
+  }
+}
