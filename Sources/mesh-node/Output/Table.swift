@@ -20,13 +20,19 @@ struct Table {
 
   var isEmpty: Bool { rows.isEmpty }
 
-  /// Drops the trailing columns that do not fit, but keeps at least `columnsMin`.
+  /// Drops the trailing columns that do not fit, but keeps at least `columnsMin`. If the last of those is a
+  /// comma-separated list that does not fit, it continues on the next line.
   func fitted(to width: Int, columnsMin: Int) -> Table {
     let widths = self.widths
     let count =
       (columnsMin...heads.count).last { count in widths.prefix(count).reduce(0, +) + gap * (count - 1) <= width } ?? columnsMin
     var table = Table(columns: Array(heads.prefix(count)), states: stateColumns)
-    table.rows = rows.map { Array($0.prefix(count)) }
+    let wrap = WordWrap(width: width - widths.prefix(count - 1).reduce(0) { $0 + $1 + gap }, separator: ",")
+    table.rows = rows.flatMap { row in
+      wrap(row[count - 1].split(separator: ",", omittingEmptySubsequences: false)).enumerated().map { line, text in
+        row.prefix(count - 1).map { line == 0 ? $0 : "" } + [text]
+      }
+    }
     table.gap = gap
     return table
   }

@@ -1,6 +1,7 @@
 /// Fills lines with words.
 struct WordWrap {
   let width: Int
+  var separator: String = " "
 
   /// A word that is longer than a line stays whole.
   ///
@@ -9,8 +10,8 @@ struct WordWrap {
     guard let first = words.first else { return [] }
     var lines = [start + first]
     for word in words.dropFirst() {
-      let fits = lines[lines.count - 1].count + 1 + word.count + ending.count <= width
-      lines[lines.count - 1] += fits ? " " + word : ending
+      let fits = lines[lines.count - 1].count + separator.count + word.count + ending.count <= width
+      lines[lines.count - 1] += fits ? separator + word : ending
       if !fits { lines.append(String(repeating: " ", count: indent) + word) }
     }
     return lines

@@ -168,9 +168,12 @@ def test_the_address_and_the_dashboard_outlive_their_node(demo, mesh_node, folde
 @pytest.mark.step
 def test_a_key_kills_the_leader_and_the_screen_shows_the_failover(demo, run):
     leader = demo.shows(r"^(n\d) +\d+ +alive +leader")[1]
+    earlier = len(demo.screens())
     demo.press("k")
     demo.shows(rf"^{leader} +- +dead")
-    demo.shows(rf"^the role configuration moved from {leader} to n\d")
+    # Later events push this one off the screen.
+    moved = re.compile(rf"^the role configuration moved from {leader} to n\d", re.M)
+    eventually(lambda: any(map(moved.search, demo.screens()[earlier:])), "the screen shows the role's move", SECONDS)
     demo.shows(rf"^ +[1-9]\d* pages, \d+ failed.* since {leader} ended")
     assert re.search(rf"^{leader} .* dead", run("members").stdout, re.M)
     for screen in demo.screens():
@@ -233,3 +236,16 @@ def test_bookinfo_runs_on_nodes_that_run_already_and_shares_no_port(mesh_node):
             mesh.kill("n2")
             demo.shows(r"^n2 .* dead")
         assert demo.process.returncode == 0 and mesh.processes["n1"].poll() is None
+
+
+def test_the_roles_of_a_node_that_holds_them_all_fit_the_terminal(mesh_node):
+    roles = ("configuration", "certificate-authority", "discovery")
+    with Mesh(mesh_node, nodes=1) as mesh:
+        mesh.start()
+        with Terminal([mesh_node, "demo", "--bookinfo", "--port", "8585"], mesh.directory) as demo:
+            screen = demo.shows(r"[,\s]+".join(roles)).string
+            with Terminal([mesh_node, "members"], mesh.directory) as members:
+                eventually(lambda: re.search(rb"discovery.*\n", members.output), "the table is printed", SECONDS)
+                table = re.sub(r"\x1b\[[0-9;]*m", "", members.logs())
+        for text in screen, table:
+            assert all(role in text for role in roles) and max(map(len, text.splitlines())) <= COLUMNS, text

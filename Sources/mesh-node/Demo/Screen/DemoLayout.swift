@@ -59,13 +59,13 @@ struct DemoLayout {
         let isUnnoticed = process.processID == nil && (member == nil || member?.state == "alive")
         row(process.name, process.processID.map { "\($0)" } ?? "", member, state: isUnnoticed ? "ended" : nil)
       }
-      return table.lines
+      return table.fitted(to: columns, columnsMin: 5).lines
     }
     let fits = view.members.count < count
     let urgent = view.members.filter { $0.state != "alive" || !$0.roles.isEmpty }
     let shown = fits ? view.members : Array((urgent + view.members.filter { !urgent.contains($0) }).prefix(count - 2))
     for member in shown { row(member.name, member.address, member) }
-    return table.lines + (fits ? [] : ["and \(view.members.count - shown.count) more"])
+    return table.fitted(to: columns, columnsMin: 5).lines + (fits ? [] : ["and \(view.members.count - shown.count) more"])
   }
 
   private var workloadLines: [String] {
@@ -77,9 +77,11 @@ struct DemoLayout {
   private var traffic: [String] {
     guard let traffic = view.traffic else { return ["Pages    waiting until the page is served …"] }
     let rate = "\(oneDecimal(traffic.pagesPerSecond)) a second, median \(oneDecimal(traffic.median.inMilliseconds)) ms"
+    let shares = Self.shares(traffic)
     return ["Pages    \(Self.words(traffic.total)); \(rate)"]
       + (traffic.outage.map { ["         \(Self.words($0.pages)) since \($0.node) ended"] } ?? [])
-      + ["Reviews  \(Self.shares(traffic))"]
+      + WordWrap(width: columns, separator: " · ")(
+        shares.isEmpty ? [""] : shares.map { $0[...] }, after: "Reviews  ", indent: 9)
   }
 
   private static func words(_ pages: TrafficGenerator.Counts) -> String {
@@ -87,12 +89,11 @@ struct DemoLayout {
     return "\(pages.sent) pages, \(failed)" + (pages.incomplete == 0 ? "" : ", \(pages.incomplete) incomplete")
   }
 
-  private static func shares(_ traffic: DemoView.Traffic) -> String {
+  private static func shares(_ traffic: DemoView.Traffic) -> [String] {
     let isBrief = traffic.shares.count > 3
     return traffic.shares.map {
       "\(isBrief ? $0.reviews.rawValue.prefix { $0 != "," } : $0.reviews.rawValue[...]) \($0.percent)%"
     }
-    .joined(separator: " · ")
   }
 
   /// A one-line summary, for when the output is not a terminal.
@@ -101,8 +102,8 @@ struct DemoLayout {
       return view.traffic == nil && view.ownsNodes ? "the nodes are starting" : "no node answers"
     }
     let roles = view.roles.map { "\($0.role)=\($0.holder ?? "none")/\($0.epoch)" }.joined(separator: " ")
-    let pages = view.traffic.map { [words($0.total), "median \(oneDecimal($0.median.inMilliseconds)) ms", shares($0)] } ?? []
-    return (["\(view.members.count { $0.state == "alive" }) alive", roles] + pages).filter { !$0.isEmpty }.joined(
-      separator: " · ")
+    let pages = view.traffic.map { [words($0.total), "median \(oneDecimal($0.median.inMilliseconds)) ms"] + shares($0) } ?? []
+    return (["\(view.members.count { $0.state == "alive" }) alive", roles] + pages).filter { !$0.isEmpty }
+      .joined(separator: " · ")
   }
 }
