@@ -78,6 +78,14 @@ import Testing
     #expect(mesh.problems.map(\.service) == ["default/gateway-b"] && mesh.problems.first?.level == .atRisk)
   }
 
+  @Test func `a change whose clock is a second ahead still explains the refusals of strangers`() {
+    var mesh = Self.crawledGateways(hasOutage: false)
+    mesh.changes = [MeshHealth.Facts.Change(revision: 7, time: mesh.now - 19_000) { caller, _ in caller.name == "gateway-b" }]
+    #expect(mesh.problems.map(\.service) == ["default/gateway-b"])
+    mesh.changes = [MeshHealth.Facts.Change(revision: 7, time: mesh.now - 15_000)]
+    #expect(mesh.texts == [])
+  }
+
   @Test func `refusals end with the change that admits the caller, also if they are collected after it`() {
     var mesh = CalledMesh()
     mesh.steps(2) { $0.call(CalledMesh.source("web", "db"), 10) }

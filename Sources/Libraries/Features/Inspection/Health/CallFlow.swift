@@ -99,6 +99,8 @@ enum HealthRules {
   static let quickMilliseconds: Double = 100
   /// How long refusals are reported after the last one.
   static let refusalMilliseconds: UInt64 = 40_000
+  /// A change takes a moment to reach all nodes, and their clocks differ a little.
+  static let changeMarginMilliseconds: UInt64 = 2000
 }
 
 /// Calls of the whole mesh.

@@ -336,13 +336,13 @@ public struct MeshHealth: Sendable {
   }
 
   private func hasBegunWithChange(_ refusal: RecentRefusal) -> Bool {
-    refusal.lastMinute >= HealthRules.requestsMin / 2
-      && hasChange(for: refusal) { $0 >= refusal.sinceFirst && $0 - refusal.sinceFirst <= CallSeriesSteps.milliseconds * 3 / 2 }
+    let youngest = refusal.sinceFirst - min(refusal.sinceFirst, HealthRules.changeMarginMilliseconds)
+    return refusal.lastMinute >= HealthRules.requestsMin / 2
+      && hasChange(for: refusal) { $0 >= youngest && $0 - min($0, refusal.sinceFirst) <= CallSeriesSteps.milliseconds * 3 / 2 }
   }
 
   private func hasEndedWithChange(_ refusal: RecentRefusal) -> Bool {
-    // A change takes a moment to reach all nodes.
-    let margin: UInt64 = 2000
+    let margin = HealthRules.changeMarginMilliseconds
     // A caller that calls rarely may only be pausing.
     let pause = min(60_000, refusal.sinceFirst - min(refusal.sinceFirst, refusal.sinceLast)) / (max(2, refusal.lastMinute) - 1)
     return refusal.sinceLast > 2 * max(margin, pause)
