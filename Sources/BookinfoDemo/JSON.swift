@@ -104,10 +104,7 @@ extension JSON {
     text += "\""
   }
 
-  private static func fourHexDigits(_ unit: UInt16) -> String {
-    let digits = String(unit, radix: 16)
-    return String(repeating: "0", count: 4 - digits.count) + digits
-  }
+  private static func fourHexDigits(_ unit: UInt16) -> String { String(unit, radix: 16).rightAligned(to: 4, with: "0") }
 }
 
 // MARK: - Reading

@@ -144,7 +144,7 @@ extension ProductPage {
 
   private func logIn(_ request: HTTPRequest) -> HTTPResponse {
     let given = Form(parsing: request.body)["username"] ?? Form(parsing: (request.query ?? "").utf8)["username"] ?? ""
-    let user = String(given.drop(while: { $0 == " " }).reversed().drop(while: { $0 == " " }).reversed())
+    let user = String(given.trimming { $0 == " " })
     guard user.utf8.count <= Limits.userNameBytes, user.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete }) else {
       return HTTPResponse(
         status: 400, text: "A user name has at most \(Limits.userNameBytes) bytes and no control characters.\n")

@@ -18,7 +18,13 @@ public struct ConfigurationClient: Sendable {
   ///
   /// The calls it takes have one trace, which every node that serves one of them writes into its log.
   public func submit(_ change: ConfigChange, deadline: ContinuousClock.Instant) async throws -> ConfigReply {
-    try await RemoteCall.$trace.withValue(RemoteCall.trace ?? .begun()) { try await submitTraced(change, deadline: deadline) }
+    try await RemoteCall.$trace.withValue(RemoteCall.trace ?? .begun()) {
+      try await ask(cluster.view.control.roles[.configuration].holder, deadline: deadline) {
+        try await $0.submit(change)
+      } timedOut: { last in
+        "nobody could take the change in time\(last.map { " (\($0.message))" } ?? ""); see: mesh-node roles"
+      }
+    }
   }
 
   /// Writes auxiliary records in one entry, and returns when this node has them. False when a precondition no longer holds.
@@ -30,25 +36,28 @@ public struct ConfigurationClient: Sendable {
     return reply.isAccepted
   }
 
-  private func submitTraced(_ change: ConfigChange, deadline: ContinuousClock.Instant) async throws -> ConfigReply {
+  /// Calls the node until it answers. Each attempt looks the node up again, since its role may have moved.
+  private func ask<Answer: Sendable>(
+    _ node: @autoclosure () -> NodeName?, deadline: ContinuousClock.Instant,
+    _ call: @Sendable (ConfigActor) async throws -> Answer, timedOut: (MeshError?) -> String
+  ) async throws -> Answer {
     var last: MeshError?
     let started = ContinuousClock.now
     while ContinuousClock.now < deadline {
       do {
-        if let holder = cluster.view.control.roles[.configuration].holder, !isLost(holder) {
+        if let holder = node(), !isLost(holder) {
           return try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-            try await ConfigActor.on(holder, using: system).submit(change)
+            try await call(ConfigActor.on(holder, using: system))
           }
         }
       } catch let error as MeshError where Self.mayMove(error) {
         last = error
       }
-      if let error = await quorumLost(since: started) { throw error }
+      if cluster.view.isWaitFutile, started.duration(to: .now) > .seconds(2) { throw cluster.view.noQuorum }
       try await pause(until: deadline)
     }
     guard cluster.view.quorum.isReachable else { throw cluster.view.noQuorum }
-    let why = last.map { " (\($0.message))" } ?? ""
-    throw MeshError(.timeout, "nobody could take the change in time\(why); see: mesh-node roles")
+    throw MeshError(.timeout, timedOut(last))
   }
 
   /// Pauses between checks for a leader. After a power cut all nodes wait here, and must leave CPU time to the voters.
@@ -71,31 +80,14 @@ public struct ConfigurationClient: Sendable {
     return !view.quorum.isReachable && view.member(node)?.state.isLive == false
   }
 
-  private func quorumLost(since started: ContinuousClock.Instant) async -> MeshError? {
-    guard cluster.view.isWaitFutile, started.duration(to: .now) > .seconds(2) else { return nil }
-    return cluster.view.noQuorum
-  }
-
   /// Returns when this node has applied everything committed before this call.
   public func reachDecided(deadline: ContinuousClock.Instant, includingAuxiliary: Bool = false) async throws {
-    let started = ContinuousClock.now
-    while ContinuousClock.now < deadline {
-      do {
-        if let leader = cluster.view.raft.leader, !isLost(leader) {
-          let revision = try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-            let actor = try ConfigActor.on(leader, using: system)
-            return try await includingAuxiliary ? actor.decidedStoreRevision() : actor.decidedRevision()
-          }
-          return try await reach(LogIndex(revision), deadline: deadline)
-        }
-      } catch let error as MeshError where Self.mayMove(error) {
-        // The leader moved or is gone; its successor is found below.
-      }
-      if let error = await quorumLost(since: started) { throw error }
-      try await pause(until: deadline)
+    let revision = try await ask(cluster.view.raft.leader, deadline: deadline) {
+      try await includingAuxiliary ? $0.decidedStoreRevision() : $0.decidedRevision()
+    } timedOut: { _ in
+      "no leader could say in time what is decided; see: mesh-node status"
     }
-    guard cluster.view.quorum.isReachable else { throw cluster.view.noQuorum }
-    throw MeshError(.timeout, "no leader could say in time what is decided; see: mesh-node status")
+    try await reach(LogIndex(revision), deadline: deadline)
   }
 
   private func reach(_ revision: LogIndex, deadline: ContinuousClock.Instant) async throws {

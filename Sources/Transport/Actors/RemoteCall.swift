@@ -21,10 +21,7 @@ public struct CallTrace: Hashable, Sendable {
   /// As W3C writes it: version 00, sampled.
   public var traceparent: String { "00-\(Self.hex(traceHigh))\(Self.hex(traceLow))-\(Self.hex(span))-01" }
 
-  private static func hex(_ number: UInt64) -> String {
-    let digits = String(number, radix: 16)
-    return String(repeating: "0", count: 16 - digits.utf8.count) + digits
-  }
+  private static func hex(_ number: UInt64) -> String { String(number, radix: 16).rightAligned(to: 16, with: "0") }
 }
 
 /// A call with a trace that was served here.

@@ -3,13 +3,20 @@ import Cluster
 import Primitives
 
 enum TokenArgument {
-  /// Every token is longer than this, and begins with `mesh`.
+  /// Every join token is longer than this, and begins with `mesh`.
   private static let bytesMin: Int = 64
 
   /// - Parameter argument: the file that holds the token, with or without `@`; `-` for standard input; or the token itself.
   static func text(_ argument: String) throws -> String {
-    let isShort = argument.utf8.count < bytesMin && !argument.hasPrefix("mesh")
-    guard argument.hasPrefix("@") || isShort || fileExists(argument) else {
+    try read("join token", argument, isPath: argument.utf8.count < bytesMin && !argument.hasPrefix("mesh"))
+  }
+
+  static func bearer(_ argument: String) throws -> String { try read("token", argument) { $0 > ASCII.space } }
+
+  private static func read(
+    _ kind: String, _ argument: String, isPath: Bool = false, keeping isKept: (UInt8) -> Bool = { _ in true }
+  ) throws -> String {
+    guard argument.hasPrefix("@") || isPath || fileExists(argument) else {
       // Hide the token, since any user of the host can read a process's command line.
       cl_hide_argument(argument)
       return argument
@@ -17,7 +24,8 @@ enum TokenArgument {
     let name = argument.hasPrefix("@") ? String(argument.dropFirst()) : argument
     let path = name == "-" ? "/dev/stdin" : name
     do {
-      return String(decoding: try SavedText.utf8(readFile(path, bytesMax: CommandLineLimits.tokenFileBytesMax)), as: UTF8.self)
-    } catch { throw CommandFailure("the join token cannot be read from \(path): \(error)") }
+      let bytes = try SavedText.utf8(readFile(path, bytesMax: CommandLineLimits.tokenFileBytesMax))
+      return String(decoding: bytes.filter(isKept), as: UTF8.self)
+    } catch { throw CommandFailure("the \(kind) cannot be read from \(path): \(error)") }
   }
 }

@@ -1,6 +1,4 @@
 import Admin
-import CLinux
-import Cluster
 import Primitives
 
 extension Command {
@@ -49,7 +47,8 @@ extension Command {
     var request = ExplainRequest(
       from: from?.name, gatewayPort: gateway, namespace: from?.namespace ?? arguments.value("namespace") ?? "default",
       method: arguments.operands.count == 2 ? arguments.operands[0] : "GET", url: last,
-      headers: try arguments.allValues("header").map(header), caller: caller, token: try arguments.value("token").map(token))
+      headers: try arguments.allValues("header").map(header), caller: caller,
+      token: try arguments.value("token").map(TokenArgument.bearer))
     request.gatewayAddress = arguments.value("gateway-address").map(AddressForm.canonical)
     let answer = try AdminClient(arguments).call(AdminAPI.explain, request)
     if caller != nil, answer.caller == nil {
@@ -131,18 +130,5 @@ extension Command {
     }
     let value = text[text.index(after: separator)...].drop { $0 == " " }
     return ExplainRequest.Header(name: String(text[..<separator]).lowercased(), value: String(value))
-  }
-
-  private static func token(_ text: String) throws -> String {
-    guard text.hasPrefix("@") || fileExists(text) else {
-      // Hide the value, since any user of the host can read a process's command line.
-      cl_hide_argument(text)
-      return text
-    }
-    let path = text.hasPrefix("@") ? String(text.dropFirst()) : text
-    do {
-      let bytes = try SavedText.utf8(readFile(path == "-" ? "/dev/stdin" : path, bytesMax: CommandLineLimits.tokenFileBytesMax))
-      return String(decoding: bytes.filter { $0 > ASCII.space }, as: UTF8.self)
-    } catch { throw CommandFailure("the token cannot be read from \(path): \(error)") }
   }
 }

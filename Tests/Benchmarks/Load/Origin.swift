@@ -274,7 +274,4 @@ final class OriginHTTP2: HTTP2Events {
   func requestRefused(_ stream: HTTP2Stream, error: MessageError, on session: HTTP2Session) {}
   func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) {}
-  func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
-  func settingsReceived(on session: HTTP2Session) {}
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
 }

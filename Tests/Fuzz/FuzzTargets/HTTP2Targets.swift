@@ -56,9 +56,6 @@ private final class Responder: HTTP2Events {
 
   func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd, on session: HTTP2Session) { open -= 1 }
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { session.end(stream) }
-  func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
-  func settingsReceived(on session: HTTP2Session) {}
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
 }
 
 /// A request that came over HTTP/2 can be written as HTTP/1 and is the same request then. CONNECT is not: what follows it is no body.

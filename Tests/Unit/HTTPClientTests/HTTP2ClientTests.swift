@@ -40,9 +40,6 @@ import Testing
     func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
     func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd, on session: HTTP2Session) {}
     func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) {}
-    func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
-    func settingsReceived(on session: HTTP2Session) {}
-    func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
   }
 
   private static func serve(_ connection: TestServer.Connection, resets: Bool = false) {

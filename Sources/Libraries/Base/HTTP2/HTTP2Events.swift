@@ -30,4 +30,10 @@ public protocol HTTP2Events: AnyObject {
   func pongReceived(_ payload: UInt64, on session: HTTP2Session)
 }
 
+extension HTTP2Events {
+  public func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
+  public func settingsReceived(on session: HTTP2Session) {}
+  public func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
+}
+
 public enum HTTP2Role: Hashable, Sendable { case server, client }

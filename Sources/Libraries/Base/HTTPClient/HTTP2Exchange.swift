@@ -89,9 +89,6 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
   private func settle(_ result: Result<HTTPClient.Response, ExchangeError>) { if outcome == nil { outcome = result } }
 
   package func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) {}
-  package func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
-  package func settingsReceived(on session: HTTP2Session) {}
-  package func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
   package func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
   package func requestRefused(_ stream: HTTP2Stream, error: MessageError, on session: HTTP2Session) {}
 }

@@ -213,11 +213,7 @@ extension Bytes {
   }
 
   static func equalIgnoringCase(_ a: Span<UInt8>, _ lowercased: StaticString) -> Bool {
-    lowercased.withUTF8Buffer { b in
-      guard a.count == b.count else { return false }
-      for i in a.indices where unsafe ASCII.lowercased(a[i]) != b[i] { return false }
-      return true
-    }
+    lowercased.withUTF8Buffer { unsafe equalIgnoringCase(a, lowercased: $0.span) }
   }
 
   static func equalIgnoringCase(_ a: Span<UInt8>, _ b: Span<UInt8>) -> Bool {

@@ -12,6 +12,11 @@ public enum ASCII {
     default: nil
     }
   }
+  /// The value of at most sixteen hexadecimal digits in either case.
+  @inlinable public static func hexNumber(_ digits: some Sequence<UInt8>) -> UInt64? {
+    digits.reduce(0) { number, byte in number.flatMap { high in hexValue(byte).map { high << 4 | UInt64($0) } } }
+  }
+  @inlinable public static func lowerHexValue(_ b: UInt8) -> UInt8? { lowercased(b) == b ? hexValue(b) : nil }
 
   @_transparent public static var tab: UInt8 { 0x09 }
   @_transparent public static var newline: UInt8 { 0x0A }

@@ -70,11 +70,7 @@ public enum AddressForm {
         continue
       }
       guard (1...4).contains(part.utf8.count) else { return nil }
-      var value: UInt16 = 0
-      for byte in part.utf8 {
-        guard let digit = ASCII.hexValue(byte) else { return nil }
-        value = value << 4 | UInt16(digit)
-      }
+      guard let value = ASCII.hexNumber(part.utf8) else { return nil }
       bytes += [UInt8(value >> 8), UInt8(value & 0xFF)]
     }
     return bytes.count <= 16 ? bytes : nil

@@ -9,6 +9,11 @@ extension Unicode.Scalar {
   }
 }
 
+extension [UInt8] {
+  /// The bytes as UTF-8 text, with invalid sequences replaced.
+  package var decoded: String { String(decoding: self, as: UTF8.self) }
+}
+
 extension [String] {
   /// Returns a text such as `a, b and 3 more`.
   public func listed(atMost limit: Int) -> String {
@@ -17,5 +22,7 @@ extension [String] {
 }
 
 extension String {
-  public func rightAligned(to width: Int) -> String { String(repeating: " ", count: Swift.max(0, width - count)) + self }
+  public func rightAligned(to width: Int, with fill: String = " ") -> String {
+    String(repeating: fill, count: Swift.max(0, width - count)) + self
+  }
 }

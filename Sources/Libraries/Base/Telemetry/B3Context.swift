@@ -34,7 +34,7 @@ public struct B3Context: Hashable, Sendable {
     var parts = text.split(separator: UInt8(ascii: "-"), maxSplits: 4, omittingEmptySubsequences: false)[...]
     ids = parts.count > 1 ? Self.ids(trace: parts.removeFirst(), span: parts.removeFirst()) : nil
     guard ids != nil || text.count == 1 && parts.count == 1 else { return nil }
-    if parts.last?.count == 16, parts.last.flatMap(Self.hex) != nil { parts.removeLast() }
+    if parts.last?.count == 16, parts.last.flatMap(ASCII.hexNumber) != nil { parts.removeLast() }
     guard parts.count <= 1 else { return nil }
     switch parts.first.map({ String(decoding: $0, as: UTF8.self) }) {
     case nil: decision = nil
@@ -49,18 +49,9 @@ public struct B3Context: Hashable, Sendable {
   public func parent(isSampled: Bool) -> TraceContext? { isSampled ? ids : ids?.unsampled }
 
   private static func ids(trace: ArraySlice<UInt8>, span: ArraySlice<UInt8>) -> TraceContext? {
-    guard trace.count == 16 || trace.count == 32, span.count == 16, let high = hex(trace.dropLast(16)),
-      let low = hex(trace.suffix(16)), high | low != 0, let span = hex(span), span != 0
+    guard trace.count == 16 || trace.count == 32, span.count == 16, let high = ASCII.hexNumber(trace.dropLast(16)),
+      let low = ASCII.hexNumber(trace.suffix(16)), high | low != 0, let span = ASCII.hexNumber(span), span != 0
     else { return nil }
     return TraceContext(traceIDHigh: high, traceIDLow: low, spanID: span, isSampled: true)
-  }
-
-  private static func hex(_ bytes: ArraySlice<UInt8>) -> UInt64? {
-    var value: UInt64 = 0
-    for byte in bytes {
-      guard let digit = ASCII.hexValue(byte) else { return nil }
-      value = value << 4 | UInt64(digit)
-    }
-    return value
   }
 }

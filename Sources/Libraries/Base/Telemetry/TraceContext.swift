@@ -105,8 +105,7 @@ extension TraceContext {
   private static func lowerHex(_ text: Span<UInt8>, _ range: Range<Int>) -> UInt64? {
     var value: UInt64 = 0
     for index in range {
-      let byte = text[index]
-      guard byte < ASCII.upperA || byte > ASCII.upperF, let digit = ASCII.hexValue(byte) else { return nil }
+      guard let digit = ASCII.lowerHexValue(text[index]) else { return nil }
       value = value << 4 | UInt64(digit)
     }
     return value

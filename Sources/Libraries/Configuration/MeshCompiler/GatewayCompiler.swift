@@ -106,25 +106,21 @@ struct GatewayCompiler {
   /// Adds a server to its port. The first server fixes the port's protocol class, and later conflicting ones are dropped.
   private func add(_ found: IstioServers.Server, to listeners: inout [GatewayBinding: Listener], _ findings: inout [Finding]) {
     let server = found.spec
-    let index = found.index
     let key = found.gateway
     let place = place(of: server, at: found.port)
-    if place.bind == nil || NodePorts.isEveryAddress(place.bind), let owner = settings.nodePorts?.owner(of: place.port) {
+    func drop(_ reason: String) {
       findings.append(
         Finding(
-          severity: .error, code: Finding.Code.conflictingGateways, object: key.description, path: (.spec / "servers")[index],
-          reason: "port \(place.port) is not opened: it is \(owner)", hint: "use another port"))
-      return
+          severity: .error, code: Finding.Code.conflictingGateways, object: key.description,
+          path: (.spec / "servers")[found.index], reason: reason, hint: "use another port"))
+    }
+    if place.bind == nil || NodePorts.isEveryAddress(place.bind), let owner = settings.nodePorts?.owner(of: place.port) {
+      return drop("port \(place.port) is not opened: it is \(owner)")
     }
     let kind: Listener.Kind = server.protocol.isPlaintextHTTP ? .http : server.protocol.needsTLS ? .tls : .tcp
     var listener = listeners[place] ?? Listener(kind: kind)
     if listener.kind != kind || kind == .tcp && !listener.servers.isEmpty {
-      findings.append(
-        Finding(
-          severity: .error, code: Finding.Code.conflictingGateways, object: key.description, path: (.spec / "servers")[index],
-          reason: "port \(place.name) is already open for \(listener.kind.rawValue) by \(listener.gateways[0])",
-          hint: "use another port"))
-      return
+      return drop("port \(place.name) is already open for \(listener.kind.rawValue) by \(listener.gateways[0])")
     }
     let name = "\(key.namespace)/\(key.name)"
     if !listener.gateways.contains(name) { listener.gateways.append(name) }

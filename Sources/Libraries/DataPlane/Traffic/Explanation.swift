@@ -285,10 +285,9 @@ extension Explanation {
   }
 
   private static func text(_ operations: HeaderOperations) -> String? {
-    func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
     let words =
-      operations.remove.map { "-\(text($0))" } + operations.set.map { "\(text($0.name))=\(text($0.value))" }
-      + operations.add.map { "+\(text($0.name))=\(text($0.value))" }
+      operations.remove.map { "-\($0.decoded)" } + operations.set.map { "\($0.name.decoded)=\($0.value.decoded)" }
+      + operations.add.map { "+\($0.name.decoded)=\($0.value.decoded)" }
     return words.isEmpty ? nil : words.joined(separator: " ")
   }
 }

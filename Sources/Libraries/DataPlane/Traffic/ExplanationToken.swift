@@ -96,13 +96,12 @@ extension TokenRule.KeySource {
 
 extension TokenRule.Location: CustomStringConvertible {
   public var description: String {
-    func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
     switch self {
     case .header(let name, let prefix):
-      let before = text(prefix)
-      return "the header \(text(name))" + (before.isEmpty ? "" : " after '\(before)'")
-    case .query(let name): return "the query parameter \(text(name))"
-    case .cookie(let name): return "the cookie \(text(name))"
+      let before = prefix.decoded
+      return "the header \(name.decoded)" + (before.isEmpty ? "" : " after '\(before)'")
+    case .query(let name): return "the query parameter \(name.decoded)"
+    case .cookie(let name): return "the cookie \(name.decoded)"
     }
   }
 }

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 // Formats policies and match conditions with the names used in configuration.
@@ -18,16 +19,16 @@ extension RouteMatch {
 }
 
 extension FieldMatch {
-  var nameText: String { String(decoding: name, as: UTF8.self) }
+  var nameText: String { name.decoded }
   var words: String { "\(nameText) is not \(match.words)" }
 }
 
 extension PathMatch {
   var words: String {
     switch self {
-    case .exact(let bytes): "exactly '\(String(decoding: bytes, as: UTF8.self))'"
-    case .prefix(let bytes): "prefix '\(String(decoding: bytes, as: UTF8.self))'"
-    case .segmentPrefix(let bytes): "path prefix '\(String(decoding: bytes, as: UTF8.self))'"
+    case .exact(let bytes): "exactly '\(bytes.decoded)'"
+    case .prefix(let bytes): "prefix '\(bytes.decoded)'"
+    case .segmentPrefix(let bytes): "path prefix '\(bytes.decoded)'"
     case .regex(let pattern): "regex '\(pattern.source)'"
     }
   }
@@ -36,8 +37,8 @@ extension PathMatch {
 extension StringMatch {
   var words: String {
     switch self {
-    case .exact(let bytes): "exactly '\(String(decoding: bytes, as: UTF8.self))'"
-    case .prefix(let bytes): "prefix '\(String(decoding: bytes, as: UTF8.self))'"
+    case .exact(let bytes): "exactly '\(bytes.decoded)'"
+    case .prefix(let bytes): "prefix '\(bytes.decoded)'"
     case .regex(let pattern): "regex '\(pattern.source)'"
     case .present: "present"
     }
@@ -66,10 +67,10 @@ extension LoadBalancerPolicy.Algorithm {
     case .passthrough: "PASSTHROUGH"
     case .consistentHash(let key, _):
       switch key {
-      case .header(let name): "consistentHash header \(String(decoding: name, as: UTF8.self))"
+      case .header(let name): "consistentHash header \(name.decoded)"
       case .sourceAddress: "consistentHash source address"
-      case .queryParameter(let name): "consistentHash query parameter \(String(decoding: name, as: UTF8.self))"
-      case .cookie(let name, _, _, _): "consistentHash cookie \(String(decoding: name, as: UTF8.self))"
+      case .queryParameter(let name): "consistentHash query parameter \(name.decoded)"
+      case .cookie(let name, _, _, _): "consistentHash cookie \(name.decoded)"
       }
     }
   }

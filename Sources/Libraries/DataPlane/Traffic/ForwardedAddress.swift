@@ -9,8 +9,7 @@ public enum ForwardedAddress {
     let entries = field.split(separator: ASCII.comma, omittingEmptySubsequences: false)
     guard hops >= 0, entries.count > hops else { return nil }
     let entry = entries[entries.count - 1 - hops]
-    let isBlank: (UInt8) -> Bool = { $0 == ASCII.space || $0 == ASCII.tab }
-    let text = entry.drop(while: isBlank).reversed().drop(while: isBlank).reversed()
+    let text = entry.trimming { $0 == ASCII.space || $0 == ASCII.tab }
     return text.isEmpty ? nil : String(decoding: withoutPort(ArraySlice(text)), as: UTF8.self)
   }
 

@@ -49,7 +49,7 @@ public struct SessionToken: Hashable, Sendable {
         digits = 0
         continue
       }
-      guard let digit = Self.digit(text[index]), digits < 16 else { return nil }
+      guard let digit = ASCII.lowerHexValue(text[index]).map(UInt64.init), digits < 16 else { return nil }
       digits += 1
       switch part {
       case 0: numbers.0 = numbers.0 << 4 | digit
@@ -59,14 +59,6 @@ public struct SessionToken: Hashable, Sendable {
     }
     guard part == 2, digits > 0 else { return nil }
     (endpoint, expires, idleUntil) = numbers
-  }
-
-  private static func digit(_ byte: UInt8) -> UInt64? {
-    switch byte {
-    case ASCII.zero...ASCII.nine: UInt64(byte - ASCII.zero)
-    case ASCII.lowerA...ASCII.lowerF: UInt64(byte - ASCII.lowerA + 10)
-    default: nil
-    }
   }
 
   var text: String {

@@ -84,32 +84,30 @@ extension ServiceRule {
   private static func words(_ match: RouteMatch) -> String {
     var parts: [String] = []
     switch match.path {
-    case .exact(let path): parts.append("path is \(text(path))")
+    case .exact(let path): parts.append("path is \(path.decoded)")
     // An empty prefix matches everything. It is what an HTTPRoute without matches gets.
     case .prefix(let path) where path.isEmpty, .segmentPrefix(let path) where path.isEmpty: break
-    case .prefix(let path), .segmentPrefix(let path): parts.append("path begins with \(text(path))")
+    case .prefix(let path), .segmentPrefix(let path): parts.append("path begins with \(path.decoded)")
     case .regex(let pattern): parts.append("path matches \(pattern.source)")
     case nil: break
     }
     if let method = match.method { parts.append("method \(words(method))") }
     if let authority = match.authority { parts.append("host \(words(authority))") }
     if let scheme = match.scheme { parts.append("scheme \(words(scheme))") }
-    parts += match.headers.map { "header \(text($0.name)) \(words($0.match))" }
-    parts += match.withoutHeaders.map { "no header \(text($0.name)) that \(words($0.match))" }
-    parts += match.queryParameters.map { "parameter \(text($0.name)) \(words($0.match))" }
+    parts += match.headers.map { "header \($0.name.decoded) \(words($0.match))" }
+    parts += match.withoutHeaders.map { "no header \($0.name.decoded) that \(words($0.match))" }
+    parts += match.queryParameters.map { "parameter \($0.name.decoded) \(words($0.match))" }
     return parts.isEmpty ? "every request" : parts.joined(separator: " and ")
   }
 
   private static func words(_ match: StringMatch) -> String {
     switch match {
-    case .exact(let value): "is \(text(value))"
-    case .prefix(let value): "begins with \(text(value))"
+    case .exact(let value): "is \(value.decoded)"
+    case .prefix(let value): "begins with \(value.decoded)"
     case .regex(let pattern): "matches \(pattern.source)"
     case .present: "is present"
     }
   }
-
-  private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 }
 
 extension WeightedDestination {

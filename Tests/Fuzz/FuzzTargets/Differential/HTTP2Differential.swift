@@ -58,9 +58,6 @@ private final class OwnSession: HTTP2Events {
   func requestRefused(_ stream: HTTP2Stream, error: MessageError, on session: HTTP2Session) { isRefused = true }
   func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd, on session: HTTP2Session) {}
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) {}
-  func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
-  func settingsReceived(on session: HTTP2Session) {}
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
 }
 
 /// The whole frames with which the bytes begin.

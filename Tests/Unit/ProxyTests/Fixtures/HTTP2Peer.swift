@@ -177,8 +177,6 @@ final class HTTP2Peer: HTTP2Events {
   }
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { writable.insert(stream.id) }
   func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) { goAway = (lastStream, code) }
-  func settingsReceived(on session: HTTP2Session) {}
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
 }
 
 extension HTTP2Peer {

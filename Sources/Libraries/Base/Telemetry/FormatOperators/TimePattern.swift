@@ -143,8 +143,7 @@ private struct CivilTime {
   }
 
   static func padded(_ number: Int, _ digits: Int, with fill: String = "0") -> String {
-    let text = String(number)
-    return String(repeating: fill, count: max(0, digits - text.utf8.count)) + text
+    String(number).rightAligned(to: digits, with: fill)
   }
 
   private static let weekdays = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"]

@@ -60,8 +60,7 @@ public struct JoinSecret: Sendable, Hashable {
   }
 
   private static func trimmed(_ text: [UInt8]) -> [UInt8] {
-    let isBlank: (UInt8) -> Bool = { $0 == ASCII.space || (ASCII.tab...ASCII.carriageReturn).contains($0) }
-    return Array(text.drop(while: isBlank).reversed().drop(while: isBlank).reversed())
+    Array(text.trimming { $0 == ASCII.space || (ASCII.tab...ASCII.carriageReturn).contains($0) })
   }
 
   /// All interpretations of the secret file, the most likely first.

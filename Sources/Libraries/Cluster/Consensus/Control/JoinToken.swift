@@ -7,24 +7,12 @@ public struct JoinTokenID: Hashable, Comparable, Sendable, CustomStringConvertib
 
   /// Reads the sixteen digits that `description` writes.
   public init?(parsing text: String) {
-    guard text.utf8.count == 16 else { return nil }
-    var number: UInt64 = 0
-    for byte in text.utf8 {
-      switch byte {
-      case ASCII.zero...ASCII.nine: number = number << 4 | UInt64(byte - ASCII.zero)
-      case ASCII.lowerA...ASCII.lowerF: number = number << 4 | UInt64(byte - ASCII.lowerA + 10)
-      default: return nil
-      }
-    }
+    guard let number = UInt64(text, radix: 16), JoinTokenID(number).description == text else { return nil }
     self.number = number
   }
 
   public static func < (a: JoinTokenID, b: JoinTokenID) -> Bool { a.number < b.number }
-  public var description: String {
-    var writer = ByteWriter(reserving: 8)
-    writer.uint64(number)
-    return hexString(writer.bytes)
-  }
+  public var description: String { String(number, radix: 16).rightAligned(to: 16, with: "0") }
 }
 
 /// A token that admits a limited number of nodes until it expires, without their being listed in a cluster file.

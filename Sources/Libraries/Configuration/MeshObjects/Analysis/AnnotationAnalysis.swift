@@ -71,9 +71,7 @@ enum AnnotationAnalysis {
     ["REDIRECT", "TPROXY", "NONE"].contains(text) ? nil : "which is not REDIRECT, TPROXY or NONE"
   }
   private static func items(_ text: String) -> [String] {
-    text.split(separator: ",").map { String($0.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed()) }.filter {
-      !$0.isEmpty
-    }
+    text.split(separator: ",").map { String($0.trimming { $0 == " " }) }.filter { !$0.isEmpty }
   }
   @Sendable private static func ports(_ text: String) -> String? {
     items(text).first { parseDecimal($0.utf8, max: 65535) == nil }.map { "of which '\($0)' is no port" }

@@ -42,9 +42,5 @@ package struct PasswordFile {
 
 extension ArraySlice<UInt8> {
   /// The value without surrounding whitespace, since `echo` and editors append a newline.
-  var withoutBlanksAround: ArraySlice<UInt8> {
-    var rest: ArraySlice<UInt8> = drop { $0 <= ASCII.space }
-    while let last = rest.last, last <= ASCII.space { rest.removeLast() }
-    return rest
-  }
+  var withoutBlanksAround: ArraySlice<UInt8> { trimming { $0 <= ASCII.space } }
 }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Labels as kubectl's `-l` selects them: `a=b,c!=d,e,!f,g in (x,y),h notin (z)`.
 public struct LabelQuery: Sendable {
   public struct SyntaxError: Error { public let reason: String }
@@ -55,7 +57,5 @@ public struct LabelQuery: Sendable {
     return LabelRequirement(key: trimmed(String(part.dropFirst())), operation: .doesNotExist)
   }
 
-  private static func trimmed(_ text: String) -> String {
-    String(text.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed())
-  }
+  private static func trimmed(_ text: String) -> String { String(text.trimming { $0 == " " }) }
 }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// A Unicode character that resembles YAML syntax or a plain space. Web pages, word processors and input methods insert these
 /// unnoticed.
 struct LookAlike {
@@ -49,7 +51,7 @@ struct LookAlike {
   /// The error message, such as `a no-break space (U+00A0) stands here: use a plain space`.
   var words: String {
     let code = String(scalar.value, radix: 16, uppercase: true)
-    return "\(name) (U+\(String(repeating: "0", count: max(0, 4 - code.count)))\(code)) stands here: use \(meant)"
+    return "\(name) (U+\(code.rightAligned(to: 4, with: "0"))) stands here: use \(meant)"
   }
 
   // MARK: In scalars without quotes

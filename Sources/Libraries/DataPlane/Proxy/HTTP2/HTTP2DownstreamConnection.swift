@@ -243,9 +243,6 @@ extension HTTP2DownstreamConnection: HTTP2Events {
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { request(of: stream)?.canWrite() }
 
   func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
-  func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
-  func settingsReceived(on session: HTTP2Session) {}
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
 }
 
 extension HTTP2DownstreamConnection: HTTP2CarrierOwner {

@@ -472,7 +472,6 @@ extension HTTP2UpstreamConnection: HTTP2Events {
 
   func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) { peerRetired() }
   func settingsReceived(on session: HTTP2Session) { settingsArrived() }
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
   func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
   func requestRefused(_ stream: HTTP2Stream, error: MessageError, on session: HTTP2Session) {}
 }

@@ -191,9 +191,13 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
 }
 
 extension RequestHead {
-  /// Builds `CONNECT host:port` with headers for the other node's logs and metrics. None of them confers an identity.
   static func connect(to authority: String, source: [UInt8]?, forwardedFor client: String) -> RequestHead? {
-    var text = Array("CONNECT \(authority) HTTP/1.1\r\nhost: \(authority)\r\nforwarded: for=\"\(client)\"\r\n".utf8)
+    tunnel("CONNECT \(authority) HTTP/1.1\r\nhost: \(authority)", source: source, client: client)
+  }
+
+  /// Completes a tunnel's request with headers for the other node's logs and metrics. None of them confers an identity.
+  static func tunnel(_ start: String, source: [UInt8]?, client: String) -> RequestHead? {
+    var text = Array("\(start)\r\nforwarded: for=\"\(client)\"\r\n".utf8)
     if let source { text += Array("x-mesh-source: ".utf8) + source + Array("\r\n".utf8) }
     text += Array("\r\n".utf8)
     var parser = RequestParser()

@@ -18,15 +18,11 @@ enum ConnectUDP {
   /// - Parameter source: the key of the gateway workload, for the logs and metrics of the other node.
   static func request(to endpoint: Endpoint, source: [UInt8]?, forwardedFor client: String) -> RequestHead? {
     guard let mesh = endpoint.mesh else { return nil }
-    var lines = [
+    let lines = [
       "GET \(path(to: endpoint.address, port: endpoint.port)) HTTP/1.1", "host: \(mesh.serverName)", "connection: upgrade",
-      "upgrade: \(token)", "capsule-protocol: ?1", "forwarded: for=\"\(client)\"",
+      "upgrade: \(token)", "capsule-protocol: ?1",
     ]
-    if let source { lines.append("x-mesh-source: \(String(decoding: source, as: UTF8.self))") }
-    let text = Array((lines.joined(separator: "\r\n") + "\r\n\r\n").utf8)
-    var parser = RequestParser()
-    var head = RequestHead()
-    guard (try? parser.parse(text.span, from: 0, into: &head)) != nil else { return nil }
+    guard var head = RequestHead.tunnel(lines.joined(separator: "\r\n"), source: source, client: client) else { return nil }
     head.headers.removeHopByHop(keepingUpgrade: true)
     head.setScheme(secure: true)
     return head

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 // Describes the conditions of rules as phrases that follow "if".
@@ -55,16 +56,15 @@ extension CallAttribute {
 extension ValueMatch: CustomStringConvertible {
   /// The value as it is written in a policy.
   public var description: String {
-    func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
     switch self {
-    case .exact(let value): return value.isEmpty ? "''" : text(value)
-    case .prefix(let value): return "\(text(value))*"
-    case .suffix(let value): return "*\(text(value))"
+    case .exact(let value): return value.isEmpty ? "''" : value.decoded
+    case .prefix(let value): return "\(value.decoded)*"
+    case .suffix(let value): return "*\(value.decoded)"
     case .present: return "*"
-    case .parts(let parts): return parts.map(text).joined(separator: "*")
+    case .parts(let parts): return parts.map(\.decoded).joined(separator: "*")
     case .template(let template):
-      let parts = template.parts.map { part in if case .text(let bytes) = part { text(bytes) } else { "{*}" } }
-      return parts.joined() + (template.tail.map { "{**}\(text($0))" } ?? "")
+      let parts = template.parts.map { part in if case .text(let bytes) = part { bytes.decoded } else { "{*}" } }
+      return parts.joined() + (template.tail.map { "{**}\($0.decoded)" } ?? "")
     case .block(let block): return "\(block)"
     case .port(let port): return "\(port)"
     }

@@ -84,14 +84,7 @@ extension TokenRule.Location {
   private static let bearer = Array("bearer".utf8)
 
   /// Letters, digits and `-_.`.
-  private static func isOfToken(_ byte: UInt8) -> Bool {
-    switch byte {
-    case ASCII.zero...ASCII.nine, ASCII.upperA...ASCII.upperZ, ASCII.lowerA...ASCII.lowerZ, ASCII.hyphen, ASCII.underscore,
-      ASCII.dot:
-      true
-    default: false
-    }
-  }
+  private static func isOfToken(_ byte: UInt8) -> Bool { PercentEscape.isUnreserved(byte) && byte != ASCII.tilde }
 
   /// The `name=value` pairs of a text, without blanks before them.
   private static func pairs(in range: Range<Int>, of bytes: [UInt8], separator: UInt8) -> [Range<Int>] {

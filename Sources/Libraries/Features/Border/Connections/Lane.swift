@@ -130,7 +130,4 @@ final class Lane: WireOwner, HTTP2Events {
   func messageEnded(_ stream: HTTP2Stream, hasTrailers: Bool, on session: HTTP2Session) { end(of: stream)?.ended() }
   func streamClosed(_ stream: HTTP2Stream, _ how: HTTP2StreamEnd, on session: HTTP2Session) { end(of: stream)?.lost() }
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { end(of: stream)?.peer?.resume() }
-  func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}
-  func settingsReceived(on session: HTTP2Session) {}
-  func pongReceived(_ payload: UInt64, on session: HTTP2Session) {}
 }

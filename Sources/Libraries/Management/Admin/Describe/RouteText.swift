@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 import Traffic
 
@@ -10,12 +11,12 @@ enum RouteText {
 
   private static func one(_ match: RouteMatch, _ showsValues: Bool) -> String {
     func field(_ field: FieldMatch) -> String {
-      text(field.name) + (showsValues || field.match == .present ? value(field.match) : "=\(Redaction.mark)")
+      field.name.decoded + (showsValues || field.match == .present ? value(field.match) : "=\(Redaction.mark)")
     }
     var parts: [String] = []
     switch match.path {
-    case .exact(let bytes): parts.append(text(bytes))
-    case .prefix(let bytes), .segmentPrefix(let bytes): parts.append("\(text(bytes))*")
+    case .exact(let bytes): parts.append(bytes.decoded)
+    case .prefix(let bytes), .segmentPrefix(let bytes): parts.append("\(bytes.decoded)*")
     case .regex(let pattern): parts.append("~\(pattern.source)")
     case nil: break
     }
@@ -30,8 +31,8 @@ enum RouteText {
 
   private static func value(_ match: StringMatch) -> String {
     switch match {
-    case .exact(let bytes): "=\(text(bytes))"
-    case .prefix(let bytes): "=\(text(bytes))*"
+    case .exact(let bytes): "=\(bytes.decoded)"
+    case .prefix(let bytes): "=\(bytes.decoded)*"
     case .regex(let pattern): "~\(pattern.source)"
     case .present: " present"
     }
@@ -63,6 +64,4 @@ enum RouteText {
   }
 
   static func tls(_ tls: UpstreamTLS) -> String { if case .automatic = tls { "auto" } else { tls.word } }
-
-  private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 }

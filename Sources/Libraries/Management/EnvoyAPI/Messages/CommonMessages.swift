@@ -3,11 +3,6 @@ import SnapshotModel
 
 // Shorthands for protobuf messages that many xDS resources contain.
 
-extension [UInt8] {
-  /// Protobuf strings have to be valid UTF-8.
-  var decoded: String { String(decoding: self, as: UTF8.self) }
-}
-
 /// `host:port`, an IPv6 address in brackets.
 func authority(_ host: String, _ port: UInt16) -> String { "\(bracketed(host)):\(port)" }
 

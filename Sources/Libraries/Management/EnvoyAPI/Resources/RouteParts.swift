@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 // The parts of routes that Envoy and gRPC have in common.

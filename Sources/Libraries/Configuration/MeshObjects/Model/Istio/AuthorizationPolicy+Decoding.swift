@@ -117,9 +117,7 @@ extension AuthorizationPolicy {
 enum PathTemplate {
   static func problem(_ path: String) -> String? {
     let isTemplate = path.contains("{*}") || path.contains("{**}")
-    var trimmed = Array(path.utf8)[...]
-    while trimmed.first == ASCII.slash { trimmed.removeFirst() }
-    while trimmed.last == ASCII.slash { trimmed.removeLast() }
+    let trimmed = path.utf8.trimming { $0 == ASCII.slash }
     var hasAny = false
     for segment in trimmed.split(separator: ASCII.slash, omittingEmptySubsequences: false).map({
       String(decoding: $0, as: UTF8.self)

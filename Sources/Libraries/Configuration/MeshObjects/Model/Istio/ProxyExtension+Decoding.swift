@@ -177,9 +177,7 @@ private struct WasmModule: FieldDecodable {
 
 extension ModuleSource {
   static func check(digest: String, at path: FieldPath, into report: inout Report) {
-    let isHexadecimal = digest.utf8.allSatisfy {
-      (ASCII.zero...ASCII.nine).contains($0) || (ASCII.lowerA...ASCII.lowerF).contains($0)
-    }
+    let isHexadecimal = digest.utf8.allSatisfy { ASCII.lowerHexValue($0) != nil }
     if digest.utf8.count != 64 || !isHexadecimal { report.error(path, "must be 64 lower-case hexadecimal digits") }
   }
 }

@@ -79,7 +79,7 @@ extension MeshConfiguration {
       return
     }
     _ = read(text, into: &report)
-    if map.data["meshNetworks"].map({ !["", "networks: {}"].contains($0.trimmed) }) ?? false {
+    if map.data["meshNetworks"].map({ !["", "networks: {}"].contains($0.trimming(while: \.isWhitespace)) }) ?? false {
       report.notEnforced(.root / "data" / "meshNetworks", "endpoints are called directly")
     }
   }
@@ -99,13 +99,5 @@ extension MeshConfiguration {
     report.isProtobufJSON = true
     defer { report.isProtobufJSON = false }
     return Fields.decode(document, at: path, into: &report)
-  }
-}
-
-extension String {
-  /// Without blanks and line ends around it.
-  fileprivate var trimmed: String {
-    let isBlank: (UInt8) -> Bool = { $0 == ASCII.space || $0 == ASCII.newline || $0 == ASCII.carriageReturn || $0 == ASCII.tab }
-    return String(decoding: utf8.drop(while: isBlank).reversed().drop(while: isBlank).reversed(), as: UTF8.self)
   }
 }

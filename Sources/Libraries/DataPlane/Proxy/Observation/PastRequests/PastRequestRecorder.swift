@@ -1,4 +1,3 @@
-import Glibc
 import HTTPCodec
 import Networking
 import Primitives
@@ -98,7 +97,7 @@ struct PastRequestRecorder {
     var request = PastRequest(
       id: text(headers.value(.requestID)),
       side: exchange.isGateway ? .gateway : exchange.peers.sourceLocal != nil ? .caller : .workload,
-      protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockMicroseconds() &- took / 1000, duration: took / 1000,
+      protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockNanoseconds() / 1000 &- took / 1000, duration: took / 1000,
       source: sourceName, revision: snapshot.revision)
     let told = headers.value(.traceparent).flatMap { TraceContext(traceparent: headers.bytes.span.extracting($0)) }
     request.trace = (exchange.tracing.traceID ?? told?.traceID)?.text
@@ -220,12 +219,6 @@ extension MeshSnapshot {
   }
 }
 
-private func wallClockMicroseconds() -> UInt64 {
-  var time = timespec()
-  clock_gettime(CLOCK_REALTIME, &time)
-  return UInt64(max(0, time.tv_sec)) * 1_000_000 + UInt64(max(0, time.tv_nsec)) / 1000
-}
-
 /// Shows an opaque connection to taps.
 struct ConnectionTap {
   let forwarding: TCPForwarding
@@ -258,7 +251,7 @@ struct ConnectionTap {
         id: "",
         side: forwarding.routeInput.sourceLocal == nil ? .workload : forwarding.caller.port.isGateway ? .gateway : .caller,
         protocol: "tcp",
-        began: wallClockMicroseconds() &- took / 1000, duration: took / 1000, source: names.source,
+        began: wallClockNanoseconds() / 1000 &- took / 1000, duration: took / 1000, source: names.source,
         revision: forwarding.snapshot.revision)
       connection.workload = names.workload
       connection.service = service
@@ -290,7 +283,7 @@ final class MirrorTap {
     began = exchange.now
     request = PastRequest(
       id: text(head.headers.value(.requestID)), side: exchange.isGateway ? .gateway : .caller,
-      protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockMicroseconds(), duration: 0,
+      protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockNanoseconds() / 1000, duration: 0,
       source: snapshot.name(ofWorkload: exchange.peers.source), revision: snapshot.revision)
     request.service = snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
     request.method = text(head.methodName)
