@@ -286,7 +286,7 @@ let benchmarks = group(
       path: "Load",
       exclude: [
         "bench.py", "builds.py", "counts.py", "counts.json", "function_order.py", "go_peers.py", "overhead.py", "page.py",
-        "pairs.py", "peers.py", "reference_counts.py", "soak.py", "tables.py", "tcp_pairs.py", "turns.py",
+        "pairs.py", "peers.py", "reference_counts.py", "rounds.py", "soak.py", "tables.py", "tcp_pairs.py",
       ],
       swiftSettings: strict),
   ])

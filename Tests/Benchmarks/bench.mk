@@ -1,11 +1,10 @@
 # The benchmarks. The Makefile includes this file, and `make help ALL=1` lists its targets.
 
-bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRITE=file
+bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, CONTROL=programs, WRITE=file
 	$(call python) Tests/Benchmarks/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
-	  $(if $(ONLY),--only "$(ONLY)") $(if $(WRITE),--write $(WRITE))
+	  $(if $(ONLY),--only "$(ONLY)") $(if $(CONTROL),--control $(CONTROL)) $(if $(WRITE),--write $(WRITE))
 
-bench-turns: load ## the CPU of nginx, HAProxy and Envoy to mesh-node's, in short turns that cancel noise: ONLY=name, WRITE=file
-	$(call python) Tests/Benchmarks/Load/turns.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load "$(ONLY)" $(if $(WRITE),--write $(WRITE))
+bench-turns: bench ## another name for bench
 
 bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
 	@scripts/install/tools dnsperf nginx wrk

@@ -1,6 +1,6 @@
 import Glibc
 
-/// The CPU time that other processes use from some moment on.
+/// The CPU time that other processes use between two moments at which they are quiet.
 struct CPUMeter {
   private let clocks: [clockid_t]
   private var secondsBefore: Double = 0
@@ -17,10 +17,21 @@ struct CPUMeter {
     }
   }
 
-  mutating func start() { secondsBefore = seconds }
+  mutating func start() { secondsBefore = secondsOnceQuiet() }
 
-  /// For the end of a JSON object.
-  var member: String { #","cpuSeconds":\#(seconds - secondsBefore)"# }
+  /// Returns a member for the end of a JSON object.
+  func finish() -> String { #","cpuSeconds":\#(secondsOnceQuiet() - secondsBefore)"# }
+
+  /// Waits, for at most a second, until the processes use less than a tenth of a core.
+  private func secondsOnceQuiet() -> Double {
+    for _ in 0..<200 {
+      let before = seconds
+      // The kernel updates the clock of a running thread only at each tick, which may take 4 ms.
+      usleep(5000)
+      if seconds - before < 0.0005 { break }
+    }
+    return seconds
+  }
 
   private var seconds: Double {
     clocks.reduce(0) { sum, clock in

@@ -41,7 +41,7 @@ final class HTTPLoad {
     while free.count < clients.count, Poller.now < connectBy { poller.wait(until: connectBy) { connect($0) } }
     guard !free.isEmpty else { throw LoadError("no connection to \(address) came about") }
     let rate = try options.number("rate", 0)
-    let seconds = try options.number("seconds", 3)
+    let seconds = try options.seconds()
     var meter = try CPUMeter(options)
     if meter != nil { warmUp(poller) }
     meter?.start()
@@ -54,7 +54,7 @@ final class HTTPLoad {
     }
     let elapsed = (Poller.now - start).inSeconds
     let perSecond = Int(Double(done) / elapsed)
-    say(#"{"requests":\#(done),"errors":\#(errors),"perSecond":\#(perSecond),\#(histogram.members)\#(meter?.member ?? "")}"#)
+    say(#"{"requests":\#(done),"errors":\#(errors),"perSecond":\#(perSecond),\#(histogram.members)\#(meter?.finish() ?? "")}"#)
   }
 
   private func connect(_ id: Int) {
@@ -84,8 +84,8 @@ final class HTTPLoad {
     histogram = Histogram()
   }
 
-  private func openLoop(_ poller: Poller, rate: Int, from start: Instant, seconds: Int) {
-    let total = rate * seconds
+  private func openLoop(_ poller: Poller, rate: Int, from start: Instant, seconds: Double) {
+    let total = Int(Double(rate) * seconds)
     var planned = 0
     func due(_ index: Int) -> Instant { start + .nanoseconds(Int64(index) * 1_000_000_000 / Int64(rate)) }
     while planned < total {

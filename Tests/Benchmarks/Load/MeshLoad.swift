@@ -15,7 +15,7 @@ struct MeshLoad {
                one request on each connection, then wait for the end of standard input
       push     --to IP:PORT --seconds S [--connections N] [--tls NAME]
                bytes in one direction as fast as they are taken
-    With --cpu-of PID,PID, http and push warm their connections up, and then measure the CPU time of these processes.
+    With --cpu-of PID,PID, a load measures the CPU time of these processes; http and push first warm their connections up.
     """
 
   static func main() {

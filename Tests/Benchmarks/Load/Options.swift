@@ -25,6 +25,13 @@ struct Options {
     return number
   }
 
+  func seconds() throws -> Double {
+    guard let seconds = Double(text("seconds", "3")), (0...1e6).contains(seconds) else {
+      throw LoadError("--seconds is not a number from 0 to a million")
+    }
+    return seconds
+  }
+
   func address(_ name: String) throws -> SocketAddress {
     let text = values[name] ?? ""
     guard let colon = text.lastIndex(of: ":"), let ip = IPAddress(text[..<colon]),

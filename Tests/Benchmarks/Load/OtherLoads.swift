@@ -24,12 +24,17 @@ final class ConnectLoad {
       if id < clients.count { clients[id] = client } else { clients.append(client) }
       try poller.add(client.descriptor, id)
     }
+    var meter = try CPUMeter(options)
+    meter?.start()
     for id in 0..<(try options.number("connections", 16)) { try open(id) }
     let start = Poller.now
-    let end = start + .seconds(try options.number("seconds", 3))
-    while Poller.now < end {
-      poller.wait(until: end) { id in
+    let end = start + .seconds(try options.seconds())
+    // The last connections finish too, or their handshakes would count without their requests.
+    let last = end + .seconds(10)
+    while Poller.now < last, clients.contains(where: { $0.state != .closed }) {
+      poller.wait(until: last) { id in
         let client = clients[id]
+        guard client.state != .closed else { return }
         if client.state == .connecting || client.state == .handshake, client.connected() { client.send(request) }
         if client.receive(buffer) {
           histogram.add(UInt64((Poller.now - client.meantAt).nanosecondsClamped))
@@ -37,11 +42,12 @@ final class ConnectLoad {
         } else if client.state == .closed {
           errors += 1
         }
-        if client.state == .closed, (try? open(id)) == nil { errors += 1 }
+        if client.state == .closed, Poller.now < end, (try? open(id)) == nil { errors += 1 }
       }
     }
     let perSecond = Int(Double(histogram.total) / (Poller.now - start).inSeconds)
-    say(#"{"requests":\#(histogram.total),"errors":\#(errors),"perSecond":\#(perSecond),\#(histogram.members)}"#)
+    let cpu = meter?.finish() ?? ""
+    say(#"{"requests":\#(histogram.total),"errors":\#(errors),"perSecond":\#(perSecond),\#(histogram.members)\#(cpu)}"#)
   }
 }
 
@@ -103,10 +109,10 @@ final class PushLoad {
       clients.append(try Client(to: address, tls: tls))
       try poller.add(clients[id].descriptor, id)
     }
-    let start = Poller.now
-    let end = start + .seconds(try options.number("seconds", 3))
+    let time = Duration.seconds(try options.seconds())
     var meter = try CPUMeter(options)
     var bytes = meter == nil ? 0 : -Self.warmUpBytes
+    var end = Poller.now + (meter == nil ? time : .seconds(10))
     while Poller.now < end {
       poller.wait(until: end) { id in
         let client = clients[id]
@@ -115,7 +121,10 @@ final class PushLoad {
         while client.state == .idle, Poller.now < end {
           switch client.push(UnsafeRawBufferPointer(block)) {
           case .bytes(let count):
-            if bytes < 0, bytes + count >= 0 { meter?.start() }
+            if bytes < 0, bytes + count >= 0 {
+              meter?.start()
+              end = Poller.now + time
+            }
             bytes += count
           case .wouldBlock: return
           case .endOfStream, .failed: client.close()
@@ -123,9 +132,10 @@ final class PushLoad {
         }
       }
     }
-    let perSecond = Int(Double(bytes) / (Poller.now - start).inSeconds)
+    let perSecond = Int(Double(bytes) / max(time.inSeconds, 0.001))
     guard bytes > 0 else { throw LoadError("too few bytes were taken") }
     let errors = clients.count { $0.state == .closed }
-    say(#"{"requests":\#(bytes / 1_000_000),"errors":\#(errors),"perSecond":\#(perSecond)\#(meter?.member ?? "")}"#)
+    say(
+      #"{"requests":\#((bytes + 500_000) / 1_000_000),"errors":\#(errors),"perSecond":\#(perSecond)\#(meter?.finish() ?? "")}"#)
   }
 }

@@ -1,9 +1,9 @@
-"""Measures mesh-node and every installed version and mode of nginx, HAProxy, Envoy, Traefik and Caddy, one after the other, in several rounds.
+"""Measures mesh-node and every installed version and mode of nginx, HAProxy, Envoy, Traefik and Caddy, by the method of rounds.py.
 
-usage: bench.py MESH_NODE MESH_LOAD [--quick] [--only NAME] [--write docs/reference/benchmarks.md]
+usage: bench.py MESH_NODE MESH_LOAD [--quick] [--only NAME] [--control PROGRAM...] [--write docs/reference/benchmarks.md]
 
-The manual takes from here only what turns.py cannot measure: the captured call at a fixed rate, and memory. --write measures just these,
-or one of them with --only captured or --only memory.
+--control adds other builds of mesh-node: the last release, or MESH_NODE itself, whose ratio then shows the error of the method.
+--write measures only what the manual shows.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Sequence
 
 from builds import missing
 from go_peers import Caddy, Traefik
@@ -28,7 +29,8 @@ from page import setting, version_of, write_block
 from pairs import Direct, OursCaptured, pairs
 from peers import (BULK_MODES, Envoy, EnvoyGuarded, EnvoyScaled, HAProxy, HAProxyScaled, Nginx, NginxScaled, Ours, OursGuarded,
                    OursOnCores, OursScaled, OursTwoHops, Peer, Site, answers, eventually, require, rivals)
-from tables import Samples, absolute, grid, microseconds, milliseconds, relative, size
+from rounds import Result, alternate
+from tables import Row, Samples, absolute, grid, microseconds, milliseconds, relative, size
 from tcp_pairs import OursCapturedTCP, redis_command, tcp_pairs
 
 CALL = "captured, STRICT, a policy"
@@ -37,11 +39,14 @@ CALL_AT_RATE = f"{CALL}, {CALL_RATE}/s, open loop"
 CALL_ONLY, MEMORY_ONLY, OPAQUE_ONLY = "captured", "memory", "opaque"
 OPAQUE: str = "opaque TCP, "
 EXCHANGES: str = f"{OPAQUE}a GET of redis-benchmark, 16 connections"
-REDIS_REQUESTS: int = 20_000
+REDIS_REQUESTS: int = 8_000
 STREAM: str = f"{OPAQUE}a megabyte of one stream"
 HTTP2: str = "HTTP/2, 1 KB, 8 × 8 streams"
 UNARY: str = "gRPC, unary"
 STREAMING: str = "gRPC, 64 messages both ways"
+CONTROL: str = "control"
+# The manual leaves out the scenarios with these words.
+UNPUBLISHED: tuple[str, ...] = ("two hops", "one hop at", "10 MB", "both ways", "authorization rules", "workers", "routes, ")
 CAPTURE_TOOLS: tuple[str, ...] = ("dig", "ip", "nsenter", "setpriv", "unshare")
 TOOLS: dict[tuple[str, ...], tuple[str, ...]] = {
     (f"{CALL}, 64 connections", CALL_AT_RATE): CAPTURE_TOOLS,
@@ -55,9 +60,10 @@ REST_SECONDS = 5
 
 
 class Bench:
-    def __init__(self, mesh_node, mesh_load, quick, only, for_manual=False):
+    def __init__(self, mesh_node, mesh_load, quick, only, for_manual=False, controls: Sequence[str] = ()):
         self.mesh_node, self.mesh_load, self.quick, self.only = mesh_node, mesh_load, quick, only
-        self.seconds, self.rounds = (1, 1) if quick else (2, 3)
+        self.seconds, self.sets, self.rounds = (1, 1, 1) if quick else (0.15, 5, 8)
+        self.controls: Sequence[str] = controls
         self.results, self.notes, self.for_manual = {}, [], for_manual
         self.directory = tempfile.mkdtemp(prefix="mesh-bench-")
         atexit.register(self.clean_up)
@@ -68,7 +74,14 @@ class Bench:
         return self.only in name and (not self.for_manual or self.is_published(name))
 
     def is_published(self, name: str) -> bool:
-        return name == CALL_AT_RATE or name.startswith(MEMORY_ONLY)
+        return not any(words in name for words in UNPUBLISHED)
+
+    def ours(self, kind: Callable[..., Peer], host: int, *arguments: object) -> list[Peer]:
+        """mesh-node and its controls, each with room for two nodes."""
+        peers = [kind(self.site, host + 2 * number, program, *arguments) for number, program in enumerate([self.mesh_node, *self.controls])]
+        for number, peer in enumerate(peers[1:], 1):
+            peer.name = f"{CONTROL}-{number}"
+        return peers
 
     # MARK: Loads
 
@@ -91,9 +104,11 @@ class Bench:
         """Lets the load read the peer's CPU time once its connections work, which leaves their handshakes out."""
         return ("--cpu-of", ",".join(map(str, peer.pids()))) if peer.processes else ()
 
-    def h2load(self, peer, work, *options, path="/bytes/1024", clients=8, streams=8):
+    def h2load(self, peer, work, *options, path="/bytes/1024", clients=8, streams=8, requests: int = 0):
+        """A load that ends by time abandons its last requests, so a measurement gives their number."""
+        length = ("-n", requests) if requests else ("-D", self.seconds)
         address, port = peer.target(work)
-        command = ["taskset", "-c", "1", "h2load", "-t", "1", "-c", clients, "-m", streams, "-D", self.seconds, *options,
+        command = ["taskset", "-c", "1", "h2load", "-t", "1", "-c", clients, "-m", streams, *length, *options,
                    f"http://{address}:{port}{path}"]
         text = self.execute(list(map(str, command))).stdout
         done = re.search(r"(\d+) succeeded, (\d+) failed, (\d+) errored", text)
@@ -104,38 +119,27 @@ class Bench:
 
     # MARK: Measuring
 
-    def measure(self, scenario, peers, load, unit="requests", rounds=None, warm_up=None):
-        """One scenario over all peers, in turn, `rounds` times. `warm_up` runs before each turn, and is not counted."""
+    def measure(self, scenario: str, peers: list[Peer], load: Callable[[Peer], Result]) -> None:
+        def checked(peer: Peer) -> Result | None:
+            pids = peer.pids()
+            before = peer.cpu_seconds(pids)
+            try:
+                result = load(peer)
+                if result["requests"] <= result.get("errors", 0):
+                    raise RuntimeError(f"{result.get('errors', 0)} errors and {result['requests']} answers")
+            except (RuntimeError, subprocess.TimeoutExpired, json.JSONDecodeError) as error:
+                self.notes.append(f"{scenario}: {peer.name} left out ({error})")
+                return None
+            if result.get("errors"):
+                self.notes.append(f"{scenario}: {peer.name} had {result['errors']} errors in a round")
+            return {"cpuSeconds": peer.cpu_seconds(pids) - before, **result}
+
         if not self.wanted(scenario):
             return
-        for turn in range(rounds or self.rounds):
-            for peer in peers:
-                if (scenario, peer.name) in self.failed:
-                    continue
-                try:
-                    if warm_up:
-                        warm_up(peer)
-                    before = peer.cpu_seconds()
-                    result = load(peer)
-                    if result["requests"] <= result.get("errors", 0):
-                        raise RuntimeError(f"{result.get('errors', 0)} errors and {result['requests']} answers")
-                except (RuntimeError, subprocess.TimeoutExpired, json.JSONDecodeError) as error:
-                    self.failed.add((scenario, peer.name))
-                    self.notes.append(f"{scenario}: {peer.name} left out ({error})")
-                    continue
-                result["cpu"] = self.cost(peer, before, result)
-                if result.get("errors"):
-                    self.notes.append(f"{scenario}: {peer.name}, round {turn + 1}: {result['errors']} errors")
-                self.results.setdefault(scenario, {}).setdefault(peer.name, []).append(result)
-                print(f"  {scenario:34} {peer.name:26} {result['cpu']:8.1f} µs  {result['perSecond']:>10}/s"
-                      + (f"  p50 {result['p50']} p99 {result['p99']} p99.9 {result['p999']} µs" if "p99" in result else "")
-                      + (f"  {result['errors']} errors" if result.get("errors") else ""), flush=True)
-
-    failed = set()
-
-    def cost(self, peer: Peer, cpu_before: float, result: dict) -> float:
-        """Microseconds of CPU a request."""
-        return result.get("cpuSeconds", peer.cpu_seconds() - cpu_before) * 1e6 / max(1, result["requests"])
+        print(scenario, flush=True)
+        for peer, results in alternate(peers, checked, self.sets, self.rounds).items():
+            self.results.setdefault(scenario, {})[peer.name] = results
+            print(f"  {peer.name:32}" + "".join(f"{one['cpu']:9.1f}" for one in results) + " µs", flush=True)
 
     def fill_pools(self, pair: Peer) -> None:
         """Loads a pair until it opens no more connections. One that goes on would be measured by its handshakes."""
@@ -149,10 +153,9 @@ class Bench:
                 return
         self.notes.append(f"{pair.name} does not keep its connections: it opened {opened} more in the last of {WARM_UPS_MAX} loads")
 
-    def open_loop(self, scenario, peers, load, rate, connections, rounds=None):
-        """A closed loop first makes the proxies open their own connections, whose handshakes would otherwise be the p99."""
-        self.measure(scenario, peers, lambda peer: load(peer, rate=rate, connections=connections, seconds=self.seconds * 2),
-                     rounds=rounds, warm_up=lambda peer: load(peer, connections=connections, seconds=1))
+    def open_loop(self, scenario, peers, load, rate, connections):
+        """The rounds are longer, so that each has enough requests for a p99."""
+        self.measure(scenario, peers, lambda peer: load(peer, rate=rate, connections=connections, seconds=self.seconds * 2))
 
     def start(self, peers):
         running = []
@@ -194,24 +197,24 @@ class Bench:
         self.measure("HTTP/1.1, 1 KB, 64 connections", web, lambda peer: self.http(peer))
         for connections in (1, 2000):
             self.measure(f"HTTP/1.1, 1 KB, {connections:,} connection{'s'[:connections - 1]}", web,
-                         lambda peer: self.http(peer, connections=connections), rounds=2)
-        self.measure("HTTP/1.1, 64 KB, 64 connections", bulk, lambda peer: self.http(peer, path="/bytes/65536"), rounds=2)
+                         lambda peer: self.http(peer, connections=connections))
+        self.measure("HTTP/1.1, 64 KB, 64 connections", bulk, lambda peer: self.http(peer, path="/bytes/65536"))
         self.measure("HTTP/1.1, 10 MB, 8 connections", bulk,
-                     lambda peer: self.http(peer, path="/bytes/10485760", connections=8), rounds=2)
-        self.measure(HTTP2, self.able(peers, "http2"), lambda peer: self.h2load(peer, "http2"))
+                     lambda peer: self.http(peer, path="/bytes/10485760", connections=8))
+        self.measure(HTTP2, self.able(peers, "http2"), lambda peer: self.h2load(peer, "http2", requests=3200))
         body = self.messages("one.bin", 1)
         call = ("-H", "content-type: application/grpc", "-H", "te: trailers", "-d")
         self.measure(UNARY, self.able(peers, "grpc"),
-                     lambda peer: self.h2load(peer, "grpc", *call, body, path="/bench.Echo/Call"))
+                     lambda peer: self.h2load(peer, "grpc", *call, body, path="/bench.Echo/Call", requests=3200))
         stream = self.messages("stream.bin", 64)
         self.measure(STREAMING, self.able(peers, "grpc"),
-                     lambda peer: self.h2load(peer, "grpc", *call, stream, path="/bench.Echo/Stream"), rounds=2)
-        self.measure("new connections, plain", web, lambda peer: self.connect(peer, "http"), rounds=2)
+                     lambda peer: self.h2load(peer, "grpc", *call, stream, path="/bench.Echo/Stream", requests=640))
+        self.measure("new connections, plain", web, lambda peer: self.connect(peer, "http"))
         self.measure("new connections, TLS 1.3", self.able(peers, "tls"),
-                     lambda peer: self.connect(peer, "tls", "--tls", "bench.example"), rounds=2)
-        self.measure("TCP, MB one way, 4 connections", self.able(bulk, "tcp"), self.push, rounds=2)
+                     lambda peer: self.connect(peer, "tls", "--tls", "bench.example"))
+        self.measure("TCP, MB one way, 4 connections", self.able(bulk, "tcp"), self.push)
         rate = 4000
-        self.open_loop(f"one hop at {rate}/s, open loop", web, self.http, rate, connections=128, rounds=2)
+        self.open_loop(f"one hop at {rate}/s, open loop", web, self.http, rate, connections=128)
 
     def is_served(self, peer):
         try:
@@ -229,7 +232,7 @@ class Bench:
 
     def connect(self, peer, work, *options):
         address, port = peer.target(work)
-        return self.load("connect", "--to", f"{address}:{port}", "--seconds", self.seconds, "--connections", 16, *options)
+        return self.load("connect", "--to", f"{address}:{port}", "--seconds", self.seconds, "--connections", 16, *options, *self.meter(peer))
 
     def push(self, peer: Peer, connections: int = 4) -> dict:
         address, port = peer.target("tcp")
@@ -244,9 +247,9 @@ class Bench:
 
         for peer in peers:
             self.fill_pools(peer)
-        self.measure("two hops with mTLS, 1 KB, 64 connections", peers, load, warm_up=lambda peer: load(peer, seconds=1))
+        self.measure("two hops with mTLS, 1 KB, 64 connections", peers, load)
         rate = 3000
-        self.open_loop(f"two hops at {rate}/s, open loop", peers, load, rate, connections=128, rounds=2)
+        self.open_loop(f"two hops at {rate}/s, open loop", peers, load, rate, connections=128)
 
     def call(self, peers):
         def load(peer, **options):
@@ -254,7 +257,7 @@ class Bench:
 
         for peer in peers:
             self.fill_pools(peer)
-        self.measure(f"{CALL}, 64 connections", peers, load, warm_up=lambda peer: load(peer, seconds=1))
+        self.measure(f"{CALL}, 64 connections", peers, load)
         self.open_loop(CALL_AT_RATE, [*peers, Direct(self.site)], load, CALL_RATE, connections=16)
 
     def redis(self, peer: Peer, requests: int, command: str = "get", handshake_seconds: float = 0) -> dict:
@@ -271,13 +274,9 @@ class Bench:
         for peer in peers:
             eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
         # One request on each connection stores the value, and shows what connecting costs.
-        handshakes = {peer: sorted(self.redis(peer, 16, "set")["cpuSeconds"] for _ in range(3))[1] for peer in peers}
+        handshakes = {peer: sorted(self.redis(peer, 16, "set")["cpuSeconds"] for _ in range(5))[2] for peer in peers}
         self.measure(EXCHANGES, peers, lambda peer: self.redis(peer, REDIS_REQUESTS, handshake_seconds=handshakes[peer]))
-
-        def stream(peer: Peer) -> dict:
-            return self.push(peer, connections=1)
-
-        self.measure(STREAM, peers, stream, warm_up=stream)
+        self.measure(STREAM, peers, lambda peer: self.push(peer, connections=1))
 
     def is_meshed(self, peer):
         try:
@@ -290,7 +289,7 @@ class Bench:
         for peer in peers:
             eventually(lambda: self.http(peer, connections=1, seconds=1, host=host)["errors"] == 0, f"{peer.name} answers", 90)
         self.memory("memory, 1,000 routes and 10,000 endpoints", peers)
-        self.measure("1,000 routes, 10,000 endpoints, 64 connections", peers, lambda peer: self.http(peer, host=host), rounds=2)
+        self.measure("1,000 routes, 10,000 endpoints, 64 connections", peers, lambda peer: self.http(peer, host=host))
 
     def guarded(self, peers):
         for peer in peers:
@@ -311,7 +310,7 @@ class Bench:
                 result["busiest"] = max(busy) / max(1e-9, sum(busy))
                 return result
 
-            self.measure(scenario, peers, load, rounds=2)
+            self.measure(scenario, peers, load)
 
     # MARK: Memory
 
@@ -378,64 +377,73 @@ class Bench:
         if self.only in (CALL_ONLY, OPAQUE_ONLY):
             return
         self.run_two_hops()
-        self.with_peers([Ours(site, 1, self.mesh_node), *rivals(site, Nginx, HAProxy, Envoy, Traefik, Caddy)], self.one_hop)
+        self.with_peers([*self.ours(Ours, 1), *rivals(site, Nginx, HAProxy, Envoy, Traefik, Caddy)], self.one_hop)
         if self.wanted("1,000 authorization rules"):
-            self.with_peers([OursGuarded(site, 71, self.mesh_node), *rivals(site, EnvoyGuarded)], self.guarded)
+            self.with_peers([*self.ours(OursGuarded, 71), *rivals(site, EnvoyGuarded)], self.guarded)
         if self.wanted("workers"):
             self.with_peers([OursOnCores(site, 61, self.mesh_node, 1), OursOnCores(site, 62, self.mesh_node, os.cpu_count())],
                             self.workers)
         if self.wanted("memory, 1,000 routes and 10,000 endpoints") or self.wanted("1,000 routes, 10,000 endpoints, 64 connections"):
-            self.with_peers([OursScaled(site, 41, self.mesh_node), *rivals(site, NginxScaled, HAProxyScaled, EnvoyScaled)], self.scaled)
+            self.with_peers([*self.ours(OursScaled, 41), *rivals(site, NginxScaled, HAProxyScaled, EnvoyScaled)], self.scaled)
 
     def run_call(self):
         if self.wanted(f"{CALL}, 64 connections") or self.wanted(CALL_AT_RATE):
-            self.with_peers([OursCaptured(self.site, 91, self.mesh_node, self.origin_command()), *pairs(self.site, policy=True)], self.call)
+            self.with_peers([*self.ours(OursCaptured, 91, self.origin_command()), *pairs(self.site, policy=True)], self.call)
 
     def run_opaque(self) -> None:
         if not self.wanted(EXCHANGES) and not self.wanted(STREAM):
             return
         with subprocess.Popen(redis_command(self.site), stdout=subprocess.DEVNULL) as redis:
             try:
-                self.with_peers([OursCapturedTCP(self.site, 81, self.mesh_node, self.origin_command()), *tcp_pairs(self.site)], self.opaque)
+                self.with_peers([*self.ours(OursCapturedTCP, 81, self.origin_command()), *tcp_pairs(self.site)], self.opaque)
             finally:
                 redis.kill()
 
     def run_two_hops(self):
         if self.wanted("two hops with mTLS, 1 KB, 64 connections") or self.wanted("two hops at 3000/s, open loop"):
-            self.with_peers([OursTwoHops(self.site, 21, self.mesh_node), *pairs(self.site, policy=False)], self.two_hops)
+            self.with_peers([*self.ours(OursTwoHops, 21), *pairs(self.site, policy=False)], self.two_hops)
 
     # MARK: The report
 
     def samples(self, scenario: str, key: str) -> Samples:
-        return {name: [one[key] for one in rounds] for name, rounds in self.results.get(scenario, {}).items()
-                if key in rounds[0] and name != Direct.name}
+        return {name: [one[key] for one in sets] for name, sets in self.results.get(scenario, {}).items()
+                if key in sets[0] and name != Direct.name}
+
+    def forget_controls(self) -> None:
+        self.results = {scenario: {name: sets for name, sets in peers.items() if not name.startswith(CONTROL)}
+                        for scenario, peers in self.results.items()}
 
     def blocks(self) -> dict[str, str]:
         """The tables for the manual, by the names of their blocks."""
         memory = [relative(name.removeprefix("memory, "), self.samples(name, "bytes"), size)
                   for name in self.results if name.startswith(MEMORY_ONLY)]
-        call = []
+        rows = [relative(name, samples, microseconds) for name in self.results if self.is_published(name) and (samples := self.samples(name, "cpu"))]
+
+        def rows_of(prefix: str) -> list[Row]:
+            return [(name.removeprefix(prefix), cells) for name, cells in rows if name.startswith(prefix)]
+
+        call = [(f"CPU, {name}", cells) for name, cells in rows_of(f"{CALL}, ")]
         if direct := self.results.get(CALL_AT_RATE, {}).get(Direct.name):
-            call.append(relative("CPU per request", self.samples(CALL_AT_RATE, "cpu"), microseconds))
             for key in ("p50", "p99"):
                 added = {name: [value - one[key] for value, one in zip(values, direct)]
                          for name, values in self.samples(CALL_AT_RATE, key).items()}
-                call.append(absolute(f"added latency, {key}", added, milliseconds))
-        return {"call-at-rate": grid(f"at {CALL_RATE:,} requests a second", call), "memory": grid("memory", memory)}
+                call.append(absolute(f"added latency at {CALL_RATE}/s, {key}", added, milliseconds))
+        return {"call": grid("per request", call), "opaque": grid("CPU for", rows_of(OPAQUE)), "memory": grid("memory", memory),
+                "hop": grid("CPU per request", [row for row in rows if not row[0].startswith((CALL, OPAQUE))])}
 
     def other_tables(self) -> list[str]:
         workers = [scenario for scenario in self.results if self.samples(scenario, "busiest")]
 
         def each(key: str) -> list[tuple[str, Samples]]:
             return [(scenario, samples) for scenario in self.results
-                    if (samples := self.samples(scenario, key)) and scenario not in workers and not self.is_published(scenario)]
+                    if (samples := self.samples(scenario, key)) and scenario not in workers]
 
         def of_workers(scenario: str, name: str) -> dict[str, str]:
             columns = {"CPU per request": ("cpu", microseconds), "per second": ("perSecond", "{:,.0f}".format),
                        "busiest thread's share": ("busiest", "{:.0%}".format)}
             return {title: amount(statistics.median(self.samples(scenario, key)[name])) for title, (key, amount) in columns.items()}
 
-        return [grid("CPU per request", [relative(*one, microseconds) for one in each("cpu")]),
+        return [grid("CPU per request", [relative(*one, microseconds) for one in each("cpu") if not self.is_published(one[0])]),
                 grid("requests per second", [absolute(*one, "{:,.0f}".format, best=max) for one in each("perSecond")]),
                 *(grid(f"latency, {key}", [absolute(*one, milliseconds) for one in each(key)]) for key in ("p50", "p99")),
                 grid("proxy threads", [(f"{scenario}: {name}", of_workers(scenario, name))
@@ -458,6 +466,7 @@ def run_and_report(bench: Bench, page: str | None) -> None:
         print("".join(f"\n{part}\n" for part in parts if part) + f"\n{time.monotonic() - began:.0f} s")
     if page and bench.notes:
         sys.exit(f"{page} stays as it is: not every proxy did all of its work")
+    bench.forget_controls()
     for block, table in bench.blocks().items():
         if page and table:
             write_block(page, block, measured_with, table)
@@ -469,11 +478,15 @@ def main():
     parser.add_argument("mesh_load", type=os.path.abspath)
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--only", default="")
+    parser.add_argument("--control", type=os.path.abspath, nargs="+", default=[])
     parser.add_argument("--write")
     options = parser.parse_args()
-    if options.write and options.only not in ("", CALL_ONLY, MEMORY_ONLY):
-        parser.error(f"--write replaces whole tables: measure all, --only {CALL_ONLY} or --only {MEMORY_ONLY}")
-    run_and_report(Bench(options.mesh_node, options.mesh_load, options.quick, options.only, for_manual=bool(options.write)), options.write)
+    if len(options.control) > 4:
+        parser.error("there are addresses for at most four controls")
+    if options.write and options.only not in ("", CALL_ONLY, OPAQUE_ONLY, MEMORY_ONLY):
+        parser.error(f"--write replaces whole tables: measure all, or --only {CALL_ONLY}, {OPAQUE_ONLY} or {MEMORY_ONLY}")
+    bench = Bench(options.mesh_node, options.mesh_load, options.quick, options.only, bool(options.write), options.control)
+    run_and_report(bench, options.write)
 
 
 if __name__ == "__main__":

@@ -9,8 +9,8 @@ import shutil
 import subprocess
 from typing import NamedTuple
 
-# Each of these series has been the cheapest at some work, so a table without one of them would flatter mesh-node.
-REQUIRED: dict[str, tuple[str, ...]] = {"nginx": ("1.22", "1.31"), "haproxy": ("2.6", "2.8"), "envoy": ("1.40",)}
+# Each of these series is the newest or has been the cheapest at some work, so a table without one of them might flatter mesh-node.
+REQUIRED: dict[str, tuple[str, ...]] = {"nginx": ("1.22", "1.31"), "haproxy": ("2.6", "2.8", "3"), "envoy": ("1.40",)}
 
 
 class Build(NamedTuple):

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from counts import CountedCall, CountedHTTP2, CountedOneHop, CountedTunnels, count, is_of_worker, read_profile
+from counts import CountedCall, CountedHandshakes, CountedHTTP2, CountedOneHop, CountedTunnels, count, is_of_worker, read_profile
 from peers import require
 
 LIST: str = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../Sources/mesh-node/function-order.txt")
@@ -25,7 +25,7 @@ def main() -> None:
     mesh_node, mesh_load = map(os.path.abspath, sys.argv[1:3])
     symbols = subprocess.run(["nm", "--defined-only", "--just-symbols", mesh_node], capture_output=True, text=True, check=True)
     own, ordered = set(symbols.stdout.split()), []
-    for kind in (CountedCall, CountedOneHop, CountedHTTP2, CountedTunnels):
+    for kind in (CountedCall, CountedOneHop, CountedHTTP2, CountedTunnels, CountedHandshakes):
         with tempfile.TemporaryDirectory() as folder:
             count(kind, mesh_node, mesh_load, folder, is_short=False)
             profiles = [read_profile(path)[1] for path in glob.glob(f"{folder}/*")]
