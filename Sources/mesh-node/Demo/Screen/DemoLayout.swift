@@ -2,7 +2,7 @@ import Admin
 import Primitives
 
 /// Arranges the demo's screen for a window. The URL, the nodes, the pages and the next commands come first; events and the
-/// applications' processes get the room that is left.
+/// applications' processes get the room that is left. In a small window, the commands make way for a failover's events.
 struct DemoLayout {
   let view: DemoView
   let columns: Int
@@ -14,12 +14,13 @@ struct DemoLayout {
 
   func lines(commands: NextCommands, events: [String]) -> [String] {
     let head = [title, address, ""]
-    let foot =
-      [leaderless] + traffic + ["", Terminal.styled("In a second terminal, in this folder:", .dim)]
+    let next =
+      [Terminal.styled("In a second terminal, in this folder:", .dim)]
       + commands.brief(columns: columns - 2).map { "  \($0)" } + [""]
-    var room = rows - head.count - foot.count
-    let nodes = nodeLines(atMost: max(4, room - Self.eventLinesMin))
-    room -= nodes.count
+    var foot = [leaderless] + traffic + [""] + next
+    let nodes = nodeLines(atMost: max(4, rows - head.count - foot.count - Self.eventLinesMin))
+    if view.traffic?.outage != nil, rows - head.count - foot.count - nodes.count < 2 { foot.removeLast(next.count) }
+    let room = rows - head.count - foot.count - nodes.count
     let processes = room >= workloadLines.count + Self.eventLinesMin ? workloadLines : []
     let told = events.flatMap(WordWrap(width: columns).cutting).suffix(max(0, min(room - processes.count, Self.eventLinesMax)))
     return head + nodes + processes + foot + told.map { Terminal.styled($0, .yellow) }
