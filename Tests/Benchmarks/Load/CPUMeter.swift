@@ -1,13 +1,16 @@
 import Glibc
+import Primitives
 
 /// The CPU time that other processes use between two moments at which they are quiet.
 struct CPUMeter {
   private let clocks: [clockid_t]
+  private let poller: Poller
   private var secondsBefore: Double = 0
 
   /// Nil without `--cpu-of`.
   init?(_ options: Options) throws {
     guard let processes = options.optional("cpu-of") else { return nil }
+    poller = try Poller()
     clocks = try processes.split(separator: ",").map { text in
       var clock = clockid_t()
       guard let process = pid_t(text), clock_getcpuclockid(process, &clock) == 0 else {
@@ -27,7 +30,7 @@ struct CPUMeter {
     for _ in 0..<200 {
       let before = seconds
       // The kernel updates the clock of a running thread only at each tick, which may take 4 ms.
-      usleep(5000)
+      poller.wait(until: Poller.now + .milliseconds(5)) { _ in }
       if seconds - before < 0.0005 { break }
     }
     return seconds

@@ -38,6 +38,7 @@ final class ConnectLoad {
         if client.state == .connecting || client.state == .handshake, client.connected() { client.send(request) }
         if client.receive(buffer) {
           histogram.add(UInt64((Poller.now - client.meantAt).nanosecondsClamped))
+          if client.status >= 400 { errors += 1 }
           client.close()
         } else if client.state == .closed {
           errors += 1
@@ -45,6 +46,7 @@ final class ConnectLoad {
         if client.state == .closed, Poller.now < end, (try? open(id)) == nil { errors += 1 }
       }
     }
+    errors += clients.count { $0.state != .closed }
     let perSecond = Int(Double(histogram.total) / (Poller.now - start).inSeconds)
     let cpu = meter?.finish() ?? ""
     say(#"{"requests":\#(histogram.total),"errors":\#(errors),"perSecond":\#(perSecond),\#(histogram.members)\#(cpu)}"#)

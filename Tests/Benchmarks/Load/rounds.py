@@ -1,17 +1,19 @@
 """The method of every comparison of proxies: short rounds in alternation, which cancel the changing speed of a shared machine.
 
-Only one load runs at a time, and a proxy's CPU counts only during its own. So its background work counts exactly once.
+Only one load runs at a time, and a proxy's CPU counts only during its own. So its periodic work counts once.
 """
 
 from __future__ import annotations
 
+import random
 import statistics
 from collections.abc import Callable
 
 from peers import Peer
 
-# A version or mode that costs this many times its program's cheapest in the first set is measured no further.
+# A version or mode that costs this many times its program's cheapest in the first set is measured no further, unless it answers quickest.
 HOPELESS: float = 1.25
+ORDER = random.Random(1)
 Result = dict[str, float]
 
 
@@ -23,10 +25,10 @@ def summed(results: list[Result]) -> Result:
 
 
 def one_set(peers: list[Peer], load: Callable[[Peer], Result | None], rounds: int) -> dict[Peer, Result]:
-    """Every other round runs backwards, so that a steady drift favours nobody. A peer drops out when its load gives None."""
+    """Each round has another order, so that no place favours a peer. A peer drops out when its load gives None."""
     results: dict[Peer, list[Result]] = {peer: [] for peer in peers}
-    for number in range(rounds):
-        for peer in list(results)[::-1 if number % 2 else 1]:
+    for _ in range(rounds):
+        for peer in ORDER.sample(list(results), len(results)):
             if result := load(peer):
                 results[peer].append(result)
             else:
@@ -35,8 +37,11 @@ def one_set(peers: list[Peer], load: Callable[[Peer], Result | None], rounds: in
 
 
 def contenders(results: dict[Peer, Result]) -> list[Peer]:
-    costs = [(peer, peer.name.partition(" ")[0], result["cpu"]) for peer, result in results.items()]
-    return [peer for peer, program, cost in costs if all(cost <= HOPELESS * other for _, same, other in costs if same == program)]
+    def is_near_best(peer: Peer, key: str, factor: float) -> bool:
+        kin = [result for other, result in results.items() if other.name.partition(" ")[0] == peer.name.partition(" ")[0]]
+        return key in results[peer] and results[peer][key] <= factor * min(result[key] for result in kin)
+
+    return [peer for peer in results if is_near_best(peer, "cpu", HOPELESS) or is_near_best(peer, "p50", 1) or is_near_best(peer, "p99", 1)]
 
 
 def alternate(peers: list[Peer], load: Callable[[Peer], Result | None], sets: int, rounds: int) -> dict[Peer, list[Result]]:
