@@ -230,6 +230,14 @@ actor LoopActor {
     #expect(wheel.popExpired(at: instant(9))?.token == second)
   }
 
+  @Test func `timers that share a slot need no wake-up before the first of them`() {
+    var wheel = TimerWheel()
+    let tokens = [180, 150].map { wheel.insert(RecordingTimer(), at: instant($0), now: .zero) }
+    #expect(wheel.nextDeadline == instant(150))
+    wheel.cancel(tokens[1])
+    #expect(wheel.nextDeadline == instant(180))
+  }
+
   @Test func `a timer that is due may be cancelled by one that fires before it`() {
     var wheel = TimerWheel()
     let handler = RecordingTimer()

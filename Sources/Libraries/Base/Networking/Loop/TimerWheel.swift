@@ -33,6 +33,8 @@ struct TimerWheel {
   private struct List {
     var first: Int32 = -1
     var last: Int32 = -1
+    /// No timer of the list is due before this tick.
+    var earliest: UInt64 = .max
   }
 
   private var nodes = ContiguousArray<Node>()
@@ -92,11 +94,8 @@ struct TimerWheel {
   @inline(__always) var nextDeadline: Instant? {
     if lists[Self.due].first >= 0 { return .zero }
     guard let (list, begin) = nextSlot() else { return nil }
-    var start: UInt64 = begin
-    // A slot's only timer needs no wake-up to cascade, except in the top level, which also holds far-future timers.
-    if list < Self.due - Self.slotsPerLevel, lists[list].first == lists[list].last {
-      start = max(start, nodes[Int(lists[list].first)].when)
-    }
+    // A slot cascades only when its first timer is due, except in the top level, which also holds far-future timers.
+    let start = list < Self.due - Self.slotsPerLevel ? max(begin, lists[list].earliest) : begin
     let (nanoseconds, overflow) = start.multipliedReportingOverflow(by: Self.tick)
     return overflow ? .distantFuture : Instant(nanoseconds: nanoseconds)
   }
@@ -148,6 +147,7 @@ struct TimerWheel {
     nodes[Int(index)].next = -1
     if last >= 0 { nodes[Int(last)].next = index } else { lists[list].first = index }
     lists[list].last = index
+    lists[list].earliest = min(lists[list].earliest, nodes[Int(index)].when)
   }
 
   /// Unlinks a node, frees it and returns its handler.
@@ -156,7 +156,9 @@ struct TimerWheel {
     let list = Int(node.list)
     if node.previous >= 0 { nodes[Int(node.previous)].next = node.next } else { lists[list].first = node.next }
     if node.next >= 0 { nodes[Int(node.next)].previous = node.previous } else { lists[list].last = node.previous }
-    if list < Self.due, lists[list].first < 0 { occupied[list / 64] &= ~(1 << UInt64(list % 64)) }
+    let first = Int(lists[list].first)
+    if first == lists[list].last { lists[list].earliest = first < 0 ? .max : nodes[first].when }
+    if list < Self.due, first < 0 { occupied[list / 64] &= ~(1 << UInt64(list % 64)) }
     nodes[Int(index)].handler = nil
     nodes[Int(index)].generation &+= 1
     free.append(index)
