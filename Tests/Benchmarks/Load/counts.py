@@ -33,6 +33,8 @@ RECORDED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "counts.json
 SOCKET_CALLS = {"readv", "writev", "send", "__send", "recv", "__recv", "epoll_ctl", "accept4", "connect", "setsockopt", "sendto",
                 "recvfrom", "getsockname", "sendmsg", "syscall"}
 SYSTEM_CALLS = SOCKET_CALLS | {"read", "write", "epoll_wait", "close"}
+# These read and write TLS records, whose number depends on how the peers' turns meet.
+RECORD_CALLS: tuple[str, ...] = ("$s10Networking9TLSSocketV4send", "$s10Networking9TLSSocketV7receive")
 # Done after so much time, not for a request: it is left out, or a slow machine would count more.
 TIMED = ["$s5Proxy11LoadShedderC9watchHostyyF", "$s5Proxy19PastRequestRecorderV10keepOrTell8isTracedySb_tF",
          "$s5Proxy13HTTP1UpstreamC7isStaleSbyF"]
@@ -47,14 +49,15 @@ class Counted:
     """A peer whose nodes run under callgrind, which counts only while it is told to."""
 
     uncounted_allocators = ()
+    left_out: list[str] = TIMED
 
     def start(self):
         # Debug information is removed: this valgrind does not read DWARF 5.
         plain, stripped = self.mesh.program, self.site.path("mesh-node")
         subprocess.run(["objcopy", "--strip-debug", plain, stripped], check=True)
         self.mesh.prefix = lambda node: [
-            "valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes", "--dump-instr=yes", "--compress-pos=no",
-            *(f"--toggle-collect={name}" for name in TIMED), "--collect-atstart=yes", "--collect-bus=yes",
+            "valgrind", "--tool=callgrind", "--instr-atstart=no", "--demangle=no", "--separate-threads=yes", "--dump-instr=yes",
+            "--compress-pos=no", *(f"--toggle-collect={name}" for name in self.left_out), "--collect-atstart=yes", "--collect-bus=yes",
             f"--callgrind-out-file={self.site.path('callgrind.%p')}"]
         self.mesh.program = stripped
         nodes = self.mesh.addresses
@@ -344,8 +347,10 @@ def count(kind, mesh_node, mesh_load, keep, is_short, lists_callers=False):
         total = sum(calls.get(name, 0) for _, calls in workers for name in names)
         return round(total / requests, 2)
 
+    of_records = {name for _, calls in workers for name in calls if name.startswith(RECORD_CALLS)}
     return {"instructions": sum(instructions for instructions, _ in workers) // requests, "systemCalls": each(SYSTEM_CALLS),
-            "socketCalls": each(SOCKET_CALLS), "allocations": round(each(ALLOCATIONS) - each(peer.uncounted_allocators), 2),
+            "socketCalls": round(each(SOCKET_CALLS) - each(of_records), 2),
+            "allocations": round(each(ALLOCATIONS) - each(peer.uncounted_allocators), 2),
             "referenceCounts": round(sum(atomics) / requests, 1)}
 
 

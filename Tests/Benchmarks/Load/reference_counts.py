@@ -10,7 +10,7 @@ import collections
 import re
 import subprocess
 
-COUNTING: re.Pattern[str] = re.compile(r"^_*swift_\w*([rR]etain|[rR]elease|weak|unowned)|swift::RefCounts")
+COUNTING: re.Pattern[str] = re.compile(r"^_*swift_\w*([rR]etain|[rR]elease|weak|unowned)|5swift9RefCounts")
 # For each function, the atomic instructions of its retains and releases.
 Calls = collections.Counter[str]
 

@@ -89,7 +89,7 @@ extension HTTP2Session {
   @discardableResult
   public func write(_ stream: HTTP2Stream, _ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
     guard canAct(stream), !stream.state.sendEnds else { return true }
-    stream.sendBuffer.append(bytes.span)
+    stream.append(bytes.span)
     guard stream.pending > 0 else { return true }
     bufferedBytes += bytes.count
     stream.state.hasBody = true

@@ -20,17 +20,18 @@ extension HTTP2Session {
   func probeFlight() { if limits.limitsFlight, flight.probe(at: now) { queue.add(ping: Ping.flight) } }
 
   /// Appends frames to `output` until nothing waits or it holds `limit` bytes. Heads and control frames go beyond the limit, and
-  /// bodies by at most one frame.
+  /// bodies by at most one frame. With long frames, it also stops after each piece of a bulk writer.
   ///
   /// - Returns: true when more waits.
   @discardableResult
   public func send(into output: inout [UInt8], upTo limit: Int = 256 * 1024) -> Bool {
     guard !isBusy else { return true }
     isBusy = true
+    var limit = limit
     while failure == nil {
       if !queue.isEmpty {
         sendQueue(into: &output)
-      } else if output.count >= limit || !sendData(into: &output, upTo: limit) && !resetCutStreams() {
+      } else if output.count >= limit || !sendData(into: &output, upTo: &limit) && !resetCutStreams() {
         break
       }
     }
@@ -62,7 +63,7 @@ extension HTTP2Session {
   }
 
   /// Sends one DATA frame. False if no stream can send.
-  private func sendData(into output: inout [UInt8], upTo limit: Int) -> Bool {
+  private func sendData(into output: inout [UInt8], upTo limit: inout Int) -> Bool {
     let room = min(dataBytesMax(after: output.count, of: limit), sendWindow, limits.limitsFlight ? flight.room : .max)
     guard room > 0, let id = turns.take() else { return false }
     guard let stream = streams[id] else { return true }
@@ -71,12 +72,8 @@ extension HTTP2Session {
     guard length > 0 else { return true }
     let isLast = length == stream.pending && stream.state.sendEnds
     let ends = isLast && stream.sendTrailers == nil
-    output.append(atMost: FrameHead.byteCount + length) { frame in
-      frame.write(FrameHead(.data, ends ? .endStream : [], stream: id, length: length))
-      let buffer = stream.sendBuffer
-      frame.write(buffer.span.extracting(stream.state.sendStart..<(stream.state.sendStart + length)))
-    }
-    stream.advance(by: length, keepingUpTo: limits.streamSendBuffer)
+    let head = FrameHead(.data, ends ? .endStream : [], stream: id, length: length)
+    stream.send(head, into: &output, keepingUpTo: limits.streamSendBuffer)
     stream.state.sendWindow -= length
     stream.state.movedAt = now
     sendWindow -= length
@@ -87,7 +84,9 @@ extension HTTP2Session {
       probeFlight()
     }
     if ends { endSent(stream) } else if isLast { queueEnd(of: stream) } else { giveTurn(to: stream) }
-    if stream.state.isPaused, !stream.state.isDetached, stream.pending <= limits.streamSendBuffer / 2 {
+    if stream.state.isPaused, !stream.state.isDetached, stream.pending == 0 {
+      // The writer's next piece gets a write of its own. Split once, all further pieces would be split too.
+      if limits.longFrameBytes > FrameHead.payloadBytesMax { limit = 0 }
       stream.state.isPaused = false
       events?.canWrite(stream, on: self)
     }

@@ -10,7 +10,7 @@ public enum ProxyLimits {
   static let pooledReadBuffers = 256
   /// Bytes of a response, or of HTTP/2 frames, that are read at once: a body of 64 KiB takes one read, and the buffer stays in the
   /// processor's cache. A slow client can make a worker hold as many above `outputHighWater`.
-  static let bulkBufferBytes = 128 * 1024
+  static let bulkBufferBytes: Int = framesPerWrite
   /// The bulk buffers that a worker pools. They are seldom held beyond one read.
   static let pooledBulkBuffers = 4
   /// The body size above which a direct write costs less than a copy into the output buffer.
@@ -47,8 +47,9 @@ public enum ProxyLimits {
   /// Reads and writes on one HTTP/2 connection in one event loop iteration, before yielding to others.
   static let readsPerTurn = 16
   static let writesPerTurn = 16
-  /// Bytes of frames gathered for one write: fills a socket's buffer, and bounds what a connection holds.
-  static let framesPerWrite = 128 * 1024
+  /// Bytes of frames gathered for one write. With the headers of HTTP/2 and TLS, they just fit eight records, and two of the
+  /// kernel's largest packets.
+  static let framesPerWrite = 127 * 1024
   /// The most frame bytes per read: another node's `framesPerWrite`, plus one frame that may overshoot it.
   static let framesPerRead: Int = framesPerWrite + 32 * 1024
   /// Requests, with their exchanges, that an HTTP/2 connection keeps for its next streams.
@@ -181,14 +182,12 @@ public enum ProxyLimits {
   static let halfCloseKeepAliveSeconds: Int32 = 10
   /// Bytes of access log lines buffered before they are flushed within an event loop iteration.
   static let logBatchBytes = 64 * 1024
-  /// Half a TLS record. A shorter record marks the end of one write by the peer.
-  static let longRecordBytes: Int = 8 * 1024
-  /// Cork writes larger than one TLS record: saving a packet outweighs the two extra system calls.
-  static let corkedRecordsBytes: Int = 16 * 1024 + 1
+  /// Nearly a full TLS record. A shorter record marks the end of one write by the peer.
+  static let longRecordBytes: Int = 16_000
   /// Bytes a relay moves before other connections get their turn.
   static let relayBytesPerTurn = 1024 * 1024
   /// Bytes read at once from an opaque connection, and so what a slow receiver can make a worker hold for each direction.
-  static let relayReadBytes = 128 * 1024
+  static let relayReadBytes: Int = framesPerWrite
   /// The recent byte count above which a relay uses `splice`. Below it, copying is cheaper than the extra system calls.
   static let bulkRelayBytes: Int = 48 * 1024
   /// The size of a `splice` pipe, and so the most that a slow receiver can pin. Linux allows each user 64 MiB in total.

@@ -48,24 +48,6 @@ import Testing
     #expect(try wait(client.descriptor, POLLIN) && client.read(9) == .endOfStream)
   }
 
-  @Test func `a gathered write sends the buffers in order`() throws {
-    let (a, b) = try Socket.pair()
-    let near = Socket(adopting: a)
-    let far = Socket(adopting: b)
-    var first = Array("GET ".utf8)
-    var second = Array("/".utf8)
-    let written = first.withUnsafeMutableBytes { one in
-      second.withUnsafeMutableBytes { two in
-        [iovec(iov_base: one.baseAddress, iov_len: 4), iovec(iov_base: two.baseAddress, iov_len: 1)]
-          .withUnsafeBufferPointer { near.write($0) }
-      }
-    }
-    #expect(written == .bytes(5))
-    var buffer = [UInt8](repeating: 0, count: 5)
-    #expect(buffer.withUnsafeMutableBytes { far.read(into: $0) } == .bytes(5))
-    #expect(buffer == Array("GET /".utf8))
-  }
-
   @Test func `writing to a closed peer fails and does not end the process`() throws {
     let (a, b) = try Socket.pair()
     let near = Socket(adopting: a)

@@ -71,6 +71,42 @@ private let reviews = "spiffe://cluster.local/ns/default/sa/bookinfo-reviews"
     }
   }
 
+  @Test func `long and short writes keep their order through a full socket, and nothing counts as written before it has left`()
+    throws
+  {
+    let pair = try pair(TestAuthority())
+    try pair.connect()
+    var random = SeededGenerator(seed: 1)
+    let payload = secureRandom(count: 8 << 20)
+    var sent = 0
+    var offered = 0
+    var received: [UInt8] = []
+    var buffer = [UInt8](repeating: 0, count: 16_384)
+    func receive() -> Bool {
+      guard case .bytes(let count) = buffer.withUnsafeMutableBytes({ pair.server.read(into: $0) }) else { return false }
+      received += buffer[..<count]
+      return true
+    }
+    for _ in 0..<100_000 where sent < payload.count {
+      offered = min(payload.count, max(offered, sent + [1, 16_384, 16_385, 200_000][random.index(below: 4)]))
+      if case .bytes(let count) = payload[sent..<offered].withUnsafeBytes({ pair.client.write($0) }) { sent += count }
+      if random.index(below: 2) == 0 { _ = receive() }
+    }
+    while receive() {}
+    #expect(received == payload)
+  }
+
+  @Test func `several records leave with one write, and close_notify does not overtake those that wait`() throws {
+    let pair = try pair(TestAuthority())
+    try pair.connect()
+    let text = String(repeating: "a", count: 50_000)
+    #expect(pair.client.send(text) == .bytes(text.count))
+    while case .bytes = pair.client.send(text) {}
+    while case .bytes = pair.server.receive(16_384) {}
+    #expect(!pair.client.shutdown())
+    #expect(pair.server.receive(16_384) == .wouldBlock)
+  }
+
   @Test func `a handshake and data pass one byte at a time`() throws {
     let authority = try TestAuthority()
     let (near, relayNear) = try Socket.pair()

@@ -72,7 +72,7 @@ public final class HTTP2Stream {
   var state = State()
   /// Client: the protocol that the request asked for.
   var upgrade: [UInt8]?
-  var sendBuffer: [UInt8] = []
+  private var sendBuffer: [UInt8] = []
   var sendTrailers: HeaderBlock?
 
   init() {}
@@ -108,9 +108,29 @@ public final class HTTP2Stream {
     if upgrade != nil { upgrade = nil }
   }
 
-  /// Removes the first `count` pending bytes.
-  func advance(by count: Int, keepingUpTo limit: Int) {
-    state.sendStart += count
+  /// A long piece gets room for a frame's head before it, so that it can leave without a copy.
+  @inline(__always) func append(_ bytes: Span<UInt8>) {
+    if bytes.count > FrameHead.payloadBytesMax, sendBuffer.isEmpty {
+      sendBuffer += repeatElement(0, count: FrameHead.byteCount)
+      state.sendStart = FrameHead.byteCount
+    }
+    sendBuffer.append(bytes)
+  }
+
+  /// Moves the first pending bytes into a DATA frame.
+  @inline(__always) func send(_ head: FrameHead, into output: inout [UInt8], keepingUpTo limit: Int) {
+    let handsOver = state.sendStart == FrameHead.byteCount && head.length == pending && output.isEmpty
+    let copied = state.sendStart..<(state.sendStart + (handsOver ? 0 : head.length))
+    output.append(atMost: FrameHead.byteCount + copied.count) { frame in
+      let buffer = sendBuffer
+      frame.write(head)
+      frame.write(buffer.span.extracting(copied))
+    }
+    if handsOver {
+      sendBuffer.replaceSubrange(output.indices, with: output)
+      swap(&sendBuffer, &output)
+    }
+    state.sendStart = copied.upperBound
     if pending == 0 {
       // Keep up to three times the limit: a bulk write can be twice the limit, and the allocator rounds that up.
       sendBuffer.removeAll(keepingCapacity: sendBuffer.capacity < 3 * limit)

@@ -11,6 +11,8 @@ public struct SendBacklog: Sendable {
 
   /// Bytes that may be written before the kernel is asked again.
   private var credit: Int = 16 << 10
+  /// A smaller credit is renewed early, since it would only split a write.
+  private var creditMin: Int = 1
   private var lowWater: Int32 = 0
   /// The maximum size of one write, once the link has been found saturated.
   private var piece: Int = .max
@@ -27,7 +29,7 @@ public struct SendBacklog: Sendable {
 
   /// The bytes to write now; 0 until the socket is writable again.
   @inline(__always) public mutating func room(in descriptor: Int32) -> Int {
-    if credit <= 0 { ask(descriptor) }
+    if credit < creditMin { ask(descriptor) }
     return min(credit, piece)
   }
 
@@ -40,6 +42,7 @@ public struct SendBacklog: Sendable {
     let target = min(
       max(Int(clamping: sending.bytesPerSecond / Self.fillsPerSecond), Self.bytes.lowerBound), Self.bytes.upperBound)
     credit = target
+    creditMin = target / 4
     let isFull = sending.unsentBytes >= target / 2
     if isFull || lowWater != 0, lowWater != target {
       lowWater = Int32(target)

@@ -62,7 +62,6 @@ public struct Socket: ~Copyable {
     Self.read(descriptor, into: buffer)
   }
   public borrowing func write(_ buffer: UnsafeRawBufferPointer) -> IOResult { Self.write(descriptor, buffer) }
-  public borrowing func write(_ buffers: UnsafeBufferPointer<iovec>) -> IOResult { Self.write(descriptor, buffers) }
 
   /// Ends the sending side; the peer reads the end of the stream.
   public borrowing func shutdownWrite() { Glibc.shutdown(descriptor, Int32(SHUT_WR)) }
@@ -147,16 +146,6 @@ extension Socket {
       let count = cl_send(descriptor, start, buffer.count)
       if count >= 0 { return .bytes(count) }
       if count != -Int(EINTR) { return failure(Int32(clamping: -count)) }
-    }
-  }
-
-  /// Gathers at most `SocketLimits.buffersPerWrite` buffers into one call. Needs SIGPIPE ignored.
-  public static func write(_ descriptor: Int32, _ buffers: UnsafeBufferPointer<iovec>) -> IOResult {
-    while true {
-      let count = writev(descriptor, buffers.baseAddress, Int32(min(buffers.count, SocketLimits.buffersPerWrite)))
-      if count > 0 { return .bytes(count) }
-      if count == 0 { return .wouldBlock }
-      if errno != EINTR { return failure(errno) }
     }
   }
 

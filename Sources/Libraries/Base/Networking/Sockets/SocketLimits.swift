@@ -8,8 +8,6 @@ public enum SocketLimits {
   public static let loopJobsPerTurn = 256
   /// Connections the kernel queues before `accept`; above the usual `somaxconn` (4096) it clamps.
   public static let listenerBacklog: Int32 = 4096
-  /// Buffers one `writev` hands over; Linux refuses more than 1024 (`UIO_MAXIOV`), and more than 64 gain nothing.
-  public static let buffersPerWrite = 64
   /// The smallest allocation that requests huge pages, which are 2 MiB each.
   static let hugeRoomBytesMin = 8 * 1024 * 1024
   /// The free heap bytes that are not returned to the system, because the next traffic burst needs them again.

@@ -22,8 +22,10 @@ public enum TLSLimits {
   public static let certificateBackdateSeconds: Int64 = 120
   /// Seconds for which a TLS session may be resumed: short, so that a change of certificates is seen soon.
   public static let sessionSeconds = 3600
-  /// Bytes below which a read cannot have filled OpenSSL's buffer: half of the longest record.
-  static let shortReadBytes: UInt64 = 8 * 1024
+  /// The most bytes of content in one record (RFC 8446 §5.1).
+  static let recordBytes: Int = 16 * 1024
+  /// The most bytes that share a system call, and so what a session holds for a peer that does not read.
+  static let gatheredBytesMax: Int = 9 * recordBytes
   /// Session tickets issued per connection. Each costs a write and a session copy, and resuming issues a new one.
   public static let ticketsPerConnection = 1
   /// Sessions that a server's context keeps for clients which take no tickets; a few KiB each.

@@ -12,8 +12,8 @@ public enum HandshakeResult: Hashable, Sendable {
 
 /// One TLS connection over a nonblocking socket, confined to its loop.
 ///
-/// OpenSSL reads and writes the descriptor itself, without copies between; the caller keeps the descriptor open as long as
-/// the session lives, and closes it. Needs SIGPIPE ignored. After `wouldBlock`, whatever readiness comes, try both again.
+/// The caller keeps the descriptor open as long as the session lives, and closes it. After `wouldBlock`, whatever readiness
+/// comes, try both directions again.
 /// In TLS 1.3 a client's handshake is done before the server has judged the client's certificate: a refusal then shows in
 /// the first read.
 public final class TLSSession {
@@ -37,6 +37,9 @@ public final class TLSSession {
   /// The context for clients that send no SNI, when contexts are selected by name.
   private let unnamed: TLSContext?
   private var established = false
+  private let socket: UnsafeMutablePointer<TLSSocket>
+  /// The caller's bytes that are encrypted already, but not yet reported as written.
+  private var encrypted: Int = 0
 
   /// Begins a session over an open descriptor. `serverName` is what a client asks for (SNI); addresses are not sent (RFC 6066).
   ///
@@ -54,9 +57,12 @@ public final class TLSSession {
     self.unnamed = unnamed
     ticketKeys = context.ticketKeys
     resumptionKey = Self.resumptionKey(context, serverName: serverName, expecting: expected)
-    guard SSL_set_fd(ssl, descriptor) == 1,
-      SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(self).toOpaque()) == 1
+    socket = .allocate(capacity: 1)
+    socket.initialize(to: TLSSocket(descriptor))
+    guard SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(self).toOpaque()) == 1, let bio = BIO_new(TLSSocket.method)
     else { throw .configuration(OpenSSLErrors.words()) }
+    BIO_set_data(bio, socket)
+    SSL_set_bio(ssl, bio, bio)
     if context.role == .server {
       SSL_set_accept_state(ssl)
     } else {
@@ -66,7 +72,10 @@ public final class TLSSession {
     }
   }
 
-  deinit { SSL_free(ssl) }
+  deinit {
+    SSL_free(ssl)
+    socket.deinitialize(count: 1).deallocate()
+  }
 
   private static func expectation(
     _ context: TLSContext, _ serverName: String?, _ expecting: ExpectedPeer
@@ -172,6 +181,9 @@ public final class TLSSession {
   /// Treats a close without close_notify as a clean shutdown from now on.
   public func acceptSilentEnd() { cossl_accept_silent_end(ssl) }
 
+  /// Keeps OpenSSL's two buffers of 17 KiB between records, which pays on a connection that many calls share.
+  public func keepBuffers() { SSL_ctrl(ssl, SSL_CTRL_CLEAR_MODE, Int(SSL_MODE_RELEASE_BUFFERS), nil) }
+
   /// The last `read` left nothing in the socket or in the session.
   public private(set) var hasDrainedSocket = false
 
@@ -180,23 +192,43 @@ public final class TLSSession {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
     var count = 0
-    let hadPending = hasPending
-    let before = BIO_number_read(SSL_get_rbio(ssl))
+    socket.pointee.isDrained = false
     Self.forgetEarlierErrors()
     errno = 0
     let result = SSL_read_ex(ssl, buffer.baseAddress, buffer.count, &count)
     let code = errno
-    // OpenSSL reads ahead by up to a record. If its buffer was empty before and after and it read far less, the socket is
-    // drained.
-    let received = BIO_number_read(SSL_get_rbio(ssl)) - before
-    hasDrainedSocket = !hadPending && !hasPending && (1..<TLSLimits.shortReadBytes).contains(received)
+    hasDrainedSocket = socket.pointee.isDrained && !hasPending
     return result == 1 ? .bytes(count) : outcome(result, code)
   }
 
-  /// Encrypts and writes some of the bytes. After `wouldBlock`, retry with the same bytes, though the buffer may move.
+  /// Encrypts and writes some of the bytes. The next call has to begin with all the others, though the buffer may move.
   public func write(_ buffer: UnsafeRawBufferPointer) -> IOResult {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
+    if encrypted == 0 {
+      guard buffer.count > TLSLimits.recordBytes, established else { return writeRecord(buffer) }
+      encrypt(buffer)
+    }
+    guard failure == nil, buffer.count >= encrypted else { return .failed(EPROTO) }
+    while true {
+      let result = socket.pointee.flush()
+      guard case .bytes = result else { return result }
+      // Records are longer than their content, so at least so many of the caller's bytes have left.
+      let count = max(0, encrypted - socket.pointee.unsent)
+      encrypted -= count
+      if count > 0 { return .bytes(count) }
+    }
+  }
+
+  private func encrypt(_ buffer: UnsafeRawBufferPointer) {
+    let end = min(buffer.count, TLSLimits.gatheredBytesMax)
+    socket.pointee.gather(about: end)
+    while encrypted < end, case .bytes(let count) = writeRecord(UnsafeRawBufferPointer(rebasing: buffer[encrypted..<end])) {
+      encrypted += count
+    }
+  }
+
+  private func writeRecord(_ buffer: UnsafeRawBufferPointer) -> IOResult {
     var count = 0
     Self.forgetEarlierErrors()
     errno = 0

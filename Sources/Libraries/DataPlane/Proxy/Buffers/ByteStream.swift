@@ -129,12 +129,6 @@ struct ByteStream: ~Copyable {
     isOpen ? max(0, cl_send_both(descriptor, first.baseAddress, first.count, second.baseAddress, second.count)) : 0
   }
 
-  /// While a socket is corked, the kernel sends only full packets (tcp(7)).
-  borrowing func cork(_ isOn: Bool) {
-    var value: Int32 = isOn ? 1 : 0
-    _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_CORK, &value, socklen_t(MemoryLayout<Int32>.size))
-  }
-
   /// Half-closes the connection for writing.
   borrowing func shutdownWrite() {
     session?.shutdown()

@@ -56,10 +56,6 @@ struct OutputBuffer {
   /// Writes what it can. `.bytes` when all is out, `.wouldBlock` when some is left, else the failure.
   mutating func flush(to stream: borrowing ByteStream) -> IOResult {
     if bytes.isEmpty { return .bytes(0) }
-    // Cork the socket, because OpenSSL writes each TLS record separately.
-    let corks = pending >= ProxyLimits.corkedRecordsBytes && stream.isTLS
-    if corks { stream.cork(true) }
-    defer { if corks { stream.cork(false) } }
     while sent < bytes.count {
       let result = bytes.withUnsafeBytes { raw in
         stream.write(UnsafeRawBufferPointer(rebasing: raw[sent...]))

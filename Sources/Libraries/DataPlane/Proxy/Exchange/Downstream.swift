@@ -9,6 +9,8 @@ import Primitives
 protocol Downstream: AnyObject {
   /// The next event of the request's body. Data is handed to `Exchange.requestBody` before this returns.
   func nextBodyEvent() throws(MessageError) -> BodyEvent
+  /// See `TCPEnd.takeArriving`.
+  func takeArrivingBody() -> UnsafeRawBufferPointer?
   /// The request's trailers, available after the `end` event.
   var requestTrailers: HeaderBlock? { get }
   /// Every byte of the request was taken.
@@ -44,6 +46,7 @@ protocol Downstream: AnyObject {
 
 extension Downstream {
   func abort() { abort(.internalError) }
+  func takeArrivingBody() -> UnsafeRawBufferPointer? { nil }
 
   func sendContinue() {
     var head = ResponseHead()

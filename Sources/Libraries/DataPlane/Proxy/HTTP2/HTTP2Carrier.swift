@@ -27,6 +27,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   init(_ stream: consuming ByteStream, _ session: HTTP2Session, for owner: any HTTP2CarrierOwner, isMesh: Bool, worker: Worker)
   {
     backlog = isMesh ? SendBacklog() : .unlimited
+    if isMesh { stream.tls?.keepBuffers() }
     self.stream = stream
     self.session = session
     self.owner = owner

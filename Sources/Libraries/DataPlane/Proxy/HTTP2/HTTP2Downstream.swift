@@ -112,6 +112,12 @@ final class HTTP2Downstream: Downstream {
     return hasEnded ? .end : .needMore
   }
 
+  func takeArrivingBody() -> UnsafeRawBufferPointer? {
+    guard !arriving.isEmpty, let stream else { return nil }
+    consumed(stream, arriving.count)
+    return UnsafeRawBufferPointer(Swift.exchange(&arriving, with: .init(start: nil, count: 0)))
+  }
+
   /// Returns flow-control credit to the client for the bytes that the exchange has consumed.
   private func consumed(_ stream: HTTP2Stream, _ count: Int) {
     session.consumed(stream, count)

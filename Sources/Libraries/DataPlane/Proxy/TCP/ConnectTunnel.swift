@@ -93,10 +93,7 @@ final class TunnelEnd: TCPEnd {
   private let exchange: Exchange
   /// Nil once the stream is over: it may carry another request by then, and so may the exchange.
   private var client: (any Downstream)?
-  /// The destination buffer of the `read` call in progress.
-  private var target: UnsafeMutableRawBufferPointer?
-  private var targetCount = 0
-  /// Received bytes that did not fit into the reader's buffer.
+  /// Bytes that the stream had buffered, and that the reader has not taken.
   private var rest: ArraySlice<UInt8> = []
   private var hasEnded = false
   private var isAccepted = false
@@ -111,17 +108,7 @@ final class TunnelEnd: TCPEnd {
 
   // MARK: What the exchange tells
 
-  func received(_ bytes: UnsafeBufferPointer<UInt8>) {
-    var bytes = UnsafeRawBufferPointer(bytes)
-    if let target, targetCount < target.count {
-      let count = min(bytes.count, target.count - targetCount)
-      UnsafeMutableRawBufferPointer(rebasing: target[targetCount...]).copyMemory(
-        from: UnsafeRawBufferPointer(rebasing: bytes[..<count]))
-      targetCount += count
-      bytes = UnsafeRawBufferPointer(rebasing: bytes[count...])
-    }
-    if !bytes.isEmpty { rest.append(contentsOf: bytes) }
-  }
+  func received(_ bytes: UnsafeBufferPointer<UInt8>) { rest.append(contentsOf: bytes) }
 
   /// Signals that the end may be readable or writable.
   func moved() { observer?.endReady(self) }
@@ -157,11 +144,8 @@ final class TunnelEnd: TCPEnd {
     if !rest.isEmpty { return takeRest(into: buffer) }
     if hasEnded { return .endOfStream }
     guard let client else { return .failed(ECONNRESET) }
-    target = buffer
-    targetCount = 0
     let event = try? client.nextBodyEvent()
-    target = nil
-    if targetCount > 0 { return .bytes(targetCount) }
+    if !rest.isEmpty { return takeRest(into: buffer) }
     switch event {
     case .data, .needMore: return .wouldBlock
     case .end:
@@ -170,6 +154,8 @@ final class TunnelEnd: TCPEnd {
     case nil: return .failed(EPROTO)
     }
   }
+
+  func takeArriving() -> UnsafeRawBufferPointer? { rest.isEmpty ? lend(&client) { $0?.takeArrivingBody() } : nil }
 
   private func takeRest(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     let part = rest.prefix(buffer.count)

@@ -13,6 +13,8 @@ protocol TCPEnd: AnyObject {
   /// Retained strongly until `close`, because a weak reference would slow down the observer's reference counting.
   var observer: (any TCPEndObserver)? { get set }
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult
+  /// Takes the next bytes without a copy, if they are being delivered to this end right now. They must be used at once.
+  func takeArriving() -> UnsafeRawBufferPointer?
   /// Whether another read would bring bytes without asking the kernel.
   var hasMore: Bool { get }
   /// False where a write is known to block. The observer is then told when to try again.
@@ -53,6 +55,7 @@ protocol TCPEnd: AnyObject {
 extension TCPEnd {
   var awaitsAnswer: Bool { false }
   var greeting: [UInt8] { [] }
+  func takeArriving() -> UnsafeRawBufferPointer? { nil }
   func askForRoom() -> Bool { true }
   func greetingIsOut() {}
   func startKeepAlive() {}

@@ -212,6 +212,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   private func copy(_ flow: Flow, _ budget: inout Int) -> Progress {
     // In a bulk transfer, the next bytes wait in the kernel rather than in a copy.
     if flow.isBulk, !flow.sink.askForRoom() { return .waits }
+    if let bytes = flow.source.takeArriving() { return pass(flow, bytes, &budget) }
     let scratch = worker.relayScratch
     var count = 0
     // TLS returns one record for each read, so gather several into one write.

@@ -119,9 +119,9 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   // MARK: An end of a relay
 
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
+    keepArriving()
     let waiting = arrived.count - arrivedAt
     guard waiting > 0 else {
-      if !arriving.isEmpty { return takeArriving(into: buffer) }
       if hasEnded { return .endOfStream }
       return failure == 0 ? .wouldBlock : .failed(failure)
     }
@@ -141,11 +141,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
     return .bytes(count)
   }
 
-  private func takeArriving(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
-    let count = min(buffer.count, arriving.count)
-    buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: arriving[..<count]))
-    arriving = UnsafeRawBufferPointer(rebasing: arriving[count...])
-    return .bytes(count)
+  func takeArriving() -> UnsafeRawBufferPointer? {
+    arrived.isEmpty && !arriving.isEmpty ? exchange(&arriving, with: .init(start: nil, count: 0)) : nil
   }
 
   var hasMore: Bool { arrivedAt < arrived.count || !arriving.isEmpty }
