@@ -21,6 +21,7 @@ extension ClusterCore {
     case .raft where generation != raft.state.generation, .lease where generation != raft.state.generation: break
     case .raft:
       raft.receive(frame.body, from: node)
+      roles.renewIfNearlyDue()
       // A slow leader sends its log position to silent voters, and may have been replaced by the time they read it.
       if let heard = observer.leader, heard != node, raft.status.leader == node { leadershipChanged() }
     case .membership where !membership.admits(bytes: frame.body.count, from: node): break

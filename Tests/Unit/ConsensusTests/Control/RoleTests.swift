@@ -277,6 +277,18 @@ struct RoleLeaseTests {
     #expect(effects.isEmpty, "an answer that was on its way too long")
   }
 
+  @Test func `a renewal that is due before the next heartbeat goes with this one`() {
+    var lease = RoleLease(local: name("n1"))
+    var effects: [RoleLeaseEffect] = []
+    lease.handle(.roles(table("n1", 3)), at: .zero, into: &effects)
+    lease.handle(.acknowledged(RoleRenewal(role: .discovery, epoch: RoleEpoch(3), sentAt: .zero)), at: .zero, into: &effects)
+    effects = []
+    for beat in 1...5 { lease.handle(.heartbeat, at: .zero + .milliseconds(75 * beat), into: &effects) }
+    #expect(
+      effects
+        == [75, 300].map { .renew(RoleRenewal(role: .discovery, epoch: RoleEpoch(3), sentAt: .zero + .milliseconds($0))) })
+  }
+
   @Test func `a role that the log fences is acted under by the log's word`() {
     var lease = RoleLease(local: name("n1"))
     var effects: [RoleLeaseEffect] = []

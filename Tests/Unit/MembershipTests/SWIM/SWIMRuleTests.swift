@@ -52,6 +52,30 @@ import Testing
     #expect(told, "the accused hears of it, so that it can refute")
   }
 
+  @Test func `heartbeats spare all pings but one a second, and their end brings a ping at once`() throws {
+    func pings(_ effects: [SWIM.Effect]) -> Int {
+      effects.count { if case .sendDatagram(let message, _) = $0, case .ping = message.body { true } else { false } }
+    }
+    var bench = try SWIMBench(others: 1)
+    var sent = 0
+    for _ in 0..<140 {
+      sent += pings(bench.wait(.milliseconds(75), answers: true))
+      sent += pings(bench.feed(.evidenceOfLife(bench.others[0].name, at: bench.now)))
+    }
+    #expect((9...11).contains(sent))
+    #expect(pings(bench.wait(.milliseconds(100))) == 1)
+  }
+
+  @Test func `one member's heartbeats do not delay the suspicion of another`() throws {
+    var bench = try SWIMBench(others: 2)
+    bench.wait(.milliseconds(500), answers: true)
+    for _ in 0..<50 {
+      bench.feed(.evidenceOfLife(bench.others[0].name, at: bench.now))
+      bench.wait(.milliseconds(10))
+    }
+    #expect(bench.others.map(bench.state) == [.alive, .suspect])
+  }
+
   @Test func `a suspect is told of the suspicion before anything else`() throws {
     var bench = try SWIMBench(others: 3)
     let accused = bench.others[2]

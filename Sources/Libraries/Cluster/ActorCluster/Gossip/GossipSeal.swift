@@ -59,15 +59,15 @@ package final class GossipSeal {
       if let known = ring.first(where: { $0.id == key.id && $0.bytes == key.bytes }) { return known }
       return Key(id: key.id, bytes: key.bytes, cipher: AEAD(key: key.bytes), since: isFirst ? .zero : now)
     }
+    accepted = Array(([secretKey].compactMap { $0 } + ring).suffix(2))
   }
 
   /// The two newest of all keys, newest last.
-  private var accepted: [Key] { Array(([secretKey].compactMap { $0 } + ring).suffix(2)) }
+  private lazy var accepted: [Key] = secretKey.map { [$0] } ?? []
 
   /// The newest key that the others have had time to learn, or the only one.
   private func sealing(at now: Instant) -> Key? {
-    let keys = accepted
-    return keys.last { $0.since == .zero || now - $0.since >= GossipLimits.keySpread } ?? keys.first
+    accepted.last { $0.since == .zero || now - $0.since >= GossipLimits.keySpread } ?? accepted.first
   }
 
   private func authenticated(_ head: some Sequence<UInt8>) -> [UInt8] { Array(head) + cluster.string.utf8 }

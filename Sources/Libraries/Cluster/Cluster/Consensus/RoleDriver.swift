@@ -59,6 +59,8 @@ final class RoleDriver: TimerHandler {
     arm()
   }
 
+  func renewIfNearlyDue() { if loop.now + lease.settings.renewalLead >= lease.nextDeadline { feed(.heartbeat) } }
+
   /// Passes the committed role table to both state machines: role assignment and lease renewal.
   func rolesApplied(_ table: RoleTable) {
     feed(RoleAssignmentInput.roles(table))

@@ -5,6 +5,8 @@ public struct RoleSettings: Sendable, Equatable {
   /// How long a holder may act after it sent a renewal that was acknowledged.
   public var leaseDuration: Duration = .milliseconds(1000)
   public var renewalInterval: Duration = .milliseconds(250)
+  /// A renewal may go this much earlier, so that it shares a packet with the answer to a heartbeat.
+  public var renewalLead: Duration = .milliseconds(75)
   /// The renewal interval until the first acknowledgement. A new leader needs a heartbeat before it can extend leases.
   public var acquisitionInterval: Duration = .milliseconds(50)
   /// How long a new leader waits for a holder that has not contacted it: a role lease plus the shortest election timeout, since
@@ -51,6 +53,8 @@ public struct RoleRenewal: Hashable, Sendable {
 
 public enum RoleLeaseInput: Sendable, Equatable {
   case tick
+  /// A message of Raft is being answered.
+  case heartbeat
   /// The roles as this node has applied them.
   case roles(RoleTable)
   /// The leader's acknowledgement.
@@ -113,13 +117,14 @@ public struct RoleLease: Sendable, Equatable {
 
   public mutating func handle(_ input: RoleLeaseInput, at now: Instant, into effects: inout [RoleLeaseEffect]) {
     switch input {
-    case .tick: break
+    case .tick, .heartbeat: break
     case .roles(let table): follow(table, at: now, into: &effects)
     case .acknowledged(let renewal): acknowledge(renewal, at: now, into: &effects)
     case .leaving: leave(into: &effects)
     case .staying: isLeaving = false
     }
-    for role in Role.allCases { keep(role, at: now, into: &effects) }
+    let lead = input == .heartbeat ? settings.renewalLead : .zero
+    for role in Role.allCases { keep(role, lead: lead, at: now, into: &effects) }
   }
 
   private func slot(_ role: Role) -> Int { Int(role.rawValue) - 1 }
@@ -165,13 +170,13 @@ public struct RoleLease: Sendable, Equatable {
   }
 
   /// Expires the role's lease or renews it, as due.
-  private mutating func keep(_ role: Role, at now: Instant, into effects: inout [RoleLeaseEffect]) {
+  private mutating func keep(_ role: Role, lead: Duration, at now: Instant, into effects: inout [RoleLeaseEffect]) {
     guard var lease = leases[slot(role)] else { return }
     if let end = lease.validUntil, now >= end, !mutated(.actWithoutLease) {
       lease.validUntil = nil
       if !role.isFencedByLog { effects.append(.lost(role, lease.epoch)) }
     }
-    if now >= lease.nextRenewal {
+    if now + (lease.validUntil == nil ? .zero : lead) >= lease.nextRenewal {
       lease.nextRenewal = now + (lease.validUntil == nil ? settings.acquisitionInterval : settings.renewalInterval)
       effects.append(.renew(RoleRenewal(role: role, epoch: lease.epoch, sentAt: now)))
     }

@@ -21,7 +21,7 @@ extension SWIM {
     lastDatagramAt = now
     let known = table[message.sender]?.member
     let isAtItsAddress = known?.address == address
-    if isAtItsAddress { table.heard(message.sender, at: now) }
+    if isAtItsAddress { heard(from: message.sender, at: now) }
     for rumor in message.rumors { apply(rumor, from: message.sender, at: now, into: &effects) }
     let path: ReplyPath =
       if isAtItsAddress, let member = table[message.sender]?.member { .datagram(member) } else { .unknown(address) }

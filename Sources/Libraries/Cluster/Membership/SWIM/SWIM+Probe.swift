@@ -60,21 +60,32 @@ extension SWIM {
   // MARK: Starting
 
   mutating func startRegularProbe(at now: Instant, into effects: inout [Effect]) {
+    let target = nextInOrder(at: now)
+    endTurn(at: now)
+    if let target { startProbe(of: target, kind: .regular, at: now, into: &effects) }
+  }
+
+  /// Any message, such as a heartbeat of Raft, spares the probe of the member whose turn it is.
+  mutating func heard(from name: NodeName, at now: Instant) {
+    table.heard(name, at: now)
+    guard nextInOrder(at: now) == name, !isFullRound, awareness.score == 0, table.suspects.isEmpty else { return }
+    endTurn(at: now)
+  }
+
+  private mutating func endTurn(at now: Instant) {
+    _ = probeOrder.popLast()
     nextProbeAt = now + awareness.scaled(regularInterval) + gracePeriod(at: now).perRound
-    guard let target = nextInOrder() else { return }
-    startProbe(of: target, kind: .regular, at: now, into: &effects)
   }
 
   /// The next live member of the random permutation.
-  private mutating func nextInOrder() -> NodeName? {
-    for _ in 0..<2 {
-      while let name = probeOrder.popLast() {
-        if let entry = table[name], entry.state.isLive { return name }
-      }
-      probeOrder = table.entries.filter(\.state.isLive).map(\.member.name)
-      generator.shuffle(&probeOrder)
-    }
-    return nil
+  private mutating func nextInOrder(at now: Instant) -> NodeName? {
+    while let name = probeOrder.last, table[name]?.state.isLive != true { probeOrder.removeLast() }
+    guard probeOrder.isEmpty else { return probeOrder.last }
+    probeOrder = table.entries.filter(\.state.isLive).map(\.member.name)
+    generator.shuffle(&probeOrder)
+    isFullRound = now >= nextFullRoundAt
+    if isFullRound { nextFullRoundAt = now + MembershipLimits.fullRoundInterval }
+    return probeOrder.last
   }
 
   /// Probes a member unless a probe of it is under way or too many are.
@@ -108,6 +119,7 @@ extension SWIM {
       }
       if let due = probe.indirectAt, now >= due {
         probes[index].indirectAt = nil
+        nextFullRoundAt = now
         let usesLink: Bool = mayUseLink(for: probe, at: now)
         probes[index].sparedLink = !usesLink
         probes[index].askedMembers = askOthers(to: probe, andByLink: usesLink, into: &effects)

@@ -98,6 +98,9 @@ public struct SWIM: Hashable, Sendable {
   var nextSequence: UInt32
   /// The rest of this round of the random permutation; refilled when it is used up (SWIM §4.3).
   var probeOrder: [NodeName] = []
+  /// A full round pings every member, even one that has just been heard.
+  var isFullRound: Bool = true
+  var nextFullRoundAt: Instant = .zero
 
   var nextProbeAt: Instant
   var nextGossipAt: Instant = .zero
@@ -179,7 +182,7 @@ public struct SWIM: Hashable, Sendable {
     case .stream(let message, let peer): receive(message, fromPeer: peer, at: now, into: &effects)
     case .linkUp(let peer, let incarnation): linkOpened(with: peer, incarnation: incarnation, at: now, into: &effects)
     case .linkDown(let peer, let reason): linkEnded(with: peer, reason, at: now, into: &effects)
-    case .evidenceOfLife(let name, let instant): table.heard(name, at: min(instant, now))
+    case .evidenceOfLife(let name, let instant): heard(from: name, at: min(instant, now))
     case .join(let seeds): join(seeds, at: now, into: &effects)
     case .leave: leave(at: now, into: &effects)
     case .peerLeaving(let name, let incarnation):
@@ -223,7 +226,7 @@ public struct SWIM: Hashable, Sendable {
   private mutating func noticeStall(at now: Instant, into effects: inout [Effect]) {
     guard let due = nextDeadline, now > due else { return }
     let late = now - due
-    let usual: Duration = gracePeriod(at: now) / 2
+    let usual: Duration = gracePeriod(at: now)
     gracePeriod.timerFired(late: late, members: expectedCount, at: now)
     guard late > configuration.stallTolerance else { return }
     awareness.add(late > configuration.probeInterval * 2 ? 2 : 1)
@@ -231,7 +234,7 @@ public struct SWIM: Hashable, Sendable {
     for name in table.suspects { table.update(name) { $0.suspicion?.allow(allowance) } }
     for index in probes.indices { probes[index].postpone(by: allowance) }
     // Do not announce a usual delay: when all nodes are slow, each announcement would add to their load.
-    guard late >= configuration.suspicionMin + usual, !isLeaving else { return }
+    guard late >= configuration.suspicionMin + usual / 2, !isLeaving else { return }
     // The stall was long enough to cause suspicion, so refute pre-emptively and catch up on missed changes.
     raiseIncarnation(above: local.incarnation, at: now, into: &effects)
     nextSynchroniseAt = now
