@@ -79,7 +79,8 @@ extension MeshConfiguration {
       return
     }
     _ = read(text, into: &report)
-    if map.data["meshNetworks"].map({ !["", "networks: {}"].contains($0.trimming(while: \.isWhitespace)) }) ?? false {
+    if map.data["meshNetworks"].map({ !["", "networks: {}"].contains($0.trimming { $0.isASCII && $0.isWhitespace }) }) ?? false
+    {
       report.notEnforced(.root / "data" / "meshNetworks", "endpoints are called directly")
     }
   }
