@@ -39,7 +39,7 @@ struct CPUMeter {
   private var seconds: Double {
     clocks.reduce(0) { sum, clock in
       var time = timespec()
-      clock_gettime(clock, &time)
+      precondition(clock_gettime(clock, &time) == 0, "a process of --cpu-of has ended")
       return sum + Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
   }

@@ -45,8 +45,17 @@ HTTP2: str = "HTTP/2, 1 KB, 8 × 8 streams"
 UNARY: str = "gRPC, unary"
 STREAMING: str = "gRPC, 64 messages both ways"
 CONTROL: str = "control"
-# The manual leaves out the scenarios with these words.
-UNPUBLISHED: tuple[str, ...] = ("two hops", "one hop at", "10 MB", "both ways", "authorization rules", "workers", "routes, ")
+TWO_HOPS: str = "two hops with mTLS, 1 KB, 64 connections"
+TWO_HOPS_RATE: int = 3000
+TWO_HOPS_AT_RATE: str = f"two hops at {TWO_HOPS_RATE}/s, open loop"
+ONE_HOP_RATE: int = 4000
+ONE_HOP_AT_RATE: str = f"one hop at {ONE_HOP_RATE}/s, open loop"
+LONG_BODIES: str = "HTTP/1.1, 10 MB, 8 connections"
+GUARDED: str = "1,000 authorization rules, 64 connections"
+SCALED: str = "1,000 routes, 10,000 endpoints, 64 connections"
+WORKERS: dict[str, int] = {f"workers on all cores, {connections:,} connections": connections for connections in (64, 2000)}
+# The manual leaves these scenarios out.
+UNPUBLISHED: set[str] = {TWO_HOPS, TWO_HOPS_AT_RATE, ONE_HOP_AT_RATE, LONG_BODIES, STREAMING, GUARDED, SCALED, *WORKERS}
 CAPTURE_TOOLS: tuple[str, ...] = ("dig", "ip", "nsenter", "setpriv", "unshare")
 TOOLS: dict[tuple[str, ...], tuple[str, ...]] = {
     (f"{CALL}, 64 connections", CALL_AT_RATE): CAPTURE_TOOLS,
@@ -55,8 +64,12 @@ TOOLS: dict[tuple[str, ...], tuple[str, ...]] = {
 }
 # A pool of connections is full after the first load or the second. One that is not after so many loses its connections.
 WARM_UPS_MAX: int = 6
-# A node gives the pages of its start back after 2 s.
-REST_SECONDS = 5
+# A node gives the pages of its start back within 12 s.
+REST_SECONDS = 15
+
+
+def execute(command: list[str]) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, capture_output=True, text=True, timeout=120)
 
 
 class Bench:
@@ -71,10 +84,7 @@ class Bench:
         self.site = Site(self.directory, network, random.randint(20000, 30000))
 
     def wanted(self, name):
-        return self.only in name and (not self.for_manual or self.is_published(name))
-
-    def is_published(self, name: str) -> bool:
-        return not any(words in name for words in UNPUBLISHED)
+        return self.only in name and (not self.for_manual or name not in UNPUBLISHED)
 
     def ours(self, kind: Callable[..., Peer], host: int, *arguments: object) -> list[Peer]:
         """mesh-node and its controls, each with room for two nodes."""
@@ -85,12 +95,9 @@ class Bench:
 
     # MARK: Loads
 
-    def execute(self, command):
-        return subprocess.run(command, capture_output=True, text=True, timeout=120)
-
     def load(self, *arguments, client=()):
         """Runs mesh-load on the second core and reads its line of JSON."""
-        done = self.execute([*client, "taskset", "-c", "1", self.mesh_load, *map(str, arguments)])
+        done = execute([*client, "taskset", "-c", "1", self.mesh_load, *map(str, arguments)])
         if done.returncode != 0:
             raise RuntimeError(done.stderr.strip().splitlines()[0] if done.stderr else "mesh-load failed")
         return json.loads(done.stdout.strip().splitlines()[-1])
@@ -110,7 +117,7 @@ class Bench:
         address, port = peer.target(work)
         command = ["taskset", "-c", "1", "h2load", "-t", "1", "-c", clients, "-m", streams, *length, *options,
                    f"http://{address}:{port}{path}"]
-        text = self.execute(list(map(str, command))).stdout
+        text = execute(list(map(str, command))).stdout
         done = re.search(r"(\d+) succeeded, (\d+) failed, (\d+) errored", text)
         if not done or int(done.group(1)) == 0:
             raise RuntimeError("no call succeeded")
@@ -199,8 +206,7 @@ class Bench:
             self.measure(f"HTTP/1.1, 1 KB, {connections:,} connection{'s'[:connections - 1]}", web,
                          lambda peer: self.http(peer, connections=connections))
         self.measure("HTTP/1.1, 64 KB, 64 connections", bulk, lambda peer: self.http(peer, path="/bytes/65536"))
-        self.measure("HTTP/1.1, 10 MB, 8 connections", bulk,
-                     lambda peer: self.http(peer, path="/bytes/10485760", connections=8))
+        self.measure(LONG_BODIES, bulk, lambda peer: self.http(peer, path="/bytes/10485760", connections=8))
         self.measure(HTTP2, self.able(peers, "http2"), lambda peer: self.h2load(peer, "http2", requests=3200))
         body = self.messages("one.bin", 1)
         call = ("-H", "content-type: application/grpc", "-H", "te: trailers", "-d")
@@ -213,8 +219,7 @@ class Bench:
         self.measure("new connections, TLS 1.3", self.able(peers, "tls"),
                      lambda peer: self.connect(peer, "tls", "--tls", "bench.example"))
         self.measure("TCP, MB one way, 4 connections", self.able(bulk, "tcp"), self.push)
-        rate = 4000
-        self.open_loop(f"one hop at {rate}/s, open loop", web, self.http, rate, connections=128)
+        self.open_loop(ONE_HOP_AT_RATE, web, self.http, ONE_HOP_RATE, connections=128)
 
     def is_served(self, peer):
         try:
@@ -247,9 +252,8 @@ class Bench:
 
         for peer in peers:
             self.fill_pools(peer)
-        self.measure("two hops with mTLS, 1 KB, 64 connections", peers, load)
-        rate = 3000
-        self.open_loop(f"two hops at {rate}/s, open loop", peers, load, rate, connections=128)
+        self.measure(TWO_HOPS, peers, load)
+        self.open_loop(TWO_HOPS_AT_RATE, peers, load, TWO_HOPS_RATE, connections=128)
 
     def call(self, peers):
         def load(peer, **options):
@@ -264,7 +268,7 @@ class Bench:
         address, port = peer.target("redis")
         options = f"-h {address} -p {port} -c 16 -n {requests} -t {command} -d 100 --csv".split()
         before = peer.cpu_seconds()
-        done = self.execute([*peer.client, "taskset", "-c", "1", "redis-benchmark", *options])
+        done = execute([*peer.client, "taskset", "-c", "1", "redis-benchmark", *options])
         if done.returncode != 0:
             raise RuntimeError(f"redis-benchmark failed: {done.stderr.strip()}")
         rate = re.search(r'"GET","(\d+)', done.stdout)
@@ -289,20 +293,18 @@ class Bench:
         for peer in peers:
             eventually(lambda: self.http(peer, connections=1, seconds=1, host=host)["errors"] == 0, f"{peer.name} answers", 90)
         self.memory("memory, 1,000 routes and 10,000 endpoints", peers)
-        self.measure("1,000 routes, 10,000 endpoints, 64 connections", peers, lambda peer: self.http(peer, host=host))
+        self.measure(SCALED, peers, lambda peer: self.http(peer, host=host))
 
     def guarded(self, peers):
         for peer in peers:
             eventually(lambda: self.is_served(peer), f"{peer.name} answers", 30)
-        self.measure("1,000 authorization rules, 64 connections", peers, lambda peer: self.http(peer))
+        self.measure(GUARDED, peers, lambda peer: self.http(peer))
 
     def workers(self, peers):
         """Whether more workers carry more, and carry equal shares; load and origin take part of the same cores."""
         for peer in peers:
             eventually(lambda: self.is_served(peer), f"{peer.name} answers", 30)
-        for connections in (64, 2000):
-            scenario = f"workers on all cores, {connections:,} connections"
-
+        for scenario, connections in WORKERS.items():
             def load(peer):
                 before = peer.busy_seconds()
                 result = self.http(peer, connections=connections)
@@ -378,12 +380,12 @@ class Bench:
             return
         self.run_two_hops()
         self.with_peers([*self.ours(Ours, 1), *rivals(site, Nginx, HAProxy, Envoy, Traefik, Caddy)], self.one_hop)
-        if self.wanted("1,000 authorization rules"):
+        if self.wanted(GUARDED):
             self.with_peers([*self.ours(OursGuarded, 71), *rivals(site, EnvoyGuarded)], self.guarded)
-        if self.wanted("workers"):
+        if any(map(self.wanted, WORKERS)):
             self.with_peers([OursOnCores(site, 61, self.mesh_node, 1), OursOnCores(site, 62, self.mesh_node, os.cpu_count())],
                             self.workers)
-        if self.wanted("memory, 1,000 routes and 10,000 endpoints") or self.wanted("1,000 routes, 10,000 endpoints, 64 connections"):
+        if self.wanted("memory, 1,000 routes and 10,000 endpoints") or self.wanted(SCALED):
             self.with_peers([*self.ours(OursScaled, 41), *rivals(site, NginxScaled, HAProxyScaled, EnvoyScaled)], self.scaled)
 
     def run_call(self):
@@ -400,7 +402,7 @@ class Bench:
                 redis.kill()
 
     def run_two_hops(self):
-        if self.wanted("two hops with mTLS, 1 KB, 64 connections") or self.wanted("two hops at 3000/s, open loop"):
+        if self.wanted(TWO_HOPS) or self.wanted(TWO_HOPS_AT_RATE):
             self.with_peers([*self.ours(OursTwoHops, 21), *pairs(self.site, policy=False)], self.two_hops)
 
     # MARK: The report
@@ -417,7 +419,7 @@ class Bench:
         """The tables for the manual, by the names of their blocks."""
         memory = [relative(name.removeprefix("memory, "), self.samples(name, "bytes"), size)
                   for name in self.results if name.startswith(MEMORY_ONLY)]
-        rows = [relative(name, samples, microseconds) for name in self.results if self.is_published(name) and (samples := self.samples(name, "cpu"))]
+        rows = [relative(name, samples, microseconds) for name in self.results if name not in UNPUBLISHED and (samples := self.samples(name, "cpu"))]
 
         def rows_of(prefix: str) -> list[Row]:
             return [(name.removeprefix(prefix), cells) for name, cells in rows if name.startswith(prefix)]
@@ -443,7 +445,7 @@ class Bench:
                        "busiest thread's share": ("busiest", "{:.0%}".format)}
             return {title: amount(statistics.median(self.samples(scenario, key)[name])) for title, (key, amount) in columns.items()}
 
-        return [grid("CPU per request", [relative(*one, microseconds) for one in each("cpu") if not self.is_published(one[0])]),
+        return [grid("CPU per request", [relative(*one, microseconds) for one in each("cpu") if one[0] in UNPUBLISHED]),
                 grid("requests per second", [absolute(*one, "{:,.0f}".format, best=max) for one in each("perSecond")]),
                 *(grid(f"latency, {key}", [absolute(*one, milliseconds) for one in each(key)]) for key in ("p50", "p99")),
                 grid("proxy threads", [(f"{scenario}: {name}", of_workers(scenario, name))

@@ -5,6 +5,7 @@ usage: cluster_bench.py MESH_NODE [--only NAME] [--nodes N] [--kills N] [--minut
 
   detection   kill -9 one of N nodes: time until all others call it dead; time to join; messages and bytes while idle
   starvation  half of the nodes are stopped for 100-900 ms again and again: how often a living node is called dead
+  idle        three nodes with one stored object: CPU, memory and bytes of a node
   writes      three nodes: latency and throughput of durable writes
   failover    three nodes, kill -9 of the leader under writes: time without an accepted write
   apply       ten nodes: time until all serve a change
@@ -29,12 +30,14 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
+from pathlib import Path
 
 import harness_path  # noqa: F401
 from mesh import Mesh, UnixConnection, eventually
 from required_tools import require
 
 INSIDE = "MESH_BENCH_NAMESPACE"
+IDLE_SECONDS: int = 30
 
 
 def percentile(values, part):
@@ -431,6 +434,31 @@ def bench_writes(make, options):
         cluster.stop()
 
 
+def bench_idle(make: type, options: argparse.Namespace) -> dict[str, float]:
+    """Means over the leader and its followers."""
+    def kibibytes(field: str) -> int:
+        texts = [Path(f"/proc/{cluster.pid(name)}/status").read_text() for name in cluster.names]
+        return sum(int(re.search(rf"^{field}:\s*(\d+)", text, re.MULTILINE)[1]) for text in texts)
+
+    def counters() -> dict[str, float]:
+        # The clock of a process, as clock_getcpuclockid(3) names it, includes the threads that have ended.
+        seconds = sum(time.clock_gettime(~cluster.pid(name) << 3 | 2) for name in cluster.names)
+        return {"cpu_ms_per_s": seconds * 1e3, "bytes_per_s": network_counters()["bytes"]}
+
+    cluster = make(options.program)
+    try:
+        cluster.start()
+        cluster.write(cluster.connection(cluster.leader(), 10), 0)
+        time.sleep(IDLE_SECONDS)
+        before = counters()
+        time.sleep(IDLE_SECONDS)
+        sums = {key: (count - before[key]) / IDLE_SECONDS for key, count in counters().items()}
+        sums |= {"resident_mb": kibibytes("VmRSS") * 1024 / 1e6, "without_mapped_files_mb": kibibytes("RssAnon") * 1024 / 1e6}
+        return {key: total / len(cluster.names) for key, total in sums.items()}
+    finally:
+        cluster.stop()
+
+
 def bench_failover(make, options):
     """Four writers go round the living nodes; each try may take 0.1 s."""
     cluster = make(options.program)
@@ -499,6 +527,7 @@ def progress(text):
 BENCHES = {
     "detection": (bench_detection, (MeshMembers, SerfMembers)),
     "starvation": (bench_starvation, (MeshMembers, SerfMembers)),
+    "idle": (bench_idle, (MeshWrites, EtcdWrites)),
     "writes": (bench_writes, (MeshWrites, EtcdWrites)),
     "failover": (bench_failover, (MeshWrites, EtcdWrites)),
     "apply": (bench_apply, (MeshWrites,)),
@@ -518,7 +547,7 @@ def main():
     parser.add_argument("-o", "--output", choices=["table", "json"], default="table")
     options = parser.parse_args()
     options.program = os.path.abspath(options.program)
-    require("ip", "unshare")
+    require("ip", "unshare", *{rival.name for name in options.only or BENCHES for rival in BENCHES[name][1][1:]})
     if INSIDE not in os.environ:
         if os.geteuid() != 0:
             sys.exit("needs root, for a network namespace of its own: run it as root")
@@ -532,10 +561,6 @@ def main():
     for name in options.only or BENCHES:
         run, kinds = BENCHES[name]
         for kind in kinds:
-            program = {SerfMembers: "serf", EtcdWrites: "etcd"}.get(kind)
-            if program and not shutil.which(program):
-                print(f"{name}: {program} is not installed, skipped", file=sys.stderr)
-                continue
             try:
                 results.setdefault(name, {})[kind.name] = run(kind, options)
             except (TimeoutError, RuntimeError, OSError) as error:
