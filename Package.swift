@@ -47,9 +47,9 @@ let perCommand: [SwiftSetting] = perChange + release(["-Xfrontend", "-disable-si
 /// A variable then keeps its object only until its last use, which spares retains. Only for targets in which the moment of a release
 /// cannot be observed: they have no `deinit` and no weak reference.
 let earlyReleases: [SwiftSetting] = release(["-Xfrontend", "-enable-lexical-lifetimes=false"])
-/// The functions of a request lie next to each other. `make function-order` writes the list.
+/// The functions of a request, and those of an idle node, lie next to each other. `make function-order` writes the list.
 let functionOrder = [
-  "--symbol-ordering-file=\(Context.packageDirectory)/Sources/mesh-node/function-order.txt", "--no-warn-symbol-ordering",
+  "--symbol-ordering-file=\(Context.packageDirectory)/scripts/build/function-order.txt", "--no-warn-symbol-ordering",
 ]
 /// Nothing looks up symbols of the program, and equal functions are kept once. Packed relocations would need glibc 2.36.
 let compact: [LinkerSetting] = [
@@ -247,7 +247,7 @@ let programs = group(
         // The demo starts it, so `swift run` has to build it. It is not linked in.
         "BookinfoDemo",
       ],
-      exclude: ["function-order.txt"], swiftSettings: strict + perCommand, linkerSettings: isUnoptimised ? standalone : compact),
+      swiftSettings: strict + perCommand, linkerSettings: isUnoptimised ? standalone : compact),
     .executableTarget(
       name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "COlderGlibc"],
       exclude: ["Config"], resources: [], swiftSettings: strict + perChange, linkerSettings: standalone),

@@ -56,7 +56,7 @@ soak: load ## memory under mixed load: MINUTES=n (60)
 counts: load ## check what a request costs in instructions, system calls, allocations and reference counts: WRITE=1, OPTIONS=--callers (valgrind)
 	$(call python) Tests/Benchmarks/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write) $(OPTIONS)
 
-function-order: load ## list the functions of a request, which the linker then puts next to each other (valgrind)
+function-order: load ## list the functions of a request and of an idle node, which the linker then puts next to each other (valgrind)
 	$(call python) Tests/Benchmarks/Load/function_order.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 
 load: build

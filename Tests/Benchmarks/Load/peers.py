@@ -375,10 +375,11 @@ class OursTwoHops(Peer):
 
     name = "mesh-node"
     does = ("mesh",)
+    nodes: int = 2
 
     def __init__(self, site, host, program):
         super().__init__(site, host)
-        self.mesh = BenchMesh(program, site, host, 2)
+        self.mesh = BenchMesh(program, site, host, self.nodes)
         self.mesh.write_config("bench.yaml", """apiVersion: v1
 kind: Service
 metadata: { name: echo }
