@@ -31,6 +31,8 @@ final class HTTPLoad {
 
   func run() throws {
     guard let poller else { throw LoadError("no event poll") }
+    // The meter's poller needs a descriptor below those of the connections.
+    var meter = try CPUMeter(options)
     let tls = try options.tls()
     for id in 0..<(try options.number("connections", 64)) {
       let client = try Client(to: address, tls: tls)
@@ -42,7 +44,6 @@ final class HTTPLoad {
     guard !free.isEmpty else { throw LoadError("no connection to \(address) came about") }
     let rate = try options.number("rate", 0)
     let seconds = try options.seconds()
-    var meter = try CPUMeter(options)
     if meter != nil { warmUp(poller) }
     meter?.start()
     let start = Poller.now

@@ -106,13 +106,13 @@ final class PushLoad {
     let block = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 * 1024, alignment: 16)
     block.initializeMemory(as: UInt8.self, repeating: 0x61)
     defer { block.deallocate() }
+    var meter = try CPUMeter(options)
     var clients: [Client] = []
     for id in 0..<(try options.number("connections", 4)) {
       clients.append(try Client(to: address, tls: tls))
       try poller.add(clients[id].descriptor, id)
     }
     let time = Duration.seconds(try options.seconds())
-    var meter = try CPUMeter(options)
     var bytes = meter == nil ? 0 : -Self.warmUpBytes
     var end = Poller.now + (meter == nil ? time : .seconds(10))
     while Poller.now < end {
