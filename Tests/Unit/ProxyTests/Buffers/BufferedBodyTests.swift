@@ -15,7 +15,7 @@ import Testing
     var taken: [UInt8] = []
     while let part = held.takePart() {
       taken += part
-      #expect(part.count <= max(frameBytes, ProxyLimits.bulkBufferBytes))
+      #expect(part.count <= ProxyLimits.bulkBufferBytes)
       #expect(held.count == written.count - taken.count)
     }
     #expect(taken == written)

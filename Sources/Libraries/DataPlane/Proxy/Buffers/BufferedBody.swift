@@ -11,7 +11,9 @@ struct BufferedBody {
     if let last = parts.indices.last, parts[last].count + bytes.count <= ProxyLimits.bulkBufferBytes {
       parts[last].append(contentsOf: bytes)
     } else {
-      parts.append(Array(bytes))
+      for start in stride(from: 0, to: bytes.count, by: ProxyLimits.bulkBufferBytes) {
+        parts.append(Array(bytes[start...].prefix(ProxyLimits.bulkBufferBytes)))
+      }
     }
     count += bytes.count
   }
