@@ -23,9 +23,10 @@ import ssl
 import subprocess
 import sys
 import tempfile
+import time
 
 from pairs import POLICY, STRICT
-from peers import HTTP, TLS, Ours, OursGuarded, OursSampled, OursTraced, OursTwoHops, Site, eventually, time
+from peers import HTTP, TLS, Ours, OursGuarded, OursSampled, OursTraced, OursTwoHops, Site, eventually
 from reference_counts import Calls, atomic_counts, by_caller
 from tcp_pairs import SERVICE
 

@@ -10,12 +10,12 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 
 from builds import Build, builds
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Processes/harness"))
 from mesh import Mesh, eventually  # noqa: E402
+from process_costs import cpu_seconds, private_bytes, resident_bytes  # noqa: E402
 from required_tools import require  # noqa: E402
 
 HTTP, GRPC, TCP, TLS = 8080, 8082, 8084, 8443
@@ -126,8 +126,7 @@ class Peer:
         total = 0
         for pid in pids or self.pids():
             try:
-                # The process's CPU clock, as clock_getcpuclockid(3) names it: /proc counts in ticks of 10 ms.
-                total += time.clock_gettime(~pid << 3 | 2)
+                total += cpu_seconds(pid)
             except OSError:
                 pass
         return total
@@ -139,7 +138,7 @@ class Peer:
         return int(values[names.index("PassiveOpens")])
 
     def resident_bytes(self):
-        return sum(status_bytes(pid, "VmRSS") for pid in self.pids())
+        return sum(map(resident_bytes, self.pids()))
 
     def private_bytes(self):
         return sum(map(private_bytes, self.pids()))
@@ -166,16 +165,6 @@ def rivals(site: Site, *kinds: type[Rival], **options: bool) -> list[Rival]:
     """Every installed version of each kind, in every mode."""
     variants = [(kind, build, mode) for kind in kinds for build in kind.builds() for mode in kind.modes]
     return [kind(site, host, build, mode, **options) for host, (kind, build, mode) in enumerate(variants, 101)]
-
-
-def status_bytes(pid, *names):
-    with open(f"/proc/{pid}/status") as status:
-        return sum(int(line.split()[1]) * 1024 for line in status if line.split(":")[0] in names)
-
-
-def private_bytes(pid):
-    """Resident, without the pages of program and libraries, which the system can drop."""
-    return status_bytes(pid, "RssAnon", "RssShmem")
 
 
 def stat_fields(pid):

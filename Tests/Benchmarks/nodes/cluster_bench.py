@@ -28,12 +28,13 @@ import sys
 import tempfile
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
-from pathlib import Path
 
 import harness_path  # noqa: F401
 from mesh import Mesh, UnixConnection, eventually
+from process_costs import cpu_seconds, private_bytes, resident_bytes
 from required_tools import require
 
 INSIDE = "MESH_BENCH_NAMESPACE"
@@ -436,14 +437,11 @@ def bench_writes(make, options):
 
 def bench_idle(make: type, options: argparse.Namespace) -> dict[str, float]:
     """Means over the leader and its followers."""
-    def kibibytes(field: str) -> int:
-        texts = [Path(f"/proc/{cluster.pid(name)}/status").read_text() for name in cluster.names]
-        return sum(int(re.search(rf"^{field}:\s*(\d+)", text, re.MULTILINE)[1]) for text in texts)
+    def of_all(cost: Callable[[int], float]) -> float:
+        return sum(cost(cluster.pid(name)) for name in cluster.names)
 
     def counters() -> dict[str, float]:
-        # The clock of a process, as clock_getcpuclockid(3) names it, includes the threads that have ended.
-        seconds = sum(time.clock_gettime(~cluster.pid(name) << 3 | 2) for name in cluster.names)
-        return {"cpu_ms_per_s": seconds * 1e3, "bytes_per_s": network_counters()["bytes"]}
+        return {"cpu_ms_per_s": of_all(cpu_seconds) * 1e3, "bytes_per_s": network_counters()["bytes"]}
 
     cluster = make(options.program)
     try:
@@ -453,7 +451,7 @@ def bench_idle(make: type, options: argparse.Namespace) -> dict[str, float]:
         before = counters()
         time.sleep(IDLE_SECONDS)
         sums = {key: (count - before[key]) / IDLE_SECONDS for key, count in counters().items()}
-        sums |= {"resident_mb": kibibytes("VmRSS") * 1024 / 1e6, "without_mapped_files_mb": kibibytes("RssAnon") * 1024 / 1e6}
+        sums |= {"resident_mb": of_all(resident_bytes) / 1e6, "without_mapped_files_mb": of_all(private_bytes) / 1e6}
         return {key: total / len(cluster.names) for key, total in sums.items()}
     finally:
         cluster.stop()

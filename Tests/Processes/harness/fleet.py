@@ -22,6 +22,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from process_costs import cpu_seconds
+
 FOUNDERS: int = 3
 AT_ONCE: int = 8
 WORKLOADS: int = 3
@@ -123,10 +125,10 @@ class Node:
                 return False
 
     def cpu(self) -> float:
-        """Seconds of all its processes so far. The clock of another process has nanoseconds, where /proc has hundredths."""
+        """Seconds of all its processes so far."""
         if self.process:
             with contextlib.suppress(OSError):
-                return self.ended_cpu + time.clock_gettime((~self.process.pid << 3) | 2)
+                return self.ended_cpu + cpu_seconds(self.process.pid)
         return self.ended_cpu
 
     def written(self) -> int:
