@@ -32,4 +32,22 @@ import Testing
     pair.server.take(pair.client.flush(upTo: Self.piece.count))
     #expect(pair.server.recorder.bodies[call.id] == [1, 2, 3])
   }
+
+  @Test func `A stream keeps no buffer of the connection that is far larger than its piece`() throws {
+    let pair = Pair(client: .mesh, server: .mesh)
+    let stream = try #require(pair.client.session.request(request("POST /"), ends: false))
+    pair.server.take(pair.client.flush())
+    let piece = Array(Self.piece.prefix(20_000))
+    var output: [UInt8] = []
+    // The second piece leaves in the buffer that the stream has kept.
+    for capacity in [Self.piece.count, 0] {
+      output = []
+      output.reserveCapacity(capacity)
+      #expect(pair.client.write(stream, piece))
+      pair.client.session.send(into: &output)
+      #expect(pair.server.take(output) == nil)
+    }
+    #expect(output.capacity < 3 * piece.count)
+    #expect(pair.server.recorder.bodies[stream.id] == piece + piece)
+  }
 }

@@ -132,8 +132,8 @@ public final class HTTP2Stream {
     }
     state.sendStart = copied.upperBound
     if pending == 0 {
-      // Keep up to three times the limit: a bulk write can be twice the limit, and the allocator rounds that up.
-      sendBuffer.removeAll(keepingCapacity: sendBuffer.capacity < 3 * limit)
+      // A bulk write can be twice the limit, and the allocator rounds that up. A buffer from the connection has to fit the piece.
+      sendBuffer.removeAll(keepingCapacity: sendBuffer.capacity < 3 * min(limit, handsOver ? head.length : limit))
       state.sendStart = 0
     } else if state.sendStart >= limit, state.sendStart >= pending {
       // Compacting any earlier would move a long body again for each chunk that is sent.

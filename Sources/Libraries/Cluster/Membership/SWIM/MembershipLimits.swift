@@ -38,9 +38,9 @@ public enum MembershipLimits {
   /// The minimum gap between refutations or member syncs that worker nodes trigger. It is short enough that a worker gets its
   /// response within the minimum suspicion timeout.
   static let hintGap: Duration = .milliseconds(500)
-  /// Only pings carry the registry's digest and show that UDP works, so all members get one at least this often.
+  /// After this time, the next round spares no ping: heartbeats neither carry the registry's digest nor show that UDP works.
   static let fullRoundInterval: Duration = .seconds(1)
-  /// Without any datagram for this long, UDP counts as blocked: a node gets at least five a second.
+  /// Without any datagram for this long, UDP counts as blocked: every full round brings answers.
   static let deafness: Duration = .seconds(2)
   /// The largest cluster in which all nodes can afford to probe often and to verify a suspicion immediately.
   static let smallClusterMax: Int = 32
