@@ -14,7 +14,7 @@ import sys
 from builds import Build, builds
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Processes/harness"))
-from mesh import Mesh, eventually  # noqa: E402
+from mesh import Mesh, eventually  # noqa: E402, F401
 from process_costs import cpu_seconds, private_bytes, resident_bytes  # noqa: E402
 from required_tools import require  # noqa: E402
 
@@ -660,6 +660,3 @@ def answers(address, port):
             return True
     except OSError:
         return False
-
-
-__all__ = [name for name in dir() if not name.startswith("_")] + ["eventually", "time"]
