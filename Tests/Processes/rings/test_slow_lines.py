@@ -134,7 +134,7 @@ def test_small_calls_overtake_a_download_between_two_nodes(lab, timed):
         shell("east", "tc qdisc del dev h1 root")
 
 
-def test_a_node_stays_reachable_where_only_the_further_connection_is_refused(lab):
+def test_an_open_connection_carries_on_where_further_ones_are_refused(lab):
     needs.programs("tc", "nft")
     east, near = lab.east, lab.east.host("n1")
     notes, far = Way(east.client("n1", "reader").connect, "notes"), f"ip daddr {east.addresses['n2']} tcp dport 15008"
@@ -151,10 +151,17 @@ def test_a_node_stays_reachable_where_only_the_further_connection_is_refused(lab
     try:
         beside_a_download(notes, notes, notes)
         assert "packets 0 " not in run("nft list table inet wall")
-        assert "unreachable" not in east.command("services")
+        # Another identity needs a connection of its own, so the node must not count as reached.
+        with Way(east.client("n1", "newcomer").connect, "notes").open() as connection:
+            connection.request("GET", "http://notes/")
+            assert connection.getresponse().status == 503
+        assert "unreachable" in east.command("services")
+        with notes.open() as connection:
+            notes.seconds(connection)
     finally:
         shell("east", "tc qdisc del dev h1 root")
         run("nft delete table inet wall")
+    eventually(lambda: "unreachable" not in east.command("services"), "a probe brings the node back")
 
 
 def test_a_download_on_a_fast_line(lab, timed):
