@@ -21,15 +21,15 @@ import time
 from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "Load"))
+sys.path[:0] = [os.path.join(HERE, "../Load"), os.path.join(HERE, "../../Processes/harness")]
 from builds import Build, builds  # noqa: E402
 from page import setting, write_block  # noqa: E402
+from process_costs import cpu_seconds  # noqa: E402
 from tables import grid, microseconds, milliseconds, relative  # noqa: E402
 
 GO_SOURCES = "/usr/share/gocode"
 NO_SPINNING = ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]
 PEER_HOSTS = range(1, 60)
-TICKS = os.sysconf("SC_CLK_TCK")
 
 
 def note(text):
@@ -57,12 +57,6 @@ class Process:
         self.process.stdin.write(line + "\n")
         self.process.stdin.flush()
         return self.answer()
-
-    def seconds(self):
-        """Processor time so far, the kernel's included."""
-        with open(f"/proc/{self.process.pid}/stat") as file:
-            fields = file.read().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / TICKS
 
     def end(self):
         self.process.stdin.close()
@@ -210,9 +204,9 @@ class Bench:
         self.is_whole = False
 
     def measure(self, peer, size, concurrency, seconds):
-        before = [end.seconds() for end in (peer.server, peer.client)]
+        before = [cpu_seconds(end.process.pid) for end in (peer.server, peer.client)]
         answer = peer.client.ask(f"{peer.verb} {size} {concurrency} {seconds}")
-        after = [end.seconds() for end in (peer.server, peer.client)]
+        after = [cpu_seconds(end.process.pid) for end in (peer.server, peer.client)]
         answer["cpu"] = (sum(after) - sum(before)) * 1e6 / max(1, answer["calls"])
         answer["rate"] = answer["calls"] / answer["seconds"]
         return answer

@@ -128,8 +128,7 @@ class Bench:
 
     def measure(self, scenario: str, peers: list[Peer], load: Callable[[Peer], Result]) -> None:
         def checked(peer: Peer) -> Result | None:
-            pids = peer.pids()
-            before = peer.cpu_seconds(pids)
+            before = peer.cpu_seconds()
             try:
                 result = load(peer)
                 if result["requests"] <= result.get("errors", 0):
@@ -139,7 +138,7 @@ class Bench:
                 return None
             if result.get("errors"):
                 self.notes.append(f"{scenario}: {peer.name} had {result['errors']} errors in a round")
-            return {"cpuSeconds": peer.cpu_seconds(pids) - before, **result}
+            return {"cpuSeconds": peer.cpu_seconds() - before, **result}
 
         if not self.wanted(scenario):
             return
@@ -336,13 +335,13 @@ class Bench:
         count = 1000 if self.quick else 9000
         for peer in peers:
             address, port = peer.target("http")
-            before = peer.resident_bytes()
+            before = peer.private_bytes()
             client = subprocess.Popen(["taskset", "-c", "1", self.mesh_load, "idle", "--to", f"{address}:{port}",
                                        "--connections", str(count)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
             try:
                 if "idle" in client.stdout.readline():
                     time.sleep(0.5)
-                    self.note_memory(name, peer, max(1, peer.resident_bytes() - before) / count)
+                    self.note_memory(name, peer, max(1, peer.private_bytes() - before) / count)
                 else:
                     self.notes.append(f"{name}: {peer.name} did not keep {count} connections")
             finally:

@@ -2,6 +2,7 @@
 
 import grp
 import json
+import math
 import os
 import pwd
 import re
@@ -10,6 +11,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 
 from builds import Build, builds
 
@@ -122,14 +124,16 @@ class Peer:
             roots += parents.get(pid, [])
         return all_pids
 
-    def cpu_seconds(self, pids=None):
-        total = 0
-        for pid in pids or self.pids():
-            try:
-                total += cpu_seconds(pid)
-            except OSError:
-                pass
-        return total
+    def cpu_seconds(self) -> float:
+        """Read once it is quiet, by the rule of CPUMeter.swift, for the loads that cannot read it themselves."""
+        pids, before = self.pids(), -math.inf
+        for _ in range(200):
+            seconds = sum(map(cpu_seconds, pids))
+            if seconds - before < 0.0005:
+                break
+            before = seconds
+            time.sleep(0.005)
+        return seconds
 
     def accepted_connections(self) -> int:
         """Those of every program in its network namespace."""

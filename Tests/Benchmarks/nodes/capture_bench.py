@@ -7,7 +7,6 @@ A Service declares the port HTTP: without that, a captured connection also conne
 """
 
 import collections
-import glob
 import pathlib
 import re
 import resource
@@ -17,6 +16,7 @@ import sys
 import harness_path  # noqa: F401
 from capture_lab import Lab, obstacle, shell
 from mesh import eventually
+from process_costs import cpu_seconds
 from required_tools import require
 
 ROUNDS = 15
@@ -33,7 +33,7 @@ def node_pid(lab):
 
 
 def node_seconds(lab):
-    return sum(int(pathlib.Path(path).read_text().split()[0]) for path in glob.glob(f"/proc/{node_pid(lab)}/task/*/schedstat")) / 1e9
+    return cpu_seconds(int(node_pid(lab)))
 
 
 def client_seconds():

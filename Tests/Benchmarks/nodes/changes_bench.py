@@ -6,7 +6,6 @@ served  time from `apply` to the first right answer of every node's gateway, und
 """
 
 import argparse
-import glob
 import http.client
 import itertools
 import json
@@ -23,6 +22,7 @@ from load import Load
 from mesh import Mesh, UnixConnection, eventually
 from objects import GATEWAY, GATEWAY_PORT, document
 from paths import APPS
+from process_costs import cpu_seconds
 
 ENDPOINTS = 10
 SERVICES_A_NAMESPACE = 100
@@ -100,14 +100,7 @@ class MeasuredMesh(Mesh):
         return any(row["endpoint"] == endpoint and row["status"] == "healthy" for row in rows)
 
     def cpu_milliseconds(self):
-        total = 0
-        for path in glob.glob(f"/proc/{self.processes['n1'].pid}/task/*/schedstat"):
-            try:
-                with open(path) as file:
-                    total += int(file.read().split()[0])
-            except OSError:
-                continue  # The thread has ended.
-        return total / 1e6
+        return cpu_seconds(self.processes["n1"].pid) * 1000
 
     def is_idle(self):
         before = self.cpu_milliseconds()

@@ -5,8 +5,6 @@ usage: scripts/test/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py MESH
 
 import argparse
 import contextlib
-import glob
-import pathlib
 import re
 import statistics
 import subprocess
@@ -17,6 +15,7 @@ from concurrent import futures
 import harness_path  # noqa: F401
 import needs
 from filter_site import HTTP_PORT, FilterMesh
+from process_costs import cpu_seconds
 from required_tools import require
 
 # Those that the empty plug-in exports and a request without a body reaches.
@@ -26,15 +25,12 @@ ROUNDS = 11
 
 def measure(site, url):
     """The node's CPU time for a request that the gateway answers itself, with empty plug-ins and without."""
-    def nanoseconds():
-        return sum(int(pathlib.Path(path).read_text().split()[0]) for path in glob.glob(f"/proc/{site.processes['n1'].pid}/task/*/schedstat"))
-
     def microseconds_a_request():
         assert site.ask("/direct").status == 200
-        before = nanoseconds()
+        before = cpu_seconds(site.processes["n1"].pid)
         report = subprocess.run(["taskset", "-c", "1", "wrk", "-t1", "-c64", "-d1s", url], capture_output=True, text=True, check=True).stdout
         assert "Non-2xx" not in report, report
-        return (nanoseconds() - before) / int(re.search(r"(\d+) requests in", report)[1]) / 1000
+        return (cpu_seconds(site.processes["n1"].pid) - before) / int(re.search(r"(\d+) requests in", report)[1]) * 1e6
 
     site.open_gateway()
     subprocess.run(["taskset", "-apc", "0", str(site.processes["n1"].pid)], check=True, capture_output=True)

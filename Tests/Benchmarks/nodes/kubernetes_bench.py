@@ -3,11 +3,11 @@
 import statistics
 import sys
 import time
-from pathlib import Path
 
 import harness_path  # noqa: F401
 from kubernetes_cluster import Cluster
 from kubernetes_tools import route, routes, service
+from process_costs import cpu_seconds
 
 
 def measure(cluster):
@@ -21,13 +21,11 @@ def measure(cluster):
         print(f"{title}: first {times[0]:.1f} ms, then median {statistics.median(times[1:]):.1f} ms, most {max(times[1:]):.1f} ms")
 
     def idle(title):
-        def nanoseconds():
-            return {task: int(task.read_text().split()[0]) for task in Path(f"/proc/{cluster.processes['n2'].pid}/task").glob("*/schedstat")}
         time.sleep(3)
-        before = nanoseconds()
+        before = cpu_seconds(cluster.processes["n2"].pid)
         time.sleep(10)
-        used = sum(now - before.get(task, 0) for task, now in nanoseconds().items())
-        print(f"idle, {title}: {used / 1e7:.2f} ms of CPU a second, {cluster.resident_bytes('n2') / 1e6:.1f} MB")
+        used = cpu_seconds(cluster.processes["n2"].pid) - before
+        print(f"idle, {title}: {used * 100:.2f} ms of CPU a second, {cluster.resident_bytes('n2') / 1e6:.1f} MB")
 
     def change(turn):
         writer("PATCH", f"{path}/r0", route("r0", turn + 2))

@@ -4,7 +4,6 @@ wrk calls nginx through a hardened node with one worker. The node has one core, 
 port of one checks the user, and the other has --any-user. Ratios are taken round by round.
 """
 
-import glob
 import pathlib
 import re
 import statistics
@@ -14,13 +13,10 @@ import sys
 import harness_path  # noqa: F401
 from capture_bench import LOADS, NGINX, SERVICE
 from mesh import Mesh, eventually
+from process_costs import cpu_seconds
 from required_tools import require
 
 CLIENTS = {"checked": (), "open": ("--any-user",)}
-
-
-def node_seconds(pid):
-    return sum(int(pathlib.Path(path).read_text().split()[0]) for path in glob.glob(f"/proc/{pid}/task/*/schedstat")) / 1e9
 
 
 def proxy_address(mesh, client):
@@ -29,10 +25,10 @@ def proxy_address(mesh, client):
 
 
 def microseconds(pid, proxy, options):
-    before = node_seconds(pid)
+    before = cpu_seconds(pid)
     output = subprocess.check_output(f"taskset -c 1 wrk -t 1 -c 64 -d 1 -H 'Host: origin:9000' {options} http://{proxy}/", shell=True, text=True)
     assert "Non-2xx" not in output, output
-    return (node_seconds(pid) - before) / int(re.search(r"(\d+) requests in", output)[1]) * 1e6
+    return (cpu_seconds(pid) - before) / int(re.search(r"(\d+) requests in", output)[1]) * 1e6
 
 
 def main(program, rounds="30"):

@@ -18,6 +18,7 @@ import time
 import urllib.parse
 
 from objects import stream
+from process_costs import resident_bytes
 
 METRICS_PORT = 15020
 # Only ends a command that hangs.
@@ -270,11 +271,7 @@ class Mesh:
         return url.hostname, url.port
 
     def resident_bytes(self, node):
-        with open(f"/proc/{self.processes[node].pid}/status") as status:
-            for line in status:
-                if line.startswith("VmRSS:"):
-                    return int(line.split()[1]) * 1024
-        return 0
+        return resident_bytes(self.processes[node].pid)
 
     def log(self, name, lines=20):
         """The end of a node's log without the access log, and how many of those lines there were by status and flags."""

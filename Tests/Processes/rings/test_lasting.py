@@ -5,7 +5,6 @@ import http.client
 import json
 import os
 import pathlib
-import re
 import resource
 import signal
 import socket
@@ -17,6 +16,7 @@ from guard_lab import ISTIO_PORT, gateway, login, password, routes, target, to, 
 from lasting_lab import CHECK_PORT, DATABASE_PORT, LastingLab, RawServer, Session
 from mesh import eventually
 from objects import document
+from process_costs import private_bytes, status_bytes
 from replaceable import has_ended
 
 DENY = document("AuthorizationPolicy", "deny", {"selector": {"matchLabels": {"app": "pg"}}, "action": "DENY", "rules": [{}]})
@@ -71,9 +71,6 @@ def test_the_oldest_process_is_listed_counted_and_follows_a_policy(lab):
 
 def test_idle_connections_outlast_five_reloads(mesh_node, request):
     """--whole opens 10,000, and prints what they and the old processes cost."""
-    def kilobytes(pid, field="RssAnon"):
-        return int(re.search(rf"{field}:\s*(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[1])
-
     count = 10_000 if request.config.getoption("--whole") else 100
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with LastingLab(mesh_node) as lab:
@@ -82,17 +79,17 @@ def test_idle_connections_outlast_five_reloads(mesh_node, request):
         lab.open()
         lab.run("pg", DATABASE_PORT, [sys.executable, "-c", ECHO, lab.addresses["n2"]], "n2", ["--protocol", "tcp"])
         lab.session()
-        empty = {node: kilobytes(lab.pid(node)) for node in lab.addresses}
+        empty = {node: private_bytes(lab.pid(node)) for node in lab.addresses}
         for _ in range(count):
             lab.session()
-        print({node: f"{(kilobytes(lab.pid(node)) - before) / count:.1f} KiB for a connection" for node, before in empty.items()})
+        print({node: f"{(private_bytes(lab.pid(node)) - before) / count / 1024:.1f} KiB for a connection" for node, before in empty.items()})
         for _ in range(5):
             for node in lab.addresses:
                 lab.reload(node)
             lab.session()
         for node in lab.addresses:
             eventually(lambda: sum(map(bool, lab.old_processes(node).values())) == 5, "five old processes report", 60)
-            print(node, [f"{kilobytes(pid) >> 10} + {kilobytes(pid, 'RssFile') >> 10} MiB mapped" for pid in lab.old_processes(node)])
+            print(node, [f"{private_bytes(pid) >> 20} + {status_bytes(pid, 'RssFile') >> 20} MiB mapped" for pid in lab.old_processes(node)])
         assert all(session.works() for session in lab.sessions)
 
 
