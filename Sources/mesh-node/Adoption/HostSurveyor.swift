@@ -149,7 +149,7 @@ struct HostSurveyor {
       var program = Program(.container, container.name)
       program.alias = container.labels[ComposeLabel.service]
       program.project = program.alias == nil ? nil : container.project
-      program.publishedPorts = Set(container.published.values)
+      program.publishedPorts = PortProbe.publishedPorts(of: container, nodeAddress: nodeAddress)
       program.isAttached = container.network.map(captured.contains) == true
       program.obstacle = ContainerPlan.obstacle(container)
       if let task = container.labels[NomadTask.label] {

@@ -13,6 +13,13 @@ struct PortProbe {
   let client: AdminClient
   let survey: HostSurvey
 
+  /// The container's ports that are published on an address that other hosts can reach.
+  static func publishedPorts(of container: EngineContainer, nodeAddress: IPAddress) -> Set<UInt16> {
+    let outward = ClusterFile.addressesByInterface().filter { name, _ in !bridges.contains(where: name.hasPrefix) }
+    let addresses = [nodeAddress] + outward.compactMap { _, text in IPAddress(text) }.filter { !$0.isLoopback }
+    return Set(addresses.flatMap(container.ports(publishedOn:)))
+  }
+
   /// - Parameter places: all at one address.
   func exposures(of places: [SocketAddress]) -> [PortExposure] {
     guard let address = places.first?.ip else { return [] }

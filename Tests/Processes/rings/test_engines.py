@@ -136,6 +136,25 @@ def test_a_task_of_nomad_is_one_service_through_its_deployments(site):
     assert caller_at(site.front, "books-api:8000") == "default/sa/probe"
 
 
+def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cannot_reach(site):
+    host = site.back
+    bridge = host.text("docker network inspect bridge -f '{{(index .IPAM.Config 0).Gateway}}'")
+    host.run("ip address add 192.0.2.200/32 dev eth0")
+    reachable = {8001: f"{host.address}:8001:8001", 8002: "8002", 8003: "192.0.2.200:8003:8003", 8004: "8004:8004"}
+    local = {8005: "127.0.0.1:8005:8005", 8006: f"{bridge}:8006:8006"}
+    options = " ".join(f"-p {binding}" for binding in (*reachable.values(), *local.values()))
+    listen = "for port in {}; do busybox httpd -p $port; done".format
+    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listen('8001 8002 8003 8005 8006 8007')}; exec sleep infinity'")
+    eventually(lambda: "--port 8007" in host.text("mesh-node adopt doors"), "the container listens", 60)
+    host.run("mesh-node adopt doors --yes")
+    expected = {port: "404" if port in reachable else "403" for port in range(8001, 8008)}
+    # At a start, the engine has not chosen the host's ports yet.
+    for step in ("true", "docker restart doors"):
+        host.run(f"{step}; docker exec doors sh -c '{listen(8004)}'")
+        eventually(lambda: {port: status_at(site.front, f"doors:{port}") for port in expected} == expected, f"{expected} after {step}", 120)
+    host.run("mesh-node detach --container doors; docker rm -f doors; ip address delete 192.0.2.200/32 dev eth0")
+
+
 def test_the_only_replica_gets_calls_though_unhealthy_and_a_project_can_fail_closed(site):
     host = site.back
     host.compose("shop", "up -d --wait api db", REPLICAS=1)

@@ -1,6 +1,7 @@
 import Admin
 import Capture
 import Networking
+import Nodes
 import Primitives
 import SnapshotModel
 
@@ -23,6 +24,7 @@ struct ContainerPlan {
   let arguments: [String]
   /// The arguments that are passed on to each `attach --pid`.
   private let shared: [String]
+  private let nodeAddress: IPAddress
   private let onlyProject: String?
   private let ignoresEngineHealth: Bool
   private let guardsAllPorts: Bool = GuardedPorts.inEnvironment != .declared
@@ -32,6 +34,7 @@ struct ContainerPlan {
     self.selector = selector
     self.engine = engine
     client = try AdminClient(given)
+    nodeAddress = IPAddress(try ClusterFile.load(given).chosenNode(given).address) ?? .any
     let flags = given.flag("ignore-health") ? ["--ignore-health"] : []
     ignoresEngineHealth =
       !flags.isEmpty || ["health-path", "health-grpc", "health-exec", "health-port"].contains { given.value($0) != nil }
@@ -152,11 +155,24 @@ struct ContainerPlan {
 
   /// The arguments of `attach --pid` for the container.
   func arguments(for container: EngineContainer) -> [String] {
-    let ports = (try? request(for: container).ports) ?? []
-    let published = container.published.filter { ports.contains($0.value) }
+    let request = try? request(for: container)
+    var published = container.published.filter { request?.ports.contains($0.value) == true }.mapValues { "\($0)" }
+    if !PrivatePortLabel.all(in: request?.labels ?? [:]).isEmpty {
+      let all = PortProbe.publishedPorts(of: container, nodeAddress: nodeAddress)
+      published[0] = Self.labelValue(listing: all.subtracting(published.values.compactMap { UInt16($0) }))
+    }
     let aliases = isOfProject ? ComposeProject.aliases(of: container) : []
     return describe(container) + published.map { "--label=\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
       + aliases.map { "--label=\(ContainerLabels.key(ofAlias: $0))=" }
+  }
+
+  /// Lists as many ranges as fit into a label, and the other ports stay private. Nil without ports.
+  private static func labelValue(listing ports: Set<UInt16>) -> String? {
+    let firsts = ports.filter { !ports.contains($0 &- 1) }.sorted()
+    let lasts = ports.filter { !ports.contains($0 &+ 1) }.sorted()
+    var ranges = zip(firsts, lasts).map { $0 == $1 ? "\($0)" : "\($0)-\($1)" }.prefix(DNSLabel.bytesMax)
+    while ranges.joined(separator: ".").utf8.count > DNSLabel.bytesMax { ranges.removeLast() }
+    return ranges.isEmpty ? nil : ranges.joined(separator: ".")
   }
 
   /// The name of its service in the mesh.

@@ -1,4 +1,5 @@
 import Glibc
+import Networking
 import Primitives
 
 /// A container as Docker's Engine API describes it.
@@ -145,6 +146,8 @@ public struct EngineContainer: Sendable, Codable {
   public let ports: [UInt16]
   /// Maps host ports to container ports, omitting ports that are published on only one host address.
   public let published: [UInt16: UInt16]
+  /// The container ports that are published on each host address. The runtime hook of earlier releases does not send them.
+  private let portsByHostAddress: [String: [UInt16]]?
   private var storedExtras: Extras?
 
   public var extras: Extras {
@@ -169,6 +172,7 @@ public struct EngineContainer: Sendable, Codable {
     self.runtime = runtime
     self.stopSignal = stopSignal
     self.published = published
+    portsByHostAddress = Dictionary(grouping: bindings, by: \.address).mapValues { $0.map(\.inner) }
     ports = bound.sorted() + Set(exposed).subtracting(bound).sorted()
   }
 
@@ -212,6 +216,12 @@ public struct EngineContainer: Sendable, Codable {
       first <= last
     else { return [] }
     return Array(first...last)
+  }
+
+  /// The container ports that callers reach through this address of the host.
+  public func ports(publishedOn address: IPAddress) -> Set<UInt16> {
+    let bound = (portsByHostAddress ?? [:]).filter { ["", "0.0.0.0", "::"].contains($0.key) || IPAddress($0.key) == address }
+    return Set(published.values).union(bound.values.joined())
   }
 
   /// Whether the signal stops the container. Others, such as SIGHUP for nginx, leave it in service.
