@@ -24,7 +24,8 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "../Load"), os.path.join(HERE, "../../Processes/harness")]
 from builds import Build, builds  # noqa: E402
 from page import setting, write_block  # noqa: E402
-from process_costs import cpu_seconds  # noqa: E402
+from process_costs import cpu_seconds_once_quiet  # noqa: E402
+from rounds import one_set  # noqa: E402
 from tables import grid, microseconds, milliseconds, relative  # noqa: E402
 
 GO_SOURCES = "/usr/share/gocode"
@@ -204,12 +205,11 @@ class Bench:
         self.is_whole = False
 
     def measure(self, peer, size, concurrency, seconds):
-        before = [cpu_seconds(end.process.pid) for end in (peer.server, peer.client)]
+        pids = (peer.server.process.pid, peer.client.process.pid)
+        before = cpu_seconds_once_quiet(pids)
         answer = peer.client.ask(f"{peer.verb} {size} {concurrency} {seconds}")
-        after = [cpu_seconds(end.process.pid) for end in (peer.server, peer.client)]
-        answer["cpu"] = (sum(after) - sum(before)) * 1e6 / max(1, answer["calls"])
-        answer["rate"] = answer["calls"] / answer["seconds"]
-        return answer
+        spent = cpu_seconds_once_quiet(pids) - before
+        return {**answer, "cpuSeconds": spent, "requests": max(1, answer["calls"]), "rate": answer["calls"] / answer["seconds"]}
 
     def run(self):
         self.start()
@@ -218,9 +218,8 @@ class Bench:
         for size in (100, 10_000):
             for concurrency in (1, 64, 1_000):
                 for _ in range(self.rounds):
-                    for peer in self.peers:
-                        self.calls.setdefault((size, concurrency, peer.name), []).append(
-                            self.measure(peer, size, concurrency, self.seconds))
+                    for peer, result in one_set(self.peers, lambda peer: self.measure(peer, size, concurrency, self.seconds), rounds=1).items():
+                        self.calls.setdefault((size, concurrency, peer.name), []).append(result)
         if not self.only:
             self.lanes = self.peers[0].client.ask(f"lanes {self.megabytes}")
 

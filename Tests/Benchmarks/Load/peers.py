@@ -2,7 +2,6 @@
 
 import grp
 import json
-import math
 import os
 import pwd
 import re
@@ -11,13 +10,12 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 
 from builds import Build, builds
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Processes/harness"))
 from mesh import Mesh, eventually  # noqa: E402, F401
-from process_costs import cpu_seconds, private_bytes, resident_bytes  # noqa: E402
+from process_costs import cpu_seconds_once_quiet, private_bytes, resident_bytes  # noqa: E402
 from required_tools import require  # noqa: E402
 
 HTTP, GRPC, TCP, TLS = 8080, 8082, 8084, 8443
@@ -125,15 +123,7 @@ class Peer:
         return all_pids
 
     def cpu_seconds(self) -> float:
-        """Read once it is quiet, by the rule of CPUMeter.swift, for the loads that cannot read it themselves."""
-        pids, before = self.pids(), -math.inf
-        for _ in range(200):
-            seconds = sum(map(cpu_seconds, pids))
-            if seconds - before < 0.0005:
-                break
-            before = seconds
-            time.sleep(0.005)
-        return seconds
+        return cpu_seconds_once_quiet(self.pids())
 
     def accepted_connections(self) -> int:
         """Those of every program in its network namespace."""

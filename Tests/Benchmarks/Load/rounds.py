@@ -1,4 +1,4 @@
-"""The method of every comparison of proxies: short rounds in alternation, which cancel the changing speed of a shared machine.
+"""The method of every comparison of CPU: short rounds in alternation, which cancel the changing speed of a shared machine.
 
 Only one load runs at a time, and a proxy's CPU counts only during its own. So its periodic work counts once.
 """
