@@ -16,6 +16,7 @@ import time
 import urllib.request
 
 import harness_path  # noqa: F401
+import process_costs
 from mesh import Mesh, eventually
 from required_tools import require
 
@@ -29,11 +30,12 @@ SCRAPES = 51
 
 
 def cpu_seconds(mesh):
-    """For each node, of all threads but the workers, whose time is the traffic's."""
-    def of(task):
+    """For each node, without the workers, whose time is the traffic's. A sum of the other threads would lose those that have ended."""
+    def of_worker(task):
         is_worker = pathlib.Path(task, "comm").read_text().startswith("mesh-worker")
-        return 0 if is_worker else int(pathlib.Path(task, "schedstat").read_text().split()[0]) / 1e9
-    return [sum(map(of, glob.glob(f"/proc/{mesh.processes[node].pid}/task/*"))) for node in mesh.addresses]
+        return int(pathlib.Path(task, "schedstat").read_text().split()[0]) / 1e9 if is_worker else 0
+    pids = [mesh.processes[node].pid for node in mesh.addresses]
+    return [process_costs.cpu_seconds(pid) - sum(map(of_worker, glob.glob(f"/proc/{pid}/task/*"))) for pid in pids]
 
 
 async def register(mesh, index):

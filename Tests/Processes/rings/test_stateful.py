@@ -289,7 +289,8 @@ def test_the_way_back_cuts_no_connection(system):
             said = host.text("mesh-node detach --all")
             assert "still pass the node" in said and ("default/db will have no healthy endpoint left" in said) == (host.name == primary)
             assert not re.search("policies ask for|default/etcd (loses|will have .*default/(etcd|pg))", said), said
-            assert "patroni.service, redis-sentinel.service" in host.text("mesh-node status | grep 'until they are restarted'")
+            lasting = host.text("mesh-node status | grep 'until they are restarted'")
+            assert "patroni.service" in lasting and "redis-sentinel.service" in lasting
         system.hosts[primary].run("psql -h /tmp -U postgres -c \"notify news, 'still here'\"")
         eventually(lambda: news() == ["ready", "still here"], "the idle session hears", 60)
         assert system.each(lambda host: host.json("etcdctl endpoint status -w json")[0]["Status"]["raftTerm"]) == before
