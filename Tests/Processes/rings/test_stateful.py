@@ -289,8 +289,8 @@ def test_the_way_back_cuts_no_connection(system):
             said = host.text("mesh-node detach --all")
             assert "still pass the node" in said and ("default/db will have no healthy endpoint left" in said) == (host.name == primary)
             assert not re.search("policies ask for|default/etcd (loses|will have .*default/(etcd|pg))", said), said
-            lasting = host.text("mesh-node status | grep 'until they are restarted'")
-            assert "patroni.service" in lasting and "redis-sentinel.service" in lasting
+            units = "patroni.service, " + "rabbitmq-server.service, " * system.is_whole + "redis-sentinel.service"
+            assert units in host.text("mesh-node status | grep 'until they are restarted'")
         system.hosts[primary].run("psql -h /tmp -U postgres -c \"notify news, 'still here'\"")
         eventually(lambda: news() == ["ready", "still here"], "the idle session hears", 60)
         assert system.each(lambda host: host.json("etcdctl endpoint status -w json")[0]["Status"]["raftTerm"]) == before
