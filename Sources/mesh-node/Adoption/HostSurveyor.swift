@@ -6,6 +6,7 @@ import MeshObjects
 import Networking
 import Nodes
 import Primitives
+import SnapshotModel
 
 /// Asks systemd, /proc, the container engines and the node what runs on this host.
 struct HostSurveyor {
@@ -149,7 +150,6 @@ struct HostSurveyor {
       var program = Program(.container, container.name)
       program.alias = container.labels[ComposeLabel.service]
       program.project = program.alias == nil ? nil : container.project
-      program.publishedPorts = PortProbe.publishedPorts(of: container, nodeAddress: nodeAddress)
       program.isAttached = container.network.map(captured.contains) == true
       program.obstacle = ContainerPlan.obstacle(container)
       if let task = container.labels[NomadTask.label] {
@@ -171,6 +171,10 @@ struct HostSurveyor {
       program.process = process
       networks[network] = networks[network] ?? container.name
       program.add(tcp: ProcessSockets.tables("tcp", of: "\(process)"), udp: ProcessSockets.tables("udp", of: "\(process)"))
+      let declared = program.project == nil ? program.listeners.compactMap(\.port) : container.ports
+      let fixed = Set(container.published.values).intersection(declared)
+      let reachable = PortProbe.reachablePorts(of: container, besides: fixed, nodeAddress: nodeAddress)
+      program.publishedPorts = fixed.union(reachable.ports)
       return program
     }
   }

@@ -3,28 +3,35 @@ import Capture
 import Networking
 import Nodes
 import Primitives
+import SnapshotModel
 
 /// Tries ports of this host from the other nodes and from this host's containers.
 struct PortProbe {
-  /// The bridges of container engines, which no other host reaches.
-  private static let bridges: [String] = ["docker", "br-", "podman", "cni-podman", "nomad"]
   private static let timeout: Duration = .milliseconds(300)
 
   let client: AdminClient
   let survey: HostSurvey
 
   /// The container's ports that are published on an address that other hosts can reach.
-  static func publishedPorts(of container: EngineContainer, nodeAddress: IPAddress) -> Set<UInt16> {
-    let outward = ClusterFile.addressesByInterface().filter { name, _ in !bridges.contains(where: name.hasPrefix) }
-    let addresses = [nodeAddress] + outward.compactMap { _, text in IPAddress(text) }.filter { !$0.isLoopback }
-    return Set(addresses.flatMap(container.ports(publishedOn:)))
+  static func reachablePorts(of container: EngineContainer, besides known: some Sequence<UInt16>, nodeAddress: IPAddress)
+    -> ReachablePorts
+  {
+    let outward = [nodeAddress] + hostAddresses(onBridges: false).filter { !$0.isLoopback }
+    return ReachablePorts(container.ports(publishedOn: outward).subtracting(known))
+  }
+
+  /// - Parameter onBridges: selects the bridges of container engines, which no other host reaches, or the other interfaces.
+  private static func hostAddresses(onBridges: Bool) -> [IPAddress] {
+    let bridges = ["docker", "br-", "podman", "cni-podman", "nomad"]
+    return ClusterFile.addressesByInterface().compactMap { name, text in
+      bridges.contains(where: name.hasPrefix) == onBridges ? IPAddress(text) : nil
+    }
   }
 
   /// - Parameter places: all at one address.
   func exposures(of places: [SocketAddress]) -> [PortExposure] {
     guard let address = places.first?.ip else { return [] }
-    let onBridges = ClusterFile.addressesByInterface().filter { name, _ in Self.bridges.contains(where: name.hasPrefix) }
-    let isOnBridge = address != survey.nodeAddress && onBridges.contains { _, text in IPAddress(text) == address }
+    let isOnBridge = address != survey.nodeAddress && Self.hostAddresses(onBridges: true).contains(address)
     let others = ((try? client.call(AdminAPI.members))?.count { $0.state != "left" } ?? 0) - 1
     let answers = address == survey.nodeAddress ? askNodes(places.compactMap(\.port)) : []
     return places.map { place in

@@ -92,8 +92,8 @@ import Testing
       """
     let container = try JSONDecoder().decode(PodmanSpec.self, from: Data(text.utf8)).container(starting: 7)
     #expect(container.ports == [81, 65535, 90] && container.published == [7000: 65535])
-    #expect(container.ports(publishedOn: try #require(IPAddress("127.0.0.1"))) == [81, 65535])
-    #expect(container.ports(publishedOn: try #require(IPAddress("192.0.2.1"))) == [65535])
+    #expect(container.ports(publishedOn: [try #require(IPAddress("127.0.0.1"))]) == [81, 65535])
+    #expect(container.ports(publishedOn: [try #require(IPAddress("192.0.2.1"))]) == [65535])
     #expect(container.condition == .starting && ComposeProject(portsMax: 64).reasonToSkip(container) != nil)
   }
 

@@ -57,10 +57,8 @@ import Testing
     var container = try workload("db", on: 2, at: "127.115.0.2")
     container.labels[PublishedPorts.label(ofHostPort: 8088)] = "6000"
     container.labels[PublishedPorts.label(ofHostPort: 8089)] = "22"
-    container.labels[PublishedPorts.label(ofHostPort: 0)] = "80.5999-6001.9-1.-"
     let snapshot = try compile([container])
-    #expect([8088, 8089, 6000, 0].map { called("10.0.0.2", $0, in: snapshot) } == ["10.0.0.2", nil, nil, nil])
-    #expect(PublishedPorts.all(in: container.labels).filter { $0.host == 0 }.map(\.container) == [80, 5999, 6000, 6001])
+    #expect([8088, 8089, 6000].map { called("10.0.0.2", $0, in: snapshot) } == ["10.0.0.2", nil, nil])
   }
 
   private func guarded(_ service: String, on number: Int, _ kind: OtherPorts = .addressed) throws -> WorkloadRecord {

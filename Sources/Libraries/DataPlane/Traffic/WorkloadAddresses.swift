@@ -49,9 +49,7 @@ public final class WorkloadAddresses: Sendable {
     for (index, facts) in snapshot.workloads.enumerated() {
       let ports = facts.hostPorts.isEmpty ? PublishedPorts.all(in: facts.labels) : facts.hostPorts.map { ($0.port, $0.port) }
       for address in facts.nodeAddresses + facts.floatingAddresses {
-        for (outer, inner) in ports where outer != 0 {
-          workloads[Place(address: address, port: outer), default: []].append((index, inner))
-        }
+        for (outer, inner) in ports { workloads[Place(address: address, port: outer), default: []].append((index, inner)) }
         if facts.site == nil, OtherPorts(labels: facts.labels) == .addressed { nodes[address] = facts.node }
       }
       guard facts.site == nil, let service = facts.service else { continue }

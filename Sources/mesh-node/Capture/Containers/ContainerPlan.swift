@@ -33,8 +33,10 @@ struct ContainerPlan {
   init(_ selector: ContainerSelector, _ given: Arguments, engine: ContainerEngine, containers: [EngineContainer]) throws {
     self.selector = selector
     self.engine = engine
-    client = try AdminClient(given)
-    nodeAddress = IPAddress(try ClusterFile.load(given).chosenNode(given).address) ?? .any
+    let file = try ClusterFile.load(given)
+    let node = try file.chosenNode(given)
+    client = AdminClient(of: node, in: file)
+    nodeAddress = IPAddress(node.address) ?? .any
     let flags = given.flag("ignore-health") ? ["--ignore-health"] : []
     ignoresEngineHealth =
       !flags.isEmpty || ["health-path", "health-grpc", "health-exec", "health-port"].contains { given.value($0) != nil }
@@ -156,23 +158,14 @@ struct ContainerPlan {
   /// The arguments of `attach --pid` for the container.
   func arguments(for container: EngineContainer) -> [String] {
     let request = try? request(for: container)
-    var published = container.published.filter { request?.ports.contains($0.value) == true }.mapValues { "\($0)" }
+    let published = container.published.filter { request?.ports.contains($0.value) == true }
+    var labels = published.map { "\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
     if !PrivatePortLabel.all(in: request?.labels ?? [:]).isEmpty {
-      let all = PortProbe.publishedPorts(of: container, nodeAddress: nodeAddress)
-      published[0] = Self.labelValue(listing: all.subtracting(published.values.compactMap { UInt16($0) }))
+      let reachable = PortProbe.reachablePorts(of: container, besides: published.values, nodeAddress: nodeAddress)
+      if !reachable.labelValue.isEmpty { labels.append("\(ReachablePorts.label)=\(reachable.labelValue)") }
     }
-    let aliases = isOfProject ? ComposeProject.aliases(of: container) : []
-    return describe(container) + published.map { "--label=\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
-      + aliases.map { "--label=\(ContainerLabels.key(ofAlias: $0))=" }
-  }
-
-  /// Lists as many ranges as fit into a label, and the other ports stay private. Nil without ports.
-  private static func labelValue(listing ports: Set<UInt16>) -> String? {
-    let firsts = ports.filter { !ports.contains($0 &- 1) }.sorted()
-    let lasts = ports.filter { !ports.contains($0 &+ 1) }.sorted()
-    var ranges = zip(firsts, lasts).map { $0 == $1 ? "\($0)" : "\($0)-\($1)" }.prefix(DNSLabel.bytesMax)
-    while ranges.joined(separator: ".").utf8.count > DNSLabel.bytesMax { ranges.removeLast() }
-    return ranges.isEmpty ? nil : ranges.joined(separator: ".")
+    if isOfProject { labels += ComposeProject.aliases(of: container).map { "\(ContainerLabels.key(ofAlias: $0))=" } }
+    return describe(container) + labels.map { "--label=\($0)" }
   }
 
   /// The name of its service in the mesh.

@@ -12,7 +12,8 @@ struct PrivatePorts {
   init?(of record: WorkloadRecord, among neighbours: [WorkloadRecord], rootNamespace: String) {
     let labels = PrivatePortLabel.all(in: record.labels)
     guard !labels.isEmpty else { return nil }
-    let published = PublishedPorts.all(in: record.labels).map(\.container).sorted()
+    let published =
+      PublishedPorts.all(in: record.labels).map(\.container).sorted() + ReachablePorts(labels: record.labels).ports
     rules = labels.enumerated().map { number, label in
       let admitted = neighbours.filter { label.admitsContainers || $0.sharesNetwork(with: record) }.map(\.address)
       let source = [

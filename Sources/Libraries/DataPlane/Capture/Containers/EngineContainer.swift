@@ -131,6 +131,8 @@ public struct EngineContainer: Sendable, Codable {
     let inner: UInt16
   }
 
+  private static let wildcards: Set<String> = ["", "0.0.0.0", "::"]
+
   public let name: String
   public let labels: [String: String]
   /// nil while it is stopped.
@@ -161,7 +163,7 @@ public struct EngineContainer: Sendable, Codable {
   ) {
     let bound = Set(bindings.map(\.inner))
     var published: [UInt16: UInt16] = [:]
-    for binding in bindings where ["", "0.0.0.0", "::"].contains(binding.address) {
+    for binding in bindings where Self.wildcards.contains(binding.address) {
       if let outer = binding.outer, outer != 0 { published[outer] = binding.inner }
     }
     self.name = name
@@ -218,9 +220,11 @@ public struct EngineContainer: Sendable, Codable {
     return Array(first...last)
   }
 
-  /// The container ports that callers reach through this address of the host.
-  public func ports(publishedOn address: IPAddress) -> Set<UInt16> {
-    let bound = (portsByHostAddress ?? [:]).filter { ["", "0.0.0.0", "::"].contains($0.key) || IPAddress($0.key) == address }
+  /// The container ports that callers reach through these addresses of the host.
+  public func ports(publishedOn addresses: [IPAddress]) -> Set<UInt16> {
+    let bound = (portsByHostAddress ?? [:]).filter { address, _ in
+      Self.wildcards.contains(address) || IPAddress(address).map(addresses.contains) == true
+    }
     return Set(published.values).union(bound.values.joined())
   }
 
