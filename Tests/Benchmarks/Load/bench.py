@@ -72,6 +72,15 @@ def execute(command: list[str]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=120)
 
 
+def metered(load: Callable[[Peer], Result]) -> Callable[[Peer], Result]:
+    """Adds the peer's CPU time to the result of a load that cannot read it, as mesh-load does."""
+    def run(peer: Peer) -> Result:
+        before = peer.cpu_seconds()
+        return {**load(peer), "cpuSeconds": peer.cpu_seconds() - before}
+
+    return run
+
+
 class Bench:
     def __init__(self, mesh_node, mesh_load, quick, only, for_manual=False, controls: Sequence[str] = ()):
         self.mesh_node, self.mesh_load, self.quick, self.only = mesh_node, mesh_load, quick, only
@@ -128,7 +137,6 @@ class Bench:
 
     def measure(self, scenario: str, peers: list[Peer], load: Callable[[Peer], Result]) -> None:
         def checked(peer: Peer) -> Result | None:
-            before = peer.cpu_seconds()
             try:
                 result = load(peer)
                 if result["requests"] <= result.get("errors", 0):
@@ -138,7 +146,7 @@ class Bench:
                 return None
             if result.get("errors"):
                 self.notes.append(f"{scenario}: {peer.name} had {result['errors']} errors in a round")
-            return {"cpuSeconds": peer.cpu_seconds() - before, **result}
+            return {"cpuSeconds": 0, **result} if isinstance(peer, Direct) else result
 
         if not self.wanted(scenario):
             return
@@ -206,14 +214,14 @@ class Bench:
                          lambda peer: self.http(peer, connections=connections))
         self.measure("HTTP/1.1, 64 KB, 64 connections", bulk, lambda peer: self.http(peer, path="/bytes/65536"))
         self.measure(LONG_BODIES, bulk, lambda peer: self.http(peer, path="/bytes/10485760", connections=8))
-        self.measure(HTTP2, self.able(peers, "http2"), lambda peer: self.h2load(peer, "http2", requests=3200))
+        self.measure(HTTP2, self.able(peers, "http2"), metered(lambda peer: self.h2load(peer, "http2", requests=3200)))
         body = self.messages("one.bin", 1)
         call = ("-H", "content-type: application/grpc", "-H", "te: trailers", "-d")
         self.measure(UNARY, self.able(peers, "grpc"),
-                     lambda peer: self.h2load(peer, "grpc", *call, body, path="/bench.Echo/Call", requests=3200))
+                     metered(lambda peer: self.h2load(peer, "grpc", *call, body, path="/bench.Echo/Call", requests=3200)))
         stream = self.messages("stream.bin", 64)
         self.measure(STREAMING, self.able(peers, "grpc"),
-                     lambda peer: self.h2load(peer, "grpc", *call, stream, path="/bench.Echo/Stream", requests=640))
+                     metered(lambda peer: self.h2load(peer, "grpc", *call, stream, path="/bench.Echo/Stream", requests=640)))
         self.measure("new connections, plain", web, lambda peer: self.connect(peer, "http"))
         self.measure("new connections, TLS 1.3", self.able(peers, "tls"),
                      lambda peer: self.connect(peer, "tls", "--tls", "bench.example"))
