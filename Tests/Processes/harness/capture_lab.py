@@ -37,9 +37,9 @@ def shell(script, check=True):
 
 def obstacle():
     """Why this machine cannot run the tests, or None."""
-    if reason := namespaces.bridge_obstacle() or debian.prepare():
-        return reason
     with namespaces.machine_network():
+        if reason := namespaces.bridge_obstacle() or debian.prepare():
+            return reason
         subprocess.run([ROOT / "scripts/install/tools", *TOOLS], check=True)
     if missing := [tool for tool in TOOLS if not shutil.which(tool)]:
         return f"missing: {', '.join(missing)}"
