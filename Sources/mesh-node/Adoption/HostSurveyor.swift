@@ -172,7 +172,7 @@ struct HostSurveyor {
       networks[network] = networks[network] ?? container.name
       program.add(tcp: ProcessSockets.tables("tcp", of: "\(process)"), udp: ProcessSockets.tables("udp", of: "\(process)"))
       let declared = program.project == nil ? program.listeners.compactMap(\.port) : container.ports
-      let fixed = Set(container.published.values).intersection(declared)
+      let fixed = Set(container.published(at: nodeAddress).values).intersection(declared)
       let reachable = PortProbe.reachablePorts(of: container, besides: fixed, nodeAddress: nodeAddress)
       program.publishedPorts = fixed.union(reachable.ports)
       return program

@@ -12,26 +12,27 @@ struct PortProbe {
   let client: AdminClient
   let survey: HostSurvey
 
-  /// The container's ports that are published on an address that other hosts can reach.
+  /// The container's ports that are published for other hosts. A floating address counts though the host may lack it now.
   static func reachablePorts(of container: EngineContainer, besides known: some Sequence<UInt16>, nodeAddress: IPAddress)
     -> ReachablePorts
   {
-    let outward = [nodeAddress] + hostAddresses(onBridges: false).filter { !$0.isLoopback }
-    return ReachablePorts(container.ports(publishedOn: outward).subtracting(known))
+    let onBridges = bridgeAddresses()
+    let ports = container.publishedPorts { $0 != nodeAddress && ($0.isLoopback || onBridges.contains($0)) }
+    return ReachablePorts(ports.subtracting(known))
   }
 
-  /// - Parameter onBridges: selects the bridges of container engines, which no other host reaches, or the other interfaces.
-  private static func hostAddresses(onBridges: Bool) -> [IPAddress] {
-    let bridges = ["docker", "br-", "podman", "cni-podman", "nomad"]
-    return ClusterFile.addressesByInterface().compactMap { name, text in
-      bridges.contains(where: name.hasPrefix) == onBridges ? IPAddress(text) : nil
+  /// The addresses on the bridges of container engines, which no other host reaches. Docker's `br-` precedes a network's id.
+  private static func bridgeAddresses() -> [IPAddress] {
+    ClusterFile.addressesByInterface().compactMap { name, text in
+      let isOfNetwork = name.hasPrefix("br-") && name.dropFirst(3).count(where: \.isHexDigit) == 12
+      return isOfNetwork || ["docker", "podman", "cni-podman", "nomad"].contains(where: name.hasPrefix) ? IPAddress(text) : nil
     }
   }
 
   /// - Parameter places: all at one address.
   func exposures(of places: [SocketAddress]) -> [PortExposure] {
     guard let address = places.first?.ip else { return [] }
-    let isOnBridge = address != survey.nodeAddress && Self.hostAddresses(onBridges: true).contains(address)
+    let isOnBridge = address != survey.nodeAddress && Self.bridgeAddresses().contains(address)
     let others = ((try? client.call(AdminAPI.members))?.count { $0.state != "left" } ?? 0) - 1
     let answers = address == survey.nodeAddress ? askNodes(places.compactMap(\.port)) : []
     return places.map { place in

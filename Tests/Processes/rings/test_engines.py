@@ -139,20 +139,34 @@ def test_a_task_of_nomad_is_one_service_through_its_deployments(site):
 def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cannot_reach(site):
     host = site.back
     bridge = host.text("docker network inspect bridge -f '{{(index .IPAM.Config 0).Gateway}}'")
-    host.run("ip address add 192.0.2.200/32 dev eth0")
+    host.run("ip link add br-lan up type bridge; ip address add 192.0.2.200/32 dev br-lan; sysctl -qw net.ipv4.ip_nonlocal_bind=1")
     reachable = {8001: f"{host.address}:8001:8001", 8002: "8002", 8003: "192.0.2.200:8003:8003", 8004: "8004:8004"}
+    reachable[8008] = "192.0.2.201:8008:8008"
     local = {8005: "127.0.0.1:8005:8005", 8006: f"{bridge}:8006:8006"}
-    options = " ".join(f"-p {binding}" for binding in (*reachable.values(), *local.values()))
+    options = " ".join(f"-p {binding}" for binding in (*reachable.values(), *local.values())) + " -P --expose 8009"
     listen = "for port in {}; do busybox httpd -p $port; done".format
-    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listen('8001 8002 8003 8005 8006 8007')}; exec sleep infinity'")
+    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listen('8001 8002 8003 8005 8006 8008 8009 8007')}; exec sleep infinity'")
     eventually(lambda: "--port 8007" in host.text("mesh-node adopt doors"), "the container listens", 60)
     host.run("mesh-node adopt doors --yes")
-    expected = {port: "404" if port in reachable else "403" for port in range(8001, 8008)}
+    expected = {port: "403" if port in (*local, 8007) else "404" for port in range(8001, 8010)}
     # At a start, the engine has not chosen the host's ports yet.
     for step in ("true", "docker restart doors"):
         host.run(f"{step}; docker exec doors sh -c '{listen(8004)}'")
         eventually(lambda: {port: status_at(site.front, f"doors:{port}") for port in expected} == expected, f"{expected} after {step}", 120)
-    host.run("mesh-node detach --container doors; docker rm -f doors; ip address delete 192.0.2.200/32 dev eth0")
+    host.run("mesh-node detach --container doors; docker rm -f doors; ip link delete br-lan; sysctl -qw net.ipv4.ip_nonlocal_bind=0")
+
+
+def test_a_host_port_leads_to_its_own_container_when_the_address_families_have_different_ports(site):
+    host = site.back
+    # The first container takes a port of IPv4 alone, so Docker 26 gives the others different ones for the two families.
+    for name, binding in (("first", f"{host.address}::80"), ("second", "80"), ("third", "80")):
+        host.run(f"docker {RUN} -d --name {name} -p {binding} base sh -c 'echo {name} >/tmp/index.html; exec busybox httpd -f -h /tmp'")
+    host.run("mesh-node attach --container third")
+    eventually(lambda: status_at(site.front, "third") == "200", "the third is in the mesh", 120)
+    for name in ("second", "third"):
+        port = host.text(f"docker port {name} 80").split()[0].rpartition(":")[2]
+        assert site.front.text(f"mesh-node exec -- curl -sm 60 {host.address}:{port}") == name
+    host.run("mesh-node detach --container third; docker rm -f first second third")
 
 
 def test_the_only_replica_gets_calls_though_unhealthy_and_a_project_can_fail_closed(site):

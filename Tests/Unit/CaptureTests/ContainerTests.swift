@@ -27,6 +27,27 @@ import Testing
     #expect(container.ports == [80, 443, 22] && container.published == [8088: 80, 32768: 443] && container.process == nil)
   }
 
+  @Test func `a host port that the engine chose for one address family is not claimed in the other`() throws {
+    let container = try container(
+      """
+      "NetworkSettings": {"Ports": {
+        "80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "32769"}, {"HostIp": "::", "HostPort": "32768"}],
+        "81/tcp": [{"HostIp": "0.0.0.0", "HostPort": "32770"}, {"HostIp": "::", "HostPort": "32769"}],
+        "82/tcp": [{"HostIp": "::", "HostPort": "8082"}]}}
+      """)
+    #expect(container.published(at: try #require(IPAddress("192.0.2.1"))) == [32769: 80, 32770: 81, 8082: 82])
+    #expect(container.published(at: try #require(IPAddress("2001:db8::1"))) == [32768: 80, 32769: 81, 8082: 82])
+  }
+
+  @Test func `publishing all ports covers the exposed ones that have no binding yet`() throws {
+    let container = try container(
+      """
+      "Config": {"ExposedPorts": {"80/tcp": {}, "81/tcp": {}}},
+      "HostConfig": {"PublishAllPorts": true, "PortBindings": {"81/tcp": [{"HostIp": "127.0.0.1", "HostPort": "8081"}]}}
+      """)
+    #expect(container.publishedPorts(besidesOn: \.isLoopback) == [80])
+  }
+
   private func container(_ fields: String, labels: [String: String] = [:]) throws -> EngineContainer {
     let details = try JSONDecoder().decode(EngineContainer.Details.self, from: Data(#"{"State": {"Pid": 7}, \#(fields)}"#.utf8))
     return EngineContainer(name: "a", labels: labels, details)
@@ -92,8 +113,8 @@ import Testing
       """
     let container = try JSONDecoder().decode(PodmanSpec.self, from: Data(text.utf8)).container(starting: 7)
     #expect(container.ports == [81, 65535, 90] && container.published == [7000: 65535])
-    #expect(container.ports(publishedOn: [try #require(IPAddress("127.0.0.1"))]) == [81, 65535])
-    #expect(container.ports(publishedOn: [try #require(IPAddress("192.0.2.1"))]) == [65535])
+    #expect(container.publishedPorts { _ in false } == [81, 65535])
+    #expect(container.publishedPorts(besidesOn: \.isLoopback) == [65535])
     #expect(container.condition == .starting && ComposeProject(portsMax: 64).reasonToSkip(container) != nil)
   }
 

@@ -158,7 +158,7 @@ struct ContainerPlan {
   /// The arguments of `attach --pid` for the container.
   func arguments(for container: EngineContainer) -> [String] {
     let request = try? request(for: container)
-    let published = container.published.filter { request?.ports.contains($0.value) == true }
+    let published = container.published(at: nodeAddress).filter { request?.ports.contains($0.value) == true }
     var labels = published.map { "\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
     if !PrivatePortLabel.all(in: request?.labels ?? [:]).isEmpty {
       let reachable = PortProbe.reachablePorts(of: container, besides: published.values, nodeAddress: nodeAddress)

@@ -107,8 +107,8 @@ public struct EngineContainer: Sendable, Codable {
   public struct Settings: Decodable {
     private enum CodingKeys: String, CodingKey {
       case exposed = "ExposedPorts", bindings = "PortBindings", actual = "Ports", labels = "Labels", healthCheck = "Healthcheck"
-      case networkMode = "NetworkMode", runtime = "Runtime", stopSignal = "StopSignal", environment = "Env", hostname =
-        "Hostname"
+      case networkMode = "NetworkMode", runtime = "Runtime", stopSignal = "StopSignal", environment = "Env"
+      case hostname = "Hostname", publishesAll = "PublishAllPorts"
     }
 
     fileprivate let healthCheck: HealthCheck?
@@ -120,6 +120,7 @@ public struct EngineContainer: Sendable, Codable {
     let environment: [String]?
     let exposed: [String: [String: String]?]?
     let bindings: [String: [[String: String]]?]?
+    let publishesAll: Bool?
     /// The port bindings of the running container, including the host ports that the engine chose.
     let actual: [String: [[String: String]]?]?
   }
@@ -150,6 +151,8 @@ public struct EngineContainer: Sendable, Codable {
   public let published: [UInt16: UInt16]
   /// The container ports that are published on each host address. The runtime hook of earlier releases does not send them.
   private let portsByHostAddress: [String: [UInt16]]?
+  /// The part of `published` on each wildcard that names an address family.
+  private let publishedByFamily: [String: [UInt16: UInt16]]?
   private var storedExtras: Extras?
 
   public var extras: Extras {
@@ -163,8 +166,11 @@ public struct EngineContainer: Sendable, Codable {
   ) {
     let bound = Set(bindings.map(\.inner))
     var published: [UInt16: UInt16] = [:]
+    var publishedByFamily: [String: [UInt16: UInt16]] = [:]
     for binding in bindings where Self.wildcards.contains(binding.address) {
-      if let outer = binding.outer, outer != 0 { published[outer] = binding.inner }
+      guard let outer = binding.outer, outer != 0 else { continue }
+      published[outer] = binding.inner
+      if !binding.address.isEmpty { publishedByFamily[binding.address, default: [:]][outer] = binding.inner }
     }
     self.name = name
     self.labels = labels
@@ -174,6 +180,7 @@ public struct EngineContainer: Sendable, Codable {
     self.runtime = runtime
     self.stopSignal = stopSignal
     self.published = published
+    self.publishedByFamily = publishedByFamily
     portsByHostAddress = Dictionary(grouping: bindings, by: \.address).mapValues { $0.map(\.inner) }
     ports = bound.sorted() + Set(exposed).subtracting(bound).sorted()
   }
@@ -186,15 +193,18 @@ public struct EngineContainer: Sendable, Codable {
         Binding(address: $0["HostIp"] ?? "", outer: $0["HostPort"].flatMap { UInt16($0) }, inner: port)
       }
     }
+    let exposed = (details.config?.exposed ?? [:]).keys.flatMap(Self.tcpPorts)
+    if details.hostConfig?.publishesAll == true {
+      bindings += Set(exposed).subtracting(bindings.map(\.inner)).map { Binding(address: "", outer: nil, inner: $0) }
+    }
     let completed = NomadTask.adding(to: PodmanPod.adding(to: labels, of: name, hostname: details.config?.hostname)) { name in
       details.config?.environment?.last { $0.hasPrefix("\(name)=") }.map { String($0.dropFirst(name.count + 1)) }
     }
     self.init(
       name: name, labels: completed, process: details.state.process > 0 ? details.state.process : nil,
       condition: details.state.isPaused == true ? .paused : details.state.health?.status.flatMap(Condition.init),
-      networkMode: details.hostConfig?.networkMode ?? "", bindings: bindings,
-      exposed: (details.config?.exposed ?? [:]).keys.flatMap(Self.tcpPorts), runtime: details.hostConfig?.runtime,
-      stopSignal: details.config?.stopSignal)
+      networkMode: details.hostConfig?.networkMode ?? "", bindings: bindings, exposed: exposed,
+      runtime: details.hostConfig?.runtime, stopSignal: details.config?.stopSignal)
     extras.addresses = details.networks?.addresses ?? []
     extras.aliases = details.networks?.aliases ?? []
     extras.isPending = ["created", "restarting"].contains(details.state.status)
@@ -220,11 +230,16 @@ public struct EngineContainer: Sendable, Codable {
     return Array(first...last)
   }
 
-  /// The container ports that callers reach through these addresses of the host.
-  public func ports(publishedOn addresses: [IPAddress]) -> Set<UInt16> {
-    let bound = (portsByHostAddress ?? [:]).filter { address, _ in
-      Self.wildcards.contains(address) || IPAddress(address).map(addresses.contains) == true
-    }
+  /// `published` at an address of the host. Docker 26 can choose a host port for IPv6 that another container has for IPv4.
+  public func published(at address: IPAddress) -> [UInt16: UInt16] {
+    let ofFamily = publishedByFamily?[address.isV6 ? "::" : "0.0.0.0"] ?? [:]
+    let covered = Set(ofFamily.values)
+    return published.filter { !covered.contains($0.value) }.merging(ofFamily) { $1 }
+  }
+
+  /// The container ports that are published on all addresses of the host, or on one that is not local.
+  public func publishedPorts(besidesOn isLocal: (IPAddress) -> Bool) -> Set<UInt16> {
+    let bound = (portsByHostAddress ?? [:]).filter { address, _ in IPAddress(address).map(isLocal) != true }
     return Set(published.values).union(bound.values.joined())
   }
 
