@@ -72,15 +72,6 @@ def execute(command: list[str]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=120)
 
 
-def metered(load: Callable[[Peer], Result]) -> Callable[[Peer], Result]:
-    """Adds the peer's CPU time to the result of a load that cannot read it, as mesh-load does."""
-    def run(peer: Peer) -> Result:
-        before = peer.cpu_seconds()
-        return {**load(peer), "cpuSeconds": peer.cpu_seconds() - before}
-
-    return run
-
-
 class Bench:
     def __init__(self, mesh_node, mesh_load, quick, only, for_manual=False, controls: Sequence[str] = ()):
         self.mesh_node, self.mesh_load, self.quick, self.only = mesh_node, mesh_load, quick, only
@@ -135,7 +126,7 @@ class Bench:
 
     # MARK: Measuring
 
-    def measure(self, scenario: str, peers: list[Peer], load: Callable[[Peer], Result]) -> None:
+    def measure(self, scenario: str, peers: list[Peer], load: Callable[[Peer], Result], repeats: int = 1) -> None:
         def checked(peer: Peer) -> Result | None:
             try:
                 result = load(peer)
@@ -151,9 +142,17 @@ class Bench:
         if not self.wanted(scenario):
             return
         print(scenario, flush=True)
-        for peer, results in alternate(peers, checked, self.sets, self.rounds).items():
+        for peer, results in alternate(peers, checked, self.sets, self.rounds * repeats).items():
             self.results.setdefault(scenario, {})[peer.name] = results
             print(f"  {peer.name:32}" + "".join(f"{one['cpu']:9.1f}" for one in results) + " µs", flush=True)
+
+    def measure_http2(self, scenario: str, peers: list[Peer], work: str, *options: str, **settings: str | int) -> None:
+        """h2load cannot read a peer's CPU time as mesh-load does. Its rounds vary more, and longer ones vary as much, so there are many."""
+        def load(peer: Peer) -> Result:
+            before = peer.cpu_seconds()
+            return {**self.h2load(peer, work, *options, **settings), "cpuSeconds": peer.cpu_seconds() - before}
+
+        self.measure(scenario, self.able(peers, work), load, repeats=8)
 
     def fill_pools(self, pair: Peer) -> None:
         """Loads a pair until it opens no more connections. One that goes on would be measured by its handshakes."""
@@ -214,14 +213,12 @@ class Bench:
                          lambda peer: self.http(peer, connections=connections))
         self.measure("HTTP/1.1, 64 KB, 64 connections", bulk, lambda peer: self.http(peer, path="/bytes/65536"))
         self.measure(LONG_BODIES, bulk, lambda peer: self.http(peer, path="/bytes/10485760", connections=8))
-        self.measure(HTTP2, self.able(peers, "http2"), metered(lambda peer: self.h2load(peer, "http2", requests=3200)))
+        self.measure_http2(HTTP2, peers, "http2", requests=1600)
         body = self.messages("one.bin", 1)
         call = ("-H", "content-type: application/grpc", "-H", "te: trailers", "-d")
-        self.measure(UNARY, self.able(peers, "grpc"),
-                     metered(lambda peer: self.h2load(peer, "grpc", *call, body, path="/bench.Echo/Call", requests=3200)))
+        self.measure_http2(UNARY, peers, "grpc", *call, body, path="/bench.Echo/Call", requests=1600)
         stream = self.messages("stream.bin", 64)
-        self.measure(STREAMING, self.able(peers, "grpc"),
-                     metered(lambda peer: self.h2load(peer, "grpc", *call, stream, path="/bench.Echo/Stream", requests=640)))
+        self.measure_http2(STREAMING, peers, "grpc", *call, stream, path="/bench.Echo/Stream", requests=320)
         self.measure("new connections, plain", web, lambda peer: self.connect(peer, "http"))
         self.measure("new connections, TLS 1.3", self.able(peers, "tls"),
                      lambda peer: self.connect(peer, "tls", "--tls", "bench.example"))
