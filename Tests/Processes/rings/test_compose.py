@@ -255,8 +255,9 @@ def test_the_cost_of_a_start_and_of_many_containers(site, timed):
         return taken
 
     def memory():
-        processes = host.text("pgrep -x mesh-node").split()
-        return sum(int(host.text(f"awk '/^Pss:/ {{print $2}}' /proc/{pid}/smaps_rollup")) for pid in processes) / 1024
+        """The process of a removed container may end between the listing and the reading."""
+        rollups = "for pid in $(pgrep -x mesh-node); do cat /proc/$pid/smaps_rollup 2>/dev/null || true; done"
+        return int(host.text(f"{rollups} | awk '/^Pss:/ {{sum += $2}} END {{print sum}}'")) / 1024
 
     host, labels = site.front, "-l com.docker.compose.project=shop -l com.docker.compose.service=job --expose 80"
     kinds = {"runc": f"--runtime runc {labels.replace('=shop', '=other')}", "not attached": "", "attached": labels}
