@@ -138,22 +138,24 @@ def test_a_task_of_nomad_is_one_service_through_its_deployments(site):
 
 def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cannot_reach(site):
     host = site.back
-    bridge = host.text("docker network inspect bridge -f '{{(index .IPAM.Config 0).Gateway}}'")
+    host.run("docker network create hall")
+    bridge, hall = host.text("docker network inspect bridge hall -f '{{(index .IPAM.Config 0).Gateway}}'").split()
     host.run("ip link add br-lan up type bridge; ip address add 192.0.2.200/32 dev br-lan; sysctl -qw net.ipv4.ip_nonlocal_bind=1")
     reachable = {8001: f"{host.address}:8001:8001", 8002: "8002", 8003: "192.0.2.200:8003:8003", 8004: "8004:8004"}
     reachable[8008] = "192.0.2.201:8008:8008"
-    local = {8005: "127.0.0.1:8005:8005", 8006: f"{bridge}:8006:8006"}
+    local = {8005: "127.0.0.1:8005:8005", 8006: f"{bridge}:8006:8006", 8010: f"{hall}:8010:8010"}
     options = " ".join(f"-p {binding}" for binding in (*reachable.values(), *local.values())) + " -P --expose 8009"
     listen = "for port in {}; do busybox httpd -p $port; done".format
-    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listen('8001 8002 8003 8005 8006 8008 8009 8007')}; exec sleep infinity'")
+    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listen('8001 8002 8003 8005 8006 8008 8009 8010 8007')}; exec sleep infinity'")
     eventually(lambda: "--port 8007" in host.text("mesh-node adopt doors"), "the container listens", 60)
     host.run("mesh-node adopt doors --yes")
-    expected = {port: "403" if port in (*local, 8007) else "404" for port in range(8001, 8010)}
+    expected = {port: "403" if port in (*local, 8007) else "404" for port in range(8001, 8011)}
     # At a start, the engine has not chosen the host's ports yet.
     for step in ("true", "docker restart doors"):
         host.run(f"{step}; docker exec doors sh -c '{listen(8004)}'")
         eventually(lambda: {port: status_at(site.front, f"doors:{port}") for port in expected} == expected, f"{expected} after {step}", 120)
-    host.run("mesh-node detach --container doors; docker rm -f doors; ip link delete br-lan; sysctl -qw net.ipv4.ip_nonlocal_bind=0")
+    host.run("mesh-node detach --container doors; docker rm -f doors; docker network rm hall")
+    host.run("ip link delete br-lan; sysctl -qw net.ipv4.ip_nonlocal_bind=0")
 
 
 def test_a_host_port_leads_to_its_own_container_when_the_address_families_have_different_ports(site):
