@@ -10,7 +10,6 @@ public struct WorkloadNeeds: Sendable {
   public var forwards: [WorkloadKey: [PortForward]] = [:]
   public var captures: [WorkloadKey: NetworkCapture] = [:]
   public var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
-  public var containerNetworks: [WorkloadKey: [AddressBlock]] = [:]
   public var users: [WorkloadKey: WorkloadUsers] = [:]
   /// The service accounts that need certificates, each with a workload that proves that this node hosts it.
   public var accounts: [AccountKey: WorkloadKey] = [:]

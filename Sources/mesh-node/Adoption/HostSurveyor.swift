@@ -6,7 +6,6 @@ import MeshObjects
 import Networking
 import Nodes
 import Primitives
-import SnapshotModel
 
 /// Asks systemd, /proc, the container engines and the node what runs on this host.
 struct HostSurveyor {
@@ -171,10 +170,8 @@ struct HostSurveyor {
       program.process = process
       networks[network] = networks[network] ?? container.name
       program.add(tcp: ProcessSockets.tables("tcp", of: "\(process)"), udp: ProcessSockets.tables("udp", of: "\(process)"))
-      let declared = program.project == nil ? program.listeners.compactMap(\.port) : container.ports
-      let fixed = Set(container.published(at: nodeAddress).values).intersection(declared)
-      let reachable = PortProbe.reachablePorts(of: container, besides: fixed, nodeAddress: nodeAddress)
-      program.publishedPorts = fixed.union(reachable.ports)
+      let open = program.listeners.filter { $0.ip?.isLoopback == false }.compactMap(\.port)
+      program.publishedPorts = PortProbe.reachablePorts(of: container, nodeAddress: nodeAddress) ?? Set(open)
       return program
     }
   }

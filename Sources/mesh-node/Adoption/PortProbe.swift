@@ -3,7 +3,6 @@ import Capture
 import Networking
 import Nodes
 import Primitives
-import SnapshotModel
 
 /// Tries ports of this host from the other nodes and from this host's containers.
 struct PortProbe {
@@ -13,12 +12,12 @@ struct PortProbe {
   let survey: HostSurvey
 
   /// The container's ports that are published for other hosts. A floating address counts though the host may lack it now.
-  static func reachablePorts(of container: EngineContainer, besides known: some Sequence<UInt16>, nodeAddress: IPAddress)
-    -> ReachablePorts
-  {
+  /// Nil if other hosts reach all its ports, since it has an address of its own on their network.
+  static func reachablePorts(of container: EngineContainer, nodeAddress: IPAddress) -> Set<UInt16>? {
+    let interfaces = try? container.network?.inside { try? RouteSocket().interfaces() }
+    if interfaces?.contains(where: { ["macvlan", "ipvlan"].contains($0.kind) }) == true { return nil }
     let onBridges = bridgeAddresses()
-    let ports = container.publishedPorts { $0 != nodeAddress && ($0.isLoopback || onBridges.contains($0)) }
-    return ReachablePorts(ports.subtracting(known))
+    return container.publishedPorts { $0 != nodeAddress && ($0.isLoopback || onBridges.contains($0)) }
   }
 
   /// The addresses on the bridges of container engines, which no other host reaches. Docker's `br-` precedes a network's id.

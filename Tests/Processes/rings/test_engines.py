@@ -41,6 +41,10 @@ def status_at(host, name):
     return host.text(f"mesh-node exec -- curl -sm 60 -o /dev/null -w '%{{http_code}}' {name}")
 
 
+def listen_on(ports):
+    return f"for port in {' '.join(map(str, ports))}; do busybox httpd -p $port; done"
+
+
 def test_traefik_calls_containers_with_its_identity(site):
     host = site.front
     host.apply(document("PeerAuthentication", "door", {"selector": {"matchLabels": {"app": "traefik"}}, "mtls": {"mode": "PERMISSIVE"}}, "wiki"))
@@ -145,17 +149,56 @@ def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cann
     reachable[8008] = "192.0.2.201:8008:8008"
     local = {8005: "127.0.0.1:8005:8005", 8006: f"{bridge}:8006:8006", 8010: f"{hall}:8010:8010"}
     options = " ".join(f"-p {binding}" for binding in (*reachable.values(), *local.values())) + " -P --expose 8009"
-    listen = "for port in {}; do busybox httpd -p $port; done".format
-    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listen('8001 8002 8003 8005 8006 8008 8009 8010 8007')}; exec sleep infinity'")
+    listening = listen_on([8001, 8002, 8003, 8005, 8006, 8008, 8009, 8010, 8007])
+    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listening}; exec sleep infinity'")
     eventually(lambda: "--port 8007" in host.text("mesh-node adopt doors"), "the container listens", 60)
     host.run("mesh-node adopt doors --yes")
     expected = {port: "403" if port in (*local, 8007) else "404" for port in range(8001, 8011)}
     # At a start, the engine has not chosen the host's ports yet.
     for step in ("true", "docker restart doors"):
-        host.run(f"{step}; docker exec doors sh -c '{listen(8004)}'")
+        host.run(f"{step}; docker exec doors sh -c '{listen_on([8004])}'")
         eventually(lambda: {port: status_at(site.front, f"doors:{port}") for port in expected} == expected, f"{expected} after {step}", 120)
     host.run("mesh-node detach --container doors; docker rm -f doors; docker network rm hall")
     host.run("ip link delete br-lan; sysctl -qw net.ipv4.ip_nonlocal_bind=0")
+
+
+def test_adoption_takes_no_room_from_published_ports(site):
+    host = site.back
+    # A workload has room for the labels of 61 host ports.
+    fixed, scattered = range(9000, 9061), range(9100, 9160, 2)
+    options = " ".join(f"-p {port}" for port in ("9000-9060:9000-9060", *scattered))
+    host.run(f"docker {RUN} -d --name wide {options} base sh -c '{listen_on(fixed)}; exec sleep infinity'")
+    eventually(lambda: "--port 9060" in host.text("mesh-node adopt wide"), "the container listens", 60)
+    host.run(f"mesh-node adopt wide --yes; docker exec wide sh -c '{listen_on([9157, 9158])}'")
+    expected = {f"{host.address}:9060": "404", "wide:9158": "404", "wide:9157": "403"}
+    for step in ("true", "systemctl reload mesh-node", "systemctl restart mesh-node"):
+        host.run(step)
+        eventually(lambda: {name: status_at(site.front, name) for name in expected} == expected, f"{expected} after {step}", 120)
+    host.run("mesh-node detach --container wide; docker rm -f wide")
+
+
+def test_a_service_that_publishes_more_ports_than_labels_hold_is_attached(site):
+    host = site.back
+    labels = "-l com.docker.compose.project=files -l com.docker.compose.service=store"
+    host.run(f"docker {RUN} -d --name store {labels} -p 82:80 -p 10200-10269:10200-10269 base sh -c '{listen_on([80, 10269])}; exec sleep infinity'")
+    host.run("mesh-node adopt files --yes")
+    expected = {f"{host.address}:82": "404", "store.files:10269": "404"}
+    eventually(lambda: {name: status_at(site.front, name) for name in expected} == expected, f"{expected}", 120)
+    host.run("mesh-node detach --compose files; docker rm -f store")
+
+
+def test_an_adopted_container_with_an_address_on_the_hosts_network_has_no_private_ports(site):
+    host = site.back
+    if not host.succeeds("ip link add lan up type bridge; ip link add tried link lan type macvlan"):
+        pytest.skip("this machine has no macvlan")
+    host.run("ip link delete tried; docker network create -d macvlan -o parent=lan --subnet 192.0.2.0/25 lan")
+    host.run(f"docker {RUN} -d --name direct --network lan base busybox httpd -f -p 8000")
+    eventually(lambda: "port 8000 is open to other hosts" in host.text("mesh-node adopt direct"), "the plan says so", 60)
+    host.run("mesh-node adopt direct --yes")
+    for step in ("true", "docker restart direct"):
+        host.run(step)
+        eventually(lambda: status_at(site.front, "direct:8000") == "404", f"it answers after {step}", 120)
+    host.run("mesh-node detach --container direct; docker rm -f direct; docker network rm lan; ip link delete lan")
 
 
 def test_a_host_port_leads_to_its_own_container_when_the_address_families_have_different_ports(site):

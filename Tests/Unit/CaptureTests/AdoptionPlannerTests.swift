@@ -146,13 +146,14 @@ extension AdoptionPlan {
   @Test func `a container keeps the name by which its neighbours call it`() throws {
     let plan = try adopt(
       unit("shop_db_1", "0.0.0.0:5432") { $0.alias = "db" },
-      unit("images", "[::]:80", "127.0.0.11:40001") { $0.publishedPorts = [80] })
+      unit("images", "[::]:80", "127.0.0.11:40001") { $0.publishedPorts = [80, 40001] })
     #expect(
       plan.commands
         == ["--container shop_db_1 as db --port 5432 --protocol tcp", "--container images as images --port 80"].map {
           "\($0) --label private.mesh-node.io/unpublished=host"
         })
     #expect(plan.warns("5432 is not published") && !plan.warns("80 is not published"))
+    #expect(plan.warns("port 40001 is on loopback") && plan.warns("port 80 is open to other hosts"))
   }
 
   @Test func `a Compose project is attached as a whole, and never joined with another host's unasked`() throws {

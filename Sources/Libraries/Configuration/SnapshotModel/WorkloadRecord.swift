@@ -29,6 +29,7 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var outboundPort: UInt16?
   /// Local containers: each address, with the length of its subnet.
   public var containerNetworks: [AddressBlock]?
+  public var privatePortsOfContainer: [PrivatePortLabel] = []
   /// The workload's site; nil for the local site. A remote workload has one record for each of its services.
   public var site: RemoteSite?
 

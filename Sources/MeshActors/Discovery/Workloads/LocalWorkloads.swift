@@ -70,7 +70,6 @@ public actor LocalWorkloads {
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
       hostCaptures: entries.compactMapValues(\.registration.hostCapture),
-      containerNetworks: entries.compactMapValues(\.registration.network?.container?.addresses),
       users: entries.mapValues(\.registration.access),
       accounts: best.mapValues(\.key))
   }

@@ -1,5 +1,7 @@
 import Membership
 import Networking
+import Primitives
+import SnapshotModel
 
 /// What `LocalWorkloads` keeps of one registration.
 struct RegisteredWorkload {
@@ -21,9 +23,14 @@ struct RegisteredWorkload {
   /// A stopped container's entry keeps the service's name alive, and its callers waiting, until its successor registers.
   var awaitsSuccessor: Bool { health == .leaving && registration.isInReplacement }
 
+  /// Published ports get the room that the other labels leave, the lowest first, so that no container is refused for them.
   var labels: [WorkloadRegistryEntry.Label] {
-    registration.labels + registration.serviceChecks.map { $0.label(isPassing: passing.contains($0)) }
+    let all =
+      registration.labels + registration.serviceChecks.map { $0.label(isPassing: passing.contains($0)) }
       + registration.labelsOfNode(isLastResort: isLastResort)
+    let published = PublishedPorts.all(in: Dictionary(all.map { ($0.key, $0.value) }) { $1 }).map(\.host).sorted()
+    let surplus = Set(published.suffix(max(0, all.count - RegistryLimits.labelsMax)).map(PublishedPorts.label))
+    return all.filter { !surplus.contains($0.key) }
   }
 
   /// Whether the registration ending now would mean that the workload has crashed.

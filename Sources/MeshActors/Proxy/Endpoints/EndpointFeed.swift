@@ -25,9 +25,10 @@ struct EndpointFeed {
   ) -> Bool {
     nodes.update(view)
     if !isReplaced { endings.followAddresses(view) }
+    // A container's network is known before its registry entry, and `local` only after it, so no snapshot lacks its private ports.
     let surroundings = WorkloadFeed.Surroundings(
       live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts, floating: endings.floating.byHolder,
-      outboundPorts: local.outboundPorts, containerNetworks: local.containerNetworks, uncertified: uncertified)
+      outboundPorts: local.outboundPorts, containers: PrivateNetworks.containers, uncertified: uncertified)
     let change = workloads.change(to: view.registry, in: surroundings)
     let hasOtherEndings = !isReplaced && endings.take(change, view, at: EventLoop.monotonicNow())
     switch change {

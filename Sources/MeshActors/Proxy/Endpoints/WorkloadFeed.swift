@@ -1,4 +1,5 @@
 import Membership
+import Networking
 import Primitives
 import SnapshotModel
 
@@ -16,7 +17,8 @@ struct WorkloadFeed {
     var floating: [NodeName: [String]] = [:]
     /// Outbound ports of this node's workloads.
     var outboundPorts: [WorkloadKey: UInt16] = [:]
-    var containerNetworks: [WorkloadKey: [AddressBlock]] = [:]
+    /// This node's containers, by the addresses in their registry entries.
+    var containers: [IPAddress: ContainerInterfaces] = [:]
     /// Accounts of this node's workloads that have no valid certificate.
     var uncertified: Set<AccountKey> = []
   }
@@ -68,9 +70,7 @@ struct WorkloadFeed {
     var owners: Set<NodeName> = old.live == new.live ? [] : old.live.symmetricDifference(new.live)
     owners.formUnion(Self.differences(old.addresses, new.addresses) + Self.differences(old.hosts, new.hosts))
     owners.formUnion(Self.differences(old.floating, new.floating))
-    if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified
-      || old.containerNetworks != new.containerNetworks
-    {
+    if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified || old.containers != new.containers {
       owners.insert(local)
     }
     // A node's registry entry is rewritten often, but its port information rarely changes.
@@ -94,7 +94,10 @@ struct WorkloadFeed {
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
     record.nodeAddresses = placed.provenHost.map { [$0] } ?? surroundings.hosts[placed.owner] ?? []
     record.floatingAddresses = surroundings.floating[placed.owner] ?? []
-    if placed.owner == local { record.containerNetworks = surroundings.containerNetworks[key] }
+    if placed.owner == local, let container = IPAddress(record.address).flatMap({ surroundings.containers[$0] }) {
+      record.containerNetworks = container.addresses
+      record.privatePortsOfContainer = container.privatePorts
+    }
     // Behind NAT, the registry entries of this node's gateways carry the public address that others dial.
     if placed.owner == local, let (dialled, own) = translation {
       record.nodeAddresses = record.nodeAddresses.map { $0 == dialled ? own : $0 }

@@ -10,6 +10,8 @@ public struct ContainerInterfaces: Sendable, Hashable {
   public let isOfProject: Bool
   /// The addresses of same-service containers that are being replaced. Calls to them are still routed to the service.
   public var formerAddresses: [IPAddress] = []
+  /// These labels stay out of the registry, where they would take the room of published ports.
+  public var privatePorts: [PrivatePortLabel] = []
 
   public init(addresses: [AddressBlock], hasDefaultRoute: Bool, isOfProject: Bool) {
     self.addresses = addresses

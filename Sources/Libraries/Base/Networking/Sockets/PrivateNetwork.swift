@@ -211,6 +211,8 @@ public enum PrivateNetworks {
     count.load(ordering: .relaxed) == 0 ? nil : known.withLock { $0[address] }
   }
 
+  public static var containers: [IPAddress: ContainerInterfaces] { known.withLock { $0.compactMapValues(\.container) } }
+
   /// Whether the address identified a namespace that no longer exists. Connecting to it would reach a server on the host.
   static func isStale(_ address: IPAddress) -> Bool {
     guard case .v4(let bits) = address, bits > first, bits <= last else { return false }

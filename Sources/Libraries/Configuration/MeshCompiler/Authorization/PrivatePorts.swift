@@ -10,22 +10,19 @@ struct PrivatePorts {
 
   /// - Parameter neighbours: the workloads of the same node.
   init?(of record: WorkloadRecord, among neighbours: [WorkloadRecord], rootNamespace: String) {
-    let labels = PrivatePortLabel.all(in: record.labels)
+    let labels = PrivatePortLabel.all(in: record.labels) + record.privatePortsOfContainer
     guard !labels.isEmpty else { return nil }
-    let published =
-      PublishedPorts.all(in: record.labels).map(\.container).sorted() + ReachablePorts(labels: record.labels).ports
-    rules = labels.enumerated().map { number, label in
-      let admitted = neighbours.filter { label.admitsContainers || $0.sharesNetwork(with: record) }.map(\.address)
+    rules = [false, true].enumerated().compactMap { number, admitsContainers in
+      let ports = labels.filter { $0.admitsContainers == admitsContainers }.map { ValueMatch.ports($0.ports) }
+      guard !ports.isEmpty else { return nil }
+      let admitted = neighbours.filter { admitsContainers || $0.sharesNetwork(with: record) }.map(\.address)
       let source = [
         AttributeTest(.namespace, any: [.present], none: [.exact(Array(rootNamespace.utf8))]),
         AttributeTest(
           .sourceAddress, any: [], none: Set(admitted).sorted().compactMap { AddressBlock($0).map(ValueMatch.block) }),
       ]
-      let ports =
-        label.port.map { AttributeTest(.destinationPort, any: [.port($0)]) }
-        ?? AttributeTest(.destinationPort, any: [], none: published.map(ValueMatch.port))
       return AuthorizationRule(
-        sources: [source], operations: [[ports]], conditions: [],
+        sources: [source], operations: [[AttributeTest(.destinationPort, any: ports)]], conditions: [],
         origin: .init(namespace: record.namespace, policy: "private-until-allowed", rule: number))
     }
   }

@@ -92,7 +92,7 @@ struct RuleTests {
         matches.append(.block(block))
       case .destinationPort:
         guard let port = UInt16(value) else { return nil }
-        matches.append(.port(port))
+        matches.append(.ports(port...port))
       case .host where value.hasPrefix("*") && value.hasSuffix(":*"):
         matches.append(.parts([[], Array(value.lowercased().utf8.dropFirst().dropLast()), []]))
       case .host, .serverName: matches.append(Self.text(value.lowercased()))

@@ -191,7 +191,9 @@ public enum ValueMatch: Sendable, Hashable {
   case parts([[UInt8]])
   case template(PathTemplate)
   case block(AddressBlock)
-  case port(UInt16)
+  case ports(ClosedRange<UInt16>)
+
+  public func covers(port: UInt16) -> Bool { if case .ports(let range) = self { range.contains(port) } else { false } }
 }
 
 /// A path with `{*}` for a segment and `{**}` for any text.

@@ -144,7 +144,7 @@ extension ValueMatch {
     case .template(let template):
       guard case .text(let text)? = template.parts.first else { return nil }
       return (text, true)
-    case .suffix, .present, .block, .port: return nil
+    case .suffix, .present, .block, .ports: return nil
     }
   }
 }

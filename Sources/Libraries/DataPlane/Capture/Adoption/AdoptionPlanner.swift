@@ -310,7 +310,9 @@ public struct AdoptionPlanner {
     note(Set(ports.offered).subtracting(program.publishedPorts)) {
       "port \($0) is not published; it stays closed to other hosts and networks until an ALLOW policy applies"
     }
-    note(program.publishedPorts) { "port \($0) is published; the mesh leads all workloads there, past any firewall" }
+    note(program.publishedPorts.subtracting(ports.onLoopback)) {
+      "port \($0) is open to other hosts; the mesh leads all workloads there, past any firewall"
+    }
     return warnings
   }
 

@@ -4,7 +4,7 @@ import Primitives
 public struct PortExposure: Sendable {
   /// The most ports recorded in labels: half of a workload's label limit. Further ports are only reported.
   static let labelsMax: Int = 32
-  static let argumentsForContainers: [String] = ["--label", "\(PrivatePortLabel.prefix)unpublished=host"]
+  static let argumentsForContainers: [String] = ["--label", "\(PrivatePortLabel.unpublishedKey)=host"]
 
   /// Whether every other node failed to connect to the port, or it is on a bridge of this host.
   public var isClosedToAllNodes: Bool = false

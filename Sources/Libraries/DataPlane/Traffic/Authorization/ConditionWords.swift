@@ -66,7 +66,7 @@ extension ValueMatch: CustomStringConvertible {
       let parts = template.parts.map { part in if case .text(let bytes) = part { bytes.decoded } else { "{*}" } }
       return parts.joined() + (template.tail.map { "{**}\($0.decoded)" } ?? "")
     case .block(let block): return "\(block)"
-    case .port(let port): return "\(port)"
+    case .ports(let range): return range.count == 1 ? "\(range.lowerBound)" : "\(range.lowerBound)-\(range.upperBound)"
     }
   }
 }

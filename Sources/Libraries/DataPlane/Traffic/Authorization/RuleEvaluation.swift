@@ -67,7 +67,7 @@ struct RuleEvaluation<Request: RequestView> {
     case .remoteAddress: return has(address: facts.remoteAddress, values)
     case .destinationAddress: return has(address: facts.destinationAddress, values)
     case .destinationPort:
-      return values.contains { if case .port(let port) = $0 { port == facts.destinationPort } else { false } }
+      return values.contains { $0.covers(port: facts.destinationPort) }
     case .serverName: return has(facts.serverName, values, ignoringCase: true)
     case .host:
       guard let request else { return false }

@@ -12,7 +12,7 @@ extension ValueMatch {
     case .present: true
     case .parts(let parts): Self.matches(parts, value, ignoringCase)
     case .template(let template): template.matches(value)
-    case .block, .port: false
+    case .block, .ports: false
     }
   }
 

@@ -190,7 +190,7 @@ final class HostEntrance {
 
   /// Nil for a test that depends on the request or its client.
   private func outcome(of test: AttributeTest) -> Bool? {
-    if test.attribute == .destinationPort { return test.holds { $0 == .port(listener.port) } }
+    if test.attribute == .destinationPort { return test.holds { $0.covers(port: listener.port) } }
     guard !host.hasPrefix("*"), test.attribute == .host || test.attribute == .serverName && listener.role.isTLS else {
       return nil
     }

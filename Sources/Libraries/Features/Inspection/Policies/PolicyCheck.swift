@@ -108,7 +108,7 @@ extension ValueMatch {
     case .exact(let text), .prefix(let text): reaches(text)
     case .suffix(let text): path.last == ASCII.rightBrace && !text.contains(ASCII.slash)
     case .template(let template): if case .text(let text)? = template.parts.first { reaches(text) } else { false }
-    case .present, .parts, .block, .port: false
+    case .present, .parts, .block, .ports: false
     }
   }
 }

@@ -74,8 +74,9 @@ package actor CaptureWatch: NodeComponent {
         let server = servers["\(facts.namespace)/\(facts.name)"]
       else { return nil }
       let published = Set(PublishedPorts.all(in: facts.labels).map(\.container))
-      let offersUnpublished = server.network?.container != nil && !published.isSuperset(of: server.ports.map(\.port))
-      return served.hasDefaultDeny || offersUnpublished && PrivatePortLabel.all(in: facts.labels).isEmpty ? facts : nil
+      let offersUnpublished =
+        server.network?.container?.privatePorts == [] && !published.isSuperset(of: server.ports.map(\.port))
+      return served.hasDefaultDeny || offersUnpublished ? facts : nil
     }
     return Dictionary(grouping: open, by: \.namespace).sorted { $0.key < $1.key }.map { namespace, workloads in
       Problem(

@@ -28,7 +28,7 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
 
   public mutating func use(_ new: [String]) { addresses = Array(new.prefix(Self.addressesMax)) }
 
-  func interfaces(toldBy peer: PeerCredentials?) throws -> ContainerInterfaces {
+  func interfaces(toldBy peer: PeerCredentials?, labels: [String: String]) throws -> ContainerInterfaces {
     // Require root or the node's user, since claiming these addresses diverts calls from the host's other workloads.
     guard let peer, peer.user == 0 || peer.user == getuid() else {
       throw AdminFailure.invalid("only root and the node's user may register a container")
@@ -39,6 +39,7 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
     }
     var interfaces = ContainerInterfaces(addresses: blocks, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
     interfaces.formerAddresses = (formerAddresses ?? []).prefix(Self.formerAddressesMax).compactMap { IPAddress($0) }
+    interfaces.privatePorts = PrivatePortLabel.all(in: labels)
     return interfaces
   }
 }

@@ -44,7 +44,8 @@ struct WorkloadRegistrar {
     asked.hostCapture = try body.hostCapture?.settings(for: asked, from: exchange.peer, nodePorts: node.settings.ports)
     if asked.hostCapture?.guardedGroup != nil { asked.otherPortKind = .addressed }
     let isCaptured = body.network != nil || body.hostCapture != nil
-    let network = try asked.join(body.network, container: body.container?.interfaces(toldBy: exchange.peer))
+    let network = try asked.join(
+      body.network, container: body.container?.interfaces(toldBy: exchange.peer, labels: body.labels))
     let registration = asked
     let name = node.name.string
     let stream = RegistrationStream(exchange)
@@ -131,7 +132,7 @@ struct WorkloadRegistrar {
       throw AdminFailure.invalid("only a container's registration can change")
     }
     let registration = try WorkloadRegistration(request, nodeAddress: node.settings.address, from: peer)
-    try await node.workloads.update(registration, interfaces: container.interfaces(toldBy: peer))
+    try await node.workloads.update(registration, interfaces: container.interfaces(toldBy: peer, labels: request.labels))
     return ["message": "updated"]
   }
 

@@ -143,6 +143,7 @@ extension WorkloadRegistration {
       let network = try PrivateNetworks.join(from: name, of: process, application: application, container: container)
       capture = NetworkCapture(network)
       address = "\(network.address)"
+      if container != nil { labels.removeAll { $0.key.hasPrefix(PrivatePortLabel.prefix) } }
       return network
     } catch { throw AdminFailure(code: .unavailable, message: "\(error)") }
   }

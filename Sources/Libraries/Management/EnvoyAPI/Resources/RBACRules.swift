@@ -80,7 +80,7 @@ struct RBACRules {
     case .sourceAddress, .remoteAddress, .destinationAddress:
       guard case .block(let block) = value else { return nil }
       return principal(attribute, in: block)
-    case .destinationPort: return .constant(value == .port(port))
+    case .destinationPort: return .constant(value.covers(port: port))
     // Between workloads, SNI carries a mesh-internal name that policies must not match.
     case .serverName: return .constant(false)
     case .host: return header(":authority", V3.StringMatcher(matching: "(?i)" + value.regex(anyText: anyText)))
@@ -147,7 +147,7 @@ struct RBACRules {
     case .exact(let text): return .anyOf(halves(text).map { token(.exact($0), .exact($1)) })
     case .prefix(let text): return .anyOf([token(value, .present)] + halves(text).map { token(.exact($0), .prefix($1)) })
     case .suffix(let text): return .anyOf([token(.present, value)] + halves(text).map { token(.suffix($0), .exact($1)) })
-    case .parts, .template, .block, .port: return nil
+    case .parts, .template, .block, .ports: return nil
     }
   }
 }
@@ -185,7 +185,7 @@ extension ValueMatch {
     case .template(let template):
       let start = template.parts.map { part -> String in if case .text(let text) = part { quoted(text) } else { "[^/]+" } }
       return start.joined() + (template.tail.map { anyText + quoted($0) } ?? "")
-    case .block, .port: return #"[^\s\S]"#
+    case .block, .ports: return #"[^\s\S]"#
     }
   }
 }
