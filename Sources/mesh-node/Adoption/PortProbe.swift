@@ -12,12 +12,23 @@ struct PortProbe {
   let survey: HostSurvey
 
   /// The container's ports that are published for other hosts. A floating address counts though the host may lack it now.
-  /// Nil if other hosts reach all its ports, since it has an address of its own on their network.
+  /// Nil if all its ports count as reachable, since it is on a network that extends beyond this host.
   static func reachablePorts(of container: EngineContainer, nodeAddress: IPAddress) -> Set<UInt16>? {
-    let interfaces = try? container.network?.inside { try? RouteSocket().interfaces() }
-    if interfaces?.contains(where: { ["macvlan", "ipvlan"].contains($0.kind) }) == true { return nil }
+    guard !bypassesHost(container) else { return nil }
     let onBridges = bridgeAddresses()
     return container.publishedPorts { $0 != nodeAddress && ($0.isLoopback || onBridges.contains($0)) }
+  }
+
+  /// Whether one of the container's links does not end at this host, as on a macvlan, ipvlan or overlay network.
+  private static func bypassesHost(_ container: EngineContainer) -> Bool {
+    guard let own = try? container.network?.inside({ try? RouteSocket().interfaces() }),
+      let ofHost = try? RouteSocket().interfaces()
+    else { return false }
+    return own.contains { end in
+      // The links to an engine's containers inside the container have only link-local addresses.
+      let hasAddress = end.addresses.contains { !"\($0.block)".hasPrefix("fe80:") }
+      return hasAddress && end.link != 0 && !ofHost.contains { $0.index == end.link && $0.link == end.index }
+    }
   }
 
   /// The addresses on the bridges of container engines, which no other host reaches. Docker's `br-` precedes a network's id.

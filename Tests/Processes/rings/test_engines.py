@@ -193,12 +193,36 @@ def test_an_adopted_container_with_an_address_on_the_hosts_network_has_no_privat
         pytest.skip("this machine has no macvlan")
     host.run("ip link delete tried; docker network create -d macvlan -o parent=lan --subnet 192.0.2.0/25 lan")
     host.run(f"docker {RUN} -d --name direct --network lan base busybox httpd -f -p 8000")
-    eventually(lambda: "port 8000 is open to other hosts" in host.text("mesh-node adopt direct"), "the plan says so", 60)
+    eventually(lambda: "port 8000 counts as open to other hosts" in host.text("mesh-node adopt direct"), "the plan says so", 60)
     host.run("mesh-node adopt direct --yes")
     for step in ("true", "docker restart direct"):
         host.run(step)
         eventually(lambda: status_at(site.front, "direct:8000") == "404", f"it answers after {step}", 120)
     host.run("mesh-node detach --container direct; docker rm -f direct; docker network rm lan; ip link delete lan")
+
+
+def test_an_adopted_container_on_an_overlay_network_has_no_private_ports(site):
+    host = site.back
+    if not host.succeeds("ip link add tried type vxlan id 1 dstport 4789; ip link delete tried"):
+        pytest.skip("this machine has no VXLAN")
+    host.run(f"docker swarm init --advertise-addr {host.address}; docker network create -d overlay --attachable wide")
+    host.run(f"docker {RUN} -d --name spread --network wide base busybox httpd -f -p 8000")
+    eventually(lambda: "--port 8000" in host.text("mesh-node adopt spread"), "the container listens", 60)
+    host.run("mesh-node adopt spread --yes")
+    eventually(lambda: status_at(site.front, "spread:8000") == "404", "it answers", 120)
+    host.run("mesh-node detach --container spread; docker rm -f spread; docker swarm leave --force")
+
+
+def test_without_a_follower_the_labels_tell_which_ports_are_published(site):
+    host = site.back
+    host.run(f"docker {RUN} -d --name bare -p 83:80 base sh -c '{listen_on([80, 81])}; exec sleep infinity'")
+    process = host.text("docker inspect bare -f '{{.State.Pid}}'")
+    attach = f"mesh-node attach --pid {process} --service bare --port 80 --port 81 --label mesh-node/published-83=80 --label private.mesh-node.io"
+    host.refuses(f"timeout 60 {attach}/8l=host", "has to name a port")
+    host.run(f"systemd-run -q -u bare {attach}/unpublished=host")
+    site.front.await_service("bare", 2)
+    eventually(lambda: [status_at(site.front, f"bare:{port}") for port in (80, 81)] == ["404", "403"], "only the other port is private", 120)
+    host.run("systemctl stop bare; docker rm -f bare")
 
 
 def test_a_host_port_leads_to_its_own_container_when_the_address_families_have_different_ports(site):

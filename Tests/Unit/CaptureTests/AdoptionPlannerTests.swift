@@ -153,7 +153,7 @@ extension AdoptionPlan {
           "\($0) --label private.mesh-node.io/unpublished=host"
         })
     #expect(plan.warns("5432 is not published") && !plan.warns("80 is not published"))
-    #expect(plan.warns("port 40001 is on loopback") && plan.warns("port 80 is open to other hosts"))
+    #expect(plan.warns("port 40001 is on loopback") && plan.warns("port 80 counts as open to other hosts"))
   }
 
   @Test func `a Compose project is attached as a whole, and never joined with another host's unasked`() throws {

@@ -2,24 +2,22 @@ import Primitives
 import Testing
 
 @Suite struct PrivatePortLabelTests {
-  private func ranges(_ keys: [String]) -> [ClosedRange<UInt16>] {
-    PrivatePortLabel.all(in: Dictionary(uniqueKeysWithValues: keys.map { ($0, "host") })).map(\.ports)
-  }
-
-  @Test(arguments: 0..<8) func `the labels cover exactly the ports that are not reachable`(seed: UInt64) {
+  @Test(arguments: 0..<8) func `the ranges cover exactly the ports that are not given`(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
     let drawn = (0..<seed * 40).map { _ in UInt16.random(in: 1...400, using: &random) }
-    let reachable = Set(drawn + (seed % 2 == 0 ? [] : [1, .max]))
-    let covered = ranges(PrivatePortLabel.keys(besides: reachable)).joined().sorted()
-    #expect(covered == (1...UInt16.max).filter { !reachable.contains($0) })
+    let given = Set(drawn + (seed % 2 == 0 ? [] : [1, .max]))
+    #expect(Array(PrivatePortLabel.ranges(besides: given).joined()) == (1...UInt16.max).filter { !given.contains($0) })
   }
 
-  @Test func `a label names one port or a range`() {
-    #expect(ranges(["private.mesh-node.io/80", "private.mesh-node.io/90-99", "app"]) == [80...80, 90...99])
+  @Test func `a label names one port, or the unpublished ones`() {
+    let labels = ["private.mesh-node.io/80": "containers", "private.mesh-node.io/unpublished": "host", "app": "a"]
+    let found = PrivatePortLabel.all(in: labels, unpublished: [1...9, 90...99])
+    #expect(found.map(\.ports) == [80...80, 1...9, 90...99] && found.map(\.admitsContainers) == [true, false, false])
+    #expect(labels.compactMap(PrivatePortLabel.problem).isEmpty)
   }
 
-  @Test(arguments: ["unpublished", "", "-", "9-1", "80-", "-80", "1-2-3", "70000"])
-  func `a label that names no port keeps all ports private`(text: String) {
-    #expect(ranges([PrivatePortLabel.prefix + text]) == [0...65535])
+  @Test(arguments: [("8l", "host"), ("80-90", "host"), ("70000", "host"), ("80", "hosts"), ("unpublished", "")])
+  func `a mistyped label is a problem`(name: String, value: String) {
+    #expect(PrivatePortLabel.problem(key: PrivatePortLabel.prefix + name, value: value) != nil)
   }
 }

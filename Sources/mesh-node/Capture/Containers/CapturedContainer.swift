@@ -39,6 +39,7 @@ final class CapturedContainer {
     request.address = "\(address)"
     request.container = container.request(isOfProject: follower?.order.isOfProject == true)
     request.container?.otherPorts = otherPorts
+    request.container?.unpublishedPorts = follower?.order.unpublishedPorts
     self.request = request
     let ports = otherPorts == nil ? exclusions.capturedPorts(of: request.ports, listeningAt: address) : nil
     network = try ApplicationNetwork(ofContainerAt: address, NamespaceRules(ofContainerWith: ports, exclusions), for: node)

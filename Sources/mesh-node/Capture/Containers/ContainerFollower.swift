@@ -17,6 +17,7 @@ final class ContainerFollower {
     var wasHealthy: Bool = false
     /// Recorded when its `attach --pid` child starts, so it is still known after the container stops.
     var network: NetworkNamespace?
+    var unpublishedPorts: [ClosedRange<UInt16>]?
     var child: ChildProcess?
     var nextAttempt: ContinuousClock.Instant = .now
     var link: FollowerSocket?
@@ -201,6 +202,7 @@ final class ContainerFollower {
     var order = plan.order(for: one.container, wasHealthy: one.wasHealthy, isStopping: isStopping)
     order.formerAddresses = predecessors.formerAddresses(for: one.container)
     order.neighbours = neighbours
+    order.unpublishedPorts = one.unpublishedPorts
     if let link = one.link, exchange(&one.told, with: order) != order { link.send(order) }
     guard one.child == nil, .now >= one.nextAttempt else { return nil }
     if isCapturedWithAnother(one.container) {
@@ -218,6 +220,7 @@ final class ContainerFollower {
     }
     one.network = one.container.network
     guard one.network != nil, predecessors.release(one.network) else { return nil }
+    one.unpublishedPorts = plan.unpublishedPorts(of: one.container)
     do { one.child = try start(process, one.container) } catch { return "\(error)" }
     return nil
   }

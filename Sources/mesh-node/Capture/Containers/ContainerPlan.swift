@@ -160,14 +160,12 @@ struct ContainerPlan {
     let request = try? request(for: container)
     let published = container.published(at: nodeAddress).filter { request?.ports.contains($0.value) == true }
     var labels = published.map { "\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
-    if let callers = request?.labels[PrivatePortLabel.unpublishedKey],
-      let reachable = PortProbe.reachablePorts(of: container, nodeAddress: nodeAddress)
-    {
-      labels += PrivatePortLabel.keys(besides: reachable).map { "\($0)=\(callers)" }
-    }
     if isOfProject { labels += ComposeProject.aliases(of: container).map { "\(ContainerLabels.key(ofAlias: $0))=" } }
-    let others = describe(container).filter { !$0.hasPrefix("--label=\(PrivatePortLabel.unpublishedKey)=") }
-    return others + labels.map { "--label=\($0)" }
+    return describe(container) + labels.map { "--label=\($0)" }
+  }
+
+  func unpublishedPorts(of container: EngineContainer) -> [ClosedRange<UInt16>] {
+    PortProbe.reachablePorts(of: container, nodeAddress: nodeAddress).map(PrivatePortLabel.ranges) ?? []
   }
 
   /// The name of its service in the mesh.

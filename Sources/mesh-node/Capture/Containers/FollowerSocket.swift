@@ -18,6 +18,7 @@ final class FollowerSocket {
     var otherPorts: OtherPorts?
     /// See `ContainerRequest`.
     var formerAddresses: [String]?
+    var unpublishedPorts: [ClosedRange<UInt16>]?
     /// While true, the registration is kept after the container exits, because a replacement is expected.
     var awaitsSuccessor: Bool?
     /// Maps the virtual address of each service in the Compose project to its containers' addresses on this host.

@@ -10,8 +10,8 @@ public struct HostInterface: Hashable, Sendable {
 
   public let index: UInt32
   public let name: String
-  /// The kind of a virtual interface, such as `veth` or `macvlan`.
-  public let kind: String
+  /// The index of a veth's peer, or of the interface that this one is stacked on, in that one's namespace; 0 without either.
+  public let link: UInt32
   /// Empty unless it is an Ethernet interface that speaks ARP.
   public let hardware: [UInt8]
   /// Whether the interface is up and has a carrier.
@@ -27,7 +27,7 @@ public struct HostInterface: Hashable, Sendable {
   static let flagsAttribute: UInt16 = 8
   private static let hardwareAttribute: UInt16 = 1
   private static let nameAttribute: UInt16 = 3
-  private static let kindPath: ArraySlice<UInt16> = [18, 1]
+  private static let linkAttribute: UInt16 = 5
   private static let upWithCarrier: UInt32 = 0x1_0001
   private static let withoutARP: UInt32 = 0x80
   private static let ethernet: UInt16 = 1
@@ -53,7 +53,8 @@ public struct HostInterface: Hashable, Sendable {
     let speaksARP = Netlink.word(body.dropFirst(2)) == Self.ethernet && flags & Self.withoutARP == 0 && bytes.count == 6
     index = Netlink.long(body.dropFirst(4))
     name = String(decoding: text.prefix { $0 != 0 }, as: UTF8.self)
-    kind = String(decoding: Netlink.value(at: Self.kindPath, in: body.dropFirst(16))?.prefix { $0 != 0 } ?? [], as: UTF8.self)
+    link =
+      Netlink.value(at: [Self.linkAttribute], in: body.dropFirst(16)).flatMap { $0.count == 4 ? Netlink.long($0) : nil } ?? 0
     hardware = speaksARP ? Array(bytes) : []
     isRunning = flags & Self.upWithCarrier == Self.upWithCarrier
   }

@@ -311,7 +311,7 @@ public struct AdoptionPlanner {
       "port \($0) is not published; it stays closed to other hosts and networks until an ALLOW policy applies"
     }
     note(program.publishedPorts.subtracting(ports.onLoopback)) {
-      "port \($0) is open to other hosts; the mesh leads all workloads there, past any firewall"
+      "port \($0) counts as open to other hosts; the mesh leads all workloads there, past any firewall"
     }
     return warnings
   }

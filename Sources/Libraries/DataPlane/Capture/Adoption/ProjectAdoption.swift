@@ -38,8 +38,11 @@ struct ProjectAdoption {
     var warnings = ["its unpublished ports stay closed to other hosts and networks until an ALLOW policy applies"]
     let published = Set(programs.filter { !$0.publishedPorts.isEmpty }.compactMap(\.alias)).sorted()
     if !published.isEmpty {
-      let ports = Set(programs.flatMap { program in program.publishedPorts.map { "\(program.alias ?? ""):\($0)" } })
-      warnings.append("the mesh leads all workloads to \(ports.sorted().joined(separator: ", ")), past any firewall")
+      let ports = published.map { service in
+        let numbers = Set(programs.filter { $0.alias == service }.flatMap(\.publishedPorts)).sorted()
+        return AdoptionPlanner.list(numbers.map { "\(service):\($0)" })
+      }
+      warnings.append("the mesh leads all workloads to \(ports.joined(separator: ", ")), past any firewall")
       warnings.append("STRICT and ALLOW policies will refuse the outside clients of \(published.joined(separator: ", "))")
     }
     return AdoptionPlan.Step(

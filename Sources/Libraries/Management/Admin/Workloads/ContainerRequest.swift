@@ -19,6 +19,8 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
   public var otherPorts: OtherPorts?
   /// The addresses of the outgoing containers, while a container of the same service is being replaced.
   public var formerAddresses: [String]?
+  /// Nil without a follower, or with one of 0.4.0. Then only the labels tell which ports are published.
+  public var unpublishedPorts: [ClosedRange<UInt16>]?
 
   public init(addresses: [String], hasDefaultRoute: Bool, isOfProject: Bool) {
     self.addresses = Array(addresses.prefix(Self.addressesMax))
@@ -39,7 +41,8 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
     }
     var interfaces = ContainerInterfaces(addresses: blocks, hasDefaultRoute: hasDefaultRoute, isOfProject: isOfProject)
     interfaces.formerAddresses = (formerAddresses ?? []).prefix(Self.formerAddressesMax).compactMap { IPAddress($0) }
-    interfaces.privatePorts = PrivatePortLabel.all(in: labels)
+    let unpublished = unpublishedPorts ?? PrivatePortLabel.ranges(besides: Set(PublishedPorts.all(in: labels).map(\.container)))
+    interfaces.privatePorts = PrivatePortLabel.all(in: labels, unpublished: unpublished)
     return interfaces
   }
 }

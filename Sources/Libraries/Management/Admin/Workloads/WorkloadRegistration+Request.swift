@@ -64,9 +64,12 @@ extension WorkloadRegistration {
     var labels = request.labels.sorted { $0.key < $1.key }.map { WorkloadRegistryEntry.Label(key: $0.key, value: $0.value) }
     if request.labels["app"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "app", value: request.service)) }
     if request.labels["version"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "version", value: request.version)) }
-    guard (request.locality ?? "").utf8.count <= MembershipLimits.localityBytesMax,
-      (request.otherPorts ?? [:]).count < RegistryLimits.portsMax
-    else { throw AdminFailure.invalid("the locality is too long, or there are too many ports") }
+    guard (request.locality ?? "").utf8.count <= MembershipLimits.localityBytesMax else {
+      throw AdminFailure.invalid("a locality has at most \(MembershipLimits.localityBytesMax) bytes")
+    }
+    guard (request.otherPorts ?? [:]).count < RegistryLimits.portsMax else {
+      throw AdminFailure.invalid("a workload declares at most \(RegistryLimits.portsMax) ports; name fewer with --port")
+    }
     self.init(
       name: try label("the workload's name", request.workloadName),
       namespace: try label("the namespace", request.namespace), service: try label("the service", request.service),
