@@ -25,9 +25,9 @@ struct PortProbe {
       let ofHost = try? RouteSocket().interfaces()
     else { return false }
     return own.contains { end in
-      // The links to an engine's containers inside the container have only link-local addresses.
-      let hasAddress = end.addresses.contains { !"\($0.block)".hasPrefix("fe80:") }
-      return hasAddress && end.link != 0 && !ofHost.contains { $0.index == end.link && $0.link == end.index }
+      // Engines name their interfaces eth0, eth1 and so on. The others were made inside the container.
+      let isOfEngine = end.name.hasPrefix("eth") && UInt(end.name.dropFirst(3)) != nil
+      return isOfEngine && end.link != 0 && !ofHost.contains { $0.index == end.link && $0.link == end.index }
     }
   }
 

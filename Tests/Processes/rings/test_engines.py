@@ -150,7 +150,8 @@ def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cann
     local = {8005: "127.0.0.1:8005:8005", 8006: f"{bridge}:8006:8006", 8010: f"{hall}:8010:8010"}
     options = " ".join(f"-p {binding}" for binding in (*reachable.values(), *local.values())) + " -P --expose 8009"
     listening = listen_on([8001, 8002, 8003, 8005, 8006, 8008, 8009, 8010, 8007])
-    host.run(f"docker {RUN} -d --name doors {options} base sh -c '{listening}; exec sleep infinity'")
+    inner_link = "ip link add own type veth; ip address add 198.51.100.1/24 dev own"
+    host.run(f"docker {RUN} -d --name doors --cap-add NET_ADMIN {options} base sh -ec '{inner_link}; {listening}; exec sleep infinity'")
     eventually(lambda: "--port 8007" in host.text("mesh-node adopt doors"), "the container listens", 60)
     host.run("mesh-node adopt doors --yes")
     expected = {port: "403" if port in (*local, 8007) else "404" for port in range(8001, 8011)}
