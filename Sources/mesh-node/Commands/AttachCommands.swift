@@ -47,6 +47,7 @@ extension Command {
       throw UsageError("--\(option) is for --compose, --container and --container-label")
     }
     try requireRoot(arguments)
+    try arguments.warnOfMistypedLabels()
     if let selector = selectors.first { return try await attachContainers(AttachedContainers(selector), arguments) }
     guard let unit = arguments.operands.first else { return try attachProcess(arguments) }
     return try await report(UnitAttacher(unit, arguments).run(), arguments)

@@ -46,7 +46,9 @@ struct PolicyLift {
     defer {
       if !isDryRun {
         let outcome =
-          mayStillRefuse ? "the policies that stay may still refuse callers" : "these workloads admit every caller now"
+          mayStillRefuse
+          ? "the policies that stay may still refuse callers"
+          : "these workloads admit every caller now, except at private ports"
         note("\(outcome); to bring the policies back: mesh-node rollback \(revision)")
       }
     }

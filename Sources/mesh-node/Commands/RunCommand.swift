@@ -113,6 +113,7 @@ extension Command {
     let node = try file.chosenNode(arguments)
     let command = arguments.trailing ?? []
     var request = try WorkloadRequest(arguments)
+    try arguments.warnOfMistypedLabels()
     let xds = try XDSLauncher.Options(arguments, request, nodeAddress: node.address, socket: file.xdsSocketPath(of: node))
     request.labels.merge(xds?.role.labels ?? [:]) { $1 }
     let client = AdminClient(of: node, in: file)
@@ -229,6 +230,11 @@ extension Arguments {
       labels[String(text[..<separator])] = String(text[text.index(after: separator)...])
     }
     return labels
+  }
+
+  /// Such a label is not refused, since 0.4.0 took it and an attachment may still have it.
+  func warnOfMistypedLabels() throws(UsageError) {
+    for problem in try labels().compactMap(PrivatePortLabel.problem).sorted() { Terminal.warn(Terminal.clean(problem)) }
   }
 }
 

@@ -163,6 +163,17 @@ def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cann
     host.run("ip link delete br-lan; sysctl -qw net.ipv4.ip_nonlocal_bind=0")
 
 
+@pytest.mark.parametrize("name, option", [("bound", "-o com.docker.network.bridge.host_binding_ipv4=127.0.0.1"), ("inner", "--internal")])
+def test_a_port_that_the_engine_did_not_publish_as_asked_stays_private(site, name, option):
+    host = site.back
+    host.run(f"docker network create {option} {name}; docker {RUN} -d --name {name} --network {name} -p 8120:80 base busybox httpd -f -p 80")
+    eventually(lambda: "port 80 is not published" in host.text(f"mesh-node adopt {name}"), "the plan says so", 60)
+    for step in (f"mesh-node adopt {name} --yes", f"docker restart {name}"):
+        host.run(step)
+        eventually(lambda: (status_at(host, name), status_at(site.front, name)) == ("404", "403"), f"it is private after {step}", 120)
+    host.run(f"mesh-node detach --container {name}; docker rm -f {name}; docker network rm {name}")
+
+
 def test_adoption_takes_no_room_from_published_ports(site):
     host = site.back
     # A workload has room for the labels of 61 host ports.
@@ -219,8 +230,9 @@ def test_without_a_follower_the_labels_tell_which_ports_are_published(site):
     host.run(f"docker {RUN} -d --name bare -p 83:80 base sh -c '{listen_on([80, 81])}; exec sleep infinity'")
     process = host.text("docker inspect bare -f '{{.State.Pid}}'")
     attach = f"mesh-node attach --pid {process} --service bare --port 80 --port 81 --label mesh-node/published-83=80 --label private.mesh-node.io"
-    host.refuses(f"timeout 60 {attach}/8l=host", "has to name a port")
-    host.run(f"systemd-run -q -u bare {attach}/unpublished=host")
+    # Version 0.4.0 took any label, so a mistyped one is named, and restricts.
+    host.run(f"systemd-run -q -u bare {attach}/unpublishd=host")
+    eventually(lambda: "has to name a port" in host.text("journalctl -u bare"), "the label is named", 60)
     site.front.await_service("bare", 2)
     eventually(lambda: [status_at(site.front, f"bare:{port}") for port in (80, 81)] == ["404", "403"], "only the other port is private", 120)
     host.run("systemctl stop bare; docker rm -f bare")

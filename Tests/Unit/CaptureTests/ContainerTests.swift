@@ -48,6 +48,21 @@ import Testing
     #expect(container.publishedPorts(besidesOn: \.isLoopback) == [80])
   }
 
+  @Test(arguments: [("created", [80, 81, 82]), ("running", [82]), ("paused", [82])] as [(String, Set<UInt16>)])
+  func `once a container runs, only the bindings that the engine made count as published`(status: String, ports: Set<UInt16>)
+    throws
+  {
+    let text = """
+      {"State": {"Pid": 7, "Status": "\(status)"},
+       "HostConfig": {"PortBindings": {
+         "80/tcp": [{"HostIp": "", "HostPort": "80"}], "81/tcp": [{"HostIp": "", "HostPort": "81"}], "82/tcp": [{"HostPort": "82"}]}},
+       "NetworkSettings": {"Ports": {
+         "80/tcp": [{"HostIp": "127.0.0.1", "HostPort": "80"}], "81/tcp": null, "82/tcp": [{"HostIp": "0.0.0.0", "HostPort": "82"}]}}}
+      """
+    let container = EngineContainer(name: "a", try JSONDecoder().decode(EngineContainer.Details.self, from: Data(text.utf8)))
+    #expect(container.publishedPorts(besidesOn: \.isLoopback) == ports && container.ports == [80, 81, 82])
+  }
+
   private func container(_ fields: String, labels: [String: String] = [:]) throws -> EngineContainer {
     let details = try JSONDecoder().decode(EngineContainer.Details.self, from: Data(#"{"State": {"Pid": 7}, \#(fields)}"#.utf8))
     return EngineContainer(name: "a", labels: labels, details)

@@ -17,7 +17,8 @@ public struct PrivatePortLabel: Sendable, Hashable {
   public static func problem(key: String, value: String) -> String? {
     let isValid = (key == unpublishedKey || port(in: key) != nil) && ["host", "containers"].contains(value)
     guard key.hasPrefix(prefix), !isValid else { return nil }
-    return "'\(key)=\(value)' has to name a port or 'unpublished', and 'host' or 'containers', like \(prefix)8081=host"
+    return "'\(key)=\(value)' has to name a port or 'unpublished', and 'host' or 'containers'; "
+      + "any other name counts as 'unpublished', and any other value as 'host'"
   }
 
   /// All ports but the given ones.

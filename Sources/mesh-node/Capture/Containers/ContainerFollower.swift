@@ -110,6 +110,7 @@ final class ContainerFollower {
       var one = followed[process] ?? Followed(container: container, isUnheld: hasListed)
       // Restart the child, so that the container registers again under its new names.
       if one.container.hasOtherRivals(than: container) { one.child?.signal(SIGTERM) }
+      if one.container.hasOtherBindings(than: container) { one.unpublishedPorts = plan.unpublishedPorts(of: container) }
       one.container = container
       if container.condition == nil { one.wasHealthy = true }
       followed[process] = one

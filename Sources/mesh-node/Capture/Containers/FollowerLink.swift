@@ -26,6 +26,7 @@ final class FollowerLink {
     readOrder()
     connection.request.notReady = order.notReady
     connection.request.container?.formerAddresses = order.formerAddresses
+    connection.request.container?.unpublishedPorts = order.unpublishedPorts
     if !order.isStopping, report.isWithdrawn { resume(connection) }
     if connection.descriptor == nil { report.isRegistered = false }
   }

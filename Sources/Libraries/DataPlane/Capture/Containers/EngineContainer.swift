@@ -150,7 +150,7 @@ public struct EngineContainer: Sendable, Codable {
   /// Maps host ports to container ports, omitting ports that are published on only one host address.
   public let published: [UInt16: UInt16]
   /// The container ports that are published on each host address. The runtime hook of earlier releases does not send them.
-  private let portsByHostAddress: [String: [UInt16]]?
+  private var portsByHostAddress: [String: Set<UInt16>]?
   /// The part of `published` on each wildcard that names an address family.
   private let publishedByFamily: [String: [UInt16: UInt16]]?
   private var storedExtras: Extras?
@@ -181,18 +181,13 @@ public struct EngineContainer: Sendable, Codable {
     self.stopSignal = stopSignal
     self.published = published
     self.publishedByFamily = publishedByFamily
-    portsByHostAddress = Dictionary(grouping: bindings, by: \.address).mapValues { $0.map(\.inner) }
+    portsByHostAddress = Self.portsByHostAddress(in: bindings)
     ports = bound.sorted() + Set(exposed).subtracting(bound).sorted()
   }
 
   public init(name: String, labels: [String: String] = [:], _ details: Details) {
-    var bindings: [Binding] = []
-    for (key, list) in [details.hostConfig?.bindings, details.network?.actual].compactMap(\.self).joined() {
-      guard let port = Self.tcpPorts(key).first else { continue }
-      bindings += (list ?? []).map {
-        Binding(address: $0["HostIp"] ?? "", outer: $0["HostPort"].flatMap { UInt16($0) }, inner: port)
-      }
-    }
+    let actual = Self.bindings(in: details.network?.actual)
+    var bindings = Self.bindings(in: details.hostConfig?.bindings) + actual
     let exposed = (details.config?.exposed ?? [:]).keys.flatMap(Self.tcpPorts)
     if details.hostConfig?.publishesAll == true {
       bindings += Set(exposed).subtracting(bindings.map(\.inner)).map { Binding(address: "", outer: nil, inner: $0) }
@@ -205,6 +200,8 @@ public struct EngineContainer: Sendable, Codable {
       condition: details.state.isPaused == true ? .paused : details.state.health?.status.flatMap(Condition.init),
       networkMode: details.hostConfig?.networkMode ?? "", bindings: bindings, exposed: exposed,
       runtime: details.hostConfig?.runtime, stopSignal: details.config?.stopSignal)
+    // The engine may bind a requested port to loopback by its own default, and binds none on an internal network.
+    if ["running", "paused"].contains(details.state.status) { portsByHostAddress = Self.portsByHostAddress(in: actual) }
     extras.addresses = details.networks?.addresses ?? []
     extras.aliases = details.networks?.aliases ?? []
     extras.isPending = ["created", "restarting"].contains(details.state.status)
@@ -218,6 +215,19 @@ public struct EngineContainer: Sendable, Codable {
     self.init(name: String((stored.name ?? "").drop { $0 == "/" }), labels: stored.config?.labels ?? [:], details)
     self.process = process
     condition = (stored.config?.healthCheck?.test?.first ?? "NONE") == "NONE" ? nil : .starting
+  }
+
+  private static func bindings(in table: [String: [[String: String]]?]?) -> [Binding] {
+    (table ?? [:]).flatMap { key, list -> [Binding] in
+      guard let port = tcpPorts(key).first else { return [] }
+      return (list ?? []).map {
+        Binding(address: $0["HostIp"] ?? "", outer: $0["HostPort"].flatMap { UInt16($0) }, inner: port)
+      }
+    }
+  }
+
+  private static func portsByHostAddress(in bindings: [Binding]) -> [String: Set<UInt16>] {
+    Dictionary(grouping: bindings, by: \.address).mapValues { Set($0.map(\.inner)) }
   }
 
   /// Compose leaves out `/tcp`, and writes a range as `8000-8010`.
@@ -239,9 +249,11 @@ public struct EngineContainer: Sendable, Codable {
 
   /// The container ports that are published on all addresses of the host, or on one that is not local.
   public func publishedPorts(besidesOn isLocal: (IPAddress) -> Bool) -> Set<UInt16> {
-    let bound = (portsByHostAddress ?? [:]).filter { address, _ in IPAddress(address).map(isLocal) != true }
-    return Set(published.values).union(bound.values.joined())
+    guard let portsByHostAddress else { return Set(published.values) }
+    return Set(portsByHostAddress.filter { address, _ in IPAddress(address).map(isLocal) != true }.values.joined())
   }
+
+  public func hasOtherBindings(than other: EngineContainer) -> Bool { portsByHostAddress != other.portsByHostAddress }
 
   /// Whether the signal stops the container. Others, such as SIGHUP for nginx, leave it in service.
   public func isStopped(by signal: Int32) -> Bool {

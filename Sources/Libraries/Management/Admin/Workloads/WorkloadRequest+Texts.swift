@@ -8,7 +8,7 @@ extension WorkloadRequest {
   func checkTexts(isReturning: Bool) throws(AdminFailure) {
     let named = ["app": service, "version": version].merging(labels) { $1 }.sorted { $0.key < $1.key }
     for (key, value) in named where !isReturning {
-      if let problem = NameForm.labelProblem(key: key, value: value) ?? PrivatePortLabel.problem(key: key, value: value) {
+      if let problem = NameForm.labelProblem(key: key, value: value) {
         throw AdminFailure.invalid("a label of the workload: \(problem)")
       }
     }
