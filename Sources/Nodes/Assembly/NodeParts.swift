@@ -105,7 +105,7 @@ struct NodeParts {
     case let path:
       let own = "\(file.dataDirectory(of: node))/\(ClusterFile.auditLogName)"
       let chosen = path.map { file.resolved($0.replacing("{node}", with: node.name.string)) }
-      output = try LogDestination(path: chosen ?? own)
+      output = try LogDestination(path: chosen ?? own, isOwn: chosen == nil)
     }
     return AuditLog(to: output, node: node.name.string) { clock.milliseconds() }
   }

@@ -24,9 +24,11 @@ final class LogDestination: Sendable {
   }
 
   /// Opens the file at once, so that a mistake fails the start. A FIFO may get its reader later.
-  convenience init(path: String) throws(StartFailure) {
-    let descriptor = try Self.open(path, awaitsReader: false)
-    self.init(name: path, descriptor: descriptor) { try? LogDestination.open(path, awaitsReader: true) }
+  ///
+  /// - Parameter isOwn: the node has chosen the path, so the file is its log whatever it contains.
+  convenience init(path: String, isOwn: Bool = false) throws(StartFailure) {
+    let descriptor = try Self.open(path, isOwn: isOwn, awaitsReader: false)
+    self.init(name: path, descriptor: descriptor) { try? LogDestination.open(path, isOwn: isOwn, awaitsReader: true) }
   }
 
   deinit {
@@ -51,15 +53,31 @@ final class LogDestination: Sendable {
   }
 
   /// Nil for a FIFO without a reader.
-  static func open(_ path: String, awaitsReader: Bool) throws(StartFailure) -> Int32? {
-    if let other = other(at: path) { throw StartFailure("cannot write the log \(path): \(other) is there; name another file") }
+  static func open(_ path: String, isOwn: Bool = false, awaitsReader: Bool) throws(StartFailure) -> Int32? {
+    if !isOwn, let other = other(at: path) {
+      throw StartFailure("cannot write the log \(path): \(other) is there; name another file")
+    }
     let flags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY
     let descriptor = Glibc.open(path, awaitsReader ? flags : flags | O_NONBLOCK, 0o640)
-    if descriptor >= 0 { return descriptor }
+    if descriptor >= 0 {
+      if endsWithinLine(path) { _ = write([ASCII.newline], to: descriptor) }
+      return descriptor
+    }
     guard errno == ENXIO, !awaitsReader else {
       throw StartFailure("cannot write the log \(path): \(String(cString: strerror(errno)))")
     }
     return nil
+  }
+
+  /// A power cut may leave a part of a line, or zeros, which must not swallow the next line.
+  private static func endsWithinLine(_ path: String) -> Bool {
+    var status = stat()
+    guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0 else { return false }
+    let file = Glibc.open(path, O_RDONLY | O_CLOEXEC)
+    guard file >= 0 else { return false }
+    defer { close(file) }
+    var last: UInt8 = 0
+    return pread(file, &last, 1, status.st_size - 1) == 1 && last != ASCII.newline
   }
 
   /// Returns how many of the bytes were written.
@@ -113,6 +131,8 @@ final class LogDestination: Sendable {
     let text = start.prefix(max(0, count))
     if text.starts(with: "-----BEGIN ".utf8) { return "a key or certificate" }
     if text.starts(with: "SQLite format 3".utf8) { return "a database" }
-    return text.contains(0) ? "a file with other contents" : nil
+    // A power cut leaves zeros in a file that was being extended. Only binary data has other control bytes beside them.
+    let isBinary = text.contains(0) && text.contains { $0 != 0 && ($0 < ASCII.tab || $0 == ASCII.delete) }
+    return isBinary ? "a file with other contents" : nil
   }
 }

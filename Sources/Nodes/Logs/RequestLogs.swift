@@ -70,7 +70,7 @@ final class RequestLogs: Sendable {
   private func openFile(_ name: String) -> Int32? {
     do {
       try createDirectories(directory)
-      let descriptor = try LogDestination.open("\(directory)/\(name)", awaitsReader: true)
+      let descriptor = try LogDestination.open("\(directory)/\(name)", isOwn: true, awaitsReader: true)
       log.info("requests are logged to \(directory)/\(name)")
       if let problem = links.link(name) { log.warning(problem) }
       return descriptor

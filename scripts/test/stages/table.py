@@ -122,7 +122,7 @@ LONG = [
     ring("task-pages", "task_pages", "fields_page", "gateways"),
     shipped("released-pages", "make", "-s", "released-pages", f"PROGRAM={PROGRAM}"),
     ring("first-minutes", "demo", "failover", "stopping", "command_line"),
-    ring("machine-faults", "machine_faults", "readiness", "without_quorum"),
+    ring("machine-faults", "machine_faults", "power_cut", "readiness", "without_quorum"),
     ring("acme"),
     ring("configuration"),
     ring("capture"),

@@ -1,0 +1,55 @@
+"""A node starts whatever a power cut has left of the files that it does not sync. Killing a process never shows this."""
+
+import json
+import pathlib
+import random
+
+import pytest
+from mesh import Mesh, eventually
+from objects import document
+
+OWN_AUDIT_LOG = ".mesh/n1/mesh-audit.log"
+UNSYNCED = (OWN_AUDIT_LOG, "access.log", "node.log", ".mesh/n1/crashes", ".mesh/n1/node.lock", ".mesh/n1/raft.db-shm", ".mesh/n1/local.db-shm")
+DAMAGES = {
+    "zeros after a line": lambda old: old.partition(b"\n")[0][:200] + b"\n" + bytes(210),
+    "zeros within a line": lambda old: old[:20] + bytes(4076),
+    "only zeros": lambda old: bytes(max(len(old), 1)),
+    "short": lambda old: old[:len(old) // 2],
+    "empty": lambda old: b"",
+}
+
+
+@pytest.fixture(scope="module")
+def mesh(mesh_node):
+    with Mesh(mesh_node, nodes=1, accessLog="access.log", start_options=["--log", "node.log"]) as mesh:
+        mesh.start()
+        yield mesh
+
+
+def cut_power(mesh, files, damage):
+    mesh.kill("n1")
+    for path in (pathlib.Path(mesh.directory, name) for name in files):
+        path.write_bytes(damage(path.read_bytes() if path.exists() else b""))
+    process = mesh.start_node("n1")
+    eventually(lambda: process.poll() is not None or mesh.is_ready("n1"), "the node is ready", 120)
+    assert process.poll() is None
+
+
+def check_audit_of_change(mesh, name):
+    log = pathlib.Path(mesh.directory, OWN_AUDIT_LOG)
+    mesh.apply(document("Namespace", name, version="v1"))
+    for line in eventually(lambda: [line for line in log.read_bytes().split(b"\n")[:-1] if name.encode() in line], "the change is logged", 60):
+        assert json.loads(line)
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_a_node_starts_and_its_next_line_is_whole(mesh, damage):
+    name = damage.replace(" ", "-")
+    check_audit_of_change(mesh, f"before-{name}")
+    cut_power(mesh, UNSYNCED, DAMAGES[damage])
+    check_audit_of_change(mesh, f"after-{name}")
+
+
+def test_the_own_audit_log_may_hold_what_was_on_the_disk_before(mesh):
+    cut_power(mesh, [OWN_AUDIT_LOG], lambda _: b"SQLite format 3\0" + random.Random(1).randbytes(4000))
+    check_audit_of_change(mesh, "after-stale-blocks")
