@@ -7,11 +7,13 @@ import collections
 import contextlib
 import fcntl
 import json
+import math
 import os
 import pathlib
 import random
 import select
 import signal
+import socket
 import struct
 import subprocess
 import sys
@@ -23,6 +25,7 @@ from paths import APPS
 from site_network import TUN_WITHOUT_HEADER, TUNSETIFF, inside, shell
 
 NETWORK = "192.0.2"
+SYN = 0x02
 PORTS = {"many": 9000, "single": 9100}
 APP = [sys.executable, str(APPS / "lost_host_app.py")]
 WAYS = {"proxy": [], "captured": ["--capture", "private"]}
@@ -34,6 +37,24 @@ class Switch(threading.Thread):
     def __init__(self):
         super().__init__(daemon=True)
         self.devices, self.cuts, self.loss, self.delay, self.is_over = {}, set(), 0, 0, False
+        # As a stateful firewall, it forgets a TCP connection that is idle for `memory` seconds, and drops all its further packets.
+        self.memory, self.last_packets, self.forgotten = math.inf, {}, set()
+
+    def stop_forgetting(self):
+        now = time.monotonic()
+        self.forgotten |= {flow for flow, at in list(self.last_packets.items()) if now - at > self.memory}
+        self.memory = math.inf
+
+    def is_remembered(self, packet):
+        if packet[9] != socket.IPPROTO_TCP:
+            return True
+        flow, now = frozenset((packet[12:16] + packet[20:22], packet[16:20] + packet[22:24])), time.monotonic()
+        if packet[33] & SYN:
+            self.forgotten.discard(flow)
+        elif now - self.last_packets.get(flow, now) > self.memory:
+            self.forgotten.add(flow)
+        self.last_packets[flow] = now
+        return flow not in self.forgotten
 
     def run(self):
         under_way, chance = collections.deque(), random.Random(1)
@@ -42,15 +63,16 @@ class Switch(threading.Thread):
             for device in select.select(list(self.devices.values()), [], [], wait)[0]:
                 packet = os.read(device, 65536)
                 ends = {packet[15], packet[19]}
-                if packet[0] >> 4 == 4 and ends <= set(self.devices) and not any(cut <= ends for cut in self.cuts) and chance.random() >= self.loss:
+                has_way = packet[0] >> 4 == 4 and ends <= set(self.devices) and not any(cut <= ends for cut in self.cuts)
+                if has_way and self.is_remembered(packet) and chance.random() >= self.loss:
                     under_way.append((time.monotonic() + self.delay, self.devices[packet[19]], packet))
             while under_way and under_way[0][0] <= time.monotonic():
                 os.write(*under_way.popleft()[1:])
 
 
 class LostHostLab(Mesh):
-    def __init__(self, program, nodes=3):
-        super().__init__(program, nodes=nodes, gateways=(), start_options=["--threads", "2"], network=NETWORK)
+    def __init__(self, program, nodes=3, gateways=(), reloads=False):
+        super().__init__(program, nodes=nodes, gateways=gateways, start_options=["--threads", "2"], network=NETWORK, reloads=reloads)
         self.victim, self.switch, self.hosts, self.devices = f"n{nodes}", Switch(), {}, []
         self.folder = pathlib.Path(self.directory)
         self.environment = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}

@@ -1,0 +1,41 @@
+"""Short gaps harm no call, and both ends of a connection learn of a lost host. harness/call_judge.py has the rules.
+
+`--seeds=7` replays one seed, and `--seeds=1-100` plays many. MESH_KEEP_HISTORIES names a folder for the journals and logs of failed ones.
+"""
+
+import multiprocessing
+from concurrent import futures
+
+import needs
+import pytest
+from call_lab import report
+from call_scene import draw
+
+# Together they have each route, way in and kind of fault, except for a loss of 150 s.
+FIXED = "25,105,174,183,216,285,291,310,355"
+AT_ONCE = 5
+
+
+def seeds_of(text):
+    spans = [[int(number) for number in part.split("-")] for part in text.split(",")]
+    return [seed for span in spans for seed in range(span[0], span[-1] + 1)]
+
+
+@pytest.fixture(scope="module")
+def reports(request, mesh_node, own_host):
+    """The scenes mostly wait, so several play at once, the longest first."""
+    needs.xds_packages()
+    seeds = [item.callspec.params["seed"] for item in request.session.items if item.module is request.module]
+    seeds.sort(key=lambda seed: -(draw(seed).loss.seconds if draw(seed).loss else 0))
+    with futures.ProcessPoolExecutor(AT_ONCE, multiprocessing.get_context("fork")) as pool:
+        yield {seed: pool.submit(report, mesh_node, seed, request.config.option.beside) for seed in seeds}
+        pool.shutdown(cancel_futures=True)
+
+
+def pytest_generate_tests(metafunc):
+    metafunc.parametrize("seed", seeds_of(metafunc.config.option.seeds or FIXED))
+
+
+def test_history(reports, seed):
+    if problems := reports[seed].result():
+        pytest.fail(problems, pytrace=False)
