@@ -99,6 +99,9 @@ install-test: $(BUILT) ## the oldest libraries, the RPM with firewalld, and the 
 chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
 
+histories: $(BUILT) ## judge what clients and servers record through gaps and lost hosts: SEEDS=1-100 (root)
+	$(call rings,call_histories --seeds=$(or $(SEEDS),1-100))
+
 sites: $(BUILT) ## measure sites and a guest over a line with delay, loss and NAT (root)
 	$(call rings,sites_long slow_lines -s --timed -k "not chaos")
 

@@ -3,6 +3,7 @@
 
   calls      what callers see when a host loses power, freezes or is cut off
   gaps       the same for a service with one instance, beside calls without the mesh
+  servers    when servers learn that their caller's host is lost
   strain     starved CPUs, 10 % loss and 100 ms of delay, none of which is a failure
   writes     the time without a write after the leader is killed or frozen
   detection  the time until all others call a killed or frozen node dead
@@ -62,8 +63,12 @@ def failures(calls, *kinds):
     return sum(bool(call["error"]) for call in calls if not kinds or call["kind"] in kinds)
 
 
+def slowest(calls, kind):
+    return max(call["seconds"] for call in calls if call["kind"] == kind)
+
+
 def bench_calls(options):
-    heading("nodes", "fault", "way", "failed GETs", "slowest GET", "other failed calls", "connections end after")
+    heading("nodes", "fault", "way", "failed GETs", "slowest GET", "other failed calls", "slowest POST", "connections end after")
     remarks = []
     for count in options.nodes:
         with LostHostLab(options.program, count) as lab:
@@ -85,8 +90,8 @@ def bench_calls(options):
                 for way, result in seen.items():
                     calls = result["calls"]
                     ends = [(session["ended"] or float("inf")) - began for session in result["sessions"] if session["server"] == lab.victim]
-                    row(count, name, WAY_NAMES.get(way, way), failures(calls, "GET"), max(call["seconds"] for call in calls if call["kind"] == "GET"),
-                        failures(calls, "POST", "gRPC", "TCP"), max(ends, default="–"))
+                    row(count, name, WAY_NAMES.get(way, way), failures(calls, "GET"), slowest(calls, "GET"),
+                        failures(calls, "POST", "gRPC", "TCP"), slowest(calls, "POST"), max(ends, default="–"))
                 own = seen["proxy"]["calls"] + seen["captured"]["calls"]
                 late = [call for call in own if call["at"] > began + 2]
                 remarks.append((count, name, sum(call["runs"] > 1 and call["kind"] != "GET" for call in own), failures(late),
@@ -108,6 +113,21 @@ def bench_gaps(options):
             for way, result in seen.items():
                 row(f"{seconds} s", WAY_NAMES[way], failures(result["calls"]), max(call["seconds"] for call in result["calls"]),
                     sum(bool(session["ended"]) for session in result["sessions"]))
+
+
+def bench_servers(options):
+    heading("way", "servers learn of a lost caller after")
+    with LostHostLab(options.program) as lab:
+        lab.open()
+        for name, settings in HAPROXIES.items():
+            start_haproxy(lab, name, *settings)
+        with lab.calling("many", **{way: ("127.0.0.1", port) for way, (port, _) in HAPROXIES.items()}) as seen, lab.cut("n1"):
+            began = time.time()
+            time.sleep(2 * FAULT_SECONDS)
+            ends = dict(line.split() for path in lab.folder.glob("*.ended") for line in path.read_text().splitlines())
+        for way, result in seen.items():
+            latest = max(float(ends.get(session["id"], "inf")) - began for session in result["sessions"] if session["server"] != "n1")
+            row(WAY_NAMES.get(way, way), latest if latest < 2 * FAULT_SECONDS else f"not within {2 * FAULT_SECONDS} s")
 
 
 def bench_strain(options):
@@ -194,7 +214,8 @@ def bench_detection(options):
 
 
 def main():
-    benches = {"calls": bench_calls, "gaps": bench_gaps, "strain": bench_strain, "writes": bench_writes, "detection": bench_detection}
+    benches = {"calls": bench_calls, "gaps": bench_gaps, "servers": bench_servers, "strain": bench_strain,
+               "writes": bench_writes, "detection": bench_detection}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", metavar="MESH_NODE", type=os.path.abspath)
     parser.add_argument("--only", action="append", choices=list(benches))

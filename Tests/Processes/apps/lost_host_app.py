@@ -1,6 +1,6 @@
 """The server and the caller of harness/lost_host_lab.py. HTTP, gRPC and TCP have the three ports from PORT on.
 
-usage: lost_host_app.py serve NAME PORT       notes each call's id in NAME.served, and answers with NAME
+usage: lost_host_app.py serve NAME PORT       notes each call's id in NAME.served and each session's end in NAME.ended, and answers with NAME
        lost_host_app.py call NAME HOST PORT   calls until the file `stop` exists, and then writes NAME.json
 """
 
@@ -33,8 +33,15 @@ def serve(name, port):
         return name.encode()
 
     def answer_lines(connection):
-        for line in connection.makefile("rb"):
-            connection.sendall(work(line.strip()))
+        session = None
+        with contextlib.suppress(OSError):
+            for line in connection.makefile("rb"):
+                if line.startswith(b"session"):
+                    session, line = line.split()[1].decode(), b""
+                connection.sendall(work(line.strip()))
+        if session:
+            with open(f"{name}.ended", "a") as file:
+                file.write(f"{session} {time.time()}\n")
 
     methods = {"Call": grpc.unary_unary_rpc_method_handler(lambda call, _: work(call))}
     server = grpc.server(futures.ThreadPoolExecutor(32), [grpc.method_handlers_generic_handler("lab.Lab", methods)])
@@ -94,7 +101,8 @@ class Caller:
     def open_session(self, is_idle):
         """A connection that lasts, and asks once a second or only listens."""
         connection = self.connect()
-        session = {"server": self.ask(connection, ""), "ended": None}
+        session = {"id": uuid.uuid4().hex, "ended": None}
+        session["server"] = self.ask(connection, f"session {session['id']}")
         self.sessions.append(session)
         connection.settimeout(None)
 

@@ -222,6 +222,37 @@ func `grpc-timeout has at most eight digits and a unit`(header: String, expected
   #expect(RequestTimeouts.grpcTimeout(bytes(header).span) == expected)
 }
 
+// MARK: A silent node
+
+private let policies: [RetryPolicy] = [
+  .istioDefault, policy(.reset), policy(.gatewayError), policy(.serverError), policy(.connectFailure), policy(.retriable4xx),
+]
+
+@Test(arguments: policies)
+func `a suspicion copies only safe requests and moves only unsent ones, whatever the policy lists`(policy: RetryPolicy) {
+  for method in [HTTPMethod.get, .head, .options] { #expect(decide(policy, .suspected, method) == .hedge) }
+  for method in [HTTPMethod.put, .delete, .post, .patch, .other] {
+    #expect(decide(policy, .suspected, method) { $0.isStale = true } == .giveUp(.notIdempotent))
+    #expect(decide(policy, .suspected, method) { $0.isBetweenSites = true } == .giveUp(.notIdempotent))
+    #expect(decide(policy, .suspected, method) { $0.isSent = false } == .move)
+  }
+  #expect(decide(policy, .suspected) { $0.movesDone = TrafficLimits.movesMax } == .giveUp(.exhausted))
+}
+
+@Test(arguments: policies) func `a GET leaves a lost node under any retryOn`(policy: RetryPolicy) {
+  for outcome in [AttemptOutcome.nodeLost, .connectFailed] {
+    #expect(isRetry(decide(policy, outcome) { $0.isOfNetwork = true }))
+  }
+}
+
+@Test func `an operator's policy without resets keeps a write from being sent again`() {
+  #expect(decide(.istioDefault, .nodeLost, .put) { $0.isStale = true } == .reconnect)
+  for own in [nil, policy(.connectFailure)] {
+    #expect(!decide(own, .nodeLost, .put) { $0.isStale = true }.sendsAgain)
+    #expect(!decide(own, reset, .delete) { $0.isBetweenSites = true }.sendsAgain)
+  }
+}
+
 // MARK: Executed once
 
 /// An origin that, whatever happens to it, may have executed what it was sent.
@@ -234,7 +265,7 @@ func `under the default policy what may have been executed is never sent again`(
     var input = RetryInput(policy: .istioDefault, outcome: .connectFailed, method: method)
     tries: for _ in 0..<20 {
       let outcomes: [(AttemptOutcome, mayHaveRun: Bool)] = [
-        (.connectFailed, false), (.notProcessed, false), (.reset, false),
+        (.connectFailed, false), (.notProcessed, false), (.reset, false), (.suspected, false), (.suspected, true),
         (.connectFailed, true), (.notProcessed, true), (.reset, true), (.nodeLost, true), (.perTryTimeout, true),
         (.response(AttemptResponse(status: UInt16(400 + generator.index(below: 200)))), true),
         (.response(AttemptResponse(status: 200, grpcStatus: UInt8(generator.index(below: 17)))), true),
@@ -250,6 +281,7 @@ func `under the default policy what may have been executed is never sent again`(
       case .reconnect: input.hasReconnected = true
       case .repick: input.repicksDone += 1
       case .retry: input.retriesDone += 1
+      case .move, .hedge: input.movesDone += 1
       }
     }
     if executions > 1 {

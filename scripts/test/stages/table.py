@@ -147,6 +147,7 @@ LONG = [
     ring("dual-stack", "dual_stack", "ipv6_only"),
     # These judge how long failures last, and make load of their own.
     ring("chaos", "history", "chaos", lanes=2),
+    ring("histories", "call_histories", lanes=3),
     ring("release-tour", "tour", lanes=2),
     ring("trials", lanes=2),
     # Alone: timers that fire while valgrind waits for the processor would be counted.

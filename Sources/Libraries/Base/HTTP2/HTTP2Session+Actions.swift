@@ -137,6 +137,15 @@ extension HTTP2Session {
     releaseWindow(of: stream, given)
   }
 
+  /// What the peer has last told by `announce`.
+  public var peerPatience: PatienceSettings? { peer.patience }
+
+  public func announce(_ patience: PatienceSettings) {
+    guard failure == nil, shutdown != .final else { return }
+    laterSettings += 1
+    queue.add(settings: [(.patience, patience.present), (.patienceWithOtherInstance, patience.withOtherInstance)])
+  }
+
   /// Sends a PING. Its acknowledgement calls `pongReceived` with the same payload.
   public func ping(_ payload: UInt64) {
     if failure == nil, payload != Ping.shutdown { queue.add(ping: payload) }

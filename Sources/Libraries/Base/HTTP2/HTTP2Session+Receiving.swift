@@ -137,7 +137,10 @@ extension HTTP2Session {
   private func takeSettings(_ head: FrameHead, _ payload: Span<UInt8>) throws(HTTP2Error) {
     if head.has(.acknowledgement) {
       try require(head.length == 0, else: .frameSizeError)
-      try require(!settingsAreAcknowledged)
+      if settingsAreAcknowledged {
+        try require(laterSettings > 0)
+        return laterSettings -= 1
+      }
       roundTrip = now - (settingsSentAt ?? now)
       return settingsAreAcknowledged = true
     }

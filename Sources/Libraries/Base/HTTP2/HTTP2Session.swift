@@ -54,7 +54,9 @@ public final class HTTP2Session {
   /// The peer has not processed the streams above `lastStream`.
   var peerGoAway: (lastStream: Int32, code: HTTP2Code)?
   var window = ReceiveWindow()
+  /// Whether the first SETTINGS have been acknowledged, and how many later ones have not.
   var settingsAreAcknowledged: Bool = false
+  var laterSettings: Int = 0
   /// The time from sending our SETTINGS to receiving their acknowledgement.
   var roundTrip: Duration = .zero
   var refusedStreams: Int = 0

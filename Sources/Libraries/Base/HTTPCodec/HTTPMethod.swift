@@ -28,6 +28,9 @@ public enum HTTPMethod: UInt8, Hashable, Sendable {
     }
   }
 
+  /// RFC 9110 9.2.1: it only reads.
+  public var isSafe: Bool { self == .get || self == .head || self == .options || self == .trace }
+
   /// RFC 9110 9.2.2: doing it twice has the effect of doing it once.
   public var isIdempotent: Bool {
     switch self {

@@ -362,13 +362,13 @@ public final class ProxyRuntime: Sendable {
   public var snapshot: MeshSnapshot? { book.withLock { $0.serving?.snapshot } }
 
   /// Endpoints that outlier detection keeps requests from.
-  public func ejectedEndpoints() -> [(service: Service, endpoint: Endpoint)] {
+  public func ejectedEndpoints() -> [(service: Service, endpoint: Endpoint, node: NodeName?)] {
     guard let serving = book.withLock({ $0.serving }) else { return [] }
-    return serving.snapshot.clusters.indices.flatMap { index -> [(service: Service, endpoint: Endpoint)] in
+    return serving.snapshot.clusters.indices.flatMap { index -> [(service: Service, endpoint: Endpoint, node: NodeName?)] in
       guard let entry = serving.loads.known(index), entry.hasEjected else { return [] }
       let cluster = serving.snapshot.clusters.peek(index)
       guard let service = cluster.service.map({ serving.snapshot.services[$0] }) else { return [] }
-      return entry.ejected(of: cluster).map { (service, $0) }
+      return entry.ejected(of: cluster).map { (service, $0, $0.workload.map { serving.snapshot.workloads[$0].node }) }
     }
   }
 
@@ -393,6 +393,8 @@ public final class ProxyRuntime: Sendable {
   }
 
   // MARK: Workers
+
+  public var loops: [EventLoop] { workers.map(\.loop) }
 
   /// Whether any worker is stalled, for whatever reason. Each must respond on its own thread.
   public func isStalled() async -> Bool { await observe { _ in true }.isEmpty }

@@ -11,7 +11,7 @@ extension CircuitBreakers {
   func report(
     _ result: HostResult, _ host: SharedHost, _ policy: @autoclosure () -> OutlierPolicy?, hosts: Int, at now: Instant
   ) -> EjectionCause? {
-    if result == .connectFailed {
+    if result == .connectFailed || result == .nodeSilent {
       host.coolDown(at: now)
       changed()
     } else if host.clearConnectFailures() {

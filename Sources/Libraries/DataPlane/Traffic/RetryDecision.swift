@@ -9,8 +9,10 @@ public enum AttemptOutcome: Hashable, Sendable {
   case notProcessed
   /// The connection or stream ended before response headers.
   case reset
-  /// The whole connection to the endpoint's node ended or fell silent before response headers.
+  /// The whole connection to the endpoint's node ended before response headers.
   case nodeLost
+  /// The endpoint's node is silent. This is no failure, and the attempt may yet be answered.
+  case suspected
   case perTryTimeout
   case response(AttemptResponse)
 }
@@ -45,12 +47,18 @@ public struct RetryInput: Hashable, Sendable {
   public var isStale = false
   /// The whole connection to another site has ended.
   public var isBetweenSites = false
-  /// Running the request twice does no harm.
+  /// The attempt has failed on the way to the endpoint's node.
+  public var isOfNetwork: Bool = false
+  /// Running the request again, after its first run, does no harm.
   public var isIdempotent: Bool
+  /// The request changes nothing, so a copy may even run after its answer.
+  public var isSafe: Bool
   /// The number of retries that the policy has already allowed.
   public var retriesDone = 0
   /// Times the request was already sent elsewhere because a node had not processed it.
   public var repicksDone = 0
+  /// Times the request has left a silent node, or got another attempt beside it.
+  public var movesDone: Int = 0
   public var hasReconnected = false
   /// The request body can be sent once more from its first byte.
   public var canReplayBody = true
@@ -69,6 +77,7 @@ public struct RetryInput: Hashable, Sendable {
     self.policy = policy
     self.outcome = outcome
     isIdempotent = method.isIdempotent
+    isSafe = method.isSafe
   }
 }
 
@@ -80,6 +89,11 @@ public enum RetryDecision: Hashable, Sendable {
   case repick
   /// Send it again after the pause; counts as a retry.
   case retry(after: Duration)
+  /// Send it elsewhere at once, since no byte of it has left for the silent node. This counts towards `movesDone`.
+  case move
+  /// Send a copy elsewhere at once, and take the first answer. This counts towards `movesDone`.
+  case hedge
+  /// After a suspicion, the attempt goes on alone.
   case giveUp(Reason)
 
   public enum Reason: Hashable, Sendable {
@@ -97,19 +111,23 @@ public enum RetryDecision: Hashable, Sendable {
     if input.hasResponseBegun { return .giveUp(.responseBegun) }
     guard input.canReplayBody else { return .giveUp(.bodyNotReplayable) }
     let policy = input.policy.flatMap { $0.attempts > 0 ? $0 : nil }
+    if input.outcome == .suspected { return decideInSilence(input, hasPolicy: policy != nil) }
     let isHarmless = !input.isSent || input.isIdempotent
     let isConnectionsFault = input.isStale || input.isBetweenSites && !input.hasReconnected
     // Where the policy itself retries resets, they count against its attempts.
     let isCounted = input.isSent && policy?.conditions.contains(.reset) == true
-    if isConnectionsFault, isHarmless, !isCounted { return .reconnect }
+    // A write that went to another node may still run there, so an operator's own policy decides about it.
+    let mayRunLate = input.isSent && !input.isSafe && (input.outcome == .nodeLost || input.isBetweenSites)
+    let isDefault = policy?.implied.isEmpty == false
+    if isConnectionsFault, isHarmless, !isCounted, !mayRunLate || isDefault { return .reconnect }
     if input.outcome == .notProcessed, !input.isSent, input.repicksDone < TrafficLimits.repicksMax { return .repick }
     guard let policy else { return .giveUp(.noPolicy) }
     if case .response(let response) = input.outcome {
       let mayRetryLimited = policy.conditions.contains(.rateLimited) && !response.isOverloaded
       if response.isOverloaded || response.isRateLimited && !mayRetryLimited { return .giveUp(.markedByUpstream) }
     }
-    // Envoy sees a lost node as a reset. The default adds this case, since it is no fault of the request or the application.
-    let isImplied = input.outcome == .nodeLost && !policy.implied.isEmpty
+    // A lost node is no fault of the request or the application. The default covers it, and for safe requests every policy does.
+    let isImplied = input.outcome == .nodeLost && isDefault || input.isOfNetwork && input.isSafe
     guard isImplied || policy.lists(input, in: policy.conditions) else { return .giveUp(.conditionNotListed) }
     guard isHarmless || policy.lists(input, in: policy.conditions.subtracting(policy.implied)) else {
       return .giveUp(.notIdempotent)
@@ -123,6 +141,14 @@ public enum RetryDecision: Hashable, Sendable {
     // A back-off that would outlast the request's timeout is cut short by it.
     let jitter = backoff(base: policy.backoff, retry: input.retriesDone, random: &random)
     return .retry(after: input.waitsAtLeastBackoff ? policy.backoff + jitter : jitter)
+  }
+
+  /// A request that has left stays queued on its connection, and runs when the silence ends. So only a safe one gets a copy.
+  private static func decideInSilence(_ input: RetryInput, hasPolicy: Bool) -> RetryDecision {
+    guard input.movesDone < TrafficLimits.movesMax else { return .giveUp(.exhausted) }
+    guard input.isSent else { return .move }
+    guard input.isSafe else { return .giveUp(.notIdempotent) }
+    return hasPolicy || input.isStale || input.isBetweenSites ? .hedge : .giveUp(.noPolicy)
   }
 
   /// Full jitter: uniform in [0, base × (2^(retry + 1) − 1)], at most ten times the base (Envoy, "exponential backoff").

@@ -9,6 +9,8 @@ public enum HostResult: Hashable, Sendable {
   case connectFailed
   /// The connection broke, or the try timed out, after it was made.
   case localOriginFailure
+  /// The way to the endpoint's node has failed. The endpoint rests, and outlier detection counts nothing.
+  case nodeSilent
 }
 
 /// Which counter ejected an endpoint.
@@ -96,8 +98,9 @@ public final class SharedHost: Sendable {
 
   /// Counts a result. If a counter reaches its threshold, resets it and returns the ejection cause.
   func record(_ result: HostResult, _ policy: OutlierPolicy, at now: Instant) -> EjectionCause? {
-    if policy.failurePercentage != nil { note(result, policy) }
+    if policy.failurePercentage != nil, result != .nodeSilent { note(result, policy) }
     switch result {
+    case .nodeSilent: return nil
     case .response(let status):
       clear(2)
       let isListed = policy.errorCodes.isEmpty || policy.errorCodes.contains(status)

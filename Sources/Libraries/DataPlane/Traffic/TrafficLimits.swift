@@ -11,6 +11,8 @@ public enum TrafficLimits {
   /// Times one request may be sent elsewhere because a node said it did not process it. Three covers a rolling restart that
   /// meets the same request twice; more would only hide a routing loop.
   public static let repicksMax = 3
+  /// Times one call may leave a silent node, or get another attempt beside it. A caller that is cut off tries several in vain.
+  public static let movesMax: Int = 8
   /// Draws that try to avoid hosts already tried before a scan looks for one (Envoy's `host_selection_retry_max_attempts`).
   public static let reselectionsMax = 5
   /// Points of a hash ring: 8 MB at 16 bytes a point, and as many as 500 for each of 1,000 endpoints.

@@ -36,8 +36,9 @@ struct NodeDirectory {
       dialled = view.dialled
       strangers = [dialled, local.seeds].joined().filter { view.member($0.name) == nil }
       if strangers != before.strangers || !locateArrivals(since: before.members) { locateAll() }
-      let others = addresses.filter { $0.key != local.name }.map {
-        ($0.value, PeerTable.Member(name: $0.key, isLive: view.member($0.key)?.state.isLive == true))
+      let others = addresses.filter { $0.key != local.name }.map { name, address in
+        let member = view.member(name)
+        return (address, PeerTable.Member(name: name, isLive: member?.state.isLive == true, incarnation: member?.incarnation))
       }
       // A live node may have taken the address of a dead one.
       peers.follow(Dictionary(others) { $0.isLive ? $0 : $1 })

@@ -227,9 +227,10 @@ public actor TrafficRecorder {
     report.namesVersion = version
     if question.knownNames != version { report.names = calls.names }
     report.recent = recent.encode()
-    report.ejected = proxy.ejectedEndpoints().map { service, endpoint in
+    report.ejected = proxy.ejectedEndpoints().map { service, endpoint, node in
       MeshHealth.Facts.EjectedEndpoint(
-        service: "\(service.namespace)/\(service.name)", address: AddressForm.hostPort(endpoint.address, endpoint.port))
+        service: "\(service.namespace)/\(service.name)", address: AddressForm.hostPort(endpoint.address, endpoint.port),
+        node: node?.string)
     }
     report.missing = recent.calls.contains { $0.fault?.flags.contains(.noClusterFound) == true } ? missingDestinations() : []
     let now = EventLoop.monotonicNow()

@@ -268,14 +268,14 @@ import Testing
       MeshHealth.Facts.MissingDestination(
         service: "default/ratings", destination: "subset v9", object: "VirtualService default/ratings", percent: 10)
     ]
-    let ejected = MeshHealth.Facts.EjectedEndpoint(service: "default/reviews", address: "192.0.2.12:9080")
+    let ejected = MeshHealth.Facts.EjectedEndpoint(service: "default/reviews", address: "192.0.2.12:9080", node: "n2")
     mesh.facts.ejected = [ejected: ["n3", "n1"]]
     let problems = mesh.health.problems
     #expect(
       problems.first?.text
         == "ratings: VirtualService default/ratings sends 10 % of its requests to subset v9, which is not defined")
     #expect(problems.first?.link == "config?object=VirtualService%20default%2Fratings")
-    #expect(problems.last?.text.hasPrefix("n1 and n3 send nothing to 192.0.2.12:9080 of reviews") == true)
+    #expect(problems.last?.text.hasPrefix("n1 and n3 send nothing to 192.0.2.12:9080 on n2 of reviews") == true)
     #expect(problems.last?.level == .atRisk)
     mesh.call("productpage", "reviews", 100, failures: 10)
     #expect(mesh.health.problems.last?.level == .failing && mesh.health.problems.count == 2)

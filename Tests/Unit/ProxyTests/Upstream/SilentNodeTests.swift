@@ -20,6 +20,9 @@ import Testing
     private let isHeld = Mutex(false)
     /// As the kernel does with new connections until the process that has the port accepts them.
     func hold(_ isOn: Bool) { isHeld.withLock { $0 = isOn } }
+    private let isInGap = Mutex(false)
+    /// Bytes wait until the gap is over, as they do in the sender's kernel.
+    func gap(_ isOn: Bool) { isInGap.withLock { $0 = isOn } }
     var hasConnection: Bool { ends.withLock { !$0.isEmpty } }
     func cut() { isCut.withLock { $0 = true } }
     /// Whether the caller's node has reset its connections. After an orderly close its kernel would go on sending.
@@ -36,6 +39,7 @@ import Testing
     private func carry(_ from: Wire, _ to: Wire) {
       while true {
         let bytes = from.receive()
+        while isInGap.withLock({ $0 }) { poll(nil, 0, 10) }
         if isCut.withLock({ $0 }) {
           // Nothing is said to either side for longer than the test takes.
           poll(nil, 0, 15_000)
@@ -102,6 +106,63 @@ import Testing
     }
     #expect(answers == [["distant", "here"], Array(repeating: "here", count: 8), Array(repeating: "here", count: 8)])
     #expect(isReset)
+  }
+
+  /// Only a call that avoids the distant endpoint goes to the one here.
+  private static func preferDistant(_ mesh: inout TestMesh) { mesh.endpoints[1].priority = 1 }
+
+  @Test(arguments: [true, false])
+  func `a GET is answered by its first attempt if the second hangs or fails`(isHanging: Bool) async throws {
+    let here = Origin { origin, wire in
+      origin.record(wire.receive())
+      if isHanging { _ = wire.receiveAll() }
+    }
+    let answer = try await withTwoNodes(distant: .text("distant"), here: here, change: Self.preferDistant) { port, line in
+      let client = TestClient(port: port)
+      _ = client.request(Self.get)
+      line.gap(true)
+      client.wire.send(Self.get)
+      try? eventually("a second attempt") { !here.requests.isEmpty }
+      line.gap(false)
+      return String(decoding: client.response()?.body ?? [], as: UTF8.self)
+    }
+    #expect(answer == "distant" && !here.requests.isEmpty)
+  }
+
+  @Test(arguments: ["PUT", "DELETE", "POST"])
+  func `a write waits out a gap that a GET leaves, also if its policy retries resets`(method: String) async throws {
+    let (distant, here) = (Origin.text("distant"), Origin.text("here"))
+    let retry = RetryPolicy(attempts: 2, conditions: [.reset, .gatewayError], statusCodes: [])
+    let answers = try await withTwoNodes(distant: distant, here: here, retry: retry, change: Self.preferDistant) { port, line in
+      let (writer, reader) = (TestClient(port: port), TestClient(port: port))
+      _ = reader.request(Self.get)
+      line.gap(true)
+      writer.wire.send("\(method) / HTTP/1.1\r\nHost: reviews\r\nContent-Length: 0\r\n\r\n")
+      let read = reader.request(Self.get)
+      line.gap(false)
+      return [read, writer.response()].map { String(decoding: $0?.body ?? [], as: UTF8.self) }
+    }
+    #expect(answers == ["here", "distant"] && here.requests.count == 1)
+  }
+
+  @Test func `the last bytes of a WebSocket arrive before its reset`() async throws {
+    let distant = Origin { _, wire in
+      _ = wire.receive(until: "\r\n\r\n")
+      wire.send("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n")
+      _ = wire.receive()
+      wire.send("farewell")
+      wire.reset()
+    }
+    let farewells = try await withTwoNodes(distant: distant, here: .text("here"), change: Self.preferDistant) { port, _ in
+      (0..<50).map { _ in
+        let wire = Wire.connect(port: port)
+        wire.send("GET / HTTP/1.1\r\nHost: reviews\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+        _ = wire.receive(until: "\r\n\r\n")
+        wire.send("!")
+        return wire.receiveAll()
+      }
+    }
+    #expect(Set(farewells) == ["farewell"])
   }
 
   /// Sends requests, and loses the node once its application holds all that went there. Returns how many it held, and how many failed.

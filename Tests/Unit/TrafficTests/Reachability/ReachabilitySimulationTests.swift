@@ -68,9 +68,12 @@ private struct Line {
   }
 
   private mutating func check() {
-    let verdict = connection.check(at: now, heardAt: heardAt, peer: peer.reach, isAwaited: isTransmitting) { [roundTrip] in
-      roundTrip
+    guard isTransmitting else {
+      connection.rest()
+      return plan(nil)
     }
+    let line = ConnectionReach.Line(roundTrip: roundTrip)
+    let verdict = connection.check(at: now, heardAt: heardAt, isAwaited: true, patience: { .seconds(15) }, line: { line })
     plan(verdict.again)
     if verdict.sendsPing { send() }
     if verdict.isLate { feed(.doubt(roundTrip: roundTrip)) }
@@ -87,7 +90,7 @@ private struct Line {
     }
     if let due = peer.nextDeadline, due != before.nextDeadline { schedule(.peer(.tick), after: due - now) }
     guard peer.reach != before.reach else { return }
-    if peer.reach == .reached { connection.ask(at: now) }
+    connection.follow(peer.reach, isNewProcess: false, at: now)
     plan(.zero)
   }
 

@@ -78,8 +78,8 @@ struct FrameQueue: Sendable {
   mutating func add(settings: [(name: Setting, value: UInt32)]) {
     add(FrameHead(.settings, length: settings.count * Setting.byteCount)) { payload in
       for (name, value) in settings {
-        payload.write(0)
-        payload.write(UInt8(name.rawValue))
+        payload.write(UInt8(name.rawValue >> 8))
+        payload.write(UInt8(truncatingIfNeeded: name.rawValue))
         payload.write(number: value)
       }
     }

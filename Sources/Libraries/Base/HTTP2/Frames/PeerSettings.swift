@@ -1,11 +1,24 @@
-/// The settings of RFC 9113 6.5.2, RFC 8441 3 and RFC 9218 2.1.
+/// The settings of RFC 9113 6.5.2, RFC 8441 3 and RFC 9218 2.1, and the mesh's own in the experimental range.
 enum Setting: UInt16, Sendable {
   case headerTableSize = 1
   case enablePush, maxConcurrentStreams, initialWindowSize, maxFrameSize, maxHeaderListSize
   case enableConnectProtocol = 8
   case noTreePriorities
+  case patience = 0xF6D0
+  case patienceWithOtherInstance
 
   static let byteCount: Int = 6
+}
+
+/// The seconds of silence after which a calling node gives up its connection. Other peers ignore these settings.
+public struct PatienceSettings: Equatable, Sendable {
+  public var present: UInt32
+  public var withOtherInstance: UInt32
+
+  public init(present: UInt32, withOtherInstance: UInt32) {
+    self.present = present
+    self.withOtherInstance = withOtherInstance
+  }
 }
 
 /// The peer's settings that this side follows.
@@ -14,6 +27,7 @@ struct PeerSettings: Sendable {
   private(set) var streamWindow: Int = ReceiveWindow.initialSize
   private(set) var allowsExtendedConnect: Bool = false
   private(set) var frameBytes: Int = FrameHead.payloadBytesMax
+  private(set) var patience: PatienceSettings?
   private var hasArrived: Bool = false
 
   init(assuming concurrentStreams: UInt32) { self.concurrentStreams = concurrentStreams }
@@ -41,6 +55,8 @@ struct PeerSettings: Sendable {
         isValid = value == 1 || value == 0 && !allowsExtendedConnect
         allowsExtendedConnect = value == 1
       case .noTreePriorities: isValid = value <= 1
+      case .patience: patience = PatienceSettings(present: value, withOtherInstance: value)
+      case .patienceWithOtherInstance: patience?.withOtherInstance = value
       case .maxHeaderListSize, nil: break
       }
       guard isValid else { throw .violation(.protocolError) }

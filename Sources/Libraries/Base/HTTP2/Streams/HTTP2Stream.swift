@@ -77,10 +77,8 @@ public final class HTTP2Stream {
 
   init() {}
 
-  /// On a client, whether the stream's request can safely be retried.
-  public var awaitsResponseToIdempotentHead: Bool {
-    !state.hasFinalHead && !state.hasBody && state.sendEnds && state.method.isIdempotent
-  }
+  /// On a client, whether a copy of the stream's request may be sent elsewhere.
+  public var awaitsResponseToSafeHead: Bool { !state.hasFinalHead && !state.hasBody && state.sendEnds && state.method.isSafe }
 
   /// Server: whether this is a CONNECT tunnel, whose two directions close independently.
   var isTunnel: Bool { state.isExtendedConnect || state.method == .connect }

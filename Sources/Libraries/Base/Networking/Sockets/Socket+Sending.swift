@@ -25,12 +25,23 @@ extension Socket {
     }
   }
 
-  /// The kernel's smoothed round-trip time; zero until it has measured one.
-  public static func roundTrip(of descriptor: Int32) -> Duration {
+  public struct Liveness: Sendable {
+    /// The smoothed round-trip time; zero until the kernel has measured one.
+    public let roundTrip: Duration
+    /// The keepalives and window probes since the peer's last acknowledgement.
+    public let unansweredProbes: Int
+    public let isRetransmitting: Bool
+    public let sinceAcknowledgement: Duration
+  }
+
+  /// All zero for a socket that is not TCP's.
+  public static func liveness(of descriptor: Int32) -> Liveness {
     var info = tcp_info()
     var length = socklen_t(MemoryLayout<tcp_info>.size)
     _ = getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length)
-    return .microseconds(info.tcpi_rtt)
+    return Liveness(
+      roundTrip: .microseconds(info.tcpi_rtt), unansweredProbes: Int(info.tcpi_probes),
+      isRetransmitting: info.tcpi_retransmits > 0, sinceAcknowledgement: .milliseconds(info.tcpi_last_ack_recv))
   }
 
   /// The bytes that the peer's kernel has not confirmed.

@@ -13,8 +13,8 @@ public enum TCPUserTimeout {
   /// Sets TCP_USER_TIMEOUT, which overrides the keepalive probe and retransmission counts.
   public static func end(_ descriptor: Int32, after silence: Duration) { set(TCP_USER_TIMEOUT, to: silence, on: descriptor) }
 
-  public static func outlastPause(_ descriptor: Int32) {
-    end(descriptor, after: pauseMax)
+  public static func outlastPause(_ descriptor: Int32, of length: Duration = pauseMax) {
+    end(descriptor, after: length)
     set(retransmissionOption, to: retransmissionMax, on: descriptor)
   }
 

@@ -28,9 +28,7 @@ protocol Downstream: AnyObject {
   /// Bytes the client has not taken; `Exchange.clientCanTakeMore` tells when there is room again.
   var pendingOutput: Int { get }
   func flush()
-  /// Switches to tunnelling bytes in both directions, after a response that switches protocols.
-  func beginTunnel()
-  /// Hands over the socket after a CONNECT. Returns nil if the connection also carries other requests.
+  /// Hands over the socket after a CONNECT or a 101. Returns nil if the connection also carries other requests.
   func giveSocket() -> SocketEnd?
 
   /// Records activity, which restarts the stream idle timeout.

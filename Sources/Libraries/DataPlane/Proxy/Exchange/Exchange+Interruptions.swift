@@ -60,6 +60,7 @@ extension Exchange {
 
   /// Aborts a partly sent response in a way that lets the client detect the truncation.
   func cutResponse(with code: HTTP2Code = .internalError) {
+    if let upgraded { return upgraded.close() }
     dropUpstream()
     finish()
     client?.abort(code)
@@ -68,9 +69,10 @@ extension Exchange {
   /// The client's side drops the stream, because it has stalled while memory is short.
   func dropForMemory() {
     guard !phase.isIdle else { return }
-    if let tunnel { return tunnel.dropForMemory() }
+    if let tunnel, upgraded == nil { return tunnel.dropForMemory() }
     info.flags.insert(.overloadManager)
     info.details = OverloadLimits.droppedDetails
+    if let upgraded { return upgraded.close() }
     dropUpstream()
     finish()
   }
@@ -78,6 +80,7 @@ extension Exchange {
   /// Called when the client's stream or connection has ended. Cancels the request's work and frees its resources.
   func clientGone(_ cause: HTTP2Cause? = nil) {
     guard !phase.isIdle else { return }
+    info.downstreamCause = cause
     if let tunnel { return tunnel.gone() }
     // Count the cancellation for canary analysis: if clients time out first, it is the only sign of a hanging canary.
     if phase.isAttempting { countForRelease(status: 0) }
@@ -86,12 +89,9 @@ extension Exchange {
     if phase.isSending, UnansweredRequests.waitBegan(of: self) != nil, !body.hasEnded { info.cause = .callerLeft }
     noteEndOfWait()
     dropUpstream()
-    info.downstreamCause = cause
-    if !phase.isTunnel {
-      info.flags.insert(.downstreamConnectionTermination)
-      info.details = phase.isResponding ? info.details : "downstream_remote_disconnect"
-      if !phase.isResponding { info.status = 0 }
-    }
+    info.flags.insert(.downstreamConnectionTermination)
+    info.details = phase.isResponding ? info.details : "downstream_remote_disconnect"
+    if !phase.isResponding { info.status = 0 }
     if cause?.isOwn == true {
       info.flags.insert(.downstreamProtocolError)
       info.details = "downstream_local_disconnect"

@@ -142,7 +142,7 @@ extension Exchange {
     let (status, flags): (UInt16, ResponseFlags)
     var grpcStatus: UInt8?
     switch outcome {
-    case .notProcessed: return nil
+    case .notProcessed, .suspected: return nil
     case .connectFailed:
       status = 503
       flags = .upstreamConnectionFailure

@@ -10,17 +10,11 @@ extension Exchange {
     caller.pinnedEndpoint == nil && worker.hasEndpoint(besides: lease.endpoint, in: routing.cluster, of: state)
   }
 
-  func wouldRetry(after failure: UpstreamFailure) -> Bool {
-    guard phase.isAttempting, let outcome = failure.outcome else { return false }
-    var input = retryInput(after: outcome)
-    failure.describe(in: &input)
-    return RetryDecision(input, random: &worker.random).sendsAgain
-  }
-
   func retryInput(after outcome: AttemptOutcome) -> RetryInput {
     var input = RetryInput(policy: retryPolicy, outcome: outcome, method: head.method)
     input.retriesDone = retries.count
     input.repicksDone = retries.repicks
+    input.movesDone = retries.moves
     input.hasReconnected = retries.mustOpenNew
     input.canReplayBody = body.isReplayable
     input.hasResponseBegun = phase.isResponding
@@ -47,7 +41,7 @@ extension Exchange {
   /// Whether all endpoints have been tried, and the last timed out connecting to a node that is not expected back.
   func isHopeless(_ failure: UpstreamFailure) -> Bool {
     guard attempt.isMesh, failure.reason == .connect(.timedOut), let cluster = routing.cluster,
-      snapshot.clusters.indices.contains(cluster), !worker.state.awaitsNode(of: lease.endpoint)
+      snapshot.clusters.indices.contains(cluster), worker.state.reach(ofNodeOf: lease.endpoint) != .silent
     else {
       return false
     }

@@ -61,6 +61,9 @@ extension Exchange {
     /// The attempts that count against the policy.
     var count = 0
     var repicks = 0
+    var moves: Int = 0
+    /// The attempts at silent nodes that go on beside the present one, oldest first; nil where there is none.
+    var earlier: [EarlierAttempt]?
     /// The earlier attempts; nil where none has failed.
     var failures: FailedAttempts?
     /// A reused connection failed this request, so the next attempt must open a new one.

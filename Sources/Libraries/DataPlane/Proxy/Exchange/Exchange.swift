@@ -49,8 +49,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// The trace of a sampled request, kept until the request is recorded.
   private(set) var trace: RequestTrace?
 
-  /// The request was a CONNECT, and what follows it is forwarded as it is.
+  /// The client's HTTP/2 stream as an end of a relay, after a CONNECT or a 101.
   private(set) var tunnel: TunnelEnd?
+  private(set) var upgraded: UpgradedConnection?
 
   // Re-entrancy flags of `pumpRequestBody`. They are not per request, as the next one may begin before it returns.
   private var isPumping = false
@@ -97,9 +98,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
     pipeline = nil
     manager = new.manager(of: caller)
   }
-
-  /// The filters that bodies pass: none after a switch of protocols.
-  @inline(__always) private var bodyFilters: ExchangeFilters? { filters == nil || phase.isTunnel ? nil : filters }
 
   var tracing: RequestTracing { RequestTracing(exchange: self) }
   private var pastRequests: PastRequestRecorder { PastRequestRecorder(exchange: self) }
@@ -770,6 +768,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
     // Do not preserve the client address under `maxConnections`: each per-client pool could open one connection too many.
     let keepsAddress = caller.ownAddress != nil && inboundAdmission?.limits?.pool.maxConnections == nil
     if keepsAddress, let own = caller.ownAddress, endpoint.isLocal || !caller.port.isInContainer { key.keep(for: own) }
+    if head.wantsUpgrade, key.isMesh {
+      worker.connector.keep(&key, forTunnelsOf: cluster, isPinned: caller.pinnedEndpoint != nil, state)
+    }
     attempt.preface = []
     if !key.isMesh, let version = snapshot.clusters[cluster].proxyProtocol {
       attempt.preface = caller.proxyHeader(version)
@@ -1013,12 +1014,10 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   private func pumpUntilFull() {
     // Bytes after an upgrade request belong to the new protocol, once that is agreed.
-    guard !phase.isIdle, !body.hasEnded, !head.wantsUpgrade || phase.isTunnel, let client else {
-      return
-    }
+    guard !phase.isIdle, !body.hasEnded, !head.wantsUpgrade, let client else { return }
     do throws(MessageError) {
       while canTakeBody {
-        if bodyFilters?.takesRequestBody == false { return }
+        if filters?.takesRequestBody == false { return }
         switch try client.nextBodyEvent() {
         case .data:
           if managed?.buffer.isOverLimit == true { return requestBodyFailed(RequestBuffer.refusal) }
@@ -1032,7 +1031,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
             if let failure = builtins.failure { throw failure }
             last.withUnsafeBufferPointer { takeBody($0) }
           }
-          if let bodyFilters { return bodyFilters.requestEnded(trailers: client.requestTrailers) }
+          if let filters { return filters.requestEnded(trailers: client.requestTrailers) }
           endRequest()
           if routing.plan.mirrors != 0, body.isReplayable { sendMirrors(body.replay) }
           attempt.upstream?.flush()
@@ -1101,7 +1100,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   }
 
   private func takeBody(_ bytes: UnsafeBufferPointer<UInt8>) {
-    if let bodyFilters { bodyFilters.requestBody(bytes) } else { forwardBody(bytes) }
+    if let filters { filters.requestBody(bytes) } else { forwardBody(bytes) }
   }
 
   func forwardBody(_ bytes: UnsafeBufferPointer<UInt8>) {
@@ -1193,6 +1192,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Writes the upstream's head to the client, with what the mesh adds.
   private func passOn(_ response: inout ResponseHead) {
     guard client != nil, attempt.upstream != nil else { return }
+    dropEarlierAttempts()
     phase.beginResponse()
     cancelTimers(keepingTotal: true)
     judge(response)
@@ -1296,10 +1296,12 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// After a protocol switch, an unframed byte stream follows in both directions.
   private func switchProtocols(_ response: inout ResponseHead) {
-    guard head.wantsUpgrade, head.headers.asksForUpgrade(of: response.headers), let client else {
+    guard head.wantsUpgrade, head.headers.asksForUpgrade(of: response.headers), let client, let upstream = attempt.upstream
+    else {
       dropUpstream()
       return attemptFailed(UpstreamFailure(.malformed(MessageError(.malformedStatusLine, status: 502))))
     }
+    dropEarlierAttempts()
     cancelTimers()
     countForRelease(status: 101)
     phase.beginTunnel()
@@ -1315,10 +1317,21 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
     info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
     info.responseHeadBytes = UInt64(client.respond(response, closing: false))
-    body.isReplayable = false
-    client.beginTunnel()
     client.touch()
-    pumpRequestBody()
+    relay(between: client, and: upstream)
+  }
+
+  private func relay(between client: any Downstream, and upstream: any Upstream) {
+    let connection = UpgradedConnection(of: self)
+    upgraded = connection
+    worker.add(connection)
+    attempt.upstream = nil
+    attempt.isReady = false
+    let server = upstream.upgrade(for: connection)
+    if let socket = client.giveSocket() { return connection.open(between: socket, and: server) }
+    let stream = TunnelEnd(self, client, isAccepted: true)
+    tunnel = stream
+    connection.open(between: stream, and: server)
   }
 
   /// Turns the stream of a CONNECT into one end of an opaque connection.
@@ -1329,10 +1342,65 @@ final class Exchange: UpstreamObserver, TimerHandler {
     return end
   }
 
-  /// Ends a CONNECT, which its `TCPForwarding` counts and logs.
-  func endUnrecorded() {
+  /// Ends an upgraded request, or a CONNECT, which its `TCPForwarding` counts and logs.
+  func endTunnel() {
     tunnel = nil
-    phase.end()
+    guard let relayed = upgraded.take()?.leaveExchange() else {
+      phase.end()
+      return
+    }
+    info.requestBodyBytes += relayed.bytesFromClient
+    info.responseBodyBytes += relayed.bytesFromServer
+    if let failure = relayed.failure { note(failure) }
+    finish()
+  }
+
+  // MARK: A silent node
+
+  func upstreamIsLate(_ silence: Silence) {
+    lease.suspectNode()
+    guard phase.isAttempting, !silence.isSent || requestHasEnded, silence.mayReconnect || hasOtherEndpoint else { return }
+    var input = retryInput(after: .suspected)
+    silence.describe(in: &input)
+    let decision = RetryDecision(input, random: &worker.random)
+    if decision.sendsAgain, silence.isUnexplained { lease.report(.nodeSilent, at: now) }
+    if decision.sendsAgain { _ = carryOut(decision, for: input) }
+  }
+
+  private func setAttemptAside() {
+    guard let upstream = attempt.upstream as? HTTP2Upstream else { return }
+    let earlier = EarlierAttempt(of: self, on: upstream, lease.setAttemptAside())
+    retries.earlier = (retries.earlier ?? []) + [earlier]
+    attempt.upstream = nil
+  }
+
+  /// Gives up the present attempt for an earlier one, which has an answer or is the only hope for one.
+  func resume(_ earlier: EarlierAttempt) {
+    forget(earlier)
+    cancelTimers(keepingTotal: true)
+    dropUpstream()
+    releaseAttempt()
+    leaveWorkload()
+    phase.beginSending()
+    attempt = earlier.attempt
+    lease.resume(earlier.lease)
+    if let cluster = routing.cluster { _ = lease.acquire(.request, within: snapshot.clusters[cluster].connectionPool, at: now) }
+    peers.destination = lease.endpoint?.workload
+    if routing.facts.hasSession, let key = lease.endpoint?.key {
+      routing.stickyField = session.field(after: session.token, at: key)
+    }
+    info.upstreamAddress = attempt.upstream?.addressText ?? ""
+    info.cause = nil
+    info.flags.remove(.upstreamRetryLimitExceeded)
+    earlier.handBack()
+    armPerTryTimer()
+  }
+
+  func forget(_ earlier: EarlierAttempt) { retries.earlier?.removeAll { $0 === earlier } }
+
+  @inline(__always) private func dropEarlierAttempts() {
+    guard retries.earlier != nil else { return }
+    for earlier in retries.earlier.take() ?? [] { earlier.cancel() }
   }
 
   // MARK: Failures and other tries
@@ -1351,9 +1419,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
       if managed?.gatewayResponse?.isReplaced == true { return endResponse(trailers: nil) }
       if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
       cutResponse(for: failure)
-    } else if phase.isTunnel {
-      note(failure)
-      cutResponse(with: failure.cause?.codeForClient ?? .internalError)
     }
   }
 
@@ -1370,6 +1435,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
     info.cause = failure.callCause(isToNode: attempt.isMesh)
     var input = retryInput(after: outcome)
     failure.describe(in: &input)
+    input.isOfNetwork = info.cause?.isOfNetwork == true
+    if info.cause == .nodeUnreachable { lease.suspectNode() }
     let decision = RetryDecision(input, random: &worker.random)
     if case .connect(let why) = failure.reason {
       if !why.isLocal {
@@ -1425,6 +1492,14 @@ final class Exchange: UpstreamObserver, TimerHandler {
       beginAttempt()
     case .repick:
       retries.repicks += 1
+      leaveAttempt(after: input.outcome)
+      beginAttempt()
+    case .move, .hedge:
+      retries.moves += 1
+      if decision == .hedge {
+        worker.counters.retries += 1
+        setAttemptAside()
+      }
       leaveAttempt(after: input.outcome)
       beginAttempt()
     case .retry(let wait):
@@ -1521,6 +1596,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// cross-origin errors that lack CORS headers.
   func reply(_ answer: ProxyReply) {
     guard phase.awaitsResponse, let client else { return }
+    if let earlier = retries.earlier?.first, answer.isOfFailedAttempt { return resume(earlier) }
+    dropEarlierAttempts()
     dropUpstream()
     managed?.buffer.cancel()
     worker.counters.localReplies += 1
@@ -1697,7 +1774,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// Starts the response timers once the client has sent the whole request.
   private func awaitAnswer() {
-    guard !phase.isTunnel else { return }
     armTotalTimer()
     // A caller's per-try timeout must not interrupt the workload's own admission.
     if peers.inbound != nil, inboundAdmission?.hasPassed != true { return }
@@ -1764,6 +1840,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Ends the exchange. The connection is told separately whether it may go on.
   func finish() {
     guard phase.end() else { return }
+    dropEarlierAttempts()
     cancelTimers()
     stopWaiting()
     releaseAttempt()

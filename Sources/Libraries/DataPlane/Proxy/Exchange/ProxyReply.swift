@@ -34,6 +34,15 @@ struct ProxyReply {
     }
   }
 
+  /// Whether it only says that the last attempt has not got through to an application.
+  var isOfFailedAttempt: Bool {
+    let failures: ResponseFlags = [
+      .noHealthyUpstream, .upstreamOverflow, .upstreamConnectionFailure, .upstreamConnectionTermination, .upstreamRemoteReset,
+      .localReset,
+    ]
+    return !isRefusal && !answer.flags.isDisjoint(with: failures)
+  }
+
   /// The reply to a request whose host belongs to another server on the gateway's port.
   static let misdirected = ProxyReply(
     LocalReply(status: 421, body: "", flags: .noRouteFound, details: "misdirected_request"))

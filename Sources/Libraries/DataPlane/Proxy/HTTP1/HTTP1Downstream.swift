@@ -14,8 +14,6 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     case head
     /// A request is in flight.
     case exchange
-    /// Bytes go both ways untouched.
-    case tunnel
     /// Answers are still to be written, then the connection ends.
     case closing
     /// Everything is written; what the client still sends is swallowed, so that a reset does not destroy the answer.
@@ -178,9 +176,6 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
         exchange?.pumpRequestBody()
         if phase == .exchange, peerClosed { noticeClientEnd() }
         if phase == .exchange { return }
-      case .tunnel:
-        exchange?.pumpRequestBody()
-        return
       case .closing, .lingering:
         swallow()
         return
@@ -325,13 +320,12 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     if let received { worker.readBuffers.give(received) }
   }
 
-  /// Hands over the socket after a CONNECT, with the bytes read past it. Unwritten output precedes the CONNECT response.
+  /// Hands over the socket with the bytes that were read past the request, and the output that is not yet written.
   func giveSocket() -> SocketEnd? {
     letGo()
     let received = input.map { Array($0.bytes) } ?? []
     releaseInput()
     let end = SocketEnd(stream.handOver(), early: received, address: caller.address, loop: worker.loop)
-    end.answersConnect = true
     end.greeting = output.takeAll()
     return end
   }
@@ -376,7 +370,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
       return
     }
     guard output.pending <= ProxyLimits.outputLowWater else { return }
-    if phase == .exchange || phase == .tunnel { exchange?.clientCanTakeMore() }
+    if phase == .exchange { exchange?.clientCanTakeMore() }
     if isCongested {
       isCongested = false
       process()
@@ -385,7 +379,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   /// A response that the client stops reading times out, even if the stream has no other timeout.
   private func setStalled(_ stalled: Bool) {
-    guard phase == .exchange || phase == .tunnel, manager.streamIdleTimeout == nil else { return }
+    guard phase == .exchange, manager.streamIdleTimeout == nil else { return }
     isStalled = stalled
     setDeadline(stalled ? worker.state.options.stalledTimeout : nil)
   }
@@ -437,7 +431,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   func close() {
     guard phase != .closed else { return }
-    let wasExchanging = phase == .exchange || phase == .tunnel
+    let wasExchanging = phase == .exchange
     phase = .closed
     if let registration = registration.take() { worker.loop.deregister(registration, isClosing: true) }
     if isFlushDeferred { _ = output.flush(to: stream) }
@@ -455,13 +449,13 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     return mayGo || phase == .handshake || phase == .lingering ? waitsSince : nil
   }
 
-  var requestsUnderWay: Int { phase == .exchange || phase == .tunnel ? 1 : 0 }
+  var requestsUnderWay: Int { phase == .exchange ? 1 : 0 }
   func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { exchange.map { isWanted($0) ? [$0] : [] } ?? [] }
 
   // MARK: Memory
 
   var backlogs: [Backlog] {
-    guard phase == .exchange || phase == .tunnel, let exchange else { return [] }
+    guard phase == .exchange, let exchange else { return [] }
     let now = worker.loop.now
     let standstill: Duration
     if output.pending > ProxyLimits.outputLowWater, deadline != .distantFuture {
@@ -521,11 +515,7 @@ extension HTTP1Downstream: Downstream {
         input.consume(position)
         if event == .end { return .end }
       }
-      guard fill() else {
-        guard phase == .tunnel, peerClosed, !canRead else { return .needMore }
-        try decoder.finish()
-        return .end
-      }
+      guard fill() else { return .needMore }
     }
   }
 
@@ -555,15 +545,9 @@ extension HTTP1Downstream: Downstream {
 
   func touch() { if !isStalled { setDeadline(manager.streamIdleTimeout) } }
 
-  func beginTunnel() {
-    phase = .tunnel
-    stream.resetOnCrash()
-    decoder = BodyDecoder(.untilClose)
-  }
-
   /// The exchange is over: the next request, or the end.
   func exchangeEnded(keepAlive: Bool) {
-    guard phase == .exchange || phase == .tunnel else { return }
+    guard phase == .exchange else { return }
     isStalled = false
     // A half-closed client may have pipelined further requests.
     let hasMore = !peerClosed || peer != .gone && (canRead || input?.isEmpty == false)
@@ -581,6 +565,7 @@ extension HTTP1Downstream: Downstream {
   func abort(_ code: HTTP2Code) {
     // Flush the partial response, since its framing shows the truncation, but do not extend the client's deadline.
     if phase == .exchange, worker.loop.now < deadline, !writer.endsWithConnection { return exchangeEnded(keepAlive: false) }
+    if phase != .closed { _ = output.flush(to: stream) }
     wasAborted = true
     close()
   }

@@ -6,7 +6,7 @@ import Traffic
 
 /// One HTTP/1.1 connection to an endpoint: connects, carries one request at a time, and goes back to its pool when clean.
 final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
-  private enum Phase { case connecting, handshake, idle, busy, tunnel, closed }
+  private enum Phase { case connecting, handshake, idle, busy, closed }
 
   private let worker: Worker
   let key: UpstreamKey
@@ -34,8 +34,6 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private var isReading = false
   private var isPaused = false
   private var requestIsWhole = false
-  /// Whether to half-close the tunnel once the output is flushed, because the client has half-closed its side.
-  private var mustShutDown = false
 
   /// A byte of this request was handed to the kernel, and the server may have read it.
   private var hasSent = false
@@ -108,12 +106,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   func end(trailers: HeaderBlock?) {
-    if phase == .tunnel {
-      mustShutDown = true
-    } else {
-      if isChunked { ChunkedEncoder.writeEnd(trailers: trailers, into: &output.bytes) }
-      requestIsWhole = true
-    }
+    if isChunked { ChunkedEncoder.writeEnd(trailers: trailers, into: &output.bytes) }
+    requestIsWhole = true
   }
 
   var heldBytes: Int { 0 }
@@ -135,24 +129,19 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   private func writeNow() {
-    guard phase == .busy || phase == .tunnel, !output.isEmpty || mustShutDown else { return }
+    guard phase == .busy, !output.isEmpty else { return }
     let before = output.pending
     let result = output.flush(to: stream)
     if output.pending < before { hasSent = true }
     switch result {
-    case .bytes:
-      if mustShutDown {
-        mustShutDown = false
-        stream.shutdownWrite()
-      }
-    case .wouldBlock: break
+    case .bytes, .wouldBlock: break
     case .endOfStream, .failed:
       // A response may have been sent before the connection broke, for example 413 while the body was still flowing.
       canRead = true
       output.removeAll()
       readNow()
       // Do not fail while paused for a slow client, which must still receive the rest of the response.
-      if phase == .busy || phase == .tunnel, !isPaused { fail(.reset) }
+      if phase == .busy, !isPaused { fail(.reset) }
       return
     }
     if isCongested, output.pending <= ProxyLimits.outputLowWater {
@@ -172,6 +161,18 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   func cancel() {
     observer = nil
     close()
+  }
+
+  /// The connection keeps its place in the circuit breakers until the relay closes it.
+  func upgrade(for call: any MovableCall) -> any TCPEnd {
+    if let registration = registration.take() { worker.loop.deregister(registration) }
+    let early = input.map { Array($0.bytes) } ?? []
+    let end = SocketEnd(stream.handOver(), early: early, address: address, loop: worker.loop)
+    end.greeting = output.takeAll()
+    end.whenClosed = { [worker, key, terms] in worker.connector.upstreamClosed(key, terms) }
+    observer = nil
+    letGo()
+    return end
   }
 
   /// Whether the peer closed or spoke while the connection lay idle, as far as the kernel knows now.
@@ -200,7 +201,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
         worker.upstreams.remove(self)
         close()
       }
-    case .busy, .tunnel:
+    case .busy:
       if readiness.contains(.writable) { writeNow() }
       if canRead { readNow() }
     case .closed: break
@@ -217,7 +218,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       guard worker.loop.now >= idleUntil else { return startIdleTimer() }
       worker.upstreams.remove(self)
       close()
-    case .busy, .tunnel, .closed: break
+    case .busy, .closed: break
     }
   }
 
@@ -256,7 +257,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       wasPaused = isPaused
       observer?.flushClient()
       // If the client took everything at once, continue in this loop rather than recursing.
-    } while wasPaused && !isPaused && (phase == .busy || phase == .tunnel)
+    } while wasPaused && !isPaused && phase == .busy
     isReading = false
     if input?.isEmpty == true { releaseInput() }
   }
@@ -266,7 +267,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   private func readUntilPaused() {
-    while phase == .busy || phase == .tunnel, !isPaused {
+    while phase == .busy, !isPaused {
       if let input, !input.isEmpty {
         guard use(input) else { return }
         continue
@@ -303,7 +304,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   private func ended() {
-    guard phase == .busy || phase == .tunnel, var body = decoder else { return fail(.closed) }
+    guard phase == .busy, var body = decoder else { return fail(.closed) }
     do throws(MessageError) {
       try body.finish()
       decoder = body
@@ -335,15 +336,10 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       observer?.upstreamInterim(&head)
       return true
     }
-    let isSwitching = head.status == 101
-    if isSwitching {
-      phase = .tunnel
-      isChunked = false
-    }
-    decoder = BodyDecoder(isSwitching ? .untilClose : head.framing)
+    decoder = BodyDecoder(head.framing)
     if head.framing == .chunked, isLenient { decoder?.isLenient = true }
     observer?.upstreamResponded(&head)
-    guard phase == .busy || phase == .tunnel else { return false }
+    guard phase == .busy else { return false }
     if decoder?.isComplete == true {
       // A stray body could be read as another client's response. Reuse TLS connections anyway: the server is not a workload, and
       // reconnecting is costly.
@@ -369,7 +365,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
         finish(trailers: trailers, reusable: true)
         return false
       }
-      guard phase == .busy || phase == .tunnel else { return false }
+      guard phase == .busy else { return false }
     }
     self.decoder = consume decoder
     input.consume(position)
@@ -404,7 +400,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   private func fail(_ reason: UpstreamFailure.Reason) {
     let observer = observer.take()
-    let isBusy = phase == .busy || phase == .tunnel
+    let isBusy = phase == .busy
     let isStale = isBusy && requestsCarried > 1 && !hasReceived
     if isStale { worker.upstreams.learnClose(key, after: idledFor) }
     close()
@@ -434,12 +430,16 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   func close() {
     guard phase != .closed else { return }
-    phase = .closed
-    stopIdleTimer()
     if let registration = registration.take() { worker.loop.deregister(registration, isClosing: true) }
     stream.close()
-    releaseInput()
+    letGo()
     worker.connector.upstreamClosed(key, terms)
+  }
+
+  private func letGo() {
+    phase = .closed
+    stopIdleTimer()
+    releaseInput()
     worker.upstreams.all[ObjectIdentifier(self)] = nil
   }
 }

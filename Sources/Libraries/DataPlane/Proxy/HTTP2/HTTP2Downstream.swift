@@ -149,8 +149,6 @@ final class HTTP2Downstream: Downstream {
 
   func flush() { connection.flush() }
 
-  func beginTunnel() {}
-
   func giveSocket() -> SocketEnd? { nil }
 
   func touch() {

@@ -2,7 +2,9 @@ import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
+import SnapshotModel
 import Telemetry
+import Traffic
 
 /// One HTTP/2 connection from a client, or from another node: every stream is a request with an exchange of its own.
 final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
@@ -18,6 +20,10 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private var timer = TimerToken.none
   private var timerAt = Instant.distantFuture
   private var idleSince: Instant
+  private(set) var heardAt: Instant
+  /// Set for a connection from another node of this site.
+  private var callerWatch: CallerWatch?
+  private var isWatchResting: Bool = false
 
   init(from caller: DownstreamConnectionInfo, worker: Worker) {
     self.worker = worker
@@ -27,6 +33,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     let options = worker.state.requestOptions(at: caller.port, by: manager)
     session = HTTP2Session(.server, limits: Self.limits(for: caller, by: manager), options: options)
     idleSince = worker.loop.now
+    heardAt = idleSince
   }
 
   private static func limits(for caller: DownstreamConnectionInfo, by manager: ConnectionManager) -> HTTP2Limits {
@@ -99,15 +106,42 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   }
 
   private func ended() {
+    callerWatch.take()?.stop()
     session.connectionLost()
     timer.cancel(on: worker.loop)
     for request in spare { request.exchange.client = nil }
     spare = []
   }
 
+  // MARK: A silent caller
+
+  /// The addresses of the caller's node, as far as its requests have shown them.
+  var callerHosts: [String] {
+    let known = requests.lazy.compactMap { request in
+      request.exchange.peers.source.map { request.exchange.snapshot.workloads[$0].nodeAddresses }
+    }
+    return known.first ?? []
+  }
+
+  func followPeer() { callerWatch?.followPeer() }
+  func watchAtNextRequest() { isWatchResting = true }
+
+  func ping() {
+    session.ping(0)
+    flush()
+  }
+
+  /// Ends the connection to a caller that is lost. The kernel drops what it could not deliver.
+  func reset() {
+    guard let carrier, !carrier.isClosed else { return }
+    carrier.reset()
+    ended()
+  }
+
   // MARK: Requests
 
   private func request(for stream: HTTP2Stream) -> HTTP2Downstream {
+    if exchange(&isWatchResting, with: false) { callerWatch?.start() }
     let request = spare.popLast() ?? HTTP2Downstream(on: self)
     request.slot = requests.count
     requests.append(request)
@@ -242,13 +276,20 @@ extension HTTP2DownstreamConnection: HTTP2Events {
 
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { request(of: stream)?.canWrite() }
 
+  func settingsReceived(on session: HTTP2Session) {
+    guard caller.port.isMeshInbound, let carrier, let patience = Patience(toldIn: session) else { return }
+    if callerWatch == nil {
+      callerWatch = CallerWatch(of: self, on: carrier.descriptor, patience)
+      callerWatch?.start()
+    }
+    callerWatch?.take(patience)
+  }
+
   func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
 }
 
 extension HTTP2DownstreamConnection: HTTP2CarrierOwner {
-  func startKeepAlive() { if let carrier, !carrier.isClosed { DefaultKeepAlive.start(onIdle: carrier.descriptor) } }
-
-  func carrierReceived(_ carrier: HTTP2Carrier) {}
+  func carrierReceived(_ carrier: HTTP2Carrier) { heardAt = worker.loop.now }
 
   func carrier(_ carrier: HTTP2Carrier, lost reason: HTTP2CarrierEnd) { ended() }
 

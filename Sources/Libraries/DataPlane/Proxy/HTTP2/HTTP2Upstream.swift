@@ -23,7 +23,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var waitingHead: Exchange.KeptHead?
   private var openedAt = Instant.zero
   private var requestIsWhole = false
-  /// After a CONNECT, each direction closes independently.
+  /// After a CONNECT or a 101, each direction closes independently.
   private var isTunnel = false
   private var tunnelAnswerHasEnded = false
   /// The request asks for a tunnel or another protocol, and has no answer yet.
@@ -40,6 +40,8 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var held = BufferedBody()
   private var hasEnded = false
   private var trailers: HeaderBlock?
+  /// A failure that waits until the client has taken the held bytes.
+  private var heldFailure: UpstreamFailure?
 
   private var failure: UpstreamFailure?
   private var meter = BulkMeter()
@@ -70,6 +72,16 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     hasEnded = false
     trailers = nil
     meter = BulkMeter()
+  }
+
+  /// Sends the further events of the attempt to another observer.
+  func report(to observer: any UpstreamObserver) { self.observer = observer }
+
+  func upgrade(for call: any MovableCall) -> any TCPEnd {
+    let tunnel = UpstreamTunnel(upgraded: self, for: call)
+    observer = tunnel
+    isTunnel = true
+    return tunnel
   }
 
   @inline(__always) private func moved(_ count: Int) {
@@ -117,11 +129,8 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     if isEstablishedTunnel { connection.tunnelWrote() }
   }
 
-  /// Whether the request is safe to resend: it has no response, and is a tunnel or is idempotent without a body.
-  var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToIdempotentHead == true }
-
-  /// Whether the request is safe to repeat and began after the peer fell silent, so that it probably never arrived.
-  func isUnheard(since silence: Instant) -> Bool { canBeSentAgain && openedAt > silence }
+  /// Whether a silence may take the request elsewhere: it has no response, and is a tunnel or is safe and without a body.
+  var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToSafeHead == true }
 
   func end(trailers: HeaderBlock?) {
     if trailers?.decodedBytes ?? 0 > ProxyLimits.sharedTrailerBytes, !connection.isMesh, let stream = stream.take() {
@@ -198,10 +207,9 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       observer.flushClient()
     }
     // The client may have paused again or disconnected in the meantime.
-    if use == began, hasEnded, !isPaused {
-      finish(trailers: trailers)
-      observer.flushClient()
-    }
+    guard use == began, !isPaused, hasEnded || heldFailure != nil else { return }
+    if let heldFailure { fail(heldFailure) } else { finish(trailers: trailers) }
+    observer.flushClient()
   }
 
   // MARK: Ends
@@ -242,25 +250,20 @@ final class HTTP2Upstream: Upstream, TurnHandler {
         describe(connectionEnd, in: &failure)
       }
     }
-    fail(failure)
+    guard !held.isEmpty else { return fail(failure) }
+    self.stream = nil
+    heldFailure = failure
   }
 
   var hasOtherEndpoint: Bool { observer?.hasOtherEndpoint == true }
 
-  func wouldRetry(after end: HTTP2UpstreamEnd) -> Bool { observer?.wouldRetry(after: failure(at: end)) == true }
-
-  /// Fails this stream as if the connection had ended. The connection stays open for its other streams.
-  func abandon(_ end: HTTP2UpstreamEnd) {
-    guard !hasEnded else { return }
-    if let stream { session.reset(stream, .cancel) } else { connection.stopWaiting(self) }
-    fail(failure(at: end))
-  }
-
-  private func failure(at end: HTTP2UpstreamEnd) -> UpstreamFailure {
-    var failure = stream == nil ? UpstreamFailure(.notProcessed, isSent: false) : UpstreamFailure(end.reason)
-    describe(end, in: &failure)
-    if failure.isBetweenSites { failure.isSilent = false }
-    return failure
+  func isLate(_ silence: Silence, heardAt: Instant) {
+    var silence = silence
+    silence.isSent = stream != nil
+    silence.isStale = heardAt < openedAt
+    guard let observer, failure == nil else { return }
+    connection.touch(observer)
+    observer.upstreamIsLate(silence)
   }
 
   private func describe(_ end: HTTP2UpstreamEnd, in failure: inout UpstreamFailure) {
@@ -311,6 +314,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     stream = nil
     waitingHead = nil
     failure = nil
+    heldFailure = nil
     held.removeAll()
     hasEnded = false
     connection.streamReleased(self)

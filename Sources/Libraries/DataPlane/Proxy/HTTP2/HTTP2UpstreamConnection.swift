@@ -45,7 +45,10 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// Established tunnels among the active streams, and when one of them last sent something.
   private var tunnels = 0
   private var tunnelWroteAt = Instant.zero
-  private var isWatchedByKernel = false
+  /// What the peer knows of the silence after which this end gives up.
+  private var toldPatience: Patience?
+  /// Calls have waited here in a silence, and nothing has been received since. While connecting, only the node's silence counts.
+  private var hasMetSilence: Bool = false
   /// New requests use another connection until the peer sends something on this one.
   private var isUnresponsive = false
 
@@ -74,7 +77,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     self.worker = worker
     let route = mesh?.site
     self.route = route
-    if let mesh, route == nil { peer = PeerWatch(mesh, at: address, on: worker) }
+    if let mesh, route == nil { peer = PeerWatch(calling: mesh, at: address, on: worker) }
     news = route.flatMap { worker.state.foreign?.news(of: $0) }
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.isMesh
@@ -129,12 +132,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     expectAnswer()
   }
 
-  func tunnelEstablished() {
-    tunnels += 1
-    guard isMesh, !isWatchedByKernel, let carrier else { return }
-    isWatchedByKernel = true
-    TunnelLiveness.watch(carrier.descriptor)
-  }
+  func tunnelEstablished() { tunnels += 1 }
 
   func tunnelWrote() {
     tunnelWroteAt = worker.loop.now
@@ -263,6 +261,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     self.carrier = carrier
     phase = .ready
     hear()
+    if isMesh { watch(carrier.descriptor) }
     look(for: .timer)
     for request in exchange(&waiting, with: []) { request.observer?.upstreamConnected(request) }
     if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
@@ -281,7 +280,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     timer = .none
     let now = worker.loop.now
     switch phase {
-    case .connecting, .handshake: return failed(.connect(.timedOut))
+    case .connecting, .handshake: return connectTimedOut()
     case .closed: return
     case .ready: break
     }
@@ -291,6 +290,14 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     guard phase == .ready else { return }
     if now >= retiresAt { retire() }
     look(for: .timer)
+  }
+
+  /// A gap may take the whole of the default timeout, so connecting gets that once more. An operator's shorter one holds.
+  private func connectTimedOut() {
+    guard exchange(&hasMetSilence, with: false), peer?.reach != .reached, timeout >= ReachLimits.gapMax else {
+      return failed(.connect(.timedOut))
+    }
+    schedule(timeout)
   }
 
   private var retiresAt: Instant {
@@ -317,31 +324,46 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     silence.hear(at: worker.loop.now)
     peer?.hear(on: worker)
     isUnresponsive = false
+    hasMetSilence = false
   }
 
-  /// Links between sites can stall for long, so non-retryable requests keep waiting. The borders end them if the link stays
+  /// Links between sites can stall for long, so requests keep waiting. The borders end them if the link stays
   /// silent.
   private func missed(_ ping: SilenceWatch.Ping) {
     guard !ping.isKeepAlive else { return giveUp(isSilent: true) }
     isUnresponsive = true
     silence.forgetPing()
-    abandon(where: \.canBeSentAgain)
+    tellCalls(Silence(mayReconnect: true, isBetweenSites: true))
   }
 
   // MARK: The peer's state
 
+  private func watch(_ descriptor: Int32) {
+    let patience = patience
+    let keepAlive = route == nil ? PeerKeepAlive(patience: patience.present, idle: terms.tcpKeepAlive?.time) : .usual
+    keepAlive.apply(to: descriptor)
+    tell(patience)
+  }
+
+  /// The calls of a connection for tunnels all have the same endpoints, so one speaks for all.
+  private var patience: Patience {
+    let hasOther = key.cargo != .requests && (waiting.first ?? requests.first)?.hasOtherEndpoint == true
+    return Patience(for: key.cargo, hasOtherEndpoint: hasOther, pings: terms.keepAlive, keepAlive: terms.tcpKeepAlive)
+  }
+
+  private func tell(_ patience: Patience) {
+    guard peer?.isOfNode == true, exchange(&toldPatience, with: patience) != patience else { return }
+    patience.tell(in: session)
+    flush()
+  }
+
   /// Takes the state of the peer from a new snapshot.
   func followPeer() {
-    guard phase != .closed, peer?.follow(worker.state) == true else { return }
+    guard phase != .closed, peer?.follow(heardAt: silence.heardAt, on: worker) == true else { return }
     if peer?.reach == .reached {
       // TCP retransmission may back off for several more seconds, and a restarted host answers the PING with a reset.
-      let isStalled = peer?.isDoubting == true && worker.loop.now - silence.heardAt >= ReachLimits.outageMin
       isUnresponsive = true
-      peer?.connection.ask(at: worker.loop.now)
       if isReady { ping() }
-      if isStalled {
-        abandon(blaming: false) { (!isReady || $0.isUnheard(since: silence.heardAt)) && $0.wouldRetry(after: silentEnd) }
-      }
     }
     checkPeer()
   }
@@ -353,36 +375,40 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private func checkPeer() {
     guard phase != .closed, let reach = peer?.reach else { return }
-    // Do not PING an idle tunnel that must stay open: TCP would retransmit the PING with growing back-off.
-    let isAwaited =
-      !isReady || active > tunnels || tunnels > 0 && tunnelWroteAt >= silence.heardAt
-      || reach == .lost && requests.contains(where: \.hasOtherEndpoint)
+    guard active > 0 || !isReady else { return restWatch() }
+    let isAwaited = !isReady || active > tunnels || tunnelWroteAt >= silence.heardAt
+    let patience = patience
     let descriptor = carrier?.descriptor ?? stream.descriptor
-    guard let verdict = peer?.check(descriptor, heardAt: silence.heardAt, isAwaited: isAwaited, on: worker) else { return }
+    // An operator's `http2KeepAlive` decides by itself when the connection has failed.
+    let limit = !isReady ? ReachLimits.lostAfter : terms.keepAlive == nil ? patience.present : nil
+    guard let verdict = peer?.check(descriptor, heardAt: silence.heardAt, isAwaited: isAwaited, on: worker, patience: { limit })
+    else { return }
     checkPeer(after: verdict.again)
     if verdict.sendsPing { ping() }
+    if isReady, reach == .reached, !verdict.isLate { tell(patience) }
     guard verdict.reach != .reached else { return }
-    // An operator's `http2KeepAlive` decides by itself when the connection has failed.
-    if verdict.reach == .lost, isReady ? terms.keepAlive == nil : reach == .lost {
-      isUnresponsive = true
-      return isReady ? abandon { !$0.isEstablishedTunnel || $0.hasOtherEndpoint } : failed(.connect(.timedOut))
+    if verdict.reach == .lost, isReady || reach == .lost {
+      return isReady ? giveUp(isSilent: true) : failed(.connect(.timedOut))
     }
-    let mayReconnect = reach == .reached && isReady
-    if mayReconnect { isUnresponsive = true }
-    abandon(blaming: reach == .reached) { (mayReconnect || $0.hasOtherEndpoint) && $0.wouldRetry(after: silentEnd) }
+    let isBack = peer?.connection.awaitsProofOfReturn == true
+    let mayReconnect = reach == .reached && (isReady || isBack)
+    if mayReconnect || reach == .lost { isUnresponsive = true }
+    if isReady || reach != .reached { hasMetSilence = true }
+    tellCalls(Silence(mayReconnect: mayReconnect, isUnexplained: reach == .reached && !isBack))
   }
 
-  private var silentEnd: HTTP2UpstreamEnd { HTTP2UpstreamEnd(reason: .reset, lastReceived: silence.heardAt, isSilent: true) }
+  /// Requests that were given up during a silence are still queued, and a reset keeps them from running late. The last bytes of
+  /// tunnels must still arrive.
+  private func restWatch() {
+    checkPeer(after: nil)
+    peer?.connection.rest()
+    if hasMetSilence, key.cargo == .requests { giveUp(isSilent: false) }
+  }
 
-  /// Fails the chosen requests. A connection that has no others ends.
-  ///
-  /// - Parameter blaming: the endpoint is to rest, since the state of its node does not keep calls away.
-  private func abandon(blaming: Bool = true, where isChosen: (HTTP2Upstream) -> Bool) {
-    let chosen = (requests + waiting + waitingForSettings).filter(isChosen)
-    if chosen.count == active, isReady, blaming || active > 0 { return giveUp(isSilent: blaming) }
-    var end = silentEnd
-    end.isSilent = blaming
-    for request in chosen { request.abandon(end) }
+  private var calls: [HTTP2Upstream] { requests + waiting + waitingForSettings }
+
+  private func tellCalls(_ news: Silence) {
+    for request in calls { request.isLate(news, heardAt: silence.heardAt) }
     flushTouched()
     flush()
   }
@@ -393,6 +419,11 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func failed(_ reason: UpstreamFailure.Reason) {
     guard phase != .closed else { return }
     if phase == .connecting { peer?.doubt(roundTrip: .zero, on: worker) }
+    // The peer may have given up on a handshake that a gap has held up, so the calls get a new connection.
+    if hasMetSilence, !isReady, reason != .connect(.timedOut), peer?.reach != .lost {
+      isUnresponsive = true
+      tellCalls(Silence(mayReconnect: true))
+    }
     close(reason, isSilent: false)
   }
 

@@ -319,6 +319,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     caller = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
     caller.peer = peer
     caller.tls = stream?.tls
+    if let descriptor = stream?.descriptor { PeerKeepAlive.usual.apply(to: descriptor) }
     guard chosenEndpoint != nil && siteDomain == nil || stream?.applicationProtocol == MeshProtocol.tcp else {
       return serveHTTP()
     }

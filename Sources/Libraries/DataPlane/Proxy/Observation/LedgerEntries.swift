@@ -60,6 +60,7 @@ struct RequestEntry {
     case .perTryTimeout: result.cause = result.cause ?? .timeout
     // Do not count an attempt that was unprocessed only because of a draining workload or a replaced connection.
     case .notProcessed: guard result.cause?.isOfConnecting == true else { return }
+    case .suspected: result.cause = exchange.phase.isSending ? .nodeLost : .nodeUnreachable
     case .connectFailed, .reset, .nodeLost: break
     }
     count(sourceFlow, result, nanoseconds: exchange.now.nanoseconds &- exchange.attempt.began.nanoseconds)

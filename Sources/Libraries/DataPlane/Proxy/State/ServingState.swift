@@ -213,8 +213,8 @@ final class ServingState: Sendable {
     return serviceLines[service]
   }
 
-  /// Whether a call with no alternative endpoint should keep waiting for this endpoint's unresponsive node.
-  func awaitsNode(of endpoint: Endpoint?) -> Bool { endpoint?.mesh.flatMap { unreachedPeers[$0.address] } == .silent }
+  /// A call with no other endpoint waits for a node that is only silent.
+  func reach(ofNodeOf endpoint: Endpoint?) -> Reach { endpoint?.mesh.flatMap { unreachedPeers[$0.address] } ?? .reached }
 }
 
 /// Counts a local workload's in-flight requests and open TCP connections across all worker threads.

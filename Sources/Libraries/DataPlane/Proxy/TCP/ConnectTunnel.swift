@@ -17,7 +17,8 @@ struct ConnectRequest {
     // End the request without recording it, because `TCPForwarding` counts and logs the tunnel.
     let end: any TCPEnd
     if let socket = client.giveSocket() {
-      exchange.endUnrecorded()
+      socket.answersConnect = true
+      exchange.endTunnel()
       do throws(SystemError) {
         try socket.open()
       } catch {
@@ -96,12 +97,14 @@ final class TunnelEnd: TCPEnd {
   /// Bytes that the stream had buffered, and that the reader has not taken.
   private var rest: ArraySlice<UInt8> = []
   private var hasEnded = false
-  private var isAccepted = false
+  private var isAccepted: Bool
   private var hasEndedWriting = false
   /// A header for the response that accepts the stream.
   var announcement: HeaderLine?
 
-  init(_ exchange: Exchange, _ client: any Downstream) {
+  /// - Parameter isAccepted: the client has its response already.
+  init(_ exchange: Exchange, _ client: any Downstream, isAccepted: Bool = false) {
+    self.isAccepted = isAccepted
     self.exchange = exchange
     self.client = client
   }
@@ -135,7 +138,7 @@ final class TunnelEnd: TCPEnd {
   private func detach() {
     guard client != nil else { return }
     client = nil
-    exchange.endUnrecorded()
+    exchange.endTunnel()
   }
 
   // MARK: An end of a relay
@@ -182,7 +185,6 @@ final class TunnelEnd: TCPEnd {
     response.begin(status: 200, framing: .untilClose)
     if let announcement { response.headers.add(announcement) }
     _ = client.respond(response, closing: false)
-    client.beginTunnel()
     client.flush()
   }
 
@@ -212,8 +214,6 @@ final class TunnelEnd: TCPEnd {
   }
 
   func flush() { client?.flush() }
-
-  func startKeepAlive() { (client as? HTTP2Downstream)?.connection.startKeepAlive() }
 
   func endWriting() -> Bool {
     hasEndedWriting = true

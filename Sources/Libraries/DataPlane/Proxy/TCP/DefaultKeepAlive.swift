@@ -3,19 +3,14 @@ import Glibc
 
 /// The node's own TCP keepalives, which give way to an operator's `tcpKeepalive`.
 enum DefaultKeepAlive {
-  /// False for a socket that has keepalives already, and stays as it is.
-  @discardableResult static func start(on descriptor: Int32, after seconds: Int32, interval: Int32) -> Bool {
+  private static func start(on descriptor: Int32, every seconds: Int32) {
     var isOn = Int32(0)
     var size = socklen_t(MemoryLayout<Int32>.size)
-    guard getsockopt(descriptor, SOL_SOCKET, SO_KEEPALIVE, &isOn, &size) == 0, isOn == 0 else { return false }
-    return cl_set_keep_alive(descriptor, seconds, interval, 0) >= 0
+    guard getsockopt(descriptor, SOL_SOCKET, SO_KEEPALIVE, &isOn, &size) == 0, isOn == 0 else { return }
+    _ = cl_set_keep_alive(descriptor, seconds, seconds, 0)
   }
 
-  static func start(onIdle descriptor: Int32) {
-    start(on: descriptor, after: ProxyLimits.idleKeepAliveSeconds, interval: ProxyLimits.idleKeepAliveSeconds)
-  }
+  static func start(onIdle descriptor: Int32) { start(on: descriptor, every: ProxyLimits.idleKeepAliveSeconds) }
 
-  static func start(onHalfClosed descriptor: Int32) {
-    start(on: descriptor, after: ProxyLimits.halfCloseKeepAliveSeconds, interval: ProxyLimits.halfCloseKeepAliveSeconds)
-  }
+  static func start(onHalfClosed descriptor: Int32) { start(on: descriptor, every: ProxyLimits.halfCloseKeepAliveSeconds) }
 }

@@ -93,6 +93,7 @@ final class SocketEnd: TCPEnd, EventHandler {
   var greeting: [UInt8] = []
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
+  var whenClosed: (() -> Void)?
   /// Bytes that were read before this end had the connection.
   private(set) var early: ArraySlice<UInt8>
   private let address: SocketAddress
@@ -238,6 +239,7 @@ final class SocketEnd: TCPEnd, EventHandler {
     if let registration = registration.take() { loop.deregister(registration) }
     if abortively { stream.resetOnClose() }
     stream.close(orderly: !abortively)
+    whenClosed.take()?()
   }
 
   var plainDescriptor: Int32? { stream.isTLS || !early.isEmpty ? nil : stream.descriptor }

@@ -55,6 +55,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// A policy at another node has refused it.
   private var wasDenied = false
   private(set) var attempts = 0
+  /// The attempts that have left a silent node, which `attempts` does not count.
+  private var moves: Int = 0
   var server: (any TCPEnd)?
   var relay: TCPRelay?
 
@@ -344,13 +346,15 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func connectFailed(_ failure: ProxyError.ConnectFailure) {
     guard phase == .connecting else { return }
     timer.cancel(on: worker.loop)
-    let isAwaited = failure == .timedOut && worker.state.awaitsNode(of: endpoint)
+    let reach = worker.state.reach(ofNodeOf: endpoint)
+    let isAwaited = failure == .timedOut && (reach == .silent || reach == .reached && lease.isSuspected)
     if isAwaited || (server as? UpstreamTunnel)?.wasCutOff == true { lease.allowLastEndpointAgain() }
     // A policy denial is not an endpoint failure, and must not eject it for this node's other callers.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
     if result != .connectFailed { wasDenied = true }
     let isToNode = endpoint?.mesh != nil && endpoint?.isLocal == false
     cause = (server as? UpstreamTunnel)?.cause ?? refusal?.cause ?? failure.cause(isToNode: isToNode)
+    if cause == .nodeUnreachable { lease.suspectNode() }
     server?.close(abortively: true)
     server = nil
     worker.counters.upstreamConnectFailures += 1
@@ -373,7 +377,24 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     caller.pinnedEndpoint == nil && worker.hasEndpoint(besides: endpoint, in: clusterIndex, of: state)
   }
 
-  func wouldRetry(after failure: UpstreamFailure) -> Bool { phase == .connecting && attempts < ProxyLimits.connectAttempts }
+  /// No byte of the client has left, so the connection can be made elsewhere.
+  func upstreamIsLate(_ silence: Silence) {
+    guard phase == .connecting else { return }
+    lease.suspectNode()
+    let hasOther = hasOtherEndpoint
+    guard hasOther || silence.mayReconnect, moves < TrafficLimits.movesMax else { return }
+    if silence.isUnexplained { lease.report(.nodeSilent, at: now) }
+    moves += 1
+    attempts -= 1
+    cause = .nodeUnreachable
+    timer.cancel(on: worker.loop)
+    server.take()?.close(abortively: true)
+    lease.endAttempt()
+    lease.allowAllEndpoints(except: hasOther ? lease.tried.suffix(1) : [])
+    failedEndpoint = endpoint
+    lease.forgetEndpoint()
+    beginAttempt()
+  }
 
   private func settle(_ result: HostResult, isFailed: Bool) {
     lease.report(result, at: now)

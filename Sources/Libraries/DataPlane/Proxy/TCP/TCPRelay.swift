@@ -48,6 +48,8 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
     var isBulk: Bool { recentBytes >= ProxyLimits.bulkRelayBytes }
 
+    var waitsForSink: Bool { !held.isEmpty || pipe?.isEmpty == false }
+
     func count(read bytes: Int) {
       moved &+= UInt64(bytes)
       recentBytes = recentBytes / 2 + bytes
@@ -95,6 +97,8 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   var bytesFromClient: UInt64 { up.moved }
   var bytesFromServer: UInt64 { down.moved }
+  var waitsForClient: Bool { down.waitsForSink }
+  var waitsForServer: Bool { up.waitsForSink }
 
   init(client: any TCPEnd, server: any TCPEnd, worker: Worker, observer: any TCPRelayObserver) {
     self.client = client

@@ -11,18 +11,20 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
     var source: Int?
     /// The service that is called, an index into the snapshot's.
     var service: Int?
+    var cluster: ClusterIndex
     var timeout: Duration
-    var hasOtherEndpoint: Bool
   }
 
-  let hasOtherEndpoint: Bool
+  private let way: Way
+  private let state: ServingState
   private let near: SocketEnd
   private let worker: Worker
   private var tunnel: UpstreamTunnel?
   private var relay: TCPRelay?
 
-  init(_ near: SocketEnd, hasOtherEndpoint: Bool, _ worker: Worker) {
-    self.hasOtherEndpoint = hasOtherEndpoint
+  init(_ near: SocketEnd, _ way: Way, in state: ServingState, _ worker: Worker) {
+    self.way = way
+    self.state = state
     self.near = near
     self.worker = worker
   }
@@ -43,7 +45,10 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
   /// Closing also fails the TLS handshake on the other socket of the pair.
   func connectFailed(_ failure: ProxyError.ConnectFailure) { close() }
 
-  func wouldRetry(after failure: UpstreamFailure) -> Bool { relay == nil && hasOtherEndpoint }
+  var hasOtherEndpoint: Bool { worker.hasEndpoint(besides: way.endpoint, in: way.cluster, of: state) }
+
+  /// No byte has left yet, so the call can go to another endpoint, as after a refused connection.
+  func upstreamIsLate(_ silence: Silence) { if relay == nil, hasOtherEndpoint { close() } }
 
   func relayMoved(bytesFromServer: UInt64) {}
   func relayEnded(_ ending: TCPRelay.Ending) { worker.carriers[ObjectIdentifier(self)] = nil }

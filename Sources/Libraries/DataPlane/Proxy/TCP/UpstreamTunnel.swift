@@ -5,11 +5,12 @@ import Primitives
 import Telemetry
 import Traffic
 
-/// An opaque connection to another node: a CONNECT stream on a mesh connection that requests share (HBONE, as ztunnel
-/// speaks it), as an end of a relay.
+/// A stream of a shared HTTP/2 connection as an end of a relay: a CONNECT to another node (HBONE, as ztunnel speaks it), or an
+/// upgraded request.
 final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   var observer: (any TCPEndObserver)?
   private weak var owner: (any TCPConnectObserver)?
+  private weak var upgraded: (any MovableCall)?
   private var isConnecting: Bool = true
   private var head: RequestHead
   private var upstream: (any Upstream)?
@@ -29,12 +30,22 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   private(set) var wasDenied: Bool = false
   /// Why the tunnel failed, or the cause to report if it timed out now; nil until the node is reached.
   private(set) var cause: CallCause?
+  private(set) var streamFailure: UpstreamFailure?
   let addressText: String
 
   init(_ head: RequestHead, to address: SocketAddress, for observer: any TCPConnectObserver) {
     self.head = head
     owner = observer
     addressText = address.description
+  }
+
+  /// Takes over a stream whose request has been upgraded.
+  init(upgraded stream: HTTP2Upstream, for call: any MovableCall) {
+    head = RequestHead()
+    upgraded = call
+    addressText = stream.addressText
+    upstream = stream
+    isConnecting = false
   }
 
   var heldBytes: Int { upstream?.heldBytes ?? arrived.count }
@@ -100,6 +111,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func upstreamFailed(_ failure: UpstreamFailure) {
     upstream = nil
     self.failure = ECONNRESET
+    streamFailure = failure
     cause = failure.callCause(isToNode: true)
     wasCutOff = failure.reason == .notProcessed || failure.reason == .closed || failure.reason == .reset
     if exchange(&isConnecting, with: false), let owner {
@@ -112,9 +124,9 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func upstreamCanTakeMore() { observer?.endReady(self) }
   func flushClient() {}
 
-  var hasOtherEndpoint: Bool { owner?.hasOtherEndpoint == true }
+  var hasOtherEndpoint: Bool { (owner ?? upgraded)?.hasOtherEndpoint == true }
 
-  func wouldRetry(after failure: UpstreamFailure) -> Bool { owner?.wouldRetry(after: failure) == true }
+  func upstreamIsLate(_ silence: Silence) { if isConnecting { owner?.upstreamIsLate(silence) } }
 
   // MARK: An end of a relay
 

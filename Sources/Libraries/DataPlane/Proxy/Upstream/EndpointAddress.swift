@@ -53,9 +53,8 @@ struct EndpointAddress {
       host = mesh.address
       port = mesh.port
       let way = TLSCarrier.Way(
-        endpoint: endpoint, source: source, service: clusters[index].service,
-        timeout: endpoint.connectTimeout(clusters[index].connectionPool.connectTimeout),
-        hasOtherEndpoint: clusters[index].endpoints.contains { $0.health == .healthy && $0.mesh?.address != mesh.address })
+        endpoint: endpoint, source: source, service: clusters[index].service, cluster: index,
+        timeout: endpoint.connectTimeout(clusters[index].connectionPool.connectTimeout))
       security = .carried(way, serverName: serverName, tls: tls)
     } else if let gateway = endpoint.place.gateway, clusters[index].tls.isIstioMutual {
       host = endpoint.address

@@ -27,6 +27,8 @@ struct EndpointLease {
   private var share: Share?
   /// Whether the balancer counts an attempt at `endpoint`.
   private(set) var isActive = false
+  /// Whether the endpoint's node has been silent during the attempt.
+  private(set) var isSuspected: Bool = false
   /// Whether the call is counted as pending, because the cluster has no endpoint for it.
   private(set) var isWaiting = false
 
@@ -84,13 +86,35 @@ struct EndpointLease {
     assert(share != nil && endpoint.key == picked?.key, "the endpoint was picked, and the circuit breakers have room")
     lendPick { $0.started($1) }
     isActive = true
+    isSuspected = false
     self.endpoint = endpoint
     tried.append(endpoint.key)
   }
 
   /// Tells outlier detection how the active attempt went.
   @inline(__always) mutating func report(_ result: HostResult, at now: Instant) {
-    if isActive { lendPick { $0.report(result, $1, now: now) } }
+    guard isActive else { return }
+    var result = result
+    if isSuspected, result == .connectFailed || result == .localOriginFailure { result = .nodeSilent }
+    lendPick { $0.report(result, $1, now: now) }
+  }
+
+  /// Notes that the endpoint's node is silent or cannot be connected to, which never counts against its workloads.
+  mutating func suspectNode() { isSuspected = endpoint?.mesh?.isOfNode == true }
+
+  /// Returns a lease that keeps the attempt counted at the balancer, so that this one is free for another beside it.
+  mutating func setAttemptAside() -> EndpointLease {
+    var aside = self
+    aside.share = nil
+    isActive = false
+    return aside
+  }
+
+  /// Goes on with an attempt that was set aside. The lease must have been released.
+  mutating func resume(_ aside: EndpointLease) {
+    let tried = tried
+    self = aside
+    self.tried = tried
   }
 
   /// Ends the attempt at the balancer, and keeps the call's share of the circuit breakers.
@@ -100,8 +124,8 @@ struct EndpointLease {
 
   /// Ends the attempt and gives back the call's share, which may let a queued request go on.
   @inline(__always) mutating func release(on worker: Worker, wakingOthers: Bool = true) {
-    guard let held = share.take() else { return }
     endAttempt()
+    guard let held = share.take() else { return }
     lend(ifSet: &cluster) { cluster in
       if held == .connection { cluster.load.closedConnection() } else { cluster.load.endRequest() }
       if held == .retry { cluster.load.endRetry() }

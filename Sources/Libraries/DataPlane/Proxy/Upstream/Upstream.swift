@@ -25,6 +25,8 @@ protocol Upstream: AnyObject {
   var heldBytes: Int { get }
   /// Cancels the attempt; the observer gets no further events for it.
   func cancel()
+  /// After a 101 response, turns the upstream into an end of a relay. The observer gets no further events.
+  func upgrade(for call: any MovableCall) -> any TCPEnd
 
   /// Where the endpoint is, for logs.
   var addressText: String { get }
@@ -35,11 +37,31 @@ protocol Upstream: AnyObject {
   var tls: TLSSession? { get }
 }
 
-/// Lets an unresponsive connection check whether a call could go elsewhere before abandoning it.
+/// A call on a connection to another node, which may fall silent.
 protocol MovableCall: AnyObject {
   /// The call's service has another healthy endpoint that its client could use.
   var hasOtherEndpoint: Bool { get }
-  func wouldRetry(after failure: UpstreamFailure) -> Bool
+  /// Called again and again while the silence lasts. It is no failure: the attempt goes on unless the call cancels it.
+  func upstreamIsLate(_ silence: Silence)
+}
+
+/// What a silent connection knows about one of its calls.
+struct Silence {
+  /// A new connection to the same node might work.
+  var mayReconnect: Bool
+  /// The node answers probes, so its state keeps no calls away from the endpoint.
+  var isUnexplained: Bool = false
+  var isBetweenSites: Bool = false
+  /// The request is on the connection, and may run at any time.
+  var isSent: Bool = false
+  /// Nothing has come from the peer since the request was sent.
+  var isStale: Bool = false
+
+  func describe(in input: inout RetryInput) {
+    input.isSent = isSent
+    input.isStale = isStale
+    input.isBetweenSites = isBetweenSites
+  }
 }
 
 /// The events of an upstream, for the exchange. All calls come on the worker's thread.
@@ -94,7 +116,7 @@ struct UpstreamFailure: Equatable {
   var isSilent = false
   /// Whether a whole cross-site connection ended, which is more often caused by a border node than by the endpoint.
   var isBetweenSites: Bool = false
-  /// The whole connection to another node of this site has ended or is silent.
+  /// The whole connection to another node of this site has ended.
   var isNodeLost: Bool = false
   var cause: HTTP2Cause?
 

@@ -50,18 +50,28 @@ extension UpstreamConnector {
     let origin = CallOrigin(of: forwarding.caller, isPassedThrough: false)
     var key = target.key
     if let source = origin.source { key.keep(for: source) }
-    try begin(tunnel, key, to: address, target.security, within: limit, from: origin, state)
+    let isPinned = forwarding.caller.pinnedEndpoint != nil
+    let pool = keep(&key, forTunnelsOf: forwarding.clusterIndex, isPinned: isPinned, state)
+    let terms = UpstreamConnectionLimits(forTunnelsTo: endpoint, pool)
+    try begin(tunnel, key, to: address, target.security, terms, within: limit, from: origin, state)
     return tunnel
+  }
+
+  /// Narrows the key to the connections for a cluster's tunnels. Returns the cluster's settings.
+  @discardableResult
+  func keep(
+    _ key: inout UpstreamKey, forTunnelsOf cluster: ClusterIndex?, isPinned: Bool, _ state: ServingState
+  ) -> ConnectionPoolPolicy? {
+    let isSubset = cluster.map { state.snapshot.clusters[$0].subset != nil } ?? false
+    key.keep(forTunnelsOf: cluster.flatMap { worker.clusterState($0, of: state) }, isSubset: isSubset, isPinned: isPinned)
+    return cluster.map { state.snapshot.clusters[$0].connectionPool }
   }
 
   private func begin(
     _ tunnel: UpstreamTunnel, _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity,
-    within limit: Duration, from origin: CallOrigin = .node, _ state: ServingState
+    _ terms: UpstreamConnectionLimits, within limit: Duration, from origin: CallOrigin = .node, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) {
     if let place = http2Upstream(key, for: tunnel) { return tunnel.begin(on: place) }
-    var terms = UpstreamConnectionLimits(nil, nil, nil)
-    // Use the mesh default, because no cluster configures the idle timeout of a connection for tunnels.
-    terms.idleTimeout = ProxyLimits.meshIdle
     let made = try openHTTP2Upstream(key, to: address, security, terms, state, within: limit, from: origin, for: tunnel)
     guard let made else { throw .unreachable }
     tunnel.begin(on: made)
@@ -77,12 +87,14 @@ extension UpstreamConnector {
     let caller = state.snapshot.workloads[state.snapshot.localWorkloads[source].workload].key
     var head = try way.endpoint.connectRequest(from: Array(caller.utf8), forwardedFor: "unknown")
     if let service = way.service, let line = state.serviceLines[service] { head.headers.set(line) }
-    let carrier = TLSCarrier(far, hasOtherEndpoint: way.hasOtherEndpoint, worker)
+    let carrier = TLSCarrier(far, way, in: state, worker)
     let tunnel = UpstreamTunnel(head, to: address, for: carrier)
-    let key = UpstreamKey(carryingTLSTo: way.endpoint, from: source, state)
+    var key = UpstreamKey(carryingTLSTo: way.endpoint, from: source, state)
+    let pool = keep(&key, forTunnelsOf: way.cluster, isPinned: false, state)
+    let terms = UpstreamConnectionLimits(forTunnelsTo: way.endpoint, pool)
     try carrier.open(by: tunnel)
     do throws(ProxyError.ConnectFailure) {
-      try begin(tunnel, key, to: address, .mesh(route, source: source), within: way.timeout, state)
+      try begin(tunnel, key, to: address, .mesh(route, source: source), terms, within: way.timeout, state)
     } catch {
       carrier.close()
       throw error

@@ -1,6 +1,7 @@
 import Networking
 import Primitives
 import SnapshotModel
+import Traffic
 
 /// The key of a connection pool: requests of different source identities, endpoints or kinds of security never share connections.
 struct UpstreamKey: Hashable {
@@ -43,6 +44,7 @@ struct UpstreamKey: Hashable {
   var isMirror = false
   /// See `ProxyLimits.sharedHeadBytes`.
   var isForLongHeads = false
+  private(set) var cargo: Patience.Cargo = .requests
 
   /// The key for a cluster's endpoint. It reads individual properties, since copying the cluster would retain them all.
   ///
@@ -124,6 +126,19 @@ struct UpstreamKey: Hashable {
       // Include the network in the key: a recreated container keeps its endpoint key, but its old connections are dead.
       endpoint = (endpoint ^ UInt64(truncatingIfNeeded: hash ?? 0)) &* 31 &+ (admission?.target.endpoint ?? 0)
     }
+  }
+
+  /// A silent connection between nodes ends as a whole, so tunnels share one only if they would give up at the same time.
+  ///
+  /// - Parameter isPinned: the client has asked for this one instance.
+  mutating func keep(forTunnelsOf cluster: UpstreamClusterState?, isSubset: Bool, isPinned: Bool) {
+    cargo = isSubset || isPinned ? .tunnelsToPart : .tunnelsToService
+    var hasher = Hasher()
+    hasher.combine(endpoint)
+    hasher.combine(cluster.map { ObjectIdentifier($0.load) })
+    hasher.combine(cluster?.poolHash)
+    hasher.combine(isPinned)
+    endpoint = UInt64(bitPattern: Int64(hasher.finalize()))
   }
 
   /// Connections from one client's address serve no other client.

@@ -28,6 +28,15 @@ struct UpstreamConnectionLimits {
     if policy != nil, let limits { narrow(by: UpstreamConnectionLimits(nil, nil, limits)) }
   }
 
+  /// The terms of a connection for tunnels, whose limits apply to each tunnel instead.
+  init(forTunnelsTo endpoint: Endpoint, _ policy: ConnectionPoolPolicy?) {
+    self.init(nil, nil, nil)
+    idleTimeout = ProxyLimits.meshIdle
+    guard endpoint.mesh?.site == nil else { return }
+    keepAlive = policy?.http2KeepAlive
+    tcpKeepAlive = policy?.keepAlive
+  }
+
   private mutating func use(_ policy: ConnectionPoolPolicy) {
     requestsMax = policy.maxRequestsPerConnection ?? .max
     idleTimeout = policy.idleTimeout > .zero ? policy.idleTimeout : .seconds(3600)

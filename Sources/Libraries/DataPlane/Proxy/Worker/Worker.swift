@@ -151,7 +151,11 @@ final class Worker: TurnHandler {
     if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
     if case let moved = new.endings.movedAddresses(since: old.endings), !moved.isEmpty { endConnections(toMoved: moved) }
     if old.foreign != nil { ForeignAdmission.recheck(on: self, after: old) }
-    if new.unreachedPeers != old.unreachedPeers { for connection in http2Upstreams.all { connection.followPeer() } }
+    guard new.unreachedPeers != old.unreachedPeers else { return }
+    for connection in http2Upstreams.all { connection.followPeer() }
+    for connection in Array(connections.values) where connection.caller.port.isMeshInbound {
+      (connection as? HTTP2DownstreamConnection)?.followPeer()
+    }
   }
 
   /// A call that waited may hold an older state, whose cluster indices differ. Each attempt looks the cluster up again, since the

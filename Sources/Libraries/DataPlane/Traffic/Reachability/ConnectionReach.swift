@@ -1,6 +1,6 @@
 import Primitives
 
-/// Applies a peer's reachability to one connection, and reports late responses as evidence for it.
+/// Applies a peer's reachability to one end of a connection, and reports late responses as evidence for it.
 ///
 /// A PING tells a slow application from a silent node. A connection that answers is never given up, whatever is said of its peer.
 public struct ConnectionReach: Sendable {
@@ -8,15 +8,37 @@ public struct ConnectionReach: Sendable {
     public var sendsPing: Bool = false
     /// The peer's answer is late.
     public var isLate: Bool = false
+    /// `silent` is a suspicion, which ends no call. `lost` ends the connection.
     public var reach: Reach = .reached
     /// The time until the next check.
-    public var again: Duration?
+    public var again: Duration = ReachLimits.quietCheckInterval
   }
 
+  /// What the kernel knows of the connection.
+  public struct Line: Sendable {
+    let roundTrip: Duration
+    /// How long at least its keepalives or retransmissions have had no answer; nil if none is outstanding.
+    let unanswered: Duration?
+    let sinceAcknowledgement: Duration
+
+    public init(roundTrip: Duration, unanswered: Duration? = nil, sinceAcknowledgement: Duration = .zero) {
+      self.roundTrip = roundTrip
+      self.unanswered = unanswered
+      self.sinceAcknowledgement = sinceAcknowledgement
+    }
+  }
+
+  private enum Return { case sameProcess, newProcess }
+
+  public private(set) var peer: Reach = .reached
+  private var peerLostAt: Instant?
+  /// How the peer has come back, until the connection has answered.
+  private var peerReturn: Return?
   private let shortestInterval: Duration
   private var calledAt: Instant
   /// When the SYN or the PING was sent that has had no answer.
   private var askedAt: Instant?
+  private var unacknowledgedSince: Instant?
   private var isCheckNear: Bool = true
   private var checkDueAt: Instant?
 
@@ -27,6 +49,9 @@ public struct ConnectionReach: Sendable {
     askedAt = now
   }
 
+  /// The peer is back from a silence, and the connection has yet to show that it has outlasted that.
+  public var awaitsProofOfReturn: Bool { peerReturn != nil && askedAt != nil }
+
   @inline(__always) public mutating func hear() { askedAt = nil }
 
   /// Records that a request is waiting. Returns the delay until the next check if that must be brought forward.
@@ -35,35 +60,80 @@ public struct ConnectionReach: Sendable {
     return exchange(&isCheckNear, with: true) ? nil : shortestInterval
   }
 
-  /// Restarts the response timer. The caller must send a PING.
-  public mutating func ask(at now: Instant) { askedAt = now }
+  /// Takes a changed state of the peer. After a return the silence counts anew, and the owner must send a PING.
+  public mutating func follow(_ new: Reach, isNewProcess: Bool, at now: Instant) {
+    peer = new
+    peerLostAt = new == .lost ? now : nil
+    peerReturn = nil
+    guard new == .reached else { return }
+    peerReturn = isNewProcess ? .newProcess : .sameProcess
+    askedAt = now
+    unacknowledgedSince = now
+  }
 
+  /// Stops the checks until the next `noteCall`, because the connection carries nothing.
+  public mutating func rest() {
+    isCheckNear = false
+    checkDueAt = nil
+  }
+
+  /// - Parameters:
+  ///   - isAwaited: a call waits for the peer. Other connections are left to the kernel's keepalives, because TCP would
+  ///     retransmit a lost PING ever more slowly, and stall the connection long after a cut has ended.
+  ///   - patience: the silence that ends the connection; nil if something else decides that.
   public mutating func check(
-    at now: Instant, heardAt: Instant, peer: Reach, isAwaited: Bool, roundTrip: () -> Duration
+    at now: Instant, heardAt: Instant, isAwaited: Bool, patience: () -> Duration?, line: () -> Line
   ) -> Verdict {
     var verdict = Verdict()
     defer {
-      isCheckNear = verdict.again.map { $0 <= shortestInterval } ?? false
-      checkDueAt = verdict.again.map { now + $0 }
+      isCheckNear = verdict.again <= shortestInterval
+      checkDueAt = now + verdict.again
     }
-    // Time during which this node itself was stalled does not count against the peer.
-    if let checkDueAt, now > checkDueAt { askedAt = askedAt.map { min(now, $0 + (now - checkDueAt)) } }
-    guard isAwaited else { return verdict }
-    guard let askedAt else {
+    discountOwnStall(at: now)
+    if askedAt == nil { peerReturn = nil }
+    if let since = unacknowledgedSince, heardAt > since { unacknowledgedSince = nil }
+    let isPeerOverdue = peerLostAt.flatMap { lostAt in patience().map { now - lostAt + ReachLimits.lostAfter >= $0 } } ?? false
+    if askedAt == nil, isAwaited || isPeerOverdue {
       let interval = min(max(heardAt - calledAt, shortestInterval), ReachLimits.pingInterval.upperBound)
       verdict.sendsPing = now - heardAt >= interval
       verdict.again = verdict.sendsPing ? ReachLimits.probeInterval : interval - (now - heardAt)
-      if verdict.sendsPing { ask(at: now) }
+      if verdict.sendsPing { askedAt = now }
       return verdict
     }
-    let overdue = now - askedAt - roundTrip()
+    let line = line()
+    guard let silence = silence(on: line, at: now) else { return verdict }
+    let overdue = silence - line.roundTrip
+    let longestPause = isAwaited ? ReachLimits.awaitedProbeInterval : ReachLimits.silentProbeInterval
     verdict.isLate = overdue >= ReachLimits.probeInterval
-    verdict.again = min(max(overdue / 4, ReachLimits.probeInterval), ReachLimits.awaitedProbeInterval)
-    if overdue >= (peer == .lost ? ReachLimits.proofIfLost : ReachLimits.lostAfter) {
+    verdict.again = min(max(overdue / 4, ReachLimits.probeInterval), longestPause)
+    let isSuspected = peer != .reached || peerReturn != nil
+    if overdue >= (isSuspected ? ReachLimits.proofIfSilent : ReachLimits.stalledAfter) { verdict.reach = .silent }
+    if let limit = isPeerOverdue ? ReachLimits.proofIfLost : ownLimit(on: line, patience), overdue >= limit {
       verdict.reach = .lost
-    } else if overdue >= (peer == .reached ? ReachLimits.stalledAfter : ReachLimits.proofIfSilent) {
-      verdict.reach = .silent
     }
     return verdict
+  }
+
+  /// Time during which this node itself was stalled does not count against the peer.
+  private mutating func discountOwnStall(at now: Instant) {
+    guard let checkDueAt, now > checkDueAt else { return }
+    askedAt = askedAt.map { min(now, $0 + (now - checkDueAt)) }
+    unacknowledgedSince = unacknowledgedSince.map { min(now, $0 + (now - checkDueAt)) }
+  }
+
+  /// How long a PING or the kernel has waited for an answer.
+  private mutating func silence(on line: Line, at now: Instant) -> Duration? {
+    unacknowledgedSince = line.unanswered.map { atLeast in
+      let silence = min(unacknowledgedSince.map { now - $0 } ?? atLeast, line.sinceAcknowledgement)
+      return now + silence * -1
+    }
+    return [askedAt, unacknowledgedSince].compactMap { $0.map { now - $0 } }.max()
+  }
+
+  /// The silence of the connection itself that ends it.
+  private func ownLimit(on line: Line, _ patience: () -> Duration?) -> Duration? {
+    // A firewall of the restarted host may swallow what would bring its reset.
+    if peerReturn == .newProcess { return ReachLimits.proofIfRestarted }
+    return patience().map { max($0, ReachLimits.lostAfter, ReachLimits.resumption(afterGapAt: line.roundTrip)) }
   }
 }

@@ -41,8 +41,13 @@ extension MeshHealth {
     public struct EjectedEndpoint: Hashable, Sendable, Codable {
       public var service: String
       public var address: String
+      /// Tells instances at the same loopback address apart. Nil outside the mesh, and in reports of nodes before 0.6.0.
+      public var node: String?
 
-      public init(service: String, address: String) {
+      var name: String { node.map { "\(address) on \($0)" } ?? address }
+
+      public init(service: String, address: String, node: String? = nil) {
+        self.node = node
         self.service = service
         self.address = address
       }

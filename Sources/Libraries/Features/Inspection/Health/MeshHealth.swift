@@ -205,7 +205,7 @@ public struct MeshHealth: Sendable {
       let nodes = Set(ejected.flatMap(\.value)).sorted()
       let count = graph.index(of: id).map { graph.services[$0].endpoints } ?? 0
       let replicas =
-        count > 1 && ejected.count >= count ? "all \(count) replicas" : Self.list(ejected.map(\.key.address).sorted())
+        count > 1 && ejected.count >= count ? "all \(count) replicas" : Self.list(ejected.map(\.key.name).sorted())
       say(
         .endpointEjected, .atRisk,
         "\(Self.list(nodes)) \(nodes.count == 1 ? "sends" : "send") nothing to \(replicas) of \(Self.short(id)) for a while: "

@@ -195,6 +195,7 @@ struct PastRequestRecorder {
       case .notProcessed: cause ?? "its node could not hand it to the workload"
       case .reset: cause ?? "the connection was closed before an answer"
       case .nodeLost: "the connection to its node was lost before an answer"
+      case .suspected: "its node was silent"
       case .perTryTimeout: "no answer within the time of one try"
       case .response(let response): "answered \(response.status)"
       }

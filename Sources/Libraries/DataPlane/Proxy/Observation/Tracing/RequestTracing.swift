@@ -120,7 +120,7 @@ struct RequestTracing {
     case .response(let response): endAttemptSpan(status: response.status, [])
     case .connectFailed: endAttemptSpan(status: 503, .upstreamConnectionFailure)
     case .perTryTimeout: endAttemptSpan(status: 504, .upstreamRequestTimeout)
-    case .notProcessed, .reset, .nodeLost: endAttemptSpan(status: 503, .upstreamRemoteReset)
+    case .notProcessed, .reset, .nodeLost, .suspected: endAttemptSpan(status: 503, .upstreamRemoteReset)
     }
   }
 

@@ -1,16 +1,28 @@
+import CLinux
 import Networking
+import Traffic
 
-/// Enables TCP keepalive on a node-to-node connection that carries idle tunnels.
+/// The TCP keepalives that both ends of every connection between nodes have from its start.
 ///
-/// A PING that is lost in a cut would be retransmitted ever more slowly, and stall the connection long after the cut has ended.
-/// TCP's keepalive probes leave nothing behind.
-enum TunnelLiveness {
-  private static let firstProbeSeconds: Int32 = 30
-  private static let probeIntervalSeconds: Int32 = 10
+/// They keep a firewall from forgetting the connection, and show `PeerWatch` the silence of one that carries no bytes. The kernel
+/// itself ends only what the watch does not: a connection without streams, and one whose operator has asked for an early end.
+struct PeerKeepAlive: Equatable {
+  static let usual = PeerKeepAlive(patience: ReachLimits.lostAfter)
 
-  /// Enables keepalive on the socket, unless it already has a configured `tcpKeepalive`.
-  static func watch(_ descriptor: Int32) {
-    guard DefaultKeepAlive.start(on: descriptor, after: firstProbeSeconds, interval: probeIntervalSeconds) else { return }
-    TCPUserTimeout.outlastPause(descriptor)
+  private let idle: Duration
+  private let timeout: Duration
+
+  /// - Parameter idle: an operator's time before the first keepalive, which holds if it is shorter than the usual one.
+  init(patience: Duration, idle: Duration? = nil) {
+    self.idle = min(idle ?? ReachLimits.keepAliveIdle, ReachLimits.keepAliveIdle, patience / 2)
+    let isEarly = patience < ReachLimits.lostAfter
+    // The kernel counts from the last packet, which may have come before the silence began.
+    timeout = isEarly ? patience : max(patience, ReachLimits.lostWithoutOtherAfter) + ReachLimits.keepAliveIdle
+  }
+
+  func apply(to descriptor: Int32) {
+    let interval = Int32(ReachLimits.keepAliveInterval.components.seconds)
+    _ = cl_set_keep_alive(descriptor, Int32(max(1, idle.components.seconds)), interval, 0)
+    TCPUserTimeout.outlastPause(descriptor, of: timeout)
   }
 }

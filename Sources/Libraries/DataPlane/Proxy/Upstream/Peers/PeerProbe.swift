@@ -35,7 +35,9 @@ final class PeerProbe: EventHandler {
   func ready(_ readiness: Readiness) {
     // A reset also proves that the peer is alive, because an overloaded proxy resets new connections.
     guard [0, ECONNRESET].contains(socket.pendingError) else { return end(with: .probeRefused) }
-    if readiness.contains(.readable) { return end(with: .probeAnswered(roundTrip: Socket.roundTrip(of: socket.descriptor))) }
+    if readiness.contains(.readable) {
+      return end(with: .probeAnswered(roundTrip: Socket.liveness(of: socket.descriptor).roundTrip))
+    }
     if readiness.contains(.writable), !exchange(&isConnected, with: true) { socket.shutdownWrite() }
   }
 

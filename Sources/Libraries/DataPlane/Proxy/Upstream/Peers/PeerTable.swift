@@ -5,7 +5,7 @@ import Traffic
 
 /// Keeps the `PeerReachability` of each other node, by its address, and sends the probes. Any thread may use it.
 public final class PeerTable: Sendable {
-  public typealias Member = (name: NodeName, isLive: Bool)
+  public typealias Member = (name: NodeName, isLive: Bool, incarnation: UInt64?)
 
   private struct Peer {
     var name: NodeName
@@ -13,6 +13,14 @@ public final class PeerTable: Sendable {
     /// The address to probe, set when a connection first reports that the peer's response is overdue.
     var meshPort: SocketAddress?
     var timerAt: Instant = .distantFuture
+    var incarnation: UInt64?
+    var restartedAt: Instant?
+
+    /// An incarnation begins at the start of its process in milliseconds, and a refutation raises it by only one.
+    mutating func note(incarnation new: UInt64?) {
+      guard let new, let old = exchange(&incarnation, with: new) else { return }
+      if new > old + ReachLimits.refutationsMax { restartedAt = EventLoop.monotonicNow() }
+    }
   }
 
   private struct State {
@@ -55,9 +63,15 @@ public final class PeerTable: Sendable {
         state.unreached[host] = nil
       }
       for (host, member) in members where state.peers[host] == nil { state.peers[host] = Peer(name: member.name) }
+      for (host, member) in members { state.peers[host]?.note(incarnation: member.incarnation) }
       return members.filter { state.peers[$0.key]?.reachability.isLive != $0.value.isLive }
     }
     for (host, member) in changed { feed(.gossip(isLive: member.isLive), for: host) }
+  }
+
+  /// Whether gossip has shown a new process at this address since then.
+  func hasRestarted(_ host: String, since moment: Instant) -> Bool {
+    state.withLock { $0.peers[host]?.restartedAt }.map { $0 > moment } ?? false
   }
 
   func doubt(_ host: String, at meshPort: SocketAddress, roundTrip: Duration) {

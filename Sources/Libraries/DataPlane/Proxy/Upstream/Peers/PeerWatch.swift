@@ -3,45 +3,63 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Links an HTTP/2 connection to its peer's reachability. It reports late responses to the `PeerTable`, and reads the resulting
-/// state from the snapshot, whose endpoints already reflect it.
+/// Links one end of an HTTP/2 connection to its peer's reachability, which it reads from the snapshot, as the endpoints do.
+/// The caller's end also reports late responses to the `PeerTable`.
 struct PeerWatch {
   var connection: ConnectionReach
-  /// The peer's state, as of the last `follow`.
-  private(set) var reach: Reach = .reached
-  /// The peer node's address; nil if the peer is a workload's own Envoy or gRPC server.
-  private let host: String?
-  private let address: SocketAddress
-  private(set) var isDoubting: Bool = false
+  /// The addresses of the peer's node; none if the peer is a workload's own Envoy or gRPC server.
+  var hosts: [String] = []
+  /// Where to probe the peer. The server's end has no probes sent, since a node may call others that cannot call it.
+  private var meshPort: SocketAddress?
+  private var isDoubting: Bool = false
 
-  init(_ route: Endpoint.MeshRoute, at address: SocketAddress, on worker: Worker) {
+  init(calling route: Endpoint.MeshRoute, at address: SocketAddress, on worker: Worker) {
     connection = ConnectionReach(connectingAt: worker.loop.now, toleratesPings: route.isOfNode)
-    host = route.isOfNode ? route.address : nil
-    self.address = address
-    _ = follow(worker.state)
+    hosts = route.isOfNode ? [route.address] : []
+    meshPort = address
+    _ = follow(heardAt: worker.loop.now, on: worker)
   }
 
+  init(servingOn worker: Worker) {
+    connection = ConnectionReach(connectingAt: worker.loop.now, toleratesPings: true)
+    connection.hear()
+  }
+
+  /// The peer's state, as of the last `follow`.
+  var reach: Reach { connection.peer }
+  var isOfNode: Bool { !hosts.isEmpty }
+
   /// Returns whether the peer's state has changed.
-  mutating func follow(_ state: ServingState) -> Bool {
-    let new = host.flatMap { state.unreachedPeers[$0] } ?? .reached
-    return exchange(&reach, with: new) != new
+  mutating func follow(heardAt: Instant, on worker: Worker) -> Bool {
+    let new = hosts.lazy.compactMap { worker.state.unreachedPeers[$0] }.first ?? .reached
+    guard new != reach else { return false }
+    let isNewProcess = hosts.contains { worker.peerTable?.hasRestarted($0, since: heardAt) == true }
+    connection.follow(new, isNewProcess: isNewProcess, at: worker.loop.now)
+    return true
   }
 
   @inline(__always) mutating func hear(on worker: Worker) {
     connection.hear()
-    if exchange(&isDoubting, with: false), let host { worker.peerTable?.feed(.traffic, for: host) }
+    if exchange(&isDoubting, with: false), let host = hosts.first { worker.peerTable?.feed(.traffic, for: host) }
   }
 
   mutating func doubt(roundTrip: Duration, on worker: Worker) {
+    guard let meshPort, let host = hosts.first else { return }
     isDoubting = true
-    if let host { worker.peerTable?.doubt(host, at: address, roundTrip: roundTrip) }
+    worker.peerTable?.doubt(host, at: meshPort, roundTrip: roundTrip)
   }
 
-  mutating func check(_ descriptor: Int32, heardAt: Instant, isAwaited: Bool, on worker: Worker) -> ConnectionReach.Verdict {
+  mutating func check(
+    _ descriptor: Int32, heardAt: Instant, isAwaited: Bool, on worker: Worker, patience: () -> Duration?
+  ) -> ConnectionReach.Verdict {
     var roundTrip = Duration.zero
-    let verdict = connection.check(at: worker.loop.now, heardAt: heardAt, peer: reach, isAwaited: isAwaited) {
-      roundTrip = Socket.roundTrip(of: descriptor)
-      return roundTrip
+    let verdict = connection.check(at: worker.loop.now, heardAt: heardAt, isAwaited: isAwaited, patience: patience) {
+      let known = Socket.liveness(of: descriptor)
+      roundTrip = known.roundTrip
+      let isUnanswered = known.unansweredProbes > 0 || known.isRetransmitting
+      let probing = ReachLimits.keepAliveInterval * max(0, known.unansweredProbes - 1)
+      return ConnectionReach.Line(
+        roundTrip: roundTrip, unanswered: isUnanswered ? probing : nil, sinceAcknowledgement: known.sinceAcknowledgement)
     }
     if verdict.isLate { doubt(roundTrip: roundTrip, on: worker) }
     return verdict

@@ -244,6 +244,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private func failAttempt(_ failure: UpstreamFailure) {
     if failure.reason == .connect(.outOfFiles) { return fail(503, .overloadManager, failure.error) }
     let isConnect = if case .connect = failure.reason { true } else { false }
+    if failure.callCause(isToNode: isToNode) == .nodeUnreachable { lease.suspectNode() }
     if isConnect || failure.isSilent {
       report(.connectFailed, as: .failure)
     } else if failure.reason != .notProcessed {
@@ -256,18 +257,28 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     // Another connection to the same server may do.
     case .reconnect, .repick: lease.allowLastEndpointAgain()
     // The next try goes to another endpoint, so it needs no pause.
-    case .retry: break
+    case .retry, .move, .hedge: break
     }
     lastError = failure.error
     leaveEndpoint()
     beginAttempt()
   }
 
+  private var isToNode: Bool { endpoint?.mesh != nil && endpoint?.isLocal == false }
+
   private func decision(after failure: UpstreamFailure) -> RetryDecision {
-    guard let outcome = failure.outcome, tries < terms.triesMax else { return .giveUp(.exhausted) }
+    guard let outcome = failure.outcome else { return .giveUp(.exhausted) }
+    return decision(after: outcome, failure.describe)
+  }
+
+  private func decision(after outcome: AttemptOutcome, _ describe: (inout RetryInput) -> Void) -> RetryDecision {
+    guard tries < terms.triesMax else { return .giveUp(.exhausted) }
     var input = RetryInput(policy: .istioDefault, outcome: outcome, method: request.method)
-    failure.describe(in: &input)
-    if terms.isRepeatable { input.isIdempotent = true }
+    describe(&input)
+    if terms.isRepeatable {
+      input.isIdempotent = true
+      input.isSafe = true
+    }
     input.hasReconnected = tries > 1
     input.hasResponseBegun = hasResponse
     return RetryDecision(input, random: &worker.random)
@@ -275,7 +286,16 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
 
   var hasOtherEndpoint: Bool { worker.hasEndpoint(besides: endpoint, in: cluster, of: state) }
 
-  func wouldRetry(after failure: UpstreamFailure) -> Bool { decision(after: failure).sendsAgain }
+  /// These calls are short, so the next attempt takes the place of the silent one.
+  func upstreamIsLate(_ silence: Silence) {
+    lease.suspectNode()
+    let hasOther = hasOtherEndpoint
+    guard hasOther || silence.mayReconnect, decision(after: .suspected, silence.describe).sendsAgain else { return }
+    if silence.isUnexplained { lease.report(.nodeSilent, at: worker.loop.now) }
+    lease.allowAllEndpoints(except: hasOther ? lease.tried.suffix(1) : [])
+    leaveEndpoint()
+    beginAttempt()
+  }
 
   private func fail(_ status: UInt16, _ flags: ResponseFlags, _ error: ProxyError) {
     result.status = status

@@ -142,7 +142,9 @@ struct ServicePanel {
     _ place: ServiceEndpoints.Place, of id: String, _ received: ReceivedRequests?, _ byReplica: [[String]: CallTotals],
     _ problems: ServiceProblems, _ overview: MeshOverview
   ) -> ServiceView.EndpointView {
-    let ejected = overview.traffic.ejected[MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address)] ?? []
+    let ejected = Set([place.node?.string, nil]).flatMap { node in
+      overview.traffic.ejected[MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address, node: node)] ?? []
+    }
     let health = ejected.isEmpty ? place.health.rawValue : "ejected by \(ejected.sorted().joined(separator: ", "))"
     let isUp = place.health == .healthy && ejected.isEmpty
     let level: HealthLevel = problems.blamed[place.workload] ?? (isUp ? .usual : .atRisk)

@@ -1,0 +1,89 @@
+import HTTP2
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// Ends the server's end of a connection between nodes when the caller's end would end, so that applications learn of a lost caller.
+final class CallerWatch: TimerHandler {
+  private let connection: HTTP2DownstreamConnection
+  private let descriptor: Int32
+  private var watch: PeerWatch
+  private var patience: Patience
+  private var keepAlive = PeerKeepAlive.usual
+  private var heardAt: Instant
+  private var timer: TimerToken = .none
+
+  private var worker: Worker { connection.worker }
+
+  init(of connection: HTTP2DownstreamConnection, on descriptor: Int32, _ patience: Patience) {
+    self.connection = connection
+    self.descriptor = descriptor
+    self.patience = patience
+    watch = PeerWatch(servingOn: connection.worker)
+    heardAt = connection.heardAt
+  }
+
+  func take(_ told: Patience) {
+    patience = told
+    let new = PeerKeepAlive(patience: told.present)
+    if exchange(&keepAlive, with: new) != new { new.apply(to: descriptor) }
+  }
+
+  /// Checks the connection from now on, for as long as it has streams.
+  func start() { check(after: ReachLimits.quietCheckInterval) }
+
+  func stop() { timer.cancel(on: worker.loop) }
+
+  /// Takes the state of the caller's node from a new snapshot.
+  func followPeer() { if timer != .none, hasPeerChanged() { check() } }
+
+  func timerFired(_ token: TimerToken) {
+    guard token == timer else { return }
+    timer = .none
+    if !watch.isOfNode { watch.hosts = connection.callerHosts }
+    _ = hasPeerChanged()
+    check()
+  }
+
+  private func hasPeerChanged() -> Bool {
+    if exchange(&heardAt, with: connection.heardAt) != heardAt { watch.hear(on: worker) }
+    guard watch.follow(heardAt: heardAt, on: worker) else { return false }
+    // A restarted host answers with a reset.
+    if watch.reach == .reached { connection.ping() }
+    return true
+  }
+
+  private func check(after delay: Duration) {
+    worker.loop.cancel(timer)
+    timer = worker.loop.schedule(after: delay, self)
+  }
+
+  private func check() {
+    guard connection.requestsUnderWay > 0 else {
+      stop()
+      watch.connection.rest()
+      return connection.watchAtNextRequest()
+    }
+    let verdict = watch.check(descriptor, heardAt: heardAt, isAwaited: false, on: worker) {
+      patience.withOtherInstance < patience.present && hasOtherInstance ? patience.withOtherInstance : patience.present
+    }
+    guard verdict.reach != .lost else { return connection.reset() }
+    if verdict.sendsPing { connection.ping() }
+    check(after: verdict.again)
+  }
+
+  /// Whether this node reaches another healthy instance of the called service.
+  private var hasOtherInstance: Bool {
+    let state = worker.state
+    guard let target = connection.caller.peer?.target(in: state), let index = target.service else { return false }
+    let own = state.snapshot.localWorkloads[target.localWorkload].workload
+    let service = state.snapshot.services[index]
+    return service.ports.contains { port in
+      guard let cluster = state.ownCluster(of: Array(service.host.utf8), port: port.number, seenBy: target.localWorkload) else {
+        return false
+      }
+      return state.snapshot.clusters[cluster].endpoints.contains { $0.health == .healthy && $0.workload != own }
+    }
+  }
+}

@@ -1,0 +1,39 @@
+import SnapshotModel
+
+/// The silence after which both ends give up a connection between nodes. The caller's node decides it, and tells the server's.
+public struct Patience: Equatable, Sendable {
+  /// What a connection carries. Tunnels are TCP connections, UDP flows and upgraded requests.
+  public enum Cargo: Hashable, Sendable {
+    case requests
+    /// Any instance of the service would do for them.
+    case tunnelsToService
+    /// They are for a subset, or for this one instance.
+    case tunnelsToPart
+  }
+
+  public let present: Duration
+  /// What holds once the service has another instance, which the server's node may see while the caller's is silent.
+  public let withOtherInstance: Duration
+
+  public init(present: Duration, withOtherInstance: Duration) {
+    self.present = present
+    self.withOtherInstance = withOtherInstance
+  }
+
+  /// - Parameter hasOtherEndpoint: the caller could connect to another instance now.
+  public init(for cargo: Cargo, hasOtherEndpoint: Bool, pings: HTTP2KeepAlive?, keepAlive: TCPKeepAlive?) {
+    let asked = keepAlive?.total ?? ReachLimits.patienceMax
+    let short = min(asked, pings.map { $0.interval + $0.timeout } ?? ReachLimits.lostAfter)
+    let isOnlyWay = cargo != .requests && !hasOtherEndpoint && pings == nil
+    present = isOnlyWay ? min(asked, ReachLimits.lostWithoutOtherAfter) : short
+    withOtherInstance = cargo == .tunnelsToService ? short : present
+  }
+}
+
+extension TCPKeepAlive {
+  /// How long a silent peer is given, with Linux's defaults for what is not written.
+  fileprivate var total: Duration {
+    let probing = min(interval ?? .seconds(75), ReachLimits.patienceMax) * (probes ?? 9)
+    return min((time ?? .seconds(7200)) + probing, ReachLimits.patienceMax)
+  }
+}
