@@ -86,6 +86,7 @@ public enum NodeProcess {
     _ askSuccessor: @escaping AskSuccessor, _ signals: Int32, _ pending: @escaping PendingSignals
   ) async throws -> Bool {
     Allocator.limitArenas(workers: options.workers)
+    let watchdog = Watchdog()
     let log = try NodeLog(node: node.name.string, path: options.logFile)
     log.takeCrashes()
     let placement = NodePlacement(of: node, in: file)
@@ -109,7 +110,8 @@ public enum NodeProcess {
     await runtime.startComponents(.established)
     let moving = Task { await runtime.stopWhenMoved(placement) }
     runtime.loop.post { _ = try? runtime.loop.register(signals, SignalWatch(runtime.attention)) }
-    try await serve(runtime, askSuccessor, pending)
+    watchdog?.watch([runtime.loop] + runtime.proxy.loops)
+    try await serve(runtime, watchdog, askSuccessor, pending)
     moving.cancel()
     log.info("stopped")
     if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
@@ -117,9 +119,9 @@ public enum NodeProcess {
     return await moving.value && !DescriptorStore.shared.isFrozen
   }
 
-  private static func serve(_ runtime: NodeRuntime, _ askSuccessor: @escaping AskSuccessor, _ pending: @escaping PendingSignals)
-    async throws
-  {
+  private static func serve(
+    _ runtime: NodeRuntime, _ watchdog: Watchdog?, _ askSuccessor: @escaping AskSuccessor, _ pending: @escaping PendingSignals
+  ) async throws {
     while await !runtime.isAskedToLeave, await runtime.reasonToEnd == nil {
       if let signal = pending().first(where: isEnd) {
         if signal == restartSignal {
@@ -132,6 +134,7 @@ public enum NodeProcess {
       }
       if case .begun(let successor, let drain) = await runtime.reload {
         runtime.log.info("reloading: process \(successor.process) takes over")
+        watchdog?.release()
         guard await runtime.handOver(to: successor, isToldToEnd: { pending().contains(where: isEnd) }) else {
           _ = await runtime.proxy.drain(within: ReloadLimits.restartDrain)
           return await runtime.stopProxy()

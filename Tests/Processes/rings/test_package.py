@@ -4,8 +4,10 @@ n1 has the gateway, n2 the only instance of front, which is a captured unit, n3 
 """
 
 import subprocess
+import time
 
 import pytest
+from fault_lab import build_library
 from mesh import eventually
 from package_hosts import NETWORK, ask, refusal, show, with_packages
 from paths import APPS
@@ -195,6 +197,30 @@ def test_a_killed_node_refuses_no_call(hosts):
         # Requests that a process has accepted end with it, so the load begins now.
         with no_request_fails(GATEWAY):
             settle(hosts)
+
+
+def test_the_watchdog_restarts_a_hung_node_and_spares_one_whose_disk_stands_still(hosts, tmp_path):
+    stopped, stuck, slow = hosts
+    for host in stuck, slow:
+        host.copy(build_library("stalls.c", str(tmp_path / "stalls.so")), "/opt/stalls.so")
+        host.write("/run/systemd/system/mesh-node.service.d/stalls.conf", "[Service]\nEnvironment=LD_PRELOAD=/opt/stalls.so STALLED=/opt/stalled\n")
+        host.run("chmod a+rx /opt/stalls.so; systemctl daemon-reload; systemctl restart mesh-node")
+    settle(hosts)
+    slow.run("ln -s /var/lib/mesh /opt/stalled")
+    stalled_at = time.monotonic()
+    stopped.run("systemctl reload mesh-node")
+    before = [show(host, "MainPID") for host in hosts]
+    stopped.run(f"kill -STOP {before[0]}")
+    stuck.run("ln -s mesh-worker-0 /opt/stalled")
+    for host, pid in zip((stopped, stuck), before):
+        eventually(lambda: show(host, "MainPID") != pid, "the watchdog ends the node", 120)
+        host.run("rm -f /opt/stalled; journalctl -u mesh-node | grep -q 'Watchdog timeout'")
+    # Longer than a hang takes to be noticed and acted on.
+    time.sleep(max(0, stalled_at + 45 - time.monotonic()))
+    assert show(slow, "MainPID") == before[2]
+    for host in stuck, slow:
+        host.run("rm -f /opt/stalled /run/systemd/system/mesh-node.service.d/stalls.conf; systemctl daemon-reload; systemctl restart mesh-node")
+    settle(hosts)
 
 
 def test_restart_under_load(hosts):
