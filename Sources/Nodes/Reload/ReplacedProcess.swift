@@ -25,6 +25,7 @@ actor ReplacedProcess {
   private var followedAt: Instant = EventLoop.monotonicNow()
   private var trouble: String?
   private var mark: ReplacedUpdate.Mark?
+  private var gossipMark: GossipNews.Mark?
   private var state: FollowedState?
   private var openGuards: Int = 0
   private var counted: [MetricFamily] = []
@@ -88,7 +89,9 @@ actor ReplacedProcess {
     status.trouble = trouble
     status.drainSeconds = drainEnd.map { max(0, ($0 - now).inSeconds) }
     status.endsInSeconds = trouble == nil ? status.drainSeconds : max(0, (end - now).inSeconds)
-    return ReplacedReport(status, mark: mark, calls: calls, counters: counters, isLast: isLast)
+    var report = ReplacedReport(status, mark: mark, calls: calls, counters: counters, isLast: isLast)
+    report.gossipMark = gossipMark
+    return report
   }
 
   private func take(_ update: ReplacedUpdate) async {
@@ -105,6 +108,10 @@ actor ReplacedProcess {
       let isStricter = await snapshots.serving?.openGuardCount ?? 0 > openGuards
       trouble = isStricter ? "it cannot enforce a policy of revision \(state.control.revision.number)" : nil
       Allocator.returnFreePages(keeping: 0)
+    }
+    if let news = update.gossip, state != nil {
+      await snapshots.follow(news)
+      gossipMark = news.mark
     }
     if trouble == nil { followedAt = EventLoop.monotonicNow() }
   }

@@ -100,7 +100,7 @@ class Judge:
             "only GETs run twice": [str(call) for call in self.calls if len(call.runs) > 1 and not self.may_repeat(call)],
             "a gap fails no call": [str(call) for call in self.calls if not call.is_answered and not self.may_fail(call)],
             "the last bytes arrive": [f"{call}; {self.arrived(call)} of {call.size} bytes" for call in self.calls if self.lacks_bytes(call)],
-            "both ends learn of a lost host": self.mistimed(),
+            "both ends learn of a lost host": self.mistimed() + [f"{call}; it waited too long" for call in self.calls if self.hangs(call)],
         }
         return {promise: lines for promise, lines in found.items() if lines}
 
@@ -120,6 +120,12 @@ class Judge:
         if call.kind == "GET" and has_way_out and self.loss and self.loss.hosts != (call.host,):
             return False
         return self.meets_loss(call)
+
+    def hangs(self, call):
+        """Only an open connection may wait longer for a lost host."""
+        if call.is_control or call.server or not self.meets_loss(call) or self.loss.hosts == (call.host,) and self.loss.kind != "cut":
+            return False
+        return min(call.ended, self.times.returned) > max(call.began, self.times.lost) + LOST_AFTER + LATE
 
     def may_repeat(self, call):
         if call.kind not in WRITES | UNREPEATABLE:

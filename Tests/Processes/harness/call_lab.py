@@ -19,7 +19,7 @@ CLIENTS = ("n1", "n2", "direct")
 LASTING_CONNECTIONS = 12
 # TCP may take this long to resume after a gap, so an earlier fault would only lengthen that gap.
 RECOVERY_SECONDS = 3
-FIREWALL_MEMORY_SECONDS = 7
+FIREWALL_MEMORY_SECONDS = 9
 SHOWN = 5
 
 
@@ -83,7 +83,8 @@ class CallLab(LostHostLab):
     def serve(self, node, version="v1"):
         self.servers_running.add(node)
         self.spawn(f"app-{node}", [*self.prefix(node), sys.executable, APPS / "call_server.py", node])
-        self.run("store", f"http={HTTP_PORT}", [], node, ["--port", f"grpc={GRPC_PORT}", "--port", f"tcp={TCP_PORT}", "--version", version])
+        self.run(self.scene.registered_service, f"http={HTTP_PORT}", [], node,
+                 ["--port", f"grpc={GRPC_PORT}", "--port", f"tcp={TCP_PORT}", "--version", version])
 
     def start_client(self, name):
         node, way = ("n1", name) if name == "direct" else (name, self.scene.ways[name])
@@ -96,7 +97,7 @@ class CallLab(LostHostLab):
     def await_whole(self):
         def healthy(node):
             with contextlib.suppress(RuntimeError):
-                return {one["node"] for service in self.json("services", node=node) if service["name"] == "store"
+                return {one["node"] for service in self.json("services", node=node) if service["name"] == self.scene.registered_service
                         for one in service["endpoints"] if one["health"] == "healthy"}
 
         for node in self.addresses:

@@ -16,7 +16,9 @@ class Route:
     policy: dict = dataclasses.field(default_factory=dict)
     # The kinds of call that the policy sends again when their connection has ended.
     repeats: frozenset = frozenset(WRITES)
+    # Only the instances of version v1 are called: by a subset, or by a Service that selects them from a wider one.
     is_subset: bool = False
+    is_narrow: bool = False
     # How long an unanswered connection lasts by `tcpKeepalive`.
     keepalive: int = None
 
@@ -38,7 +40,8 @@ ROUTES = {
     "no retries": Route({"attempts": 0}, repeats=frozenset()),
     "outlier detection": Route(policy={"outlierDetection": {"consecutive5xxErrors": 1, "baseEjectionTime": "30s", "maxEjectionPercent": 100}}),
     "subset": Route(is_subset=True),
-    "tcpKeepalive": Route(policy={"connectionPool": {"tcp": {"tcpKeepalive": {"time": "5s", "interval": "1s", "probes": 3}}}}, keepalive=8),
+    "narrow Service": Route(is_narrow=True),
+    "tcpKeepalive": Route(policy={"connectionPool": {"tcp": {"tcpKeepalive": {"time": "5s", "interval": "2s", "probes": 4}}}}, keepalive=13),
 }
 
 
@@ -71,7 +74,11 @@ class Scene:
 
     @property
     def has_second_instance(self):
-        return len(self.servers) > 1 and not self.route.is_subset
+        return len(self.servers) > 1 and not (self.route.is_subset or self.route.is_narrow)
+
+    @property
+    def registered_service(self):
+        return "pool" if self.route.is_narrow else "store"
 
     @property
     def replacement_host(self):
@@ -93,7 +100,9 @@ class Scene:
                   "tcp": [{"match": [{"port": TCP_PORT}, {"port": GATEWAY_TCP_PORT}], **to(TCP_PORT)}]}
         servers = [{"port": {"number": port, "name": protocol.lower(), "protocol": protocol}, "hosts": ["*"]}
                    for port, protocol in ((GATEWAY_PORT, "HTTP"), (GATEWAY_TCP_PORT, "TCP"))]
+        ports = [{"name": name, "port": port} for name, port in (("http", HTTP_PORT), ("grpc", GRPC_PORT), ("tcp", TCP_PORT))]
         return [
+            *([document("Service", "store", {"selector": {"app": "pool", "version": "v1"}, "ports": ports})] if self.route.is_narrow else []),
             document("Gateway", "edge", {"selector": {"istio": "ingressgateway"}, "servers": servers}),
             document("DestinationRule", "store", {
                 "host": "store", "subsets": [{"name": "v1", "labels": {"version": "v1"}}], **policy}),
@@ -105,7 +114,7 @@ class Scene:
 def draw_hiccup(chance, route):
     kind = chance.choice(("cut", "cut", "cut", "cut", "freeze", "freeze", "reload", "forgetful firewall"))
     if kind == "forgetful firewall":
-        return Fault(kind, ("n1", "n2", "n3"), 9)
+        return Fault(kind, ("n1", "n2", "n3"), 11)
     places = [("n3",), ("n3",), ("n1",), ("n2",)] + ([("n1", "n3"), ("n2", "n3")] if kind == "cut" else [])
     # A `tcpKeepalive` asks to give up in a longer gap.
     seconds = chance.choice((0.3, 0.8, 1, 2) if route.keepalive else (0.3, 0.8, 1, 2, 4, 8, 10))
@@ -115,7 +124,7 @@ def draw_hiccup(chance, route):
 def draw_loss(chance):
     kind, hosts = chance.choice((
         ("kill -9", ("n3",)), ("kill -9", ("n1",)), ("power cut", ("n3",)), ("power cut", ("n1",)), ("power cut", ("n1",)),
-        ("cut", ("n3",)), ("cut", ("n1", "n3")), ("freeze", ("n3",)), ("freeze", ("n1",))))
+        ("cut", ("n3",)), ("cut", ("n1",)), ("cut", ("n1", "n3")), ("freeze", ("n3",)), ("freeze", ("n1",))))
     seconds = {"kill -9": (2,), "power cut": (5, 20, 20)}.get(kind, (20,))
     return Fault(kind, hosts, 155 if kind != "kill -9" and chance.random() < 0.06 else chance.choice(seconds))
 
@@ -124,7 +133,7 @@ def draw(seed):
     chance = random.Random(seed)
     name = chance.choice(list(ROUTES))
     route = ROUTES[name]
-    servers = ("n2", "n3") if route.is_subset or chance.random() < 0.55 else ("n3",)
+    servers = ("n2", "n3") if route.is_subset or route.is_narrow or chance.random() < 0.55 else ("n3",)
     scene = Scene(seed, name, servers, {host: chance.choice(WAYS) for host in ("n1", "n2")}, tuple(draw_hiccup(chance, route) for _ in range(2)),
                   draw_loss(chance) if chance.random() < 0.65 else None)
     if scene.loss and scene.loss.seconds >= 20 and not scene.has_second_instance and scene.loss.hosts != (scene.replacement_host,):

@@ -12,8 +12,8 @@ from call_lab import report
 from call_scene import draw
 
 # Together they have each route, way in and kind of fault, except for a loss of 150 s.
-FIXED = "25,105,174,183,216,285,291,310,355"
-AT_ONCE = 5
+FIXED = "131,192,220,479,506,794,797,812,840,844,888,899"
+AT_ONCE = 6
 
 
 def seeds_of(text):

@@ -38,8 +38,8 @@ def cut_power(mesh, files, damage):
 def check_audit_of_change(mesh, name):
     log = pathlib.Path(mesh.directory, OWN_AUDIT_LOG)
     mesh.apply(document("Namespace", name, version="v1"))
-    for line in eventually(lambda: [line for line in log.read_bytes().split(b"\n")[:-1] if name.encode() in line], "the change is logged", 60):
-        assert json.loads(line)
+    lines = eventually(lambda: [line for line in log.read_bytes().split(b"\n")[:-1] if name.encode() in line], "the change is logged", 60)
+    assert all(map(json.loads, lines))
 
 
 @pytest.mark.parametrize("damage", DAMAGES)

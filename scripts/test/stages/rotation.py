@@ -47,7 +47,7 @@ GROUPS: tuple[Group, ...] = (
     Group("http2-peers", ("http2_peers",), lanes=2, tools=("go", "node", "javac", "unpacked-nginx")),
     Group("kubernetes", ("kubernetes",)),
     # The histories are those whose loss lasts for 155 s.
-    Group("lost-host", ("lost_host", "call_histories"), ("--seeds=726,949,1013",), lanes=2),
+    Group("lost-host", ("lost_host", "call_histories"), ("--seeds=726,973,1003,1013",), lanes=2),
     Group("old-versions", ("healing", "upgrade_many"), lanes=2, commits=("e7aae30a",)),
     Group("problems", ("problems",), lanes=2),
     Group("projects", ("projects",), lanes=2),

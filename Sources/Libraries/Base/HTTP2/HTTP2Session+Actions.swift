@@ -140,6 +140,8 @@ extension HTTP2Session {
   /// What the peer has last told by `announce`.
   public var peerPatience: PatienceSettings? { peer.patience }
 
+  public var isAnnouncementAcknowledged: Bool { laterSettings == 0 }
+
   public func announce(_ patience: PatienceSettings) {
     guard failure == nil, shutdown != .final else { return }
     laterSettings += 1

@@ -124,10 +124,15 @@ public final class LoadBalancer {
     return ticket(host)
   }
 
-  /// Whether a pick that avoids this endpoint would find a healthy one.
-  public func hasHealthyEndpoint(besides key: UInt64?, at now: Instant) -> Bool {
+  /// Whether a pick that avoids this endpoint would find a healthy one. Those behind the same mesh port fall silent with it.
+  public func hasHealthyEndpoint(besides avoided: Endpoint?, at now: Instant) -> Bool {
     refresh(at: now)
-    return levels.levels.contains { $0.members.contains { hosts[$0].key != key && endpoints[$0].health == .healthy } }
+    func isOther(_ endpoint: Endpoint) -> Bool {
+      guard endpoint.key != avoided?.key else { return false }
+      guard let own = avoided?.mesh, own.isOfNode, let other = endpoint.mesh else { return true }
+      return (other.address, other.port) != (own.address, own.port)
+    }
+    return levels.levels.contains { $0.members.contains { endpoints[$0].health == .healthy && isOther(endpoints[$0]) } }
   }
 
   private func fitHost(_ key: UInt64) -> Int? {

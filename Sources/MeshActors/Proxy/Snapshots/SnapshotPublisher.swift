@@ -30,6 +30,8 @@ public actor SnapshotPublisher {
   private(set) var contexts = WorkloadContexts()
   /// In a replaced process, the state received from the current process, used instead of the cluster's state.
   private var followed: FollowedState?
+  /// In a replaced process, the last own view with the present process's gossip in it.
+  private var followedView: ClusterView?
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public var trustedDomains: TrustedDomains? { contexts.trustedDomains }
   /// Whether the served state is hardened. Until one is served, the stricter rules hold.
@@ -214,6 +216,16 @@ public actor SnapshotPublisher {
     await refresh()
   }
 
+  /// In a replaced process, keeps the endpoints and the peers' states up to date.
+  public func follow(_ news: GossipNews) async {
+    let last = cluster.view
+    let own = Set(last.registry.workloadKeys(of: cluster.local.name) + [.node(cluster.local.name)])
+    var view = followedView ?? last
+    news.apply(to: &view, keeping: own, at: EventLoop.monotonicNow())
+    followedView = view
+    if isPublishing || feed(last) { await refresh() }
+  }
+
   private func roundEnds() async {
     guard isPublishing else { return }
     isStale = true
@@ -336,6 +348,7 @@ public actor SnapshotPublisher {
     var isDue = false
     for index in inputs.indices where inputs[index].follow(view, control, &compiler) { isDue = true }
     let uncertified = contexts.holdings?.uncertified ?? []
-    return endpoints.follow(view, workloads, uncertified: uncertified, isReplaced: followed != nil, &compiler) || isDue
+    let known = followedView ?? view
+    return endpoints.follow(known, workloads, uncertified: uncertified, isReplaced: followed != nil, &compiler) || isDue
   }
 }

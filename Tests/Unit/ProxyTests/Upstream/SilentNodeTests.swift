@@ -61,8 +61,11 @@ import Testing
   }
 
   /// Runs `calls` against a node whose service has one endpoint of its own, and one on the node behind the line.
+  ///
+  /// - Parameter isHereOnThirdNode: the first of these endpoints is on a further node instead.
   private func withTwoNodes<Result: Sendable>(
-    distant: Origin, here: Origin, retry: RetryPolicy? = .istioDefault, change: (inout TestMesh) -> Void = { _ in },
+    distant: Origin, here: Origin, isHereOnThirdNode: Bool = false, retry: RetryPolicy? = .istioDefault,
+    change: (inout TestMesh) -> Void = { _ in },
     calls: @escaping @Sendable (UInt16, Line) -> Result
   ) async throws -> Result {
     let authority = try MeshHopTests.Authority("n1")
@@ -81,6 +84,13 @@ import Testing
     mesh.endpoints = [
       TestMesh.endpoint(distant.port, key: 1, mesh: route, workload: 1), TestMesh.endpoint(here.port, key: 2),
     ]
+    let beside = MeshHopTests.server(here.port, try authority.identity("reviews", bundle: bundle))
+    let third = isHereOnThirdNode ? try ProxyRuntime(workers: 1, serving: beside) : nil
+    if let port = await third?.publish(beside).address(of: .meshInbound)?.port {
+      let route = Endpoint.MeshRoute(
+        address: "127.0.0.1", port: port, serverName: "\(here.port).reviews-v1.default.workload.mesh", identity: route.identity)
+      mesh.endpoints[1] = TestMesh.endpoint(here.port, key: 2, mesh: route, workload: 1)
+    }
     change(&mesh)
     var client = mesh.state()
     client.identities = ProxyIdentities(["default/client@n1": try authority.identity("client", bundle: bundle)])
@@ -89,6 +99,7 @@ import Testing
     let result = await blocking { calls(port, line) }
     await near.stop()
     await far.stop()
+    await third?.stop()
     withExtendedLifetime((distant, here, relay)) {}
     return result
   }
@@ -111,18 +122,25 @@ import Testing
   /// Only a call that avoids the distant endpoint goes to the one here.
   private static func preferDistant(_ mesh: inout TestMesh) { mesh.endpoints[1].priority = 1 }
 
-  @Test(arguments: [true, false])
-  func `a GET is answered by its first attempt if the second hangs or fails`(isHanging: Bool) async throws {
+  enum SecondAttempt: CaseIterable { case hangs, fails, failsAtAnotherNode }
+
+  @Test(arguments: SecondAttempt.allCases)
+  func `a GET is answered by its first attempt if the second gets no answer`(second: SecondAttempt) async throws {
     let here = Origin { origin, wire in
       origin.record(wire.receive())
-      if isHanging { _ = wire.receiveAll() }
+      if second == .hangs { _ = wire.receiveAll() }
     }
-    let answer = try await withTwoNodes(distant: .text("distant"), here: here, change: Self.preferDistant) { port, line in
+    let answer = try await withTwoNodes(
+      distant: .text("distant"), here: here, isHereOnThirdNode: second == .failsAtAnotherNode, change: Self.preferDistant
+    ) { port, line in
       let client = TestClient(port: port)
       _ = client.request(Self.get)
       line.gap(true)
       client.wire.send(Self.get)
-      try? eventually("a second attempt") { !here.requests.isEmpty }
+      // A third attempt shows that the node has seen the second one fail.
+      try? eventually("further attempts") {
+        here.requests.count >= (second == .hangs ? 1 : 2) || client.wire.hasBytes(within: 0)
+      }
       line.gap(false)
       return String(decoding: client.response()?.body ?? [], as: UTF8.self)
     }

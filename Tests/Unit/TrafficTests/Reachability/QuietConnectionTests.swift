@@ -75,6 +75,11 @@ private struct QuietEnd {
   @Test func `a frozen peer is given up by its state, and one that answers never is`() throws {
     let states: [(Duration, Reach, Bool)] = [(.seconds(11), .silent, false), (.seconds(26), .lost, false)]
     #expect(seconds { $0.peerStates = states } == nil)
+    let afterGap = seconds {
+      $0.peerStates = states
+      $0.cut = .seconds(100) ..< .seconds(110)
+    }
+    #expect(afterGap == nil)
     let frozen = seconds {
       $0.peerStates = states
       $0.answersPings = false
@@ -111,7 +116,7 @@ private struct QuietEnd {
     #expect(patience(.tunnelsToService) == [150, 15] && patience(.tunnelsToPart) == [150, 150])
     #expect(
       patience(.tunnelsToService, keepAlive: TCPKeepAlive(time: .seconds(5), interval: .seconds(1), probes: 3)) == [8, 8])
-    #expect(patience(.tunnelsToService, keepAlive: TCPKeepAlive(time: .seconds(60))) == [150, 15])
+    #expect(patience(.tunnelsToService, keepAlive: TCPKeepAlive(time: .seconds(2), probes: 0)) == [150, 15])
     let pings = HTTP2KeepAlive(interval: .seconds(30), timeout: .seconds(120))
     #expect(patience(.tunnelsToService, hasOther: true, pings: pings) == [150, 150])
   }

@@ -13,8 +13,7 @@ extension Exchange {
       info.details = "response_timeout"
       return cutLateResponse()
     }
-    noteEndOfWait()
-    dropUpstream()
+    stopAwaitingAnswer()
     if !wasAnswered { settleAttempt(status: 0) }
     var answer = LocalReply(error)
     if grpc?.isCallersDeadline == true { answer.grpcStatus = GRPCStatus.deadlineExceeded }

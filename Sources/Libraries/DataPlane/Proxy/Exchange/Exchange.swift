@@ -1184,6 +1184,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
       if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response)), isSent: !isNotProcessed) {
         return
       }
+      let isFailureOfMesh = isNotProcessed || info.cause != nil && response.status >= 500
+      if isFailureOfMesh, let earlier = retries.earlier?.first { return resume(earlier) }
       managed?.gatewayResponse?.isAnsweredByMesh = isNotProcessed
     }
     passOn(&response)
@@ -1465,11 +1467,17 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   private func attemptTimedOut() {
     guard phase.isAttempting else { return }
-    noteEndOfWait()
-    dropUpstream()
+    stopAwaitingAnswer()
     settleAttempt(status: 0)
     if tryAgain(after: .perTryTimeout) { return }
     reply(.perTryTimeout)
+  }
+
+  /// Gives up an attempt whose time is over. A short timeout may end before its silent node is known to be that.
+  func stopAwaitingAnswer() {
+    if attempt.upstream?.isNodeLate == true { lease.suspectNode() }
+    noteEndOfWait()
+    dropUpstream()
   }
 
   /// Starts a retry if one is allowed; returns false if this attempt was the last.

@@ -40,7 +40,7 @@ struct ProxyReply {
       .noHealthyUpstream, .upstreamOverflow, .upstreamConnectionFailure, .upstreamConnectionTermination, .upstreamRemoteReset,
       .localReset,
     ]
-    return !isRefusal && !answer.flags.isDisjoint(with: failures)
+    return !answer.flags.isDisjoint(with: failures)
   }
 
   /// The reply to a request whose host belongs to another server on the gateway's port.

@@ -51,6 +51,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private(set) lazy var addressText: String = address.description
   private(set) lazy var localAddressText: String = localAddressOf(stream.descriptor)?.description ?? ""
   var isHTTP2: Bool { false }
+  var isNodeLate: Bool { false }
   var tls: TLSSession? { stream.tls }
 
   /// A PROXY header, which goes before all else.

@@ -41,14 +41,20 @@ final class CallerWatch: TimerHandler {
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
     timer = .none
-    if !watch.isOfNode { watch.hosts = connection.callerHosts }
+    if !watch.isOfNode { watch.hosts = callerHosts }
     _ = hasPeerChanged()
     check()
   }
 
+  /// The addresses of the caller's node, which its requests show.
+  private var callerHosts: [String] {
+    guard let call = connection.anyExchange, let source = call.peers.source else { return [] }
+    return call.snapshot.workloads[source].nodeAddresses
+  }
+
   private func hasPeerChanged() -> Bool {
     if exchange(&heardAt, with: connection.heardAt) != heardAt { watch.hear(on: worker) }
-    guard watch.follow(heardAt: heardAt, on: worker) else { return false }
+    guard watch.follow(on: worker) else { return false }
     // A restarted host answers with a reset.
     if watch.reach == .reached { connection.ping() }
     return true
@@ -73,17 +79,18 @@ final class CallerWatch: TimerHandler {
     check(after: verdict.again)
   }
 
-  /// Whether this node reaches another healthy instance of the called service.
+  /// Whether this node reaches a healthy instance on another host, of the service and port that the streams have called.
   private var hasOtherInstance: Bool {
     let state = worker.state
-    guard let target = connection.caller.peer?.target(in: state), let index = target.service else { return false }
-    let own = state.snapshot.localWorkloads[target.localWorkload].workload
-    let service = state.snapshot.services[index]
+    guard let call = connection.anyExchange, let called = call.peers.inbound, let index = called.service,
+      let local = connection.caller.peer?.target(in: state)?.localWorkload
+    else { return false }
+    let service = call.snapshot.services[index]
     return service.ports.contains { port in
-      guard let cluster = state.ownCluster(of: Array(service.host.utf8), port: port.number, seenBy: target.localWorkload) else {
-        return false
-      }
-      return state.snapshot.clusters[cluster].endpoints.contains { $0.health == .healthy && $0.workload != own }
+      guard let cluster = state.ownCluster(of: Array(service.host.utf8), port: port.number, seenBy: local) else { return false }
+      let endpoints = state.snapshot.clusters[cluster].endpoints
+      return endpoints.contains { $0.isLocal && $0.port == called.port }
+        && endpoints.contains { !$0.isLocal && $0.health == .healthy }
     }
   }
 }

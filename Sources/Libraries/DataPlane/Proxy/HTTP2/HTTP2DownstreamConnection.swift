@@ -2,7 +2,6 @@ import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
-import SnapshotModel
 import Telemetry
 import Traffic
 
@@ -115,13 +114,8 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
 
   // MARK: A silent caller
 
-  /// The addresses of the caller's node, as far as its requests have shown them.
-  var callerHosts: [String] {
-    let known = requests.lazy.compactMap { request in
-      request.exchange.peers.source.map { request.exchange.snapshot.workloads[$0].nodeAddresses }
-    }
-    return known.first ?? []
-  }
+  /// All requests of a connection between nodes come from one workload.
+  var anyExchange: Exchange? { requests.first?.exchange }
 
   func followPeer() { callerWatch?.followPeer() }
   func watchAtNextRequest() { isWatchResting = true }

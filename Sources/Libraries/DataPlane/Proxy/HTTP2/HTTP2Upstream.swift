@@ -56,6 +56,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   var addressText: String { connection.addressText }
   var localAddressText: String { connection.localAddressText }
   var isHTTP2: Bool { true }
+  var isNodeLate: Bool { connection.isPeerLate }
   var tls: TLSSession? { connection.tls }
   /// A stream can be opened now; otherwise the observer is told when it can.
   var isReady: Bool { connection.isReady }
@@ -264,6 +265,15 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     guard let observer, failure == nil else { return }
     connection.touch(observer)
     observer.upstreamIsLate(silence)
+  }
+
+  /// Fails a request for a tunnel that has had no answer, as if its connection had ended.
+  func giveUpOnTunnel(_ end: HTTP2UpstreamEnd) {
+    guard asksForTunnel, let stream else { return }
+    session.reset(stream, .cancel)
+    var failure = UpstreamFailure(end.reason)
+    describe(end, in: &failure)
+    fail(failure)
   }
 
   private func describe(_ end: HTTP2UpstreamEnd, in failure: inout UpstreamFailure) {

@@ -45,8 +45,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// Established tunnels among the active streams, and when one of them last sent something.
   private var tunnels = 0
   private var tunnelWroteAt = Instant.zero
-  /// What the peer knows of the silence after which this end gives up.
-  private var toldPatience: Patience?
+  private var toldPatience = ToldPatience()
   /// Calls have waited here in a silence, and nothing has been received since. While connecting, only the node's silence counts.
   private var hasMetSilence: Bool = false
   /// New requests use another connection until the peer sends something on this one.
@@ -327,8 +326,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     hasMetSilence = false
   }
 
-  /// Links between sites can stall for long, so requests keep waiting. The borders end them if the link stays
-  /// silent.
+  /// Links between sites can stall for long, so requests keep waiting. The borders end them if the link stays silent.
   private func missed(_ ping: SilenceWatch.Ping) {
     guard !ping.isKeepAlive else { return giveUp(isSilent: true) }
     isUnresponsive = true
@@ -337,6 +335,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   // MARK: The peer's state
+
+  var isPeerLate: Bool { peer?.isDoubting == true }
 
   private func watch(_ descriptor: Int32) {
     let patience = patience
@@ -352,14 +352,12 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   private func tell(_ patience: Patience) {
-    guard peer?.isOfNode == true, exchange(&toldPatience, with: patience) != patience else { return }
-    patience.tell(in: session)
-    flush()
+    if peer?.isOfNode == true, toldPatience.tell(patience, in: session) { flush() }
   }
 
   /// Takes the state of the peer from a new snapshot.
   func followPeer() {
-    guard phase != .closed, peer?.follow(heardAt: silence.heardAt, on: worker) == true else { return }
+    guard phase != .closed, peer?.follow(on: worker) == true else { return }
     if peer?.reach == .reached {
       // TCP retransmission may back off for several more seconds, and a restarted host answers the PING with a reset.
       isUnresponsive = true
@@ -380,20 +378,25 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     let patience = patience
     let descriptor = carrier?.descriptor ?? stream.descriptor
     // An operator's `http2KeepAlive` decides by itself when the connection has failed.
-    let limit = !isReady ? ReachLimits.lostAfter : terms.keepAlive == nil ? patience.present : nil
+    let limitOnceReady = terms.keepAlive == nil ? min(patience.present, toldPatience.binding) : nil
+    let limit = isReady ? limitOnceReady : ReachLimits.lostAfter
     guard let verdict = peer?.check(descriptor, heardAt: silence.heardAt, isAwaited: isAwaited, on: worker, patience: { limit })
     else { return }
     checkPeer(after: verdict.again)
     if verdict.sendsPing { ping() }
     if isReady, reach == .reached, !verdict.isLate { tell(patience) }
     guard verdict.reach != .reached else { return }
-    if verdict.reach == .lost, isReady || reach == .lost {
-      return isReady ? giveUp(isSilent: true) : failed(.connect(.timedOut))
-    }
+    if verdict.reach == .lost, isReady { return giveUp(isSilent: true) }
+    if verdict.reach == .lost, reach == .lost { return failed(.connect(.timedOut)) }
     let isBack = peer?.connection.awaitsProofOfReturn == true
     let mayReconnect = reach == .reached && (isReady || isBack)
-    if mayReconnect || reach == .lost { isUnresponsive = true }
+    if mayReconnect || verdict.sharesLoss { isUnresponsive = true }
     if isReady || reach != .reached { hasMetSilence = true }
+    // Only established tunnels wait for a lost node.
+    if verdict.sharesLoss, terms.keepAlive == nil {
+      let end = HTTP2UpstreamEnd(reason: .reset, lastReceived: silence.heardAt, isSilent: true)
+      for request in requests { request.giveUpOnTunnel(end) }
+    }
     tellCalls(Silence(mayReconnect: mayReconnect, isUnexplained: reach == .reached && !isBack))
   }
 
@@ -420,7 +423,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     guard phase != .closed else { return }
     if phase == .connecting { peer?.doubt(roundTrip: .zero, on: worker) }
     // The peer may have given up on a handshake that a gap has held up, so the calls get a new connection.
-    if hasMetSilence, !isReady, reason != .connect(.timedOut), peer?.reach != .lost {
+    let isHeldUpHandshake = hasMetSilence && !isReady && reason != .connect(.timedOut)
+    if isHeldUpHandshake, peer?.reach != .lost {
       isUnresponsive = true
       tellCalls(Silence(mayReconnect: true))
     }

@@ -319,7 +319,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     caller = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
     caller.peer = peer
     caller.tls = stream?.tls
-    if let descriptor = stream?.descriptor { PeerKeepAlive.usual.apply(to: descriptor) }
+    // The kernel's timeout also ends a connection whose window stays closed, which only HTTP/2 rules out for a slow reader.
+    if stream?.applicationProtocol == "h2", let descriptor = stream?.descriptor { PeerKeepAlive.usual.apply(to: descriptor) }
     guard chosenEndpoint != nil && siteDomain == nil || stream?.applicationProtocol == MeshProtocol.tcp else {
       return serveHTTP()
     }

@@ -28,6 +28,8 @@ protocol Upstream: AnyObject {
   /// After a 101 response, turns the upstream into an end of a relay. The observer gets no further events.
   func upgrade(for call: any MovableCall) -> any TCPEnd
 
+  /// The endpoint's node is overdue with an answer that does not depend on the application.
+  var isNodeLate: Bool { get }
   /// Where the endpoint is, for logs.
   var addressText: String { get }
   var localAddressText: String { get }

@@ -166,7 +166,7 @@ final class Worker: TurnHandler {
   }
 
   func hasEndpoint(besides endpoint: Endpoint?, in cluster: ClusterIndex?, of own: ServingState) -> Bool {
-    cluster.flatMap { clusterState($0, of: own) }?.balancer.hasHealthyEndpoint(besides: endpoint?.key, at: loop.now) == true
+    cluster.flatMap { clusterState($0, of: own) }?.balancer.hasHealthyEndpoint(besides: endpoint, at: loop.now) == true
   }
 
   /// Listens at `address`; returns it with the port the kernel chose.

@@ -10,6 +10,8 @@ public struct ConnectionReach: Sendable {
     public var isLate: Bool = false
     /// `silent` is a suspicion, which ends no call. `lost` ends the connection.
     public var reach: Reach = .reached
+    /// The peer is lost, and the connection has not shown since that it works all the same.
+    public var sharesLoss: Bool = false
     /// The time until the next check.
     public var again: Duration = ReachLimits.quietCheckInterval
   }
@@ -108,9 +110,9 @@ public struct ConnectionReach: Sendable {
     verdict.again = min(max(overdue / 4, ReachLimits.probeInterval), longestPause)
     let isSuspected = peer != .reached || peerReturn != nil
     if overdue >= (isSuspected ? ReachLimits.proofIfSilent : ReachLimits.stalledAfter) { verdict.reach = .silent }
-    if let limit = isPeerOverdue ? ReachLimits.proofIfLost : ownLimit(on: line, patience), overdue >= limit {
-      verdict.reach = .lost
-    }
+    verdict.sharesLoss = peerLostAt.map { heardAt <= $0 } ?? false
+    let limit = isPeerOverdue && verdict.sharesLoss ? ReachLimits.proofIfLost : ownLimit(on: line, patience)
+    if let limit, overdue >= limit { verdict.reach = .lost }
     return verdict
   }
 

@@ -31,9 +31,13 @@ public struct Patience: Equatable, Sendable {
 }
 
 extension TCPKeepAlive {
-  /// How long a silent peer is given, with Linux's defaults for what is not written.
+  /// How long a silent peer is given. What is not written, or is zero, has Linux's default.
   fileprivate var total: Duration {
-    let probing = min(interval ?? .seconds(75), ReachLimits.patienceMax) * (probes ?? 9)
-    return min((time ?? .seconds(7200)) + probing, ReachLimits.patienceMax)
+    func written(_ value: Duration?, or usual: Duration) -> Duration {
+      guard let value, value > .zero else { return usual }
+      return min(max(value, .seconds(1)), ReachLimits.patienceMax)
+    }
+    let count = probes.flatMap { $0 > 0 ? $0 : nil } ?? 9
+    return min(written(time, or: .seconds(7200)) + written(interval, or: .seconds(75)) * count, ReachLimits.patienceMax)
   }
 }

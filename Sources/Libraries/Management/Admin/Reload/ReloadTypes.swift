@@ -46,6 +46,9 @@ public struct ReplacedReport: Codable, Sendable {
   public var counters: [CounterGrowth]
   /// Whether the process is exiting and needs no further update.
   public var isLast: Bool
+  /// Nil from versions before 0.6.0, which take no `GossipNews`.
+  public var followsGossip: Bool? = true
+  public var gossipMark: GossipNews.Mark?
 
   public init(
     _ status: ReplacedStatus, mark: ReplacedUpdate.Mark?, calls: [ReplacedCalls], counters: [CounterGrowth], isLast: Bool
@@ -80,5 +83,6 @@ public struct ReplacedUpdate: Codable, Sendable {
   public var mark: Mark?
   /// Nil if the report's mark shows that the replaced process already has this configuration.
   public var configuration: Configuration?
+  public var gossip: GossipNews?
   public var drainSeconds: Double?
 }

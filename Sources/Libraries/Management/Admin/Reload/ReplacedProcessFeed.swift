@@ -38,8 +38,8 @@ struct ReplacedProcessFeed {
     while !report.isLast {
       var update = ReplacedUpdate()
       update.drainSeconds = replaced.drainEnd(of: report.status).map { max(0, ($0 - EventLoop.monotonicNow()).inSeconds) }
+      let isSettled = await !node.control.isResuming && node.settings.startedAt.duration(to: .now) >= Self.registrationTime
       if let serving = await node.snapshots.serving, let state = serving.followed {
-        let isSettled = await !node.control.isResuming && node.settings.startedAt.duration(to: .now) >= Self.registrationTime
         update.mark = ReplacedUpdate.Mark(
           configuration: [node.cluster.local.incarnation, replaced.number(ofConfigurationIn: state)], endings: state.endings,
           workloads: isSettled ? state.workloads : nil)
@@ -50,7 +50,12 @@ struct ReplacedProcessFeed {
         }
       }
       let isNews = update.mark ?? report.mark != report.mark || update.drainSeconds != nil && report.status.drainSeconds == nil
-      if isNews || ContinuousClock.now >= deadline { return update }
+      if isNews || ContinuousClock.now >= deadline {
+        // A process that has just started does not know all members yet.
+        guard isSettled, report.followsGossip == true else { return update }
+        update.gossip = GossipNews(in: node.cluster.view, ofProcess: node.cluster.local.incarnation, since: report.gossipMark)
+        return update
+      }
       try await Task.sleep(for: Self.pollInterval)
     }
     return ReplacedUpdate()

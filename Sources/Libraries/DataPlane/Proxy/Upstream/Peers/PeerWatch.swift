@@ -11,13 +11,15 @@ struct PeerWatch {
   var hosts: [String] = []
   /// Where to probe the peer. The server's end has no probes sent, since a node may call others that cannot call it.
   private var meshPort: SocketAddress?
-  private var isDoubting: Bool = false
+  private var silentSince: Instant = .zero
+  /// A late answer has been reported, and nothing has come since.
+  private(set) var isDoubting: Bool = false
 
   init(calling route: Endpoint.MeshRoute, at address: SocketAddress, on worker: Worker) {
     connection = ConnectionReach(connectingAt: worker.loop.now, toleratesPings: route.isOfNode)
     hosts = route.isOfNode ? [route.address] : []
     meshPort = address
-    _ = follow(heardAt: worker.loop.now, on: worker)
+    _ = follow(on: worker)
   }
 
   init(servingOn worker: Worker) {
@@ -30,10 +32,11 @@ struct PeerWatch {
   var isOfNode: Bool { !hosts.isEmpty }
 
   /// Returns whether the peer's state has changed.
-  mutating func follow(heardAt: Instant, on worker: Worker) -> Bool {
+  mutating func follow(on worker: Worker) -> Bool {
     let new = hosts.lazy.compactMap { worker.state.unreachedPeers[$0] }.first ?? .reached
     guard new != reach else { return false }
-    let isNewProcess = hosts.contains { worker.peerTable?.hasRestarted($0, since: heardAt) == true }
+    if reach == .reached { silentSince = worker.loop.now }
+    let isNewProcess = hosts.contains { worker.peerTable?.hasRestarted($0, since: silentSince) == true }
     connection.follow(new, isNewProcess: isNewProcess, at: worker.loop.now)
     return true
   }

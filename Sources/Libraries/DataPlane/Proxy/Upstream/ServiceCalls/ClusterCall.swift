@@ -387,6 +387,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
 
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
+    if upstream?.isNodeLate == true { lease.suspectNode() }
     settle(status: 0)
     end(.requestTimeout)
   }

@@ -142,6 +142,7 @@ struct ServicePanel {
     _ place: ServiceEndpoints.Place, of id: String, _ received: ReceivedRequests?, _ byReplica: [[String]: CallTotals],
     _ problems: ServiceProblems, _ overview: MeshOverview
   ) -> ServiceView.EndpointView {
+    // Nodes before 0.6.0 report no node. This goes with the support for 0.5.
     let ejected = Set([place.node?.string, nil]).flatMap { node in
       overview.traffic.ejected[MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address, node: node)] ?? []
     }

@@ -1,0 +1,64 @@
+import Cluster
+import FoundationEssentials
+import Membership
+import Primitives
+
+/// What gossip has told the present process, for one that it has replaced. That has left the cluster's protocols, and still has to
+/// know which nodes live and which services have another instance. Processes of different versions exchange this.
+public struct GossipNews: Codable, Sendable {
+  /// Says what a replaced process has already got.
+  public struct Mark: Codable, Sendable, Equatable {
+    /// The other numbers hold only for the process with this incarnation.
+    fileprivate let incarnation: UInt64
+    fileprivate let registry: UInt64
+    fileprivate let members: Int
+  }
+
+  private struct Node: Codable, Sendable {
+    let name: NodeName
+    let host: String
+    let port: UInt16
+    let incarnation: UInt64
+    let metadata: Data
+    let state: UInt8
+
+    init(_ member: Member) {
+      name = member.name
+      host = member.address.host
+      port = member.address.port
+      incarnation = member.incarnation
+      metadata = Data(member.record.metadata)
+      state = member.state.rawValue
+    }
+
+    func member(since moment: Instant) -> Member {
+      let address = NodeAddress(host: host, port: port)
+      let record = MemberRecord(name: name, address: address, incarnation: incarnation, metadata: Array(metadata))
+      return Member(record: record, state: MemberState(rawValue: state) ?? .dead, since: moment)
+    }
+  }
+
+  public let mark: Mark
+  /// Nil if no member has changed.
+  private let members: [Node]?
+  /// The payloads of the registry entries that have changed.
+  private let entries: [Data]
+
+  /// Nil if nothing has changed since `known`.
+  public init?(in view: ClusterView, ofProcess incarnation: UInt64, since known: Mark?) {
+    let known = known?.incarnation == incarnation ? known : nil
+    mark = Mark(incarnation: incarnation, registry: view.registry.changeMark, members: view.members.hashValue)
+    guard mark != known else { return nil }
+    members = mark.members == known?.members ? nil : view.members.map(Node.init)
+    let changed = known.flatMap { view.registry.keysChanged(since: $0.registry) }
+    let keys = changed.map(Array.init) ?? view.registry.keys(of: .node) + view.registry.keys(of: .workload)
+    entries = keys.compactMap { view.registry.signedEntry($0).map { Data($0.payload) } }
+  }
+
+  /// - Parameter own: the entries of this node that stay as they are, since `FollowedState` says when those end.
+  func apply(to view: inout ClusterView, keeping own: Set<RegistryKey>, at now: Instant) {
+    if let members { view.members = members.map { $0.member(since: now) } }
+    for payload in entries { view.registry.adopt(verified: Array(payload), unlessAmong: own, at: now) }
+    view.registryVersion &+= 1
+  }
+}
