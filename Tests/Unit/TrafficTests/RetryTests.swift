@@ -239,6 +239,10 @@ func `a suspicion copies only safe requests and moves only unsent ones, whatever
   #expect(decide(policy, .suspected) { $0.movesDone = TrafficLimits.movesMax } == .giveUp(.exhausted))
 }
 
+@Test(arguments: policies) func `a GET does not wait for a silent site`(policy: RetryPolicy) {
+  #expect(decide(policy, .suspected) { $0.isBetweenSites = true } == .move)
+}
+
 @Test(arguments: policies) func `a GET leaves a lost node under any retryOn`(policy: RetryPolicy) {
   for outcome in [AttemptOutcome.nodeLost, .connectFailed] {
     #expect(isRetry(decide(policy, outcome) { $0.isOfNetwork = true }))

@@ -89,7 +89,7 @@ public enum RetryDecision: Hashable, Sendable {
   case repick
   /// Send it again after the pause; counts as a retry.
   case retry(after: Duration)
-  /// Send it elsewhere at once, since no byte of it has left for the silent node. This counts towards `movesDone`.
+  /// Leave the silent node and send it elsewhere at once. This counts towards `movesDone`.
   case move
   /// Send a copy elsewhere at once, and take the first answer. This counts towards `movesDone`.
   case hedge
@@ -148,7 +148,9 @@ public enum RetryDecision: Hashable, Sendable {
     guard input.movesDone < TrafficLimits.movesMax else { return .giveUp(.exhausted) }
     guard input.isSent else { return .move }
     guard input.isSafe else { return .giveUp(.notIdempotent) }
-    return hasPolicy || input.isStale || input.isBetweenSites ? .hedge : .giveUp(.noPolicy)
+    // A silent site is awaited for minutes, so a first attempt that stayed would keep the caller from its 503.
+    if input.isBetweenSites { return .move }
+    return hasPolicy || input.isStale ? .hedge : .giveUp(.noPolicy)
   }
 
   /// Full jitter: uniform in [0, base × (2^(retry + 1) − 1)], at most ten times the base (Envoy, "exponential backoff").

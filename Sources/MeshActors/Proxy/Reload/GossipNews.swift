@@ -1,5 +1,4 @@
 import Cluster
-import FoundationEssentials
 import Membership
 import Primitives
 
@@ -19,7 +18,7 @@ public struct GossipNews: Codable, Sendable {
     let host: String
     let port: UInt16
     let incarnation: UInt64
-    let metadata: Data
+    let metadata: [UInt8]
     let state: UInt8
 
     init(_ member: Member) {
@@ -27,13 +26,13 @@ public struct GossipNews: Codable, Sendable {
       host = member.address.host
       port = member.address.port
       incarnation = member.incarnation
-      metadata = Data(member.record.metadata)
+      metadata = member.record.metadata
       state = member.state.rawValue
     }
 
     func member(since moment: Instant) -> Member {
       let address = NodeAddress(host: host, port: port)
-      let record = MemberRecord(name: name, address: address, incarnation: incarnation, metadata: Array(metadata))
+      let record = MemberRecord(name: name, address: address, incarnation: incarnation, metadata: metadata)
       return Member(record: record, state: MemberState(rawValue: state) ?? .dead, since: moment)
     }
   }
@@ -41,8 +40,8 @@ public struct GossipNews: Codable, Sendable {
   public let mark: Mark
   /// Nil if no member has changed.
   private let members: [Node]?
-  /// The payloads of the registry entries that have changed.
-  private let entries: [Data]
+  /// The payloads of the registry entries that have changed, in Base64.
+  private let entries: [String]
 
   /// Nil if nothing has changed since `known`.
   public init?(in view: ClusterView, ofProcess incarnation: UInt64, since known: Mark?) {
@@ -52,13 +51,15 @@ public struct GossipNews: Codable, Sendable {
     members = mark.members == known?.members ? nil : view.members.map(Node.init)
     let changed = known.flatMap { view.registry.keysChanged(since: $0.registry) }
     let keys = changed.map(Array.init) ?? view.registry.keys(of: .node) + view.registry.keys(of: .workload)
-    entries = keys.compactMap { view.registry.signedEntry($0).map { Data($0.payload) } }
+    entries = keys.compactMap { view.registry.signedEntry($0).map { Base64.encode($0.payload) } }
   }
 
   /// - Parameter own: the entries of this node that stay as they are, since `FollowedState` says when those end.
   func apply(to view: inout ClusterView, keeping own: Set<RegistryKey>, at now: Instant) {
     if let members { view.members = members.map { $0.member(since: now) } }
-    for payload in entries { view.registry.adopt(verified: Array(payload), unlessAmong: own, at: now) }
+    for entry in entries {
+      if let payload = Base64.decode(entry) { view.registry.adopt(verified: payload, unlessAmong: own, at: now) }
+    }
     view.registryVersion &+= 1
   }
 }

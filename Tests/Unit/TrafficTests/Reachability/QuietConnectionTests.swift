@@ -19,6 +19,7 @@ private struct QuietEnd {
     var connection = ConnectionReach(connectingAt: .zero, toleratesPings: true)
     connection.hear()
     var (time, heardAt) = (Duration.zero, Instant.zero)
+    var isPingUnderWay = false
     while time < .seconds(400) {
       if let state = peerStates.first, state.at <= time {
         connection.follow(state.reach, isNewProcess: state.isNewProcess, at: .zero + time)
@@ -30,7 +31,9 @@ private struct QuietEnd {
       let verdict = connection.check(at: .zero + time, heardAt: heardAt, isAwaited: false, patience: { limit }, line: { line })
       if verdict.reach == .lost { return time }
       if verdict.sendsPing { pings += 1 }
-      if answersPings, silence == nil, verdict.sendsPing || connection.awaitsProofOfReturn {
+      if verdict.sendsPing || connection.awaitsProofOfReturn { isPingUnderWay = true }
+      if answersPings, silence == nil, isPingUnderWay {
+        isPingUnderWay = false
         connection.hear()
         heardAt = .zero + time
       }

@@ -1361,12 +1361,14 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   func upstreamIsLate(_ silence: Silence) {
     lease.suspectNode()
-    guard phase.isAttempting, !silence.isSent || requestHasEnded, silence.mayReconnect || hasOtherEndpoint else { return }
+    let isStillUploading = silence.isSent && !requestHasEnded
+    guard phase.isAttempting, !isStillUploading, silence.mayReconnect || hasOtherEndpoint else { return }
     var input = retryInput(after: .suspected)
     silence.describe(in: &input)
     let decision = RetryDecision(input, random: &worker.random)
-    if decision.sendsAgain, silence.isUnexplained { lease.report(.nodeSilent, at: now) }
-    if decision.sendsAgain { _ = carryOut(decision, for: input) }
+    guard decision.sendsAgain else { return }
+    if silence.isUnexplained { lease.report(.nodeSilent, at: now) }
+    _ = carryOut(decision, for: input)
   }
 
   private func setAttemptAside() {
@@ -1473,7 +1475,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     reply(.perTryTimeout)
   }
 
-  /// Gives up an attempt whose time is over. A short timeout may end before its silent node is known to be that.
+  /// Gives up an attempt whose time is over. A short timeout may expire before its node counts as silent.
   func stopAwaitingAnswer() {
     if attempt.upstream?.isNodeLate == true { lease.suspectNode() }
     noteEndOfWait()
