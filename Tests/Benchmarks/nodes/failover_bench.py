@@ -3,6 +3,7 @@
 
   calls      what callers see when a host loses power, freezes or is cut off
   gaps       the same for a service with one instance, beside calls without the mesh
+  posts      how long a POST waits that has gone to a host without power
   servers    when servers learn that their caller's host is lost
   strain     starved CPUs, 10 % loss and 100 ms of delay, none of which is a failure
   writes     the time without a write after the leader is killed or frozen
@@ -21,6 +22,7 @@ import subprocess
 import sys
 import threading
 import time
+from unittest import mock
 
 import cluster_bench
 import harness_path  # noqa: F401
@@ -68,7 +70,7 @@ def slowest(calls, kind):
 
 
 def bench_calls(options):
-    heading("nodes", "fault", "way", "failed GETs", "slowest GET", "other failed calls", "slowest POST", "connections end after")
+    heading("nodes", "fault", "way", "failed GETs", "slowest GET", "other failed calls", "connections end after")
     remarks = []
     for count in options.nodes:
         with LostHostLab(options.program, count) as lab:
@@ -91,7 +93,7 @@ def bench_calls(options):
                     calls = result["calls"]
                     ends = [(session["ended"] or float("inf")) - began for session in result["sessions"] if session["server"] == lab.victim]
                     row(count, name, WAY_NAMES.get(way, way), failures(calls, "GET"), slowest(calls, "GET"),
-                        failures(calls, "POST", "gRPC", "TCP"), slowest(calls, "POST"), max(ends, default="–"))
+                        failures(calls, "POST", "gRPC", "TCP"), max(ends, default="–"))
                 own = seen["proxy"]["calls"] + seen["captured"]["calls"]
                 late = [call for call in own if call["at"] > began + 2]
                 remarks.append((count, name, sum(call["runs"] > 1 and call["kind"] != "GET" for call in own), failures(late),
@@ -113,6 +115,20 @@ def bench_gaps(options):
             for way, result in seen.items():
                 row(f"{seconds} s", WAY_NAMES[way], failures(result["calls"]), max(call["seconds"] for call in result["calls"]),
                     sum(bool(session["ended"]) for session in result["sessions"]))
+
+
+def bench_posts(options):
+    heading("way", "failed POSTs", "slowest POST", "ran twice")
+    # The balancers steer single POSTs away from an instance at which GETs wait.
+    with mock.patch.dict(os.environ, BURSTS_OF="POST"), LostHostLab(options.program) as lab:
+        lab.open()
+        for name, settings in HAPROXIES.items():
+            start_haproxy(lab, name, *settings)
+        with lab.calling("many", **{way: ("127.0.0.1", port) for way, (port, _) in HAPROXIES.items()}) as seen, lab.power_loss():
+            time.sleep(FAULT_SECONDS)
+        for way, result in seen.items():
+            posts = [call for call in result["calls"] if call["kind"] == "POST"]
+            row(WAY_NAMES.get(way, way), failures(posts), slowest(posts, "POST"), sum(call["runs"] > 1 for call in posts))
 
 
 def bench_servers(options):
@@ -214,8 +230,8 @@ def bench_detection(options):
 
 
 def main():
-    benches = {"calls": bench_calls, "gaps": bench_gaps, "servers": bench_servers, "strain": bench_strain,
-               "writes": bench_writes, "detection": bench_detection}
+    benches = {"calls": bench_calls, "gaps": bench_gaps, "posts": bench_posts, "servers": bench_servers,
+               "strain": bench_strain, "writes": bench_writes, "detection": bench_detection}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", metavar="MESH_NODE", type=os.path.abspath)
     parser.add_argument("--only", action="append", choices=list(benches))

@@ -91,7 +91,9 @@ def serve_connection(connection: socket.socket):
 
 
 methods = {"Work": grpc.unary_unary_rpc_method_handler(lambda call, _: work(call.decode()).encode())}
-rpc = grpc.server(futures.ThreadPoolExecutor(32), [grpc.method_handlers_generic_handler("lab.Lab", methods)])
+# gRPC makes this its TCP_USER_TIMEOUT. At the default of 20 s, a second gap that swallows a retransmission ends a direct call.
+options = [("grpc.keepalive_timeout_ms", 120_000)]
+rpc = grpc.server(futures.ThreadPoolExecutor(32), [grpc.method_handlers_generic_handler("lab.Lab", methods)], options=options)
 rpc.add_insecure_port(f"0.0.0.0:{PORT + 1}")
 rpc.start()
 RawServer(("", PORT + 2), serve_connection)

@@ -2,6 +2,8 @@
 
 usage: lost_host_app.py serve NAME PORT       notes each call's id in NAME.served and each session's end in NAME.ended, and answers with NAME
        lost_host_app.py call NAME HOST PORT   calls until the file `stop` exists, and then writes NAME.json
+
+GETs come in bursts, or the kind of call that BURSTS_OF names.
 """
 
 import contextlib
@@ -20,7 +22,8 @@ from concurrent import futures
 import grpc
 from server import RawServer, Server
 
-WORK, PATIENCE, CALLS_A_SECOND, GETS_AT_ONCE, SESSIONS = 0.02, 60, 20, 10, 10
+WORK, PATIENCE, CALLS_A_SECOND, BURST, SESSIONS = 0.02, 60, 20, 10, 10
+BURSTS_OF = os.environ.get("BURSTS_OF", "GET")
 
 
 def serve(name, port):
@@ -124,7 +127,7 @@ class Caller:
                 if len(self.calls) >= 2 * CALLS_A_SECOND:
                     self.write(f"{name}.sessions", self.sessions)
                 # Some of several at once reach a lost host, even if the balancer avoids instances with calls under way.
-                for _ in range(GETS_AT_ONCE if kind == "GET" else 1):
+                for _ in range(BURST if kind == BURSTS_OF else 1):
                     pool.submit(self.call, kind)
                 time.sleep(1 / CALLS_A_SECOND)
         self.write(f"{name}.json", {"calls": self.calls, "sessions": self.sessions})

@@ -119,7 +119,12 @@ class Judge:
         has_way_out = self.scene.has_second_instance and self.scene.route.has_retries and not call.is_control
         if call.kind == "GET" and has_way_out and self.loss and self.loss.hosts != (call.host,):
             return False
-        return self.meets_loss(call)
+        return self.meets_loss(call) or self.is_direct_reset_in_gap(call, call.ended)
+
+    def is_direct_reset_in_gap(self, call, until):
+        """A kernel that has reset its connection does not repeat what a gap has swallowed."""
+        is_in_gap = any(began <= until and call.began <= ended for began, ended in self.times.hiccups)
+        return call.is_control and bool(call.size) and call.mode.endswith("reset") and is_in_gap
 
     def hangs(self, call):
         """Only an open connection may wait longer for a lost host."""
@@ -164,9 +169,7 @@ class Judge:
         server_end = (call.server_end or {"at": NEVER})["at"] if call.mode.startswith("client") else call.ended
         if self.meets_loss(dataclasses.replace(call, ended=server_end)):
             return False
-        # A kernel that has reset its connection does not repeat what a gap has swallowed.
-        is_in_gap = any(began <= max(call.ended, server_end) and call.began <= ended for began, ended in self.times.hiccups)
-        return not (call.is_control and call.mode.endswith("reset") and is_in_gap)
+        return not self.is_direct_reset_in_gap(call, max(call.ended, server_end))
 
     def limit(self, is_request, knows_replacement=True):
         """When the silence has lasted too long, if it goes on."""
