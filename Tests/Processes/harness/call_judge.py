@@ -119,7 +119,7 @@ class Judge:
         has_way_out = self.scene.has_second_instance and self.scene.route.has_retries and not call.is_control
         if call.kind == "GET" and has_way_out and self.loss and self.loss.hosts != (call.host,):
             return False
-        return self.meets_loss(call) or self.is_direct_reset_in_gap(call, call.ended)
+        return self.meets_loss(call) or call.mode == "server-reset" and self.is_direct_reset_in_gap(call, call.ended)
 
     def is_direct_reset_in_gap(self, call, until):
         """A kernel that has reset its connection does not repeat what a gap has swallowed."""

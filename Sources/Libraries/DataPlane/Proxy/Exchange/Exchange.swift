@@ -1360,14 +1360,11 @@ final class Exchange: UpstreamObserver, TimerHandler {
   // MARK: A silent node
 
   func upstreamIsLate(_ silence: Silence) {
-    lease.suspectNode()
     let isStillUploading = silence.isSent && !requestHasEnded
-    guard phase.isAttempting, !isStillUploading, silence.mayReconnect || hasOtherEndpoint else { return }
+    guard phase.isAttempting, !isStillUploading else { return lease.suspectNode() }
     var input = retryInput(after: .suspected)
     silence.describe(in: &input)
-    let decision = RetryDecision(input, random: &worker.random)
-    guard decision.sendsAgain else { return }
-    if silence.isUnexplained { lease.report(.nodeSilent, at: now) }
+    guard let decision = lease.decide(in: silence, input, hasOtherEndpoint: hasOtherEndpoint, on: worker) else { return }
     _ = carryOut(decision, for: input)
   }
 

@@ -352,8 +352,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     // A policy denial is not an endpoint failure, and must not eject it for this node's other callers.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
     if result != .connectFailed { wasDenied = true }
-    let isToNode = endpoint?.mesh != nil && endpoint?.isLocal == false
-    cause = (server as? UpstreamTunnel)?.cause ?? refusal?.cause ?? failure.cause(isToNode: isToNode)
+    cause = (server as? UpstreamTunnel)?.cause ?? refusal?.cause ?? failure.cause(isToNode: endpoint?.isAtOtherNode == true)
     if cause == .nodeUnreachable { lease.suspectNode() }
     server?.close(abortively: true)
     server = nil
@@ -380,17 +379,18 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// No byte of the client has left, so the connection can be made elsewhere.
   func upstreamIsLate(_ silence: Silence) {
     guard phase == .connecting else { return }
-    lease.suspectNode()
     let hasOther = hasOtherEndpoint
-    guard hasOther || silence.mayReconnect, moves < TrafficLimits.movesMax else { return }
-    if silence.isUnexplained { lease.report(.nodeSilent, at: now) }
+    var input = RetryInput(policy: nil, outcome: .suspected, method: .connect)
+    input.isSent = false
+    input.movesDone = moves
+    guard lease.decide(in: silence, input, hasOtherEndpoint: hasOther, on: worker) != nil else { return }
     moves += 1
     attempts -= 1
     cause = .nodeUnreachable
     timer.cancel(on: worker.loop)
     server.take()?.close(abortively: true)
     lease.endAttempt()
-    lease.allowAllEndpoints(except: hasOther ? lease.tried.suffix(1) : [])
+    lease.allowAllEndpoints(exceptLast: hasOther)
     failedEndpoint = endpoint
     lease.forgetEndpoint()
     beginAttempt()

@@ -102,6 +102,16 @@ struct EndpointLease {
   /// Notes that the endpoint's node is silent or cannot be connected to, which never counts against its workloads.
   mutating func suspectNode() { isSuspected = endpoint?.mesh?.isOfNode == true }
 
+  /// Decides what a call does about the silence of its endpoint's node. Returns nil if its attempt goes on alone.
+  mutating func decide(in silence: Silence, _ input: RetryInput, hasOtherEndpoint: Bool, on worker: Worker) -> RetryDecision? {
+    suspectNode()
+    guard hasOtherEndpoint || silence.mayReconnect else { return nil }
+    let decision = RetryDecision(input, random: &worker.random)
+    guard decision.sendsAgain else { return nil }
+    if silence.isUnexplained { report(.nodeSilent, at: worker.loop.now) }
+    return decision
+  }
+
   /// Returns a lease that keeps the attempt counted at the balancer, so that this one is free for another beside it.
   mutating func setAttemptAside() -> EndpointLease {
     var aside = self
@@ -142,6 +152,7 @@ struct EndpointLease {
   mutating func forgetEndpoint() { endpoint = nil }
   mutating func allowLastEndpointAgain() { _ = tried.popLast() }
   mutating func allowAllEndpoints(except avoided: [UInt64] = []) { tried = avoided }
+  mutating func allowAllEndpoints(exceptLast isLastAvoided: Bool) { tried = tried.suffix(isLastAvoided ? 1 : 0) }
 
   /// Counts the call as pending until `endWait`. Returns the pause before its next attempt, or nil if it has to fail now.
   mutating func beginWait(in index: ClusterIndex, of snapshot: MeshSnapshot, on worker: Worker, waited: Duration) -> Duration? {
@@ -155,6 +166,10 @@ struct EndpointLease {
   @inline(__always) mutating func endWait() {
     if exchange(&isWaiting, with: false) { cluster?.load.endPending() }
   }
+}
+
+extension Endpoint {
+  var isAtOtherNode: Bool { mesh != nil && !isLocal }
 }
 
 extension HostResult {

@@ -17,9 +17,9 @@ public final class PeerTable: Sendable {
     var restartedAt: Instant?
 
     /// An incarnation begins at the start of its process in milliseconds, and a refutation raises it by only one.
-    mutating func note(incarnation new: UInt64?) {
+    mutating func note(incarnation new: UInt64?, at now: Instant) {
       guard let new, let old = exchange(&incarnation, with: new) else { return }
-      if new > old + ReachLimits.refutationsMax { restartedAt = EventLoop.monotonicNow() }
+      if new > old + ReachLimits.refutationsMax { restartedAt = now }
     }
   }
 
@@ -57,13 +57,14 @@ public final class PeerTable: Sendable {
 
   /// Sets the other cluster members, by address, and forgets all peers that are not among them.
   public func follow(_ members: [String: Member]) {
+    let now = EventLoop.monotonicNow()
     let changed: [String: Member] = state.withLock { state in
       for (host, peer) in state.peers where members[host]?.name != peer.name {
         state.peers[host] = nil
         state.unreached[host] = nil
       }
       for (host, member) in members where state.peers[host] == nil { state.peers[host] = Peer(name: member.name) }
-      for (host, member) in members { state.peers[host]?.note(incarnation: member.incarnation) }
+      for (host, member) in members { state.peers[host]?.note(incarnation: member.incarnation, at: now) }
       return members.filter { state.peers[$0.key]?.reachability.isLive != $0.value.isLive }
     }
     for (host, member) in changed { feed(.gossip(isLive: member.isLive), for: host) }

@@ -244,7 +244,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private func failAttempt(_ failure: UpstreamFailure) {
     if failure.reason == .connect(.outOfFiles) { return fail(503, .overloadManager, failure.error) }
     let isConnect = if case .connect = failure.reason { true } else { false }
-    if failure.callCause(isToNode: isToNode) == .nodeUnreachable { lease.suspectNode() }
+    if failure.callCause(isToNode: endpoint?.isAtOtherNode == true) == .nodeUnreachable { lease.suspectNode() }
     if isConnect || failure.isSilent {
       report(.connectFailed, as: .failure)
     } else if failure.reason != .notProcessed {
@@ -264,15 +264,12 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     beginAttempt()
   }
 
-  private var isToNode: Bool { endpoint?.mesh != nil && endpoint?.isLocal == false }
-
   private func decision(after failure: UpstreamFailure) -> RetryDecision {
-    guard let outcome = failure.outcome else { return .giveUp(.exhausted) }
-    return decision(after: outcome, failure.describe)
+    guard let outcome = failure.outcome, tries < terms.triesMax else { return .giveUp(.exhausted) }
+    return RetryDecision(retryInput(after: outcome, failure.describe), random: &worker.random)
   }
 
-  private func decision(after outcome: AttemptOutcome, _ describe: (inout RetryInput) -> Void) -> RetryDecision {
-    guard tries < terms.triesMax else { return .giveUp(.exhausted) }
+  private func retryInput(after outcome: AttemptOutcome, _ describe: (inout RetryInput) -> Void) -> RetryInput {
     var input = RetryInput(policy: .istioDefault, outcome: outcome, method: request.method)
     describe(&input)
     if terms.isRepeatable {
@@ -281,18 +278,18 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     }
     input.hasReconnected = tries > 1
     input.hasResponseBegun = hasResponse
-    return RetryDecision(input, random: &worker.random)
+    return input
   }
 
   var hasOtherEndpoint: Bool { worker.hasEndpoint(besides: endpoint, in: cluster, of: state) }
 
   /// These calls are short, so the next attempt takes the place of the silent one.
   func upstreamIsLate(_ silence: Silence) {
-    lease.suspectNode()
+    guard tries < terms.triesMax else { return lease.suspectNode() }
     let hasOther = hasOtherEndpoint
-    guard hasOther || silence.mayReconnect, decision(after: .suspected, silence.describe).sendsAgain else { return }
-    if silence.isUnexplained { lease.report(.nodeSilent, at: worker.loop.now) }
-    lease.allowAllEndpoints(except: hasOther ? lease.tried.suffix(1) : [])
+    let input = retryInput(after: .suspected, silence.describe)
+    guard lease.decide(in: silence, input, hasOtherEndpoint: hasOther, on: worker) != nil else { return }
+    lease.allowAllEndpoints(exceptLast: hasOther)
     leaveEndpoint()
     beginAttempt()
   }
