@@ -96,6 +96,9 @@ public final class HTTP2Session {
     queuePreface()
   }
 
+  /// Sets how the next requests are made canonical (server).
+  public func use(_ options: RequestParser.Options) { messages.use(options, within: limits) }
+
   private func queuePreface() {
     var settings: [(name: Setting, value: UInt32)] = [
       (.initialWindowSize, UInt32(clamping: limits.streamWindow)),

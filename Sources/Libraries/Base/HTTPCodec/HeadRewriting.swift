@@ -20,6 +20,12 @@ extension RequestHead {
     return setAuthority(new.headers.copy(new.authority))
   }
 
+  /// Makes a path canonical that was changed after the request had been parsed.
+  public mutating func normalisePath(by mode: PathNormalization) throws(MessageError) {
+    guard form != .asterisk, let canonical = try mode.canonical(headers.bytes.span.extracting(path)) else { return }
+    guard setTarget(path: canonical, query: query.map(headers.copy)) else { throw MessageError(.malformedTarget) }
+  }
+
   /// Sets the framing for a body of this length, or of unknown length if nil.
   public mutating func reframe(length: UInt64?) {
     if length != 0 || framing != .none || headers.contains(.contentLength) { headers.announce(length) }

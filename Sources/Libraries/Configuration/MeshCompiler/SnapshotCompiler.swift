@@ -229,12 +229,12 @@ public struct SnapshotCompiler: Sendable {
   ///
   /// - Parameter service: that is called, an index into the snapshot's services.
   public func access(toWorkload key: String, as service: Int?) -> AccessPolicies {
-    pool.workloads.record(key).map { access.policies(of: $0, as: service) } ?? AccessPolicies()
+    pool.workloads.record(key).map { access.policies(of: $0, as: service, in: pool.catalog) } ?? AccessPolicies()
   }
 
   /// Whether policies would refuse some caller at this port if the workload were running.
   public func restrictsAccess(to record: WorkloadRecord, port: UInt16) -> Bool {
-    ([nil] + pool.catalog.services(of: record)).map { access.policies(of: record, as: $0) }.contains {
+    ([nil] + pool.catalog.services(of: record)).map { access.policies(of: record, as: $0, in: pool.catalog) }.contains {
       $0.mutualTLS.holds(forPort: port) || !$0.requests.isEmpty || !$0.connections.isEmpty
     }
   }

@@ -50,9 +50,9 @@ enum Names {
   static let neverFromClients = KnownHeaders([
     .originalPath, .decoratorOperation, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
   ])
-  /// The headers stripped from another node's requests. A node may still name the request's span.
+  /// Those of them that no request keeps. A node may still tell the path before its rewrite, and name the request's span.
   static let neverFromNodes = KnownHeaders([
-    .originalPath, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
+    .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
   ])
   /// The headers by which callers inside the mesh override the route for one request.
   static let overrides = KnownHeaders([

@@ -1,3 +1,4 @@
+import HTTPCodec
 import Primitives
 import SnapshotModel
 
@@ -34,7 +35,7 @@ extension Explanation {
   ///
   /// - Parameter host: chooses the virtual host instead of the request's authority.
   public init(
-    _ request: some RequestView, to destination: TCPRequest, routedAs host: [UInt8]? = nil, byTables index: Int,
+    _ request: RequestHead, to destination: TCPRequest, routedAs host: [UInt8]? = nil, byTables index: Int,
     _ snapshot: MeshSnapshot
   ) {
     var context = RequestContext(port: destination.port)
@@ -46,6 +47,9 @@ extension Explanation {
       return
     }
     if let entry { context.host = Array(entry.host.utf8) }
-    self.init(request, context, in: snapshot.outbound[index], snapshot)
+    let table = snapshot.outbound[index]
+    self.init(request, context, in: table, snapshot)
+    guard let route = Router.find(request, context, in: table)?.route else { return }
+    if OtherRoutes(of: request, on: route, in: table, isHTTPS: false).haveStricterRoute { refuseAmbiguousPath() }
   }
 }

@@ -6,6 +6,7 @@ extension Explanation {
   /// The labels shown before a rewritten path and authority.
   static let newPath = "path becomes"
   static let newAuthority = "authority becomes"
+  private static let pathAtWorkload = "workload reads"
 
   /// A point at which policies are evaluated for the request.
   public struct Place {
@@ -65,9 +66,18 @@ extension Explanation {
   public func delivered(_ head: RequestHead) -> RequestHead {
     func changed(_ name: String) -> [UInt8]? { policies.first { $0.name == name }.map { Array($0.value.utf8) } }
     var head = head
-    if let path = changed(Self.newPath) { head.setTarget(path: path, query: head.query.map { head.headers.copy($0) }) }
+    if let path = changed(Self.pathAtWorkload) ?? changed(Self.newPath) {
+      head.setTarget(path: path, query: head.query.map { head.headers.copy($0) })
+    }
     if let authority = changed(Self.newAuthority) { head.setAuthority(authority) }
     return head
+  }
+
+  /// Shows the path that a workload's policies and application get, where a rewrite has left one that is not canonical.
+  public mutating func add(pathAtWorkloadOf head: RequestHead, by mode: PathNormalization) {
+    let rewritten = delivered(head)
+    guard let path = try? mode.canonical(rewritten.headers.copy(rewritten.path).span) else { return }
+    add(Self.pathAtWorkload, String(decoding: path, as: UTF8.self))
   }
 
   public mutating func add(caller: String) { add("caller", caller) }

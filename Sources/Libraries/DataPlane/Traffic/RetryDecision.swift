@@ -49,6 +49,11 @@ public struct RetryInput: Hashable, Sendable {
   public var isBetweenSites = false
   /// The attempt has failed on the way to the endpoint's node.
   public var isOfNetwork: Bool = false
+  /// Set if a workload's application has reset the request: the reply that the workload's side gives for that. The attempt counts
+  /// as both a reset and this response, so that `retryOn` means the same on the application's node and on others.
+  public var answerToReset: AttemptResponse?
+  /// The endpoint is a workload of this node, and there is another. Another node would say that it has not processed the request.
+  public var mayRepick: Bool = false
   /// Running the request again, after its first run, does no harm.
   public var isIdempotent: Bool
   /// The request changes nothing, so a copy may even run after its answer.
@@ -120,7 +125,9 @@ public enum RetryDecision: Hashable, Sendable {
     let mayRunLate = input.isSent && !input.isSafe && (input.outcome == .nodeLost || input.isBetweenSites)
     let isDefault = policy?.implied.isEmpty == false
     if isConnectionsFault, isHarmless, !isCounted, !mayRunLate || isDefault { return .reconnect }
-    if input.outcome == .notProcessed, !input.isSent, input.repicksDone < TrafficLimits.repicksMax { return .repick }
+    let isRetriedAnyway = policy.map { $0.lists(input, in: $0.conditions) && input.retriesDone < $0.attempts } ?? false
+    let isUnprocessed = input.outcome == .notProcessed || input.mayRepick && !isRetriedAnyway
+    if isUnprocessed, !input.isSent, input.repicksDone < TrafficLimits.repicksMax { return .repick }
     guard let policy else { return .giveUp(.noPolicy) }
     if case .response(let response) = input.outcome {
       let mayRetryLimited = policy.conditions.contains(.rateLimited) && !response.isOverloaded
@@ -163,7 +170,11 @@ public enum RetryDecision: Hashable, Sendable {
 extension RetryPolicy {
   /// Whether the outcome matches any of the `retryOn` conditions, as Envoy defines them.
   fileprivate func lists(_ input: RetryInput, in conditions: RetryConditions) -> Bool {
-    if case .response(let response) = input.outcome { return lists(response, in: conditions) }
+    if let answer = input.answerToReset {
+      if lists(answer, in: conditions) { return true }
+    } else if case .response(let response) = input.outcome {
+      return lists(response, in: conditions)
+    }
     var words: RetryConditions = [.reset, .serverError, .gatewayError]
     if !input.isSent {
       words.formUnion([.resetBeforeRequest, input.outcome == .notProcessed ? .refusedStream : .connectFailure])

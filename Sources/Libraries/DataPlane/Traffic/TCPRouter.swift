@@ -79,13 +79,13 @@ public enum TCPRouter {
     var found = port.service(host: request.host, address: request.address)
     // Use the SNI only if the client called an address. It cannot override a host that the client has named.
     if found == nil, !request.address.isEmpty { found = request.serverName.flatMap(port.service(serverName:)) ?? port.catchAll }
+    // A client that has named the service would have connected to its address.
+    let address = request.address.isEmpty ? found.map { port.services[$0].address } ?? [] : request.address
     if let name = request.serverName {
       let own = found.map { port.services[$0].serverNames }
-      if let route = first(own ?? [], name, request.address) ?? first(port.serverNames, name, request.address) { return route }
+      if let route = first(own ?? [], name, address) ?? first(port.serverNames, name, address) { return route }
     }
-    guard let found else { return nil }
-    let service = port.services[found]
-    return rule(among: service.routes, address: request.address.isEmpty ? service.address : request.address)
+    return found.flatMap { rule(among: port.services[$0].routes, address: address) }
   }
 
   static func rule(among routes: [TCPRoute], address: [UInt8]) -> TCPRoute? { routes.first { $0.admits(address) } }

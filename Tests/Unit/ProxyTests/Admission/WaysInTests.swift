@@ -102,6 +102,7 @@ import Testing
     var workload = TestMesh.local(
       "reviews", workload: 1, ports: [WorkloadRecord.Port(name: "main", servicePort: 80, port: port, protocol: spoken)])
     workload.services = [0]
+    workload.servicePorts = [80]
     workload.insert(rate)
     workload.insert(meshRate)
     workload.access = access

@@ -82,7 +82,9 @@ import Testing
       var compiler = AccessCompiler(settings: settings)
       compiler.update(Set(objects.keys.filter { $0.kind == .authorizationPolicy }), objects)
       compiler.use(catalog, objects)
-      let access = catalog.entries.indices.map { (catalog.entries[$0].service.name, compiler.policies(of: record, as: $0)) }
+      let access = catalog.entries.indices.map {
+        (catalog.entries[$0].service.name, compiler.policies(of: record, as: $0, in: catalog))
+      }
       let written = changes.objects.compactMap { object -> NaivePolicies.Written? in
         guard case .authorizationPolicy(let spec) = object.spec else { return nil }
         return NaivePolicies.Written(namespace: object.key.namespace, spec: spec)

@@ -26,13 +26,22 @@ struct MessageReader {
   private let trailerFields: TrailerFields
 
   init(options: RequestParser.Options, limits: HTTP2Limits) {
-    var options = options
-    options.limits = limits.message
-    requestFields = RequestFields(options: options)
+    requestFields = Self.requestFields(options, within: limits)
     responseFields = ResponseFields(limits: limits.message)
     trailerFields = TrailerFields(limits: limits.message)
     continuationsMax = limits.continuations
     headBytesMax = limits.message.headBytes
+  }
+
+  /// A header block is decoded in one step, so the options may change at any time.
+  mutating func use(_ options: RequestParser.Options, within limits: HTTP2Limits) {
+    requestFields = Self.requestFields(options, within: limits)
+  }
+
+  private static func requestFields(_ options: RequestParser.Options, within limits: HTTP2Limits) -> RequestFields {
+    var options = options
+    options.limits = limits.message
+    return RequestFields(options: options)
   }
 
   // MARK: Frames

@@ -172,11 +172,14 @@ struct AccessCompiler: Sendable {
 
   /// Returns the access policies for calls to a workload, on whichever node it runs.
   ///
-  /// - Parameter service: that is called, an index into the catalog's entries.
-  func policies(of record: WorkloadRecord, as service: Int?) -> AccessPolicies {
+  /// - Parameter service: that is called, an index into the catalog's entries. Any other than those in front of the workload, and
+  ///   nil, meets the policies of them all.
+  func policies(of record: WorkloadRecord, as service: Int?, in catalog: ServiceCatalog) -> AccessPolicies {
     var copy = self
     var asked: [Known] = []
-    return copy.access(at: selection.place(record, [service.flatMap { targeted.names[$0] } ?? []]), &asked)
+    let byService = copy.accessByService(to: record, catalog, &asked)
+    return service.flatMap { byService[$0] } ?? byService[AccessPolicies.otherServices]
+      ?? copy.access(at: selection.place(record, [[]]), &asked)
   }
 
   /// Returns the access policies for calls through a gateway's listener.

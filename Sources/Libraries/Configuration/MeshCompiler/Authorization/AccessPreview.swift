@@ -7,8 +7,7 @@ public struct AccessPreview: Sendable {
   private let access: AccessCompiler
   /// The workloads by namespace and name. Workloads with the same name are treated as identical on all nodes.
   private let records: [String: WorkloadRecord]
-  /// By host, as indices into the catalog.
-  private let services: [String: Int]
+  private let catalog: ServiceCatalog
   /// The Gateway API Gateways, by namespace and name.
   private let gateways: [String: PolicySelection.PassedGateway]
 
@@ -17,7 +16,7 @@ public struct AccessPreview: Sendable {
     records = Dictionary(pool.workloads.entries.map { ("\($0.record.namespace)/\($0.record.name)", $0.record) }) { first, _ in
       first
     }
-    services = pool.catalog.byHost.compactMapValues(\.first)
+    catalog = pool.catalog
     let written = objects.oldestFirst(.kubernetesGateway)
     let passed = written.compactMap { object -> PolicySelection.PassedGateway? in
       guard case .kubernetesGateway(let gateway) = object.stored.object.spec else { return nil }
@@ -30,7 +29,9 @@ public struct AccessPreview: Sendable {
   /// The policies that apply to a call: several sets if its Gateway is ambiguous, and none if the workload is gone.
   public func policies(for call: RecordedCall) -> [AccessPolicies] {
     guard let record = records["\(call.namespace)/\(call.workload)"] else { return [] }
-    guard let names = call.gateways else { return [access.policies(of: record, as: services[call.service])] }
+    guard let names = call.gateways else {
+      return [access.policies(of: record, as: catalog.byHost[call.service]?.first, in: catalog)]
+    }
     let passed = names.compactMap { gateways[$0] }
     return passed.isEmpty
       ? [access.policies(of: record, passing: nil)] : passed.map { access.policies(of: record, passing: $0) }

@@ -24,6 +24,8 @@ struct InboundAdmission {
   var span: TraceSpan?
   /// Whether the request has passed every step. Only then may another attempt skip them.
   var hasPassed = false
+  /// How often the workload's side has retried a call from this node.
+  var retries: Int = 0
   /// The capacity that the call currently holds in the application's limits.
   private var share: Share?
 
@@ -35,6 +37,9 @@ struct InboundAdmission {
     newer = target.isNew ? state : nil
     activity.began()
   }
+
+  /// An application with limits has a single pool for all callers, or one pool's idle connections would use up the shared limit.
+  var hasOnePool: Bool { limits != nil && addressed?.isUsual != false }
 
   /// The address at which the application listens.
   func application(in state: ServingState) -> (host: String, port: UInt16) {

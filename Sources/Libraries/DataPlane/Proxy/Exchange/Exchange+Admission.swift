@@ -30,11 +30,8 @@ extension Exchange: RequestSubject {
     // For a local caller, treat the workload's rejection as an upstream response, which may be retried elsewhere.
     if case .workload = point, peers.inbound == nil {
       let status = refusal.answer.status
-      let isOverloaded = refusal.answer.isOverloaded
-      let response =
-        isGRPC
-        ? AttemptResponse(status: 200, grpcStatus: LocalReply.grpcStatus(forHTTP: status), isOverloaded: isOverloaded)
-        : AttemptResponse(status: status, isOverloaded: isOverloaded)
+      var response = workloadsAnswer(status)
+      response.isOverloaded = refusal.answer.isOverloaded
       settleAttempt(status: Int(status))
       if tryAgain(after: .response(response)) { return }
     }

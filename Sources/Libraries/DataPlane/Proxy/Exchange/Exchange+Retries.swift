@@ -2,6 +2,7 @@ import HTTP2
 import HTTPCodec
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 // What `RetryDecision` needs to know of a request, and the reply after its last attempt.
@@ -18,6 +19,7 @@ extension Exchange {
     input.hasReconnected = retries.mustOpenNew
     input.canReplayBody = body.isReplayable
     input.hasResponseBegun = phase.isResponding
+    if hasApplicationHungUp(in: outcome) { input.answerToReset = workloadsAnswer(503) }
     input.waitsAtLeastBackoff = route?.origin?.isGatewayAPI ?? false
     if let cluster = routing.cluster, let clusterState = lease.cluster, snapshot.clusters.indices.contains(cluster) {
       input.maxRetries = snapshot.clusters[cluster].connectionPool.maxRetries
@@ -25,6 +27,17 @@ extension Exchange {
       input.load = clusterState.load.current(for: input.budget, at: now)
     }
     return input
+  }
+
+  /// A caller on the application's node sees the reset itself. One on another node gets a reply that names it as the cause.
+  private func hasApplicationHungUp(in outcome: AttemptOutcome) -> Bool {
+    guard case .response = outcome else { return outcome == .reset && peers.inbound == nil && inboundAdmission != nil }
+    return info.cause == .closed || info.cause == .reset
+  }
+
+  /// A local reply of the workload's side, as a caller on another node would get it.
+  func workloadsAnswer(_ status: UInt16) -> AttemptResponse {
+    isGRPC ? AttemptResponse(status: 200, grpcStatus: LocalReply.grpcStatus(forHTTP: status)) : AttemptResponse(status: status)
   }
 
   func attemptResponse(_ head: borrowing ResponseHead) -> AttemptResponse {
@@ -54,11 +67,13 @@ extension Exchange {
     return overrides.adding(to: writtenRetryPolicy)
   }
 
-  /// The configured retry policy. By default, inbound requests that never reached the application are retried twice.
   private var writtenRetryPolicy: RetryPolicy? {
-    guard peers.inbound != nil else { return route == nil ? snapshot.settings.defaultRetry : routeRetry }
-    return isGRPC ? nil : snapshot.settings.inboundRetry
+    guard peers.inbound == nil else { return workloadRetryPolicy }
+    return route == nil ? snapshot.settings.defaultRetry : routeRetry
   }
+
+  /// By default, the workload's side retries a request twice that has never reached the application.
+  var workloadRetryPolicy: RetryPolicy? { isGRPC ? nil : snapshot.settings.inboundRetry }
 
   func localReply(for failure: UpstreamFailure) -> ProxyReply {
     // Only a calling node is told that the workload is gone. Other unprocessed requests are reported as resets.

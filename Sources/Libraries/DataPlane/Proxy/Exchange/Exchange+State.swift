@@ -102,7 +102,7 @@ extension Exchange {
   }
 
   /// The step that follows a pause.
-  enum Pause { case fault, retry, endpoint }
+  enum Pause { case fault, retry, endpoint, application }
 
   /// The state that only gRPC calls have.
   struct GRPCCall {

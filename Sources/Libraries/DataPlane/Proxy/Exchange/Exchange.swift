@@ -125,7 +125,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     }
     let certificateField = isGateway ? GatewayCertificateField(exchange: self).sent : nil
     guard normalise() else { return reply(ProxyReply(ForwardingLoop.reply)) }
-    let ownID = addRequestID()
+    let ownID = head.complete(wantsID: !manager.defaults.headers.leavesOutRequestID, random: &worker.random)
     if isGateway { GatewayCertificateField(exchange: self).forward(sent: certificateField) }
     if state.traces, let sampled = tracing.beginTrace(ownID: ownID) { trace = sampled }
     decide()
@@ -231,32 +231,28 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   // MARK: Normalise
 
-  /// Strips the headers that clients may not set, then adds the mesh's. Hop-by-hop headers go first, so that a client's
-  /// `Connection` header cannot remove ours (RFC 9112). Returns false for a forwarding loop.
+  /// Strips the headers that clients may not set, and adds a gateway's. Returns false for a forwarding loop.
   private func normalise() -> Bool {
-    head.headers.removeHopByHop(keepingUpgrade: head.wantsUpgrade)
-    if head.wantsUpgrade { head.headers.add(Names.connection, Names.upgradeValue) }
+    head.removeHopByHop()
     if head.wantsUpgrade, caller.isHTTP2 { WebSocket.completeRequest(&head, random: &worker.random) }
     if headerCase.isKept || peers.inbound?.isLegacyHTTP == true { original.spellings = headerCase.spellingsOfCaller }
-    head.headers.remove(tracing.keepsOperation ? Names.neverFromNodes : Names.neverFromClients)
+    if head.headers.mayContain(anyOf: Names.neverFromClients) { removeFieldsOfMesh() }
     if isGateway {
       guard writeGatewayHeaders() else { return false }
     } else if peers.inbound == nil || caller.peer == nil {
       head.headers.remove(.forwardedClientCert)
     }
-    if !hasField(.forwardedProto) { head.headers.add(Names.forwardedHTTP) }
     return true
   }
 
-  @inline(__always) private func hasField(_ name: KnownHeader) -> Bool { lend(&head.headers) { $0.contains(name) } }
-
-  /// Nil where the request has an id already, or is to have none.
-  private func addRequestID() -> RequestID? {
-    guard !hasField(.requestID), !manager.defaults.headers.leavesOutRequestID else { return nil }
-    let id = RequestID(using: &worker.random)
-    head.headers.generate(Names.requestID, atMost: RequestID.byteCount) { id.write(to: &$0) }
-    return id
+  private func removeFieldsOfMesh() {
+    head.headers.remove(Names.neverFromNodes)
+    if !tracing.keepsOperation { head.headers.remove(.decoratorOperation) }
+    if !isFromNodeOfSite { head.headers.remove(.originalPath) }
   }
+
+  /// A known calling workload implies that the peer is a node of this site, since only those identify it.
+  private var isFromNodeOfSite: Bool { peers.inbound != nil && peers.source != nil && caller.peer != nil && !caller.isInner }
 
   // MARK: Route
 
@@ -323,7 +319,16 @@ final class Exchange: UpstreamObserver, TimerHandler {
     limitTime()
     applyRequestChanges()
     if routing.areMirrorsDue, body.hasEnded { sendMirrors(body.replay) }
+    guard routing.plan.mirrors == 0 || mirrorWhatHasArrived() else { return }
     beginAttempt()
+  }
+
+  /// A workload of this node may refuse the request at once, which would leave no time for its copies. False if it has ended.
+  @inline(never) private func mirrorWhatHasArrived() -> Bool {
+    let request = serial
+    markAttempt()
+    pumpRequestBody()
+    return serial == request && phase.isDeciding
   }
 
   func route(at gateway: Int, claims: VerifiedClaims?) {
@@ -586,7 +591,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     peers.destination = chosen.workload
     guard enter(chosen, of: cluster) else { return }
     armPerTryTimer()
-    connect(to: chosen, in: cluster)
+    if chosen.isLocal { connectToApplication() } else { connect(to: chosen, in: cluster) }
   }
 
   /// With `maxConnections` open, a request waits for one of this worker's to be free; with `http1MaxPendingRequests` waiting
@@ -669,6 +674,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       return state.egressPolicies == nil || endpoint.mesh != nil
         || admit(toEgress: endpoint.address, endpoint.port, of: cluster)
     }
+    if !attempt.preface.isEmpty { attempt.preface = [] }
     if let target = inboundTarget(of: endpoint, for: snapshot.clusters[cluster].service) { return enter(target) }
     attemptFailed(UpstreamFailure(.notProcessed, isSent: false))
     return false
@@ -681,10 +687,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if inboundAdmission?.hasPassed == true, inboundAdmission?.target == target { return admitAgain() }
     leaveWorkload()
     if state.filters != nil || target.isNew, !adoptPatches(at: target, in: target.isNew ? worker.state : state) { return false }
-    if peers.inbound == nil {
-      original.clientCertificate = head.headers.joined(.forwardedClientCert)
-      if (target.isNew ? worker.state : state).changesRequests(to: target) { original.head = KeptHead(head) }
-    }
+    if peers.inbound == nil, !arrive(at: target) { return false }
     if let trace {
       tracing.tell(of: trace, isMesh: true)
       // The workload's server span replaces the caller's span in the headers.
@@ -694,6 +697,17 @@ final class Exchange: UpstreamObserver, TimerHandler {
     guard admit(to: target, by: addressed) else { return false }
     inboundAdmission?.hasPassed = true
     return true
+  }
+
+  /// Makes the request of a caller on this node into what another node would have sent, and this one read. False if it is refused.
+  private func arrive(at target: InboundTarget) -> Bool {
+    let own = target.isNew ? worker.state : state
+    original.clientCertificate = head.headers.joined(.forwardedClientCert)
+    markAttempt()
+    if own.changesRequests(to: target) || routing.plan.mirrors != 0 { original.head = KeptHead(head) }
+    guard let refusal = head.arrive(at: target, in: own, on: worker) else { return true }
+    reply(ProxyReply(refusal))
+    return false
   }
 
   /// Undoes a local workload's changes to the request before it is retried on another endpoint.
@@ -741,10 +755,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       follow()
     case .workload:
       inboundAdmission?.hasPassed = true
-      guard peers.inbound == nil, let endpoint = lease.endpoint, endpoint.isLocal, let cluster = routing.cluster else {
-        return connectToApplication()
-      }
-      connect(to: endpoint, in: cluster)
+      connectToApplication()
     case .egress(let egress):
       egress.hasPassed = true
       guard let cluster = routing.cluster else { return }
@@ -758,28 +769,33 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   // MARK: Connect
 
-  func connect(to endpoint: Endpoint, in cluster: ClusterIndex) {
-    let declared = snapshot.clusters[cluster].protocol
-    let use = snapshot.clusters[cluster].connectionPool.http2
+  /// Connects to another node, or to a server outside the mesh.
+  private func connect(to endpoint: Endpoint, in cluster: ClusterIndex) {
     var key = lend(&state) { UpstreamKey(to: endpoint, in: cluster, from: peers.sourceLocal, $0) }
-    // Use HTTP/2 for gRPC if the port declares no protocol.
-    let http2 = key.speaksHTTP2(declared, use) || use == .likeClient && caller.isHTTP2 || isGRPC && declared == .auto
-    key.confine(toPool: lend(&lease) { $0.cluster?.poolHash }, inboundAdmission)
-    // Do not preserve the client address under `maxConnections`: each per-client pool could open one connection too many.
-    let keepsAddress = caller.ownAddress != nil && inboundAdmission?.limits?.pool.maxConnections == nil
-    if keepsAddress, let own = caller.ownAddress, endpoint.isLocal || !caller.port.isInContainer { key.keep(for: own) }
+    let http2 = speaksHTTP2(by: key, to: cluster)
+    key.confine(toPool: lend(&lease) { $0.cluster?.poolHash })
+    if let own = caller.ownAddress, !caller.port.isInContainer { key.keep(for: own) }
     if head.wantsUpgrade, key.isMesh {
       worker.connector.keep(&key, forTunnelsOf: cluster, isPinned: caller.pinnedEndpoint != nil, state)
     }
     attempt.preface = []
-    if !key.isMesh, let version = snapshot.clusters[cluster].proxyProtocol {
-      attempt.preface = caller.proxyHeader(version)
-      key.keep(forProxyHeaderOf: caller)
-    }
+    if !key.isMesh { announceClient(to: cluster, by: &key) }
     if reuse(&key, http2: http2) { return }
-    var address = EndpointAddress(endpoint, in: cluster, source: peers.sourceLocal, inboundAdmission, state)
-    if keepsAddress { address.showClient(caller, to: inboundAdmission, state) }
+    let address = EndpointAddress(endpoint, in: cluster, source: peers.sourceLocal, state)
     connectAnew(key, address.host, address.port, snapshot.clusters[cluster], address.security, http2: http2)
+  }
+
+  /// gRPC uses HTTP/2 also where the port declares no protocol.
+  @inline(__always) private func speaksHTTP2(by key: borrowing UpstreamKey, to cluster: ClusterIndex) -> Bool {
+    let declared = snapshot.clusters[cluster].protocol
+    let use = snapshot.clusters[cluster].connectionPool.http2
+    return key.speaksHTTP2(declared, use) || use == .likeClient && caller.isHTTP2 || isGRPC && declared == .auto
+  }
+
+  private func announceClient(to cluster: ClusterIndex, by key: inout UpstreamKey) {
+    guard let version = snapshot.clusters[cluster].proxyProtocol else { return }
+    attempt.preface = caller.proxyHeader(version)
+    key.keep(forProxyHeaderOf: caller)
   }
 
   /// Tries to get the connection that the request has waited for.
@@ -790,12 +806,19 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if serial == request, queuePosition.isWoken { queuePosition.queue?.remove(self, hasUsedTurn: true) }
   }
 
-  /// Connects to the application of the workload that received the request, in its port's protocol.
+  /// The cluster by which a caller on this node has chosen the workload. Its pool limits the connections, as it would those to a node.
+  private var clusterOfLocalCall: ClusterIndex? { lend(&lease) { $0.isAtThisNode } ? routing.cluster : nil }
+
+  /// Connects to the application of the workload that has admitted the request, in its port's protocol, wherever the caller runs.
   private func connectToApplication() {
     guard let target = inboundAdmission?.target else { return }
     if let call = inboundAdmission?.addressed, !call.isUsual { return connect(as: call) }
     if caller.port.isCapturedInbound { return connectTransparently() }
     var key = UpstreamKey(toApplication: target.endpoint)
+    if let cluster = clusterOfLocalCall {
+      if snapshot.clusters[cluster].tls.originates { return connect(originatingTLSOf: cluster) }
+      if inboundAdmission?.hasOnePool == false { key.confine(toPool: lend(&lease) { $0.cluster?.poolHash }) }
+    }
     if !attempt.preface.isEmpty { key.keep(forProxyHeaderOf: caller) }
     // Do not preserve the client address under `maxConnections`: each per-client pool could open one connection too many.
     let isLimited = target.cluster != nil && inboundAdmission?.limits?.pool.maxConnections != nil
@@ -805,6 +828,17 @@ final class Exchange: UpstreamObserver, TimerHandler {
     let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
     guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }
     connectAnew(key, place.host, place.port, nil, client.map { .transparent(client: $0) } ?? .plain, http2: http2)
+  }
+
+  /// Connects to an application that terminates the caller's TLS itself.
+  @inline(never) private func connect(originatingTLSOf cluster: ClusterIndex) {
+    guard let inboundAdmission else { return }
+    var place = EndpointAddress(inboundAdmission, in: state)
+    place.originateTLS(ifAskedBy: cluster, source: peers.sourceLocal, at: inboundAdmission.target, state)
+    if !inboundAdmission.hasOnePool { place.key.confine(toPool: lease.cluster?.poolHash) }
+    announceClient(to: cluster, by: &place.key)
+    let http2 = speaksHTTP2(by: place.key, to: cluster)
+    if !reuse(&place.key, http2: http2) { connectAnew(place.key, place.host, place.port, nil, place.security, http2: http2) }
   }
 
   /// Connects to the application, using the address of a client outside the mesh as the source.
@@ -841,7 +875,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       ? .plain
       : UpstreamSecurity(cluster.tls, host: isNamed ? head.headers.text(head.host) : name, source: peers.sourceLocal, state)
     var key = UpstreamKey(toOutside: host, port, of: cluster.service, security, state)
-    key.confine(toPool: lease.cluster?.poolHash, nil)
+    key.confine(toPool: lease.cluster?.poolHash)
     if let network = caller.port.network { key.keep(for: network) }
     if let own = caller.ownAddress { key.keep(for: own) }
     // At a gateway, ignore the client's protocol: the client may be another node, and the server may not support it.
@@ -905,7 +939,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
         return attemptFailed(UpstreamFailure(.connect(.unreachable), isSent: false))
       }
     }
-    if cluster != nil, lease.endpoint?.isLocal != true {
+    if cluster != nil {
       if let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now) {
         let place = EndpointAddress(at: address, security, http2: http2)
         let call = AddressedCall(application, lease.endpoint?.key, place, to: address)
@@ -916,7 +950,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
         return attemptFailed(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
       }
     }
-    let policy = cluster?.connectionPool
+    let policy = cluster?.connectionPool ?? clusterOfLocalCall.map { snapshot.clusters[$0].connectionPool }
     let limits = inboundAdmission?.limits
     let terms = UpstreamConnectionLimits(policy, lease.cluster?.load, limits, application: inboundAdmission?.target.endpoint)
     var written = (policy ?? limits?.pool)?.connectTimeout ?? snapshot.settings.connectTimeout
@@ -963,15 +997,20 @@ final class Exchange: UpstreamObserver, TimerHandler {
     return true
   }
 
+  /// Tells the next hop which attempt this is, and how long it may take.
+  @inline(__always) private func markAttempt() {
+    if peers.inbound == nil, !manager.defaults.headers.leavesOutAttemptCount, !routing.omitted.contains(.attemptCount) {
+      head.headers.set(Names.attemptCount, number: UInt64(max(1, retries.attempts)))
+    }
+    if timers.timeLimit != nil || perTryTimeout != nil { announceTimeLimit() }
+  }
+
   /// Hands head and known body bytes to the upstream.
   func send(on upstream: any Upstream) {
     phase.beginSending()
     attempt.isReady = true
     info.upstreamAddress = upstream.addressText
-    if peers.inbound == nil, !manager.defaults.headers.leavesOutAttemptCount, !routing.omitted.contains(.attemptCount) {
-      head.headers.set(Names.attemptCount, number: UInt64(max(1, retries.attempts)))
-    }
-    if timers.timeLimit != nil || perTryTimeout != nil { announceTimeLimit() }
+    if peers.inbound != nil || inboundAdmission == nil { markAttempt() }
     if attempt.isMesh {
       if let sourceLocal = peers.sourceLocal, let line = state.sourceLines[sourceLocal] { head.headers.set(line) }
       if state.hasSharedServices, let cluster = routing.cluster, let line = state.serviceLine(of: cluster) {
@@ -1181,9 +1220,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
     let isNotProcessed = attempt.isMesh && response.headers.contains(.notProcessed)
     if isNotProcessed || response.status >= 400 || routing.overrides != nil || response.headers.contains(.grpcStatus) {
       info.cause = attempt.isMesh ? CauseField.read(response.headers) : nil
-      if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response)), isSent: !isNotProcessed) {
-        return
-      }
+      let outcome: AttemptOutcome = isNotProcessed ? .notProcessed : .response(attemptResponse(response))
+      if retryAtWorkload(retryInput(after: outcome)) || tryAgain(after: outcome, isSent: !isNotProcessed) { return }
       let isFailureOfMesh = isNotProcessed || info.cause != nil && response.status >= 500
       if isFailureOfMesh, let earlier = retries.earlier?.first { return resume(earlier) }
       managed?.gatewayResponse?.isAnsweredByMesh = isNotProcessed
@@ -1438,6 +1476,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
     failure.describe(in: &input)
     input.isOfNetwork = info.cause?.isOfNetwork == true
     if info.cause == .nodeUnreachable { lease.suspectNode() }
+    if retryAtWorkload(input) { return }
+    input.mayRepick = clusterOfLocalCall != nil && hasOtherEndpoint
     let decision = RetryDecision(input, random: &worker.random)
     if case .connect(let why) = failure.reason {
       if !why.isLocal {
@@ -1477,6 +1517,25 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if attempt.upstream?.isNodeLate == true { lease.suspectNode() }
     noteEndOfWait()
     dropUpstream()
+  }
+
+  /// The workload's side retries by its own policy before the caller hears of a failure, also a caller on this node. A request that
+  /// has not been sent is better tried elsewhere at once.
+  private func retryAtWorkload(_ failed: RetryInput) -> Bool {
+    guard peers.inbound == nil, failed.isSent, let done = inboundAdmission?.retries, let policy = workloadRetryPolicy else {
+      return false
+    }
+    var input = RetryInput(policy: policy, outcome: failed.outcome, method: head.method)
+    input.retriesDone = done
+    input.canReplayBody = failed.canReplayBody
+    guard case .retry(let wait) = RetryDecision(input, random: &worker.random) else { return false }
+    inboundAdmission?.retries += 1
+    worker.counters.retries += 1
+    info.cause = nil
+    dropUpstream()
+    phase.beginAttempt()
+    pause(wait, then: .application)
+    return true
   }
 
   /// Starts a retry if one is allowed; returns false if this attempt was the last.
@@ -1528,6 +1587,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     releaseAttempt()
     if peers.inbound == nil { leaveWorkload(after: outcome) }
     timers.perTry.cancel(on: worker.loop)
+    timers.pause.cancel(on: worker.loop)
     phase.reconsider()
   }
 
@@ -1640,10 +1700,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     worker.addDate(to: &response.headers)
     if answer.answer.status >= 400, !hidesRequestID { tellRequestID(&response.headers) }
     grpc?.status = GRPCStatus.read(response.headers)
-    // A known calling workload implies that the peer is a node of this site, since only those identify it.
-    if peers.inbound != nil, peers.source != nil, caller.peer != nil, !caller.isInner,
-      let cause = info.cause ?? CallOutcome(status: info.status, flags: info.flags).failure
-    {
+    if isFromNodeOfSite, let cause = info.cause ?? CallOutcome(status: info.status, flags: info.flags).failure {
       CauseField.write(cause, to: &response.headers)
     }
     info.notes?.answers(with: response.headers, at: now, isUpstreams: false)
@@ -1746,6 +1803,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       switch timers.afterPause {
       case .fault: afterDelay()
       case .retry: beginAttempt()
+      case .application: connectToApplication()
       case .endpoint:
         info.hasWaitedOnPurpose = true
         lease.endWait()

@@ -77,6 +77,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
 
   func adopt(_ state: ServingState) {
     manager = state.manager(of: caller)
+    session.use(state.requestOptions(at: caller.port, by: manager))
     // A session keeps the limits that it began with, so the client has to connect anew.
     if session.limits != Self.limits(for: caller, by: manager) { drain() }
     manager = state.managers?.manager(ofLastCallBy: caller) ?? manager

@@ -14,6 +14,7 @@ final class ServingState: Sendable {
   let scopedLogs: ScopedLogs?
   /// Whether any access log is enabled.
   let isLogging: Bool
+  let pathNormalization: PathNormalization
   /// Logs, or labels of metrics, need values that have to be kept until a request's end.
   let asksForPast: Bool
   let knownNodes: KnownNodes?
@@ -102,6 +103,7 @@ final class ServingState: Sendable {
     tracers = LocalTracers.of(state.snapshot)
     traces = !tracers.isEmpty
     options = state.options
+    pathNormalization = PathNormalization(state.snapshot.settings.pathNormalization)
     portUsers = state.portUsers
     endings = state.endings
     unreachedPeers = state.unreachedPeers
@@ -200,10 +202,9 @@ final class ServingState: Sendable {
 
   /// The parser's options for the requests of a connection.
   func requestOptions(at port: ListeningPort, by manager: ConnectionManager) -> RequestParser.Options {
-    var options = RequestParser.Options()
+    let underscores = port.isGateway ? manager.defaults.underscores : .allow
+    var options = RequestParser.Options(paths: snapshot.settings.pathNormalization, underscores: underscores)
     options.limits = manager.limits
-    options.normalization = PathNormalization(snapshot.settings.pathNormalization)
-    if port.isGateway { options.underscores = RequestParser.UnderscoreAction(manager.defaults.underscores) }
     return options
   }
 
@@ -223,27 +224,6 @@ final class WorkloadActivity: Sendable {
   func began() { requests.wrappingAdd(1, ordering: .relaxed) }
   func ended() { requests.wrappingSubtract(1, ordering: .relaxed) }
   var count: Int { requests.load(ordering: .relaxed) }
-}
-
-extension RequestParser.UnderscoreAction {
-  fileprivate init(_ written: HeadersWithUnderscores) {
-    switch written {
-    case .allow: self = .allow
-    case .reject: self = .reject
-    case .drop: self = .drop
-    }
-  }
-}
-
-extension PathNormalization {
-  fileprivate init(_ mode: PathNormalizationMode) {
-    switch mode {
-    case .none: self = .none
-    case .byDefault, .base: self = .base
-    case .mergeSlashes: self = .mergeSlashes
-    case .decodeAndMergeSlashes: self = .decodeAndMergeSlashes
-    }
-  }
 }
 
 extension MeshSnapshot {

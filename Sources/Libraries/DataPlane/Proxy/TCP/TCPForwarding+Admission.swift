@@ -27,7 +27,7 @@ extension TCPForwarding: ConnectionSubject {
   func connectOutside() {
     guard let cluster, let clusterIndex else { return refuse(.noCluster) }
     guard admitToEgress() else { return }
-    if let endpoint { return connect(EndpointAddress(endpoint, in: clusterIndex, source: routeInput.sourceLocal, nil, state)) }
+    if let endpoint { return connect(EndpointAddress(endpoint, in: clusterIndex, source: routeInput.sourceLocal, state)) }
     guard countConnection(to: cluster) else { return refuse(.overflow) }
     let original = originalDestination(in: cluster)
     var target = EndpointAddress(original.host, original.port)
@@ -106,12 +106,12 @@ extension TCPForwarding: ConnectionSubject {
   /// Connects once the workload has admitted the connection.
   func connectToApplication() {
     guard let inboundAdmission else { return }
-    if let clusterIndex, let endpoint, endpoint.isLocal {
-      var place = EndpointAddress(endpoint, in: clusterIndex, source: routeInput.sourceLocal, inboundAdmission, state)
-      place.showClient(caller, to: inboundAdmission, state)
+    if cluster == nil || endpoint?.isLocal == true {
+      var place = EndpointAddress(inboundAdmission, for: caller, in: state)
+      if let clusterIndex {
+        place.originateTLS(ifAskedBy: clusterIndex, source: routeInput.sourceLocal, at: inboundAdmission.target, state)
+      }
       connect(place)
-    } else if cluster == nil {
-      connect(EndpointAddress(inboundAdmission, for: caller, in: state))
     } else {
       limitConnecting()
       callApplication()

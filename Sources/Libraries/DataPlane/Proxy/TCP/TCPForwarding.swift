@@ -236,8 +236,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   private func beginAttempt() {
     attempts += 1
     if case .inbound(let target) = routeInput.way {
-      if enter(target), let inboundAdmission { connect(EndpointAddress(inboundAdmission, for: caller, in: state)) }
-      return
+      return enter(target) ? connectToApplication() : ()
     }
     if let clusterIndex { lease.bind(to: clusterIndex, of: state, on: worker) }
     guard let cluster, let clusterIndex, lease.cluster != nil else { return refuse(.noCluster) }

@@ -37,11 +37,10 @@ struct EndpointAddress {
     speaksHTTP2 = false
   }
 
-  /// - Parameters:
-  ///   - source: the calling workload, an index into the snapshot's local workloads.
-  ///   - inboundAdmission: of an endpoint of this node.
-  init(_ endpoint: Endpoint, in index: ClusterIndex, source: Int?, _ inboundAdmission: InboundAdmission?, _ state: ServingState)
-  {
+  /// To an endpoint outside this node. A local application's address is available only through an `InboundAdmission`.
+  ///
+  /// - Parameter source: the calling workload, an index into the snapshot's local workloads.
+  init(_ endpoint: Endpoint, in index: ClusterIndex, source: Int?, _ state: ServingState) {
     let clusters = state.snapshot.clusters
     key = UpstreamKey(to: endpoint, in: index, from: source, state)
     speaksHTTP2 = key.speaksHTTP2(clusters[index].protocol, clusters[index].connectionPool.http2)
@@ -49,7 +48,7 @@ struct EndpointAddress {
       host = mesh.address
       port = mesh.port
       security = .mesh(mesh, source: source)
-    } else if !endpoint.isLocal, let mesh = endpoint.mesh, case .origination(let serverName, let tls) = key.security {
+    } else if let mesh = endpoint.mesh, case .origination(let serverName, let tls) = key.security {
       host = mesh.address
       port = mesh.port
       let way = TLSCarrier.Way(
@@ -61,21 +60,18 @@ struct EndpointAddress {
       port = endpoint.port
       security = .gateway(gateway, source: source)
     } else {
-      // A local application's address is available only through an `InboundAdmission`.
-      let application = inboundAdmission?.addressed?.isUsual ?? true ? inboundAdmission?.application(in: state) : nil
-      (host, port) = application ?? (endpoint.isLocal ? "" : endpoint.address, endpoint.port)
-      security =
-        endpoint.isLocal && !clusters[index].tls.originates
-        ? .plain : UpstreamSecurity(clusters[index].tls, host: clusters[index].host, source: source, state)
+      host = endpoint.address
+      port = endpoint.port
+      security = UpstreamSecurity(clusters[index].tls, host: clusters[index].host, source: source, state)
     }
   }
-}
 
-extension EndpointAddress {
-  /// Preserves a captured caller's source address on the connection to a local workload.
-  mutating func showClient(_ caller: DownstreamConnectionInfo, to admission: InboundAdmission?, _ state: ServingState) {
-    guard security.isPlain, let target = admission?.target, let client = state.clientAddresses.client(of: caller, at: target)
-    else { return }
-    security = .transparent(client: client)
+  /// An application that terminates TLS itself gets the caller's own connection, in the protocol of the caller's cluster.
+  mutating func originateTLS(ifAskedBy index: ClusterIndex, source: Int?, at target: InboundTarget, _ state: ServingState) {
+    let cluster = state.snapshot.clusters[index]
+    guard cluster.tls.originates else { return }
+    security = UpstreamSecurity(cluster.tls, host: cluster.host, source: source, state)
+    key = UpstreamKey(toApplication: target.endpoint, UpstreamKey.Security(security))
+    speaksHTTP2 = key.speaksHTTP2(cluster.protocol, cluster.connectionPool.http2)
   }
 }

@@ -37,6 +37,8 @@ struct EndpointLease {
     @inline(__always) mutating get { lend(ifSet: &cluster) { $0.balancer.isSticky } ?? false }
   }
 
+  @inline(__always) var isAtThisNode: Bool { isActive && endpoint?.isLocal == true }
+
   /// Prepares a released lease for another call, and keeps its storage.
   @inline(__always) mutating func reset() {
     assert(share == nil && !isActive && !isWaiting, "the last call has released its lease")

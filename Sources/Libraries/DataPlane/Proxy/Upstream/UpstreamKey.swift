@@ -46,24 +46,19 @@ struct UpstreamKey: Hashable {
   var isForLongHeads = false
   private(set) var cargo: Patience.Cargo = .requests
 
-  /// The key for a cluster's endpoint. It reads individual properties, since copying the cluster would retain them all.
+  /// The key for a cluster's endpoint outside this node. It reads individual properties, since copying the cluster would retain them all.
   ///
   /// - Parameter local: the calling workload, an index into the snapshot's local workloads.
   init(to target: Endpoint, in cluster: ClusterIndex, from local: Int?, _ state: ServingState) {
-    if !target.isLocal, target.mesh != nil {
+    if target.mesh != nil {
       source = Self.source(local, state)
       endpoint = target.place.poolKey
       // An application that terminates TLS itself is still reached through its node.
       security = state.snapshot.clusters[cluster].tls.originates ? Security(of: cluster, from: local, state) : .mesh
-    } else if !target.isLocal, target.place.gateway != nil, state.snapshot.clusters[cluster].tls.isIstioMutual {
+    } else if target.place.gateway != nil, state.snapshot.clusters[cluster].tls.isIstioMutual {
       source = Self.source(local, state)
       endpoint = target.key
       security = .origination(serverName: target.place.gateway?.serverName ?? "", tls: .istioMutual())
-    } else if target.isLocal {
-      source = Self.application
-      endpoint = target.key
-      // Within a node there is TLS only where the application itself ends it.
-      security = state.snapshot.clusters[cluster].tls.originates ? Security(of: cluster, from: local, state) : .plain
     } else {
       source = Self.outsideSource(for: state.snapshot.clusters[cluster].service, state)
       endpoint = target.key
@@ -117,15 +112,9 @@ struct UpstreamKey: Hashable {
     return key
   }
 
-  /// Separates the pools of clusters with different limits. An application with its own limits has a single pool for all callers,
-  /// or one pool's idle connections would use up the shared limit.
-  @inline(__always) mutating func confine(toPool hash: Int?, _ admission: InboundAdmission?) {
-    if let admission, admission.limits != nil, admission.addressed?.isUsual != false {
-      endpoint = admission.target.endpoint
-    } else {
-      // Include the network in the key: a recreated container keeps its endpoint key, but its old connections are dead.
-      endpoint = (endpoint ^ UInt64(truncatingIfNeeded: hash ?? 0)) &* 31 &+ (admission?.target.endpoint ?? 0)
-    }
+  /// Separates the pools of clusters with different limits.
+  @inline(__always) mutating func confine(toPool hash: Int?) {
+    endpoint = (endpoint ^ UInt64(truncatingIfNeeded: hash ?? 0)) &* 31
   }
 
   /// A silent connection between nodes ends as a whole, so tunnels share one only if they would give up at the same time.

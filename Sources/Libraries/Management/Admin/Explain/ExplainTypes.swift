@@ -72,7 +72,9 @@ struct ExplainTarget {
   var passedTo: SocketAddress?
 
   /// - Parameter ports: of a host, for the advice where the URL needs one.
-  init(_ request: ExplainRequest, ports: (String) -> ServicePorts? = { _ in nil }) throws {
+  init(_ request: ExplainRequest, options: RequestParser.Options = .init(), ports: (String) -> ServicePorts? = { _ in nil })
+    throws
+  {
     var rest = request.url.prefix { $0 != "#" }
     var scheme = "http"
     if let end = rest.firstRange(of: "://") {
@@ -94,7 +96,7 @@ struct ExplainTarget {
     lines += request.headers.filter { $0.name != "host" }.map { "\($0.name): \($0.value)" }
     if let token = request.token { lines.append("authorization: Bearer \(token)") }
     let bytes = Array((lines.joined(separator: "\r\n") + "\r\n\r\n").utf8)
-    var parser = RequestParser()
+    var parser = RequestParser(options: options)
     var head = RequestHead()
     do throws(MessageError) {
       guard try parser.parse(bytes.span, from: 0, into: &head) != nil else { throw MessageError(.endedEarly) }

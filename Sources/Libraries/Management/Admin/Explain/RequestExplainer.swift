@@ -26,7 +26,9 @@ struct RequestExplainer {
 
   func explainHere(_ request: ExplainRequest) async throws -> ExplainAnswer {
     let snapshot = try await node.snapshot()
-    var target = try ExplainTarget(request) { ServicePorts(of: $0, in: request.namespace, snapshot) }
+    let underscores = request.gatewayPort == nil ? .allow : snapshot.settings.proxy.underscores
+    let options = RequestParser.Options(paths: snapshot.settings.pathNormalization, underscores: underscores)
+    var target = try ExplainTarget(request, options: options) { ServicePorts(of: $0, in: request.namespace, snapshot) }
     guard request.caller == nil || request.gatewayPort == nil else {
       throw AdminFailure.invalid("clients of a gateway have no identity of the mesh: ask without a caller")
     }
@@ -95,6 +97,9 @@ struct RequestExplainer {
       explanation.verdict.sentence += "; \(ports.words), not \(target.port)"
     }
     let receivers = ExplainReceiver.all(of: explanation, target, isRoutedHere: !caller.isForeign, snapshot)
+    if !target.isOpaque, explanation.clusters.flatMap(\.endpointsInUse).contains(where: { $0.workload != nil }) {
+      explanation.add(pathAtWorkloadOf: target.head, by: PathNormalization(snapshot.settings.pathNormalization))
+    }
     let places = await self.places(at: receivers, of: target, by: explanation, from: caller, snapshot)
     let mayLeaveSite = explanation.clusters.flatMap(\.endpointsInUse).contains { $0.site != nil }
     explanation.add(places.map(\.place), mayGoElsewhere: mayLeaveSite || places.count < receivers.count)

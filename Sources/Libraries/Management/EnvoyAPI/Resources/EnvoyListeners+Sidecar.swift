@@ -104,8 +104,6 @@ extension EnvoyListeners {
   private func inboundRoute(to cluster: String) -> V3.Route {
     var route = V3.Route(.everything, to: cluster)
     if let retries = V3.RetryPolicy(retrying: snapshot.settings.inboundRetry) { route.route.retryPolicy = retries }
-    // Nodes treat this header as a promise that the request is safe to retry.
-    route.responseHeadersToRemove = ["x-mesh-not-processed"]
     return route
   }
 

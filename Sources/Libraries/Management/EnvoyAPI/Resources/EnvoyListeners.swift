@@ -40,7 +40,10 @@ struct EnvoyListeners {
     let meshHeaders = [EnvoyRoute.sourceHeader, EnvoyRoute.serviceHeader, "x-mesh-header-case"]
     var manager = V3.HttpConnectionManager()
     manager.statPrefix = name
-    manager.httpFilters = [V3.HttpFilter("mesh-headers", removing: meshHeaders)] + filters + [.router(router)]
+    // Nodes trust these headers of a response, and no client is to see them.
+    let ofResponses = meshHeaders + ["x-mesh-reason-phrase", "x-mesh-not-processed"]
+    manager.httpFilters =
+      [V3.HttpFilter("mesh-headers", removing: meshHeaders, fromResponses: ofResponses)] + filters + [.router(router)]
     manager.serverName = headers.server ?? "istio-envoy"
     if headers.keepsServer { manager.serverHeaderTransformation = .passThrough }
     manager.generateRequestId = !headers.leavesOutRequestID

@@ -134,9 +134,10 @@ extension V3.MetadataMatcher {
 }
 
 extension V3.HttpFilter {
-  init(_ name: String, removing headers: [String]) {
+  init(_ name: String, removing headers: [String], fromResponses: [String] = []) {
     var filter = V3.HeaderMutationFilter()
     filter.mutations.requestMutations = headers.map { header in V3.HeaderMutation { $0.remove = header } }
+    filter.mutations.responseMutations = fromResponses.map { header in V3.HeaderMutation { $0.remove = header } }
     self.init(name, filter.packed)
   }
 }

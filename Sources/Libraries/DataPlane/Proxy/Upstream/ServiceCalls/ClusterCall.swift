@@ -120,7 +120,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
       guard let local = inboundTarget(of: endpoint, for: target.service) else {
         return failAttempt(UpstreamFailure(.notProcessed, isSent: false))
       }
-      return admit(to: local, by: nil) ? connect() : ()
+      return enter(local, by: nil)
     }
     if endpoint.mesh == nil, let egress = EgressAdmission(to: target.service, at: endpoint.address, endpoint.port, in: state),
       !admit(to: egress)
@@ -135,11 +135,21 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     guard let endpoint, endpoint.mesh == nil, let address = SocketAddress(endpoint: endpoint.address, port: endpoint.port),
       let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now)
     else { return connect() }
-    let place = EndpointAddress(endpoint, in: cluster, source: source.local, nil, state)
-    if admit(to: application.target, by: AddressedCall(application, endpoint.key, place, to: address)) { connect() }
+    let place = EndpointAddress(endpoint, in: cluster, source: source.local, state)
+    enter(application.target, by: AddressedCall(application, endpoint.key, place, to: address))
   }
 
   // MARK: Admission
+
+  private func enter(_ target: InboundTarget, by addressed: AddressedCall?) {
+    let own = target.isNew ? worker.state : state
+    let rules = HeadRules(manager: own.manager(at: target), isSecondHop: true)
+    guard head.arrive(at: target, in: own, on: worker) == nil, rules.apply(to: &head, isGRPC: terms.isGRPC) == nil else {
+      return fail(400, .downstreamProtocolError, .upstreamProtocolError)
+    }
+    rules.stripPort(from: &head, at: target.port)
+    if admit(to: target, by: addressed) { connect() }
+  }
 
   var downstream: DownstreamConnectionInfo? { source.caller }
   var sourceLocal: Int? { source.local }
@@ -189,15 +199,16 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private func connect() {
     guard let endpoint else { return }
     let target = state.snapshot.clusters[cluster]
-    let address = EndpointAddress(endpoint, in: cluster, source: source.local, inboundAdmission, state)
+    let address = inboundAdmission.map(place(of:)) ?? EndpointAddress(endpoint, in: cluster, source: source.local, state)
     var key = address.key
-    key.confine(toPool: worker.clusterState(cluster, of: state)?.poolHash, inboundAdmission)
+    if inboundAdmission?.hasOnePool != true { key.confine(toPool: worker.clusterState(cluster, of: state)?.poolHash) }
     // Mirrors get no separate pool at an application with limits, since all its connections must be counted.
     key.isMirror = terms.isMirror && inboundAdmission?.limits == nil
     if key.isMesh { tellNode() } else { head.headers.remove(Names.betweenNodes) }
     if !key.isMesh, inboundAdmission == nil { CallDepth.remove(from: &head) }
+    let declared = inboundAdmission?.target.declared ?? target.protocol
     // gRPC uses HTTP/2 whatever the port declares, but a mirrored request uses the protocol that the original would.
-    let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (target.protocol == .auto || !terms.isMirror)
+    let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (declared == .auto || !terms.isMirror)
     if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) {
       return begin(on: place, isReady: place.isReady)
     }
@@ -205,6 +216,15 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
       return begin(on: idle, isReady: true)
     }
     open(key, address, target.connectionPool, http2: speaksHTTP2)
+  }
+
+  private func place(of admission: InboundAdmission) -> EndpointAddress {
+    if let endpoint, admission.addressed?.isUsual == false {
+      return EndpointAddress(endpoint, in: cluster, source: source.local, state)
+    }
+    var place = EndpointAddress(admission, in: state)
+    place.originateTLS(ifAskedBy: cluster, source: source.local, at: admission.target, state)
+    return place
   }
 
   /// Starts the attempt. An upstream that is not ready yet calls `upstreamConnected` later.

@@ -133,6 +133,7 @@ extension V3.Schemas {
   }
   struct Mutations: MessageSchema {
     var requestMutations: Field<[Message<HeaderMutation>]> { 1 }
+    var responseMutations: Field<[Message<HeaderMutation>]> { 2 }
   }
   struct RBACFilter: NamedSchema {
     static let typeName = "envoy.extensions.filters.http.rbac.v3.RBAC"

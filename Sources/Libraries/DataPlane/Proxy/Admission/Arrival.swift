@@ -1,0 +1,38 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+// What a node does to each request that it reads, before any rule sees it.
+extension RequestHead {
+  /// Hop-by-hop headers go before the mesh adds its own, so that a client's `Connection` header cannot remove those (RFC 9112).
+  @inline(__always) mutating func removeHopByHop() {
+    headers.removeHopByHop(keepingUpgrade: wantsUpgrade)
+    if wantsUpgrade { headers.add(Names.connection, Names.upgradeValue) }
+  }
+
+  /// Adds the scheme and the request id, where they are missing. Returns the id that it has made.
+  @inline(__always) mutating func complete(wantsID: @autoclosure () -> Bool, random: inout SeededGenerator) -> RequestID? {
+    if !lend(&headers, to: { $0.contains(.forwardedProto) }) { headers.add(Names.forwardedHTTP) }
+    guard !lend(&headers, to: { $0.contains(.requestID) }), wantsID() else { return nil }
+    let id = RequestID(using: &random)
+    headers.generate(Names.requestID, atMost: RequestID.byteCount) { id.write(to: &$0) }
+    return id
+  }
+
+  /// A route or filter may have made a request into one that no parser has seen, such as `//admin` of `/api/admin`. Between nodes,
+  /// the workload's node reads it anew. This does the same within a node. Returns the reply to a request that is invalid now.
+  @inline(__always) mutating func arrive(at target: InboundTarget, in state: ServingState, on worker: Worker) -> LocalReply? {
+    do throws(MessageError) {
+      try normalisePath(by: state.pathNormalization)
+    } catch {
+      return ProxyReply(error).answer
+    }
+    removeHopByHop()
+    headers.remove(Names.neverFromNodes)
+    headers.remove(Names.overrides)
+    _ = complete(wantsID: !state.manager(at: target).defaults.headers.leavesOutRequestID, random: &worker.random)
+    return nil
+  }
+}
