@@ -1,8 +1,4 @@
-"""Two hosts with applications that answer with their names, a captured caller, a caller with a proxy, and gateways.
-
-This process is every client and server. It enters a host's network to make a socket there, and is itself a third host outside the mesh,
-with the name server. The caller has `own_host`.
-"""
+"""Two hosts with applications that answer with their names, a captured caller, a caller with a proxy, and gateways."""
 
 from __future__ import annotations
 
@@ -10,33 +6,21 @@ import contextlib
 import dataclasses
 import functools
 import http.client
-import pathlib
-import pwd
 import random
 import select
 import socket
 import socketserver
-import struct
-import subprocess
-import threading
-from collections.abc import Iterator
 
-import namespaces
-from mesh import Mesh, eventually
+from mesh import eventually
 from server import RawServer
 from site_network import inside
+from two_hosts import CLOSED, N1, OUTSIDE, WEB_USER, TwoHosts, as_user, open_tunnel
 
-NETWORK: str = "192.0.2"
-N1, N2, OUTSIDE = f"{NETWORK}.1", f"{NETWORK}.2", f"{NETWORK}.99"
-HOSTS_FILE: dict[str, str] = {"localhost": "127.0.0.1", "h1": N1, "h2": N2}
-ZONE: dict[str, str] = {"h1.test": N1, "h2.test": N2, "www.test": OUTSIDE}
 # Service, version, node and port. Clients call that port as 80; it has no declared protocol. The next is declared as TCP.
 APPLICATIONS: list[tuple[str, str, str, int]] = [
     ("api", "v1", "n1", 9000), ("api", "v2", "n2", 9000), ("db", "v1", "n2", 9010), ("mail", "v1", "n1", 9020), ("guard", "v1", "n1", 9030),
 ]
-# Of the captured workload `web`, which is all that this user does on n1.
-WEB_USER, WEB_PORT = "www-data", 9040
-CLOSED: str = "closed"
+WEB_PORT: int = 9040
 
 
 @dataclasses.dataclass(frozen=True)
@@ -75,28 +59,6 @@ class DatagramApplication(socketserver.DatagramRequestHandler):
         self.wfile.write(self.server.name.encode())
 
 
-class NameServer(socketserver.DatagramRequestHandler):
-    def handle(self) -> None:
-        head, labels = self.rfile.read(12), []
-        while length := self.rfile.read(1)[0]:
-            labels.append(self.rfile.read(length).decode().lower())
-        kind, name = self.rfile.read(4)[:2], ".".join(labels)
-        self.server.asked.append(name)
-        record = struct.pack("!HHHIH", 0xC00C, 1, 1, 60, 4) + socket.inet_aton(ZONE[name]) if name in ZONE and kind == b"\0\1" else b""
-        counts = struct.pack("!5H", 0x8180 if name in ZONE else 0x8183, 1, bool(record), 0, 0)
-        self.wfile.write(head[:2] + counts + self.packet[12:self.rfile.tell()] + record)
-
-
-@contextlib.contextmanager
-def as_user(name: str) -> Iterator[None]:
-    """The sockets that this thread makes belong to the user. Give host names as bytes: the user may be unable to load the codec for text."""
-    namespaces.LIBC.setfsuid(pwd.getpwnam(name).pw_uid)
-    try:
-        yield
-    finally:
-        namespaces.LIBC.setfsuid(0)
-
-
 def ask(connection: socket.socket, call: Call, target: str) -> str | int:
     """The name of the application that is reached, or else the status, or CLOSED."""
     if call.scheme == "tcp":
@@ -110,26 +72,15 @@ def ask(connection: socket.socket, call: Call, target: str) -> str | int:
         return response.getheader("x-reached") or response.status
 
 
-def open_tunnel(connection: socket.socket, authority: str) -> tuple[int, str]:
-    """The status, and the text of a refusal."""
-    connection.sendall(f"CONNECT {authority} HTTP/1.1\r\nhost: {authority}\r\n\r\n".encode())
-    with http.client.HTTPResponse(connection) as response:
-        response.begin()
-        return response.status, "" if response.status == 200 else response.read().decode()
-
-
-class ExplainLab(Mesh):
+class ExplainLab(TwoHosts):
     def __init__(self, program: str) -> None:
-        super().__init__(program, start_options=["--workers", "1"], network=NETWORK)
-        self.prefixes = {node: ["nsenter", f"--net=/run/netns/{node}"] for node in self.addresses}
+        super().__init__(program)
         # The name of what listens at an address and port.
         self.listening: dict[tuple[str, int], str] = {}
-        self.asked_names: list[str] = []
         self.proxy: tuple[str, int] = ("", 0)
 
     def open(self) -> None:
         self.make_hosts()
-        self.serve_datagrams(socketserver.UDPServer((OUTSIDE, 53), NameServer), "names").asked = self.asked_names
         self.listen("outside", OUTSIDE, 9000)
         self.start()
         for service, version, node, port in APPLICATIONS:
@@ -145,27 +96,6 @@ class ExplainLab(Mesh):
                                              for one in self.json("workloads", node=node)) > len(APPLICATIONS), "all are healthy", 120)
         for service, *_ in APPLICATIONS:
             eventually(lambda service=service: self.virtual_address(service), f"{service} has an address", 120)
-
-    def make_hosts(self) -> None:
-        files = {"hosts": "".join(f"{address} {name}\n" for name, address in HOSTS_FILE.items()), "resolv.conf": f"nameserver {OUTSIDE}\n",
-                 "nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n"}
-        script = f"ip link add hosts address 02:00:00:00:00:99 up type bridge; ip address add {OUTSIDE}/24 dev hosts\n"
-        for name, text in files.items():
-            path = pathlib.Path(self.directory, name)
-            path.write_text(text)
-            path.chmod(0o644)
-            script += f"mount --bind {path} /etc/{name}\n"
-        for node, address in self.addresses.items():
-            script += f"""ip netns add {node}; ip link add {node} type veth peer name eth0 netns {node}; ip link set {node} master hosts up
-                ip -n {node} address add {address}/24 dev eth0; ip -n {node} link set lo up; ip -n {node} link set eth0 up\n"""
-        subprocess.run(["sh", "-ec", script], check=True)
-
-    def serve_datagrams(self, server: socketserver.UDPServer, name: str) -> socketserver.UDPServer:
-        server.name = name
-        self.at_end.enter_context(server)
-        self.at_end.callback(server.shutdown)
-        threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
-        return server
 
     def listen(self, name: str, address: str, port: int) -> None:
         for number in (port, port + 1):

@@ -5,8 +5,9 @@ from __future__ import annotations
 import random
 
 import udp_routes
-from explain_lab import APPLICATIONS, N1, N2, OUTSIDE, Call, ExplainLab
+from explain_lab import APPLICATIONS, Call, ExplainLab
 from objects import document, mesh_config
+from two_hosts import N1, N2, OUTSIDE
 
 HTTP_PORT, TCP_PORT, UDP_PORT = 8080, 7000, 7001
 AUTHORIZER: dict = {"name": "guard", "envoyExtAuthzHttp": {"service": "guard.default.svc.cluster.local", "port": 80, "timeout": "60s"}}

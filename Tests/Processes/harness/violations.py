@@ -6,6 +6,11 @@ import random
 import time
 
 
+def seeds_of(text):
+    spans = [[int(number) for number in part.split("-")] for part in text.split(",")]
+    return [seed for span in spans for seed in range(span[0], span[-1] + 1)]
+
+
 class Violations:
     """Keeps one example of each kind, so that one run shows all kinds."""
 

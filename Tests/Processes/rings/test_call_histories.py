@@ -10,15 +10,11 @@ import needs
 import pytest
 from call_lab import report
 from call_scene import draw
+from violations import seeds_of
 
 # Together they have each route, way in and kind of fault, except for a loss of 150 s.
 FIXED = "131,192,220,479,506,794,797,812,840,844,888,899"
 AT_ONCE = 6
-
-
-def seeds_of(text):
-    spans = [[int(number) for number in part.split("-")] for part in text.split(",")]
-    return [seed for span in spans for seed in range(span[0], span[-1] + 1)]
 
 
 @pytest.fixture(scope="module")

@@ -10,13 +10,14 @@ import explain_scenes
 import needs
 import pytest
 import udp_routes
-from explain_lab import CLOSED, HOSTS_FILE, N1, N2, WEB_PORT, ZONE, Call, ExplainLab, ask, open_tunnel
+from explain_lab import WEB_PORT, Call, ExplainLab, ask
 from explain_scenes import AUTHORIZER, HTTP_PORT, UDP_PORT, policy, service_of_api, to
 from guard_lab import oidc, target
 from mesh import eventually
 from objects import document, mesh_config, stream
 from site_lab import PORTS, STRICT, allow, export, laboratory, shared
 from site_network import inside
+from two_hosts import CLOSED, HOSTS_FILE, N1, N2, ZONE, open_tunnel
 from violations import Violations
 
 

@@ -1,0 +1,123 @@
+"""Plays a case in the three clusters of the twins, and shrinks what differs."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import random
+import time
+from collections.abc import Callable, Iterable, Iterator
+
+import twin_judge as judge
+from objects import document, stream
+from twin_cases import Case, smaller
+from twin_judge import AGE, CAPTURE, ENVOY, EXPLAIN, NODE, PAIRS, RELEASE, VERSION, Difference
+from twin_lab import JOB_PORT, LabProcess
+
+# Addresses, keys, modules, mirrors and Envoy's listeners follow a change a moment later. A difference counts if it outlasts these pauses.
+PAUSES: tuple[float, ...] = (0.02, 0.1, 0.5, 2, 8)
+SHORT_PAUSES: tuple[float, ...] = PAUSES[:2]
+SHRINK_TRIES: int = 150
+NEXT_STEPS: dict[str, list[str]] = {"start": ["stop", "crash"], **dict.fromkeys(["stop", "crash", "fail"], ["start", "start", "fail"])}
+
+
+def lasting(find: Callable[[list[Difference]], list[Difference]], pauses: Iterable[float]) -> list[Difference]:
+    """`find` gets the differences that are left, and looks again."""
+    found = find([])
+    for pause in pauses:
+        if found:
+            time.sleep(pause)
+            found = find(found)
+    return found
+
+
+class Twins:
+    def __init__(self, program: str, last_release: str, variables: dict[str, str]) -> None:
+        self._opened = contextlib.ExitStack()
+        self._own, self._last, self._envoy = (self._opened.enter_context(LabProcess(*arguments)) for arguments in [
+            (program, variables), (last_release, variables), (program, variables, True)])
+        self.comparisons: int = 0
+        self.refused: int = 0
+
+    def __enter__(self) -> Twins:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._opened.close()
+
+    def differences(self, case: Case, pairs: Iterable[str] = PAIRS, pauses: Iterable[float] = PAUSES) -> list[Difference]:
+        def look(left: list[Difference]) -> list[Difference]:
+            calls = list({one.call for one in left} - {None}) if left else case.calls
+            found = [*self._compare_calls(Case(case.objects, calls), pairs)]
+            if RELEASE in pairs and (not left or any(one.call is None for one in left)):
+                found += self._compare_commands(["analyze"])
+            return [one for one in found if not judge.is_allowed(one, case)]
+
+        pairs = [pair for pair in pairs if not judge.is_allowed(Difference(pair, "", None, None), case)]
+        labs = [self._own, *[self._last] * (RELEASE in pairs), *[self._envoy] * (ENVOY in pairs)]
+        serving = [lab.start("serve", case.objects, self._questions(lab, case, pairs)) for lab in labs]
+        applied = [one.result() for one in serving]
+        said = judge.compare_commands("apply", *applied[:2]) if RELEASE in pairs else []
+        said = [one for one in said if not judge.is_allowed(one, case)]
+        if not applied[0].stdout:
+            self.refused += 1
+            return said
+        return said + lasting(look, pauses)
+
+    def _questions(self, lab: LabProcess, case: Case, pairs: list[str]) -> list[tuple]:
+        through_envoy = [(call, judge.way_through_envoy(call)) for call in case.calls if ENVOY in pairs]
+        twins = [(call, way) for call in case.calls for pair, way in judge.twins_of(call).items() if pair in pairs or RELEASE in pairs]
+        own = [*((call, call.way) for call in case.calls), *twins]
+        return list(dict.fromkeys(through_envoy if lab is self._envoy else own + through_envoy * (lab is self._own)))
+
+    def _compare_calls(self, case: Case, pairs: list[str]) -> Iterator[Difference]:
+        labs = {"own": self._own, RELEASE: self._last, ENVOY: self._envoy}
+        asked = {name: lab.start("answer", self._questions(lab, case, pairs)) for name, lab in labs.items() if name in ("own", *pairs)}
+        explained = self._own.start("explain", case.calls if EXPLAIN in pairs else []).result()
+        own, last, envoy = (asked[name].result() if name in asked else {} for name in labs)
+        for call in case.calls:
+            twins, way = judge.twins_of(call), judge.way_through_envoy(call)
+            for pair in {NODE, CAPTURE, VERSION, AGE} & {*pairs} & {*twins}:
+                yield from judge.compare(pair, call, (call.way, twins[pair]), own[call, call.way], own[call, twins[pair]])
+            if envoy:
+                yield from judge.compare(ENVOY, call, (way, way), own[call, way], envoy[call, way])
+            if last:
+                yield from judge.compare_release(call, [call.way, *twins.values()], own, last)
+            if explained:
+                yield from judge.compare_explanation(call, explained[call], own[call, call.way])
+            self.comparisons += len({*pairs} & {*twins, ENVOY, EXPLAIN, RELEASE})
+
+    def _compare_commands(self, *commands: list[str], stdin: str = "") -> list[Difference]:
+        asked = [(command[0], [lab.start("report", *command, stdin=stdin) for lab in (self._own, self._last)]) for command in commands]
+        self.comparisons += len(asked)
+        return [found for name, answers in asked for found in judge.compare_commands(name, *(one.result() for one in answers))]
+
+    def shrunk(self, case: Case, difference: Difference) -> str:
+        """A small configuration and one request with a difference of the same kind."""
+        case, position = Case(case.objects, [difference.call] if difference.call else []), 0
+        for _ in range(SHRINK_TRIES):
+            if position >= len(candidates := smaller(case)):
+                break
+            found = self.differences(candidates[position], [difference.pair], SHORT_PAUSES) if candidates[position].objects else []
+            if same := [one for one in found if one.kind == difference.kind]:
+                case, difference = candidates[position], same[0]
+            else:
+                position += 1
+        return "\n  ".join([str(difference), *map(json.dumps, case.objects)])
+
+    def differences_in_life(self, seed: int, steps: int) -> Iterator[tuple[str, Difference]]:
+        """What the commands of the two releases say while the workload of a routed service comes and goes."""
+        def look(_: list[Difference]) -> list[Difference]:
+            commands = [["services"], ["workloads"], ["describe", "service", service], ["analyze"], ["top"], ["apply", "--dry-run", "--strict", "-f", "-"]]
+            found = self._compare_commands(*commands, stdin=stream(document("VirtualService", "new", route | {"hosts": ["new.test"]})))
+            return [one for one in found if not judge.is_allowed(one, Case([], []))]
+
+        draw, service, past = random.Random(seed), f"job-{seed}", ["stop"]
+        route = {"hosts": [service], "http": [{"route": [{"destination": {"host": service, "port": {"number": JOB_PORT}}}]}]}
+        for answer in [lab.start("serve", [{"kind": "VirtualService", "name": "job", "spec": route}], []) for lab in (self._own, self._last)]:
+            answer.result()
+        while len(past) <= steps or past[-1] == "start":
+            past.append(draw.choice(NEXT_STEPS[past[-1]]))
+            for answer in [lab.start("change_job", service, past[-1]) for lab in (self._own, self._last)]:
+                answer.result()
+            yield from ((", ".join(past[1:]), one) for one in lasting(look, PAUSES))

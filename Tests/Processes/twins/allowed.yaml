@@ -1,0 +1,36 @@
+# The differences that the twins may find. docs/reference/differences.md and xds.md state those that users meet.
+#
+# Each key but `reason` is a regular expression, and all have to match: `pair`, the `part` that differs, the `values` of both ways, the
+# `call`, and one `field` of the configuration. ` and ` joins two. A rule with only a pair and a field leaves that pair out for such configurations.
+
+- {pair: capture, call: 'www\.test', reason: A captured call to an outside address leaves as it would without the mesh.}
+- {pair: capture|age, values: 'unknown name \| (50.|closed)|(50.|closed) \| unknown name', reason: A captured client resolves names itself.}
+- {pair: version, part: received (version|method), call: 'www\.test', reason: A call to an outside address keeps its protocol.}
+- {pair: version, part: received (version|method), field: useClientProtocol, reason: That is what the field asks for.}
+- pair: node
+  part: response (x-envoy-upstream-service-time|s|x-session|set-cookie)$
+  values: None
+  reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed, and begins a session.
+- {pair: node, part: body, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
+- pair: node
+  field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
+  reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
+
+- {pair: explain, values: 'would refuse this request.* \| 400|as an opaque connection', reason: It says in words that it has no answer.}
+- {pair: explain|age|envoy|release, field: gatewayTopology.proxyProtocol, reason: 'The clients send no PROXY header, which only a new connection needs.'}
+- {pair: explain, field: 'request.headers\[x-(envoy|forwarded)', reason: It does not know the headers that proxies add.}
+
+- {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin), reason: Envoy is not given patches or plug-ins.}
+- {pair: envoy, field: '\.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy', reason: Envoy does not originate TLS towards workloads.}
+- {pair: envoy, part: response (server|date|x-request-id|x-envoy-upstream-service-time|grpc-message), reason: Each proxy signs and times responses in its way.}
+- {pair: envoy, field: filters.externalAuth, reason: Envoy denies the requests of a route with an authorizer.}
+- {pair: envoy, part: received (x-envoy-original-host|x-envoy-expected-rq-timeout-ms), reason: 'Only Envoy tells the former, and only the node the latter also of an upgrade.'}
+- {pair: envoy, part: reached, call: ^POST grpc, reason: Envoy repeats a gRPC call that has failed as unavailable. The node does so only if a route asks for it.}
+- {pair: envoy, part: status, values: '^400 ', reason: Only the node refuses a path that an application may take for that of a stricter route.}
+- {pair: envoy, part: status, values: '^413 ', reason: Envoy holds a body against an authorizer's limit only if it arrives in several parts.}
+- {pair: envoy, part: body, values: Jwks remote fetch is failed, reason: Envoy is given a key that nobody has where the issuer's are missing.}
+
+# Results of 0.5.0 that were wrong on every way, and additions.
+- {pair: release, part: path$, field: pathNormalization, reason: Open connections between nodes kept the earlier setting.}
+- {pair: release, part: status|reached, field: 'pathNormalization and \.(paths|notPaths)=', reason: The same.}
+- {pair: release, part: x-envoy-original-path, values: None$, reason: It was removed between nodes.}
