@@ -220,14 +220,14 @@ public distributed actor ConfigActor: MeshActor {
     )
     .withinQuotas(change, state, configuration)
     .checkingLogins(change, state, configuration, cluster)
+    guard let atGateways = GatewayChange(of: decision, configuration, settings, cluster.secrets) else { return decision }
     let isDeletion = if case .delete = change.operation { true } else { false }
-    let review = GatewayReview(
-      of: decision, configuration, settings, cluster.secrets, refusesLostLogins: isDeletion && state.rights.isHardened
-    ) {
-      snapshots.gatewayDryRun(in: cluster.view)
-    }
-    return decision.adding(review?.findings ?? [], to: change)
+    let ofAccess = GatewayReview(of: atGateways, refusesLostLogins: isDeletion && state.rights.isHardened) { gatewayDryRun() }
+    let ofPorts = GatewayPortReview(of: atGateways, sites: settings.gatewaySites) { gatewayDryRun() }
+    return decision.adding((ofAccess?.findings ?? []) + (ofPorts?.findings ?? []), to: change)
   }
+
+  private func gatewayDryRun() -> GatewayDryRun? { snapshots.gatewayDryRun(in: cluster.view) }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.
   public distributed func propose(_ command: [UInt8]) async throws -> ProposalReply {

@@ -72,7 +72,7 @@ actor FirstConfiguration: NodeComponent {
       let change = try change(isDryRun: false)
       let reply = try await client.submit(change, deadline: .now + Self.timeout)
       audit?.note(change, reply) { [path = file.path] in $0.add("file", path) }
-      for finding in reply.findings { log.warning(Self.words(finding)) }
+      for finding in reply.findings where finding.code != Finding.Code.gatewayPort { log.warning(Self.words(finding)) }
       if reply.isAccepted { log.info("applied the configuration that \(file.path) names: revision \(reply.revision)") }
       note(refusal(in: reply))
       return true

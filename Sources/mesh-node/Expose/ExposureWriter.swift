@@ -63,7 +63,7 @@ struct ExposureWriter {
     report.changes = reports.flatMap(\.changes)
     report.findings = reports.flatMap(\.findings).filter { finding in
       // Drop these findings: the dry run checked all steps together, and a shared port is only reported on the first run.
-      finding.code != Finding.Code.widenedAccess && finding.code != Finding.Code.sharedGatewayPort
+      ![Finding.Code.widenedAccess, Finding.Code.gatewayPort, Finding.Code.sharedGatewayPort].contains(finding.code)
     }
     if report.changes.contains(where: { $0.knownAction == .created && $0.kind == ObjectKind.httpRoute.rawValue }) {
       report.findings += reports.flatMap(\.findings).filter { $0.code == Finding.Code.sharedGatewayPort }.prefix(1)

@@ -222,7 +222,7 @@ def one_of_two_workloads_is_unhealthy(lab: FaultLab) -> Steps:
     lab.serve(9002)
 
 
-@fault("endpoint_ejected", "sends nothing to .*:9002 on n1 of app", "repair that workload")
+@fault("endpoint_ejected", "sends nothing to app-v2 on n1 of app", "repair that workload")
 def one_of_two_workloads_fails(lab: FaultLab) -> Steps:
     second = lab.serve(9002)
     lab.run("app", 9002, [], "n1", ["--version", "v2", "--service-port", str(APP_PORT)])

@@ -124,7 +124,7 @@ LONG = [
     ring("first-minutes", "demo", "failover", "stopping", "command_line"),
     ring("machine-faults", "machine_faults", "power_cut", "readiness", "without_quorum"),
     ring("acme"),
-    ring("configuration"),
+    ring("configuration", "configuration", "findings"),
     ring("capture"),
     Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("dashboard"),

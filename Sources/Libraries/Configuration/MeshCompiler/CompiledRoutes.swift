@@ -35,8 +35,11 @@ struct CompiledRoutes {
   }
 
   /// Findings about configuration that has no effect.
-  var findings: [Finding] {
-    clients.indices.flatMap { conflicts[$0] + (caches[clients[$0]]?.findings ?? []) } + gatewayFindings
+  func findings(teams: Set<String>) -> [Finding] {
+    var missing = MissingForCallers(teams: teams)
+    // A gateway has a table of the mesh's routes too, but its requests follow only those of its listeners.
+    for client in clients where !client.isGateway { missing.add(caches[client]?.findings ?? [], in: client.namespace) }
+    return conflicts.joined() + missing.findings + gatewayFindings
   }
 
   /// Running totals of the virtual hosts created, and of those compiled eagerly.

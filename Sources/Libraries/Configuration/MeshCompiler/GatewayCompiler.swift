@@ -173,14 +173,15 @@ struct GatewayCompiler {
     let division = isDivided ? all.map { " \($0.gateway) \($0.server.hosts)" }.joined() : ""
     let scope = "\(opened.name) \(written) \(listener.gateways.joined(separator: ",")) \(names)\(division)"
     let site = TableSite(port: port, scope: scope, place: place, divided: isDivided ? servers : nil)
+    let callers = "the gateway \(workload.name)"
     if let delta {
       for host in cache.hosts(dependingOn: delta.invalidated) where rules[host] == nil { rules[host] = [] }
       let revised = revise(site, edited: rules, &cache, &pool)
-      findings += revised.findings
+      findings += revised.findings.map { $0.missing(for: callers) }
       return RouteTable(ports: [revised.table], fallback: .notFound)
     }
     let found = rules.keys.sorted(by: HostName.isMoreSpecific).map { virtualHost($0, rules[$0] ?? [], site, &cache, &pool) }
-    findings += found.flatMap(\.findings)
+    findings += found.flatMap(\.findings).map { $0.missing(for: callers) }
     return RouteTable(ports: [cache.table(port, found, scope: scope)], fallback: .notFound)
   }
 

@@ -172,7 +172,7 @@ public struct SnapshotCompiler: Sendable {
     let found =
       objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
       + virtualServices.findings
-      + pool.destinationRules.findings + routes.findings + conflicts
+      + pool.destinationRules.findings + routes.findings(teams: settings.teams) + conflicts
     return (snapshot, (found + routePatches.findings + responses.findings + logins.findings + unshared).removingRepeats())
   }
 

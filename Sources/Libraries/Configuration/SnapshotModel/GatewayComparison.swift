@@ -34,6 +34,8 @@ public struct GatewayComparison: Codable, Sendable {
     public let owner: String
     /// The display name of the check, such as `the login`.
     public let name: String
+    /// Set if ALLOW policies still apply, and these rules of theirs admit more than before.
+    public var additions: [Addition]?
 
     public init(_ kind: Kind, owner: String, name: String) {
       self.kind = kind
@@ -44,6 +46,19 @@ public struct GatewayComparison: Codable, Sendable {
     public var namespace: String { String(owner.drop { $0 != " " }.dropFirst().prefix { $0 != "/" }) }
     public var keepsClientsOut: Bool { kind == .accessControl || kind == .login }
     public var words: String { "\(name) of \(owner)" }
+  }
+
+  /// A rule of an ALLOW policy that admits requests which no rule admitted before.
+  public struct Addition: Codable, Sendable, Hashable {
+    /// As `Kind namespace/name`.
+    public let policy: String
+    /// The paths as the rule writes them; empty if it holds for any path.
+    public let paths: [String]
+
+    public init(policy: String, paths: [String]) {
+      self.policy = policy
+      self.paths = paths
+    }
   }
 
   /// The pages of one host that lose a check or setting through the change.

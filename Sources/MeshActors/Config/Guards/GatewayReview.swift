@@ -1,83 +1,54 @@
-import Cluster
-import Consensus
 import Inspection
 import MeshCompiler
 import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Reports a change's effect on the gateways, using the same dry run as `expose`.
+/// Reports a change's effect on the gateways' access controls and certificates, using the same dry run as `expose`.
 struct GatewayReview {
   /// Limits the list of hosts, since a change to a policy for all hosts would otherwise name each of them.
   private static let gainsShownMax: Int = 20
+  /// The most paths or policies that a sentence lists; more would obscure its end.
+  private static let namesShownMax: Int = 4
 
   /// The gateways compiled before and after the change; nil while this node cannot compile.
   private let versions: [GatewayVersions]?
   private let hosts: [String]
-  /// The written objects, their earlier versions, and the deleted ones.
-  private let changed: [MeshObject]
-  private let teams: Set<String>
+  private let change: GatewayChange
   /// Deleting a route also removes its paths, so nothing could keep those paths protected afterwards.
   private let refusesLostLogins: Bool
   private let keepsLogins: Bool
 
   /// Nil for a change that can neither remove access control from a gateway nor give it a certificate.
-  init?(
-    of decision: ConfigurationDecision, _ index: ConfigurationIndex, _ settings: ReferenceRules.Settings, _ secrets: SecretSeal,
-    refusesLostLogins: Bool, dryRun: () -> GatewayDryRun?
-  ) {
-    func key(_ record: RecordKey) -> ObjectKey? {
-      guard let kind = ObjectKind(rawValue: record.kind), GatewayObjects.kinds.contains(kind) else { return nil }
-      return ObjectKey(kind: kind, namespace: record.namespace, name: record.name)
-    }
-    let new = decision.puts.filter { key($0.key) != nil }.compactMap {
-      try? MeshObject.decode(canonical: $0.bytes, opening: secrets.open)
-    }
-    let deleted = decision.deletes.compactMap(key)
-    // Skip Secrets from ACME orders: their names are right, and a thousand orders must not cause a thousand dry runs.
-    let touched = (new + (new.map(\.key) + deleted).compactMap { index[$0]?.object }).filter {
-      GatewayObjects.mayMatter($0, sites: settings.gatewaySites) && $0.meta.annotations[IssuedSecrets.mark] == nil
-    }
-    if touched.isEmpty { return nil }
-    let stored = index.all(of: GatewayObjects.kinds)
-    let gateways = (stored.map(\.object) + new).filter { [.gateway, .kubernetesGateway, .ingress].contains($0.key.kind) }
-    let relevant = GatewayObjects(
-      sites: settings.gatewaySites, gateways: gateways.filter { $0.key.kind == .kubernetesGateway }, in: index)
-    changed = touched.filter(relevant.contains)
-    if gateways.isEmpty || changed.isEmpty { return nil }
-    let concerned = ChangedHosts(changed, in: index)
-    let objects = concerned.narrowing(stored).filter { relevant.contains($0.object) }
-    guard (objects.map(\.object) + changed).contains(where: GatewayObjects.mayGuard) else { return nil }
-    versions = dryRun()?.versions(of: objects, writing: new, deleting: deleted)
+  init?(of change: GatewayChange, refusesLostLogins: Bool, dryRun: () -> GatewayDryRun?) {
+    guard (change.related.map(\.object) + change.changed).contains(where: GatewayObjects.mayGuard) else { return nil }
+    versions = dryRun()?.versions(of: change.related, writing: change.written, deleting: change.deleted)
     // If only Secrets change, compare no hosts: a listener's host names do not depend on its certificate.
-    hosts = changed.allSatisfy { $0.key.kind == .secret } ? [] : Array(concerned.names)
-    teams = settings.teams
+    hosts = change.changed.allSatisfy { $0.key.kind == .secret } ? [] : Array(change.hosts)
+    self.change = change
     self.refusesLostLogins = refusesLostLogins
-    let gone = Set(deleted)
-    keepsLogins = objects.contains { $0.key.kind == .securityPolicy && !gone.contains($0.key) }
+    let gone = Set(change.deleted)
+    keepsLogins = change.related.contains { $0.key.kind == .securityPolicy && !gone.contains($0.key) }
   }
 
   var findings: [Finding] { ofAccess + ofCertificates }
-
-  /// A team learns nothing about the objects of others.
-  private func isVisible(_ namespace: String) -> Bool {
-    changed.contains { $0.key.namespace == namespace || !teams.contains($0.key.namespace) }
-  }
 
   /// Editing an access policy is deliberate, so warn only if the protection of an unedited object is lost.
   private var ofAccess: [Finding] {
     // Only warn, so that a deletion which fixes the compiler is not blocked.
     guard let versions else { return [unfinished(.warning, "this node cannot compile the configuration now")] }
-    let edited = Set(changed.map(\.key.description))
-    let areRoutes = changed.allSatisfy { [.httpRoute, .grpcRoute].contains($0.key.kind) }
+    let edited = Set(change.changed.map(\.key.description))
+    let areRoutes = change.changed.allSatisfy { [.httpRoute, .grpcRoute].contains($0.key.kind) }
     let comparison = ReachComparer(versions, hosts: hosts, onlyRoutes: areRoutes ? edited : nil).result
     var findings = comparison.gains.compactMap { gain -> Finding? in
-      let losses = gain.losses.filter { $0.keepsClientsOut && isVisible($0.namespace) }
+      let losses = gain.losses.filter { $0.keepsClientsOut && change.mayName($0.namespace) }
       guard let first = losses.first else { return nil }
       let setsLogin = gain.login.map(edited.contains) == true
-      let unasked = losses.filter { !edited.contains($0.owner) && !(setsLogin && $0.kind == .login) }
+      let others = losses.filter { $0.additions?.allSatisfy { edited.contains($0.policy) } != true }
+      if others.isEmpty { return Self.finding(of: losses.flatMap { $0.additions ?? [] }, in: gain) }
+      let unasked = others.filter { !edited.contains($0.owner) && !(setsLogin && $0.kind == .login) }
       let lacking = unasked.isEmpty ? "" : ", without " + unasked.map(\.words).joined(separator: " and ")
-      let audience = teams.contains(first.namespace) ? "more clients" : gain.audience
+      let audience = change.teams.contains(first.namespace) ? "more clients" : gain.audience
       if refusesLostLogins, let login = unasked.first(where: { $0.kind == .login }) {
         return Finding(
           severity: .error, code: Finding.Code.widenedAccess, reason: "this would open \(gain.pages) to \(audience)\(lacking)",
@@ -94,8 +65,17 @@ struct GatewayReview {
         findings.prefix(Self.gainsShownMax) + [Finding(severity: .info, code: Finding.Code.widenedAccess, reason: reason)]
     }
     if comparison.isComplete { return findings }
-    let mayLoseLogin = refusesLostLogins && keepsLogins && changed.contains { $0.key.kind != .securityPolicy }
+    let mayLoseLogin = refusesLostLogins && keepsLogins && change.changed.contains { $0.key.kind != .securityPolicy }
     return findings + [unfinished(mayLoseLogin ? .error : .warning, "there are too many hosts, routes or policies to compare")]
+  }
+
+  /// Names what the edited ALLOW policies admit beyond the earlier rules.
+  private static func finding(of additions: [GatewayComparison.Addition], in gain: GatewayComparison.Gain) -> Finding {
+    let paths = additions.flatMap(\.paths).removingRepeats().listed(atMost: namesShownMax)
+    let pages = additions.contains(where: \.paths.isEmpty) ? gain.pages : "\(paths) at \(gain.host)"
+    let policies = additions.map(\.policy).removingRepeats().listed(atMost: namesShownMax)
+    return Finding(
+      severity: .info, code: Finding.Code.widenedAccess, reason: "this opens \(pages) to the clients of \(policies)")
   }
 
   /// An unfinished comparison is reported with the worst severity that it could have found.
@@ -112,7 +92,7 @@ struct GatewayReview {
       return version.after.gateways.compactMap { listener in
         let old = earlier[listener.server]
         guard listener.role.terminated != old?.role.terminated || hosts(listener) != hosts(old),
-          isVisible(listener.keys.first?.namespace ?? "")
+          change.mayName(listener.keys.first?.namespace ?? "")
         else { return nil }
         return listener.uncoveredHosts(readsFiles: false)
       }

@@ -122,6 +122,7 @@ extension ReferenceRules.Settings {
     let addresses = view.control.addresses
     for record in addresses.compactMap({ PortRecord(name: $0.key) }) where addresses[record.host] != nil {
       guard registeredHosts.insert(record.host).inserted else { continue }
+      stoppedHosts.insert(record.host)
       registeredPorts[record.host] = Set(record.ports.map(\.number)).subtracting([OtherPorts.number])
     }
   }

@@ -82,7 +82,9 @@ struct TrafficNames {
 extension MeshSnapshot {
   /// The routes' destinations that do not exist. This compiles every route, so it is read only when requests fail for that.
   var missingDestinations: [MeshHealth.Facts.MissingDestination] {
-    let tables = outbound + gateways.map(\.table)
+    // A gateway's requests follow only the routes of its listeners.
+    let unused = Set(localWorkloads.filter(\.isGateway).map(\.outbound))
+    let tables = outbound.indices.filter { !unused.contains($0) }.map { outbound[$0] } + gateways.map(\.table)
     var found: Set<MeshHealth.Facts.MissingDestination> = []
     for route in tables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).flatMap(\.routes) {
       guard let origin = route.origin, case .forward(let destinations) = route.action else { continue }

@@ -61,6 +61,19 @@ import Testing
     }
   }
 
+  @Test func `a private Gateway drops a guard only at a gateway that has its node's address`() {
+    func codes(at definition: GatewayDefinition) -> [String] {
+      let site = GatewaySite(
+        name: definition.name, namespace: definition.namespace, labels: definition.publishedLabels, hosts: ["192.0.2.1"])
+      return applied(Self.gateway("", own: "networking.istio.io/service-type: ClusterIP"), sites: [site]).map(\.code)
+    }
+    var dedicated = GatewayDefinition(name: "g-istio", namespace: "default", labels: [GatewayLabels.gatewayName: "g"])
+    #expect(!codes(at: .nodeDefault).contains("MESH0011"))
+    #expect(codes(at: dedicated) == ["MESH0011"])
+    dedicated.addresses = ["192.0.2.7"]
+    #expect(codes(at: dedicated) == [])
+  }
+
   @Test(arguments: [("team: a", false), ("team: b", true), ("tier: edge", true)])
   func `labels that a gateway keeps from its Gateway are named with the command`(labels: String, isOutdated: Bool) {
     let own = GatewayDefinition(

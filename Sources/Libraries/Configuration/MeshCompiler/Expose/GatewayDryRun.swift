@@ -24,14 +24,16 @@ public struct GatewayDryRun: Sendable {
   }
 
   /// Compiles the gateways before and after the change, once for each group of nodes with identical gateways.
-  public func versions(of objects: [StoredObject], writing written: [MeshObject], deleting deleted: [ObjectKey])
-    -> [GatewayVersions]
-  {
+  ///
+  /// - Parameter assumesCertificates: whether listeners without their Secret count as served.
+  public func versions(
+    of objects: [StoredObject], writing written: [MeshObject], deleting deleted: [ObjectKey], assumesCertificates: Bool = true
+  ) -> [GatewayVersions] {
     let ages = Dictionary(objects.map { ($0.key, $0.created) }) { first, _ in first }
     let gone = Set(written.map(\.key) + deleted)
     let next = objects.filter { !gone.contains($0.key) } + written.map { StoredObject($0, created: ages[$0.key] ?? .max) }
-    let before = objects + GatewayObjects.missingCertificates(among: objects)
-    let after = next + GatewayObjects.missingCertificates(among: next)
+    let before = objects + (assumesCertificates ? GatewayObjects.missingCertificates(among: objects) : [])
+    let after = next + (assumesCertificates ? GatewayObjects.missingCertificates(among: next) : [])
     return differentNodes(asked: GatewayObjects.addresses(among: objects + next)).map { gateway in
       var own = settings
       own.snapshot.localNode = gateway.node

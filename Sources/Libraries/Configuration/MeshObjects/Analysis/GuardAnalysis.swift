@@ -6,9 +6,10 @@ public struct LiveGuardFacts: Codable, Sendable {
   fileprivate let gateways: [ReferenceRules.Settings.Workload]
   fileprivate let hosts: Set<String>
   fileprivate let teams: Set<String>
-  /// Older versions do not report these two fields.
+  /// Older versions do not report these three fields.
   fileprivate let sites: [GatewaySite]?
   fileprivate let trustDomain: String?
+  fileprivate let stoppedHosts: Set<String>?
   /// The ages of the stored objects, by `Kind namespace/name`. Where objects compete, the oldest wins.
   let created: [String: UInt64]
 
@@ -19,6 +20,7 @@ public struct LiveGuardFacts: Codable, Sendable {
     teams = settings.teams
     sites = settings.gatewaySites
     trustDomain = settings.trustDomain
+    stoppedHosts = settings.stoppedHosts
     self.created = Dictionary(created.map { ($0.description, $1) }, uniquingKeysWith: min)
   }
 }
@@ -48,6 +50,7 @@ enum GuardAnalysis {
     if let facts = input.guardFacts {
       settings.gateways = facts.gateways
       settings.registeredHosts = facts.hosts
+      settings.stoppedHosts = facts.stoppedHosts ?? []
       settings.teams = facts.teams
       settings.gatewaySites = facts.sites ?? []
       settings.trustDomain = facts.trustDomain

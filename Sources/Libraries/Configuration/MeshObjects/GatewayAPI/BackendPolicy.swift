@@ -92,7 +92,3 @@ extension GatewayAPI {
     }
   }
 }
-
-extension GatewayAPI.ObjectReference {
-  fileprivate var isServiceEntry: Bool { group == "networking.istio.io" && kind == "ServiceEntry" }
-}

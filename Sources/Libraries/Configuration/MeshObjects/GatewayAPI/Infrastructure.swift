@@ -12,8 +12,8 @@ extension GatewayAPI {
     package private(set) var serviceAnnotations: [String: String] = [:]
     package private(set) var trafficDistribution: String?
     package private(set) var isSticky = false
-    /// Whether the Gateway requests an address that is reachable only from a private network.
-    private(set) var isPrivate: Bool = false
+    /// Set if the parameters ask for a private Service.
+    private(set) var privateRequest: PrivateRequest?
     /// The paths where volumes would be mounted in the proxy's container.
     private(set) var mountPaths: [String] = []
     /// The ignored fields, which affect only Kubernetes objects or a cloud load balancer.
@@ -31,8 +31,6 @@ extension GatewayAPI {
     init() {}
 
     init(_ gateway: Gateway, _ object: MeshObject?, among objects: (ObjectKey) -> MeshObject?, into report: inout Report) {
-      isPrivate = [gateway.annotations, object?.meta.annotations ?? [:]].joined().contains(
-        where: AnnotationGuards.asksForPrivateAddress)
       if gateway.annotations.isEmpty {
         // Without infrastructure annotations, Istio copies the Gateway's own, most of which are meant for other tools.
         let own = object?.meta.annotations.filter { $0.key == ProxyAnnotation.key || Self.serviceKeys.contains($0.key) }
@@ -100,11 +98,9 @@ extension GatewayAPI {
         report.notEnforced(path, "names are resolved as on the node's host")
       case "service.metadata.annotations":
         read(value.textMap, at: path, ofPods: false, into: &report)
-        if value.textMap.contains(where: AnnotationGuards.asksForPrivateAddress) { isPrivate = true }
-        FieldGuards.notePrivateAddress(in: value, at: path, into: &report)
+        privateRequest = privateRequest ?? .first(in: value.textMap, at: path)
       case "service.spec.type" where value.text == "ClusterIP":
-        isPrivate = true
-        FieldGuards.notePrivateAddress(at: path, into: &report)
+        privateRequest = PrivateRequest(path: path, words: "the Service type ClusterIP in its parameters")
       case "service.spec.trafficDistribution": trafficDistribution = value.text
       case "service.spec.sessionAffinity": isSticky = value.text == "ClientIP"
       case "service.spec.ports" where value.items.contains { $0["targetPort"].exists }:

@@ -27,8 +27,11 @@ extension GatewayAPI {
 
     /// A team's Gateway is served only by gateways of its own namespace.
     var isOfTeam = false
-    /// A private Gateway is served by the public default gateways only at an address that it requests explicitly.
-    let isPrivate: Bool
+    /// Nil also if something else is said to enforce it.
+    let privateRequest: PrivateRequest?
+
+    /// The request that keeps the public default gateways from serving the Gateway. One that names their address gets them.
+    var awaitedPrivacy: PrivateRequest? { addresses.isEmpty && services.isEmpty ? privateRequest : nil }
 
     static let nameAnnotation = "gateway.istio.io/name-override"
     static let accountAnnotation = "gateway.istio.io/service-account"
@@ -60,7 +63,12 @@ extension GatewayAPI {
         }
       }
       findings = report.findings
-      isPrivate = infrastructure.isPrivate && addresses.isEmpty && annotations[UnenforcedGuard.waiver] != "true"
+      let requests: [PrivateRequest?] = [
+        PrivateRequest.first(in: annotations, at: .annotations),
+        PrivateRequest.first(in: gateway.annotations, at: .spec / "infrastructure" / "annotations"),
+        infrastructure.privateRequest,
+      ]
+      privateRequest = annotations[UnenforcedGuard.waiver] == "true" ? nil : requests.compactMap(\.self).first
       serviceAccount = infrastructure.serviceAccount ?? annotations[Self.accountAnnotation] ?? usual
       let own = object?.meta.labels ?? [:]
       autoPassthroughPort = own["topology.istio.io/network"].flatMap { _ in
@@ -102,7 +110,7 @@ extension GatewayAPI {
           spec.map { site.isSelected(by: $0, in: key.namespace) } ?? (key.name == site.name && key.namespace == site.namespace)
         }
       }
-      guard GatewayLabels.isNamed(site.labels) else { return !isPrivate }
+      guard GatewayLabels.isNamed(site.labels) else { return awaitedPrivacy == nil }
       return GatewayLabels.addresses(site.labels).contains(where: addresses.contains)
     }
 

@@ -6,6 +6,10 @@ extension GatewayAPI.ObjectReference {
     ObjectKind(group: group, documentKind: kind).map { ObjectKey(kind: $0, namespace: namespace ?? referrer, name: name) }
   }
 
+  var isServiceEntry: Bool { group == "networking.istio.io" && kind == "ServiceEntry" }
+
+  var wrongBackendWords: String { "a backend cannot be a \(kind.prefix(63)) of the group '\(group.prefix(253))'" }
+
   /// Returns the host name of a backend reference, or nil if it does not refer to a service.
   func host(from referrer: String, domain: String) -> String? {
     switch (group, kind) {

@@ -81,16 +81,9 @@ extension GatewayAPI {
       -> Target
     {
       let target = reference.namespace ?? route.namespace
-      let host: String
-      switch (reference.group, reference.kind) {
-      case ("", "Service"): host = "\(reference.name).\(target).svc.\(domain)"
-      case (ServiceExport.group, "ServiceImport"): host = ExportedService.host(reference.name, in: target)
-      case ("networking.istio.io", "Hostname"): host = reference.name.lowercased()
-      case ("networking.istio.io", "ServiceEntry"):
-        host = entries["\(target)/\(reference.name)"]?.first ?? ""
-      default:
-        throw ReferenceProblem(
-          reason: "InvalidKind", message: "a backend cannot be a \(reference.kind) of the group '\(reference.group)'")
+      let ofEntry = reference.isServiceEntry ? entries["\(target)/\(reference.name)"]?.first ?? "" : nil
+      guard let host = ofEntry ?? reference.host(from: route.namespace, domain: domain) else {
+        throw ReferenceProblem(reason: "InvalidKind", message: reference.wrongBackendWords)
       }
       guard parent == .mesh || isPermitted(reference, kind: route.kind.documentKind, from: route.namespace) else {
         throw ReferenceProblem(

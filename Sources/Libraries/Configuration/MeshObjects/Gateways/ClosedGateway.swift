@@ -37,11 +37,19 @@ public struct ClosedGateway: Sendable, Hashable {
       }
     }
     // A Gateway with addresses may be served at a VIP, whose failure is reported as a separate problem.
-    let ofAPI = scene.placements.compactMap { placement in
+    let ofAPI = scene.placements.compactMap { placement -> ClosedGateway? in
       let serving = placement.serving(among: places.map(\.site))
+      if serving.isEmpty, let request = placement.awaitedPrivacy { return waiting(placement.gateway, for: request) }
       return closed(placement.gateway, at: places) { !placement.addresses.isEmpty || serving.contains($0) }
     }
     return (ofIstio + ofAPI + unattached(among: objects, settings)).sorted { $0.object < $1.object }
+  }
+
+  private static func waiting(_ key: ObjectKey, for request: GatewayAPI.PrivateRequest) -> ClosedGateway {
+    ClosedGateway(
+      object: key, reason: "its ports are closed, since it asks to be private by \(request.words)",
+      remedy: "remove that if it is meant to be public, or run: mesh-node gateway add --for \(key.name) -n \(key.namespace) "
+        + "--address ADDRESS")
   }
 
   private static func closed(_ key: ObjectKey, at places: [Place], where serves: (GatewaySite) -> Bool) -> ClosedGateway? {

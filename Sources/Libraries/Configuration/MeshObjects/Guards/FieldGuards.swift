@@ -53,21 +53,15 @@ enum FieldGuards {
 
   /// Warns about other controllers' annotations that restrict no access, or restrict it only in the operator's own network.
   static func noteAnnotations(in document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) {
-    var places = [(document["metadata"]["annotations"], FieldPath.annotations)]
+    let annotations = document["metadata"]["annotations"]
     switch spec {
-    case .kubernetesGateway:
-      places.append((document["spec"]["infrastructure"]["annotations"], .spec / "infrastructure" / "annotations"))
     case .service(let service) where service.selector["istio"] != nil: break
     case .ingress(let ingress) where ingress.className == Ingress.istioClass:
-      ControllerAnnotations.note(places[0].0, into: &report)
+      ControllerAnnotations.note(annotations, into: &report)
     default: return
     }
-    for (annotations, path) in places { notePrivateAddress(in: annotations, at: path, into: &report) }
-  }
-
-  static func notePrivateAddress(in annotations: DocumentTree, at path: FieldPath, into report: inout Report) {
     for (key, value) in annotations.entries where AnnotationGuards.asksForPrivateAddress(key, value.text ?? "") {
-      notePrivateAddress(at: path / key, into: &report)
+      notePrivateAddress(at: .annotations / key, into: &report)
     }
   }
 

@@ -34,7 +34,7 @@ final class ReferenceResolver {
           directory.undiscovered($0, in: [parent.namespace ?? key.namespace], at: (.spec / "parentRefs")[position] / "name")
         }
       }
-      return ofParents
+      return ofParents + problems(ofOtherBackends: route)
         + WrittenDestination.all(of: route, domain: directory.domain).flatMap { destination in
           let found = problems(of: destination, in: key.namespace, for: all)
           return found.isEmpty && all.contains(where: \.isGateway) ? missingGrant(for: destination, of: key) : found
@@ -82,6 +82,23 @@ final class ReferenceResolver {
       }
       if !teams.contains(namespace) { problem.hint = "add \(namespace) to the delegate's exportTo" }
       return problem
+    }
+  }
+
+  /// Checks the backends that name no host: a ServiceEntry must exist, and any other kind leads nowhere.
+  private func problems(ofOtherBackends route: GatewayAPI.Topology.Route) -> [UnresolvedReference] {
+    let namespace = route.key.namespace
+    return WrittenDestination.references(of: route).compactMap { reference, path in
+      guard reference.host(from: namespace, domain: directory.domain) == nil else { return nil }
+      guard reference.isServiceEntry, let entry = reference.key(from: namespace) else {
+        return UnresolvedReference(
+          subject: .backend, path: path / "kind", reason: reference.wrongBackendWords,
+          hint: "name a Service; until then no call reaches this backend")
+      }
+      let mayDescribe = entry.namespace == namespace || !teams.contains(namespace)
+      guard mayDescribe, index[entry] == nil else { return nil }
+      return UnresolvedReference(
+        subject: .backend, path: path / "name", reason: "there is no \(entry)", hint: "until there is one, no call reaches it")
     }
   }
 

@@ -11,6 +11,7 @@ struct UnresolvedReference {
     case gateway
     case delegate
     case grant
+    case backend
     case namespace
   }
 

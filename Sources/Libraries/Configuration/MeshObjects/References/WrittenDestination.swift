@@ -51,15 +51,28 @@ extension WrittenDestination {
     return found
   }
 
+  static func all(of object: MeshObject, domain: String) -> [WrittenDestination] {
+    switch object.spec {
+    case .virtualService: all(ofVirtualService: DocumentTree(object.tree)["spec"])
+    case .ingress(let ingress): all(of: ingress)
+    default: GatewayAPI.Topology.route(StoredObject(object, created: 0)).map { all(of: $0, domain: domain) } ?? []
+    }
+  }
+
   static func all(of route: GatewayAPI.Topology.Route, domain: String) -> [WrittenDestination] {
-    var found: [WrittenDestination] = []
-    func add(_ reference: GatewayAPI.ObjectReference, at path: FieldPath) {
-      guard let host = reference.host(from: route.key.namespace, domain: domain) else { return }
-      found.append(
+    references(of: route).compactMap { reference, path in
+      reference.host(from: route.key.namespace, domain: domain).map { host in
         WrittenDestination(
           form: .backend(reference, isUDP: route.key.kind == .udpRoute), path: path, name: host,
-          port: reference.port.map { Int($0) }))
+          port: reference.port.map { Int($0) })
+      }
     }
+  }
+
+  /// The backends and mirrors of a route, whatever their kind.
+  static func references(of route: GatewayAPI.Topology.Route) -> [(reference: GatewayAPI.ObjectReference, path: FieldPath)] {
+    var found: [(reference: GatewayAPI.ObjectReference, path: FieldPath)] = []
+    func add(_ reference: GatewayAPI.ObjectReference, at path: FieldPath) { found.append((reference, path)) }
     func addMirrors(among filters: [GatewayAPI.Filter], at path: FieldPath) {
       for case (let position, .mirror(let mirror)) in filters.enumerated() {
         add(mirror.backend, at: (path / "filters")[position] / "requestMirror" / "backendRef")

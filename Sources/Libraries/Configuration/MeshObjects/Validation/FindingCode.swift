@@ -97,11 +97,15 @@ extension Finding {
     package static let login: String = "MESH0060"
     /// A change lets more clients reach a page at a gateway.
     package static let widenedAccess: String = "MESH0061"
+    /// A change opens or closes a port of a gateway.
+    package static let gatewayPort: String = "MESH0062"
     static let openToOtherSites: String = "MESH0070"
     static let exportWithoutService: String = "MESH0071"
     static let routeOfExport: String = "MESH0072"
     /// Reports the effects of changing a Service's selector.
     package static let selector: String = "MESH0080"
+    /// A route leads to a service that has lost its last workload.
+    static let stoppedService: String = "MESH0081"
 
     public static let ofFailingCalls: Set<String> = [referenceNotFound, hostNotInGateway, negativeCondition]
 

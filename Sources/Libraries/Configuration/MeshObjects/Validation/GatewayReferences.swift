@@ -28,7 +28,8 @@ extension References {
   /// Checks a Gateway API Gateway.
   func problems(of gateway: GatewayAPI.Gateway, _ key: ObjectKey) -> [Problem] {
     let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
-    return unplaced(gateway, placement) + placement.findings.map(Problem.init) + withheldAddresses(of: placement)
+    let findings = placement.findings + droppedPrivacy(of: placement)
+    return unplaced(gateway, placement) + findings.map(Problem.init) + withheldAddresses(of: placement)
   }
 
   /// Checks the listeners of a Gateway or ListenerSet.
@@ -68,13 +69,26 @@ extension References {
     ]
   }
 
+  /// Files alone do not say which gateways run.
+  private var knowsGateways: Bool { !settings.gatewaySites.isEmpty || settings.workloads != nil && settings.gateways.isEmpty }
+
+  /// A Gateway that asks to be private loses that only at a gateway which listens at its node's addresses.
+  private func droppedPrivacy(of placement: GatewayAPI.Placement) -> [Finding] {
+    guard let request = placement.privateRequest else { return [] }
+    let isAtNode = placement.serving(among: settings.gatewaySites).contains { GatewayLabels.addresses($0.labels).isEmpty }
+    guard isAtNode || !knowsGateways else { return [] }
+    var report = Report(source: "", document: YAMLNode(.null, at: SourcePosition(line: 1, column: 1)))
+    FieldGuards.notePrivateAddress(at: request.path, into: &report)
+    return report.findings
+  }
+
   private func unplaced(_ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement) -> [Problem] {
-    let isKnown = !settings.gatewaySites.isEmpty || settings.workloads != nil && settings.gateways.isEmpty
-    guard isKnown, gateway.addresses.allSatisfy(\.isSupported) else { return [] }
+    guard knowsGateways, gateway.addresses.allSatisfy(\.isSupported) else { return [] }
     let serving = placement.serving(among: settings.gatewaySites)
     if !serving.isEmpty { return unmetAnnotations(gateway, placement, serving) }
     let asked = gateway.addresses.map { String($0.value.prefix(253)) }.filter { !$0.isEmpty }.joined(separator: ", ")
-    let detail = placement.isPrivate ? ", since it asks to be private" : asked.isEmpty ? "" : " at \(asked)"
+    let cause = placement.awaitedPrivacy.map { ", since it asks to be private by \($0.words)" }
+    let detail = cause ?? (asked.isEmpty ? "" : " at \(asked)")
     return [
       unserved(
         asked.isEmpty ? .spec : .spec / "addresses", "no gateway serves it\(detail)",

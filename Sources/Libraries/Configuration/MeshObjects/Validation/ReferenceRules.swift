@@ -11,6 +11,8 @@ public enum ReferenceRules {
     public var trustDomain: String?
     /// Fully qualified hosts that exist by registration, in lower case.
     public var registeredHosts: Set<String>
+    /// Those of `registeredHosts` that have lost their last workload.
+    public var stoppedHosts: Set<String> = []
     /// The known ports of each registered host.
     public var registeredPorts: [String: Set<UInt16>] = [:]
     /// Other sites export services to this one.

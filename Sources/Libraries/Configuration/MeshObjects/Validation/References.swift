@@ -47,7 +47,7 @@ struct References {
         hint: "write it in namespace \(item.owner), or for this namespace's clients alone: exportTo: ['.']")
     }
     let assumed = SidecarAssumptions(index: index, rootNamespace: resolver.directory.rootNamespace).problems(of: object)
-    return foreign + references(of: object) + assumed
+    return foreign + references(of: object) + stoppedDestinations(of: object) + assumed
   }
 
   private mutating func references(of object: MeshObject) -> [Problem] {
@@ -123,6 +123,20 @@ struct References {
       (problem.subject != .subset || !lost.contains(problem.path.enclosing))
         && !problem.isSuppressed(by: object)
     }.map { warning($0, status: object.key.kind.group == GatewayAPI.group ? 500 : 503) }
+  }
+
+  /// A service outlives its workloads, so a route to it is no mistake. It is information, since its calls fail.
+  private func stoppedDestinations(of object: MeshObject) -> [Problem] {
+    if settings.stoppedHosts.isEmpty { return [] }
+    return WrittenDestination.all(of: object, domain: settings.domain).compactMap { destination in
+      let host = HostName.resolve(destination.name, namespace: object.key.namespace, domain: settings.domain)
+      guard settings.stoppedHosts.contains(host), mayDescribe(host) else { return nil }
+      // An object may define the host by now.
+      guard resolver.directory.services(named: host).allSatisfy({ $0.origin == .registration }) else { return nil }
+      return Problem(
+        severity: .info, code: Finding.Code.stoppedService, path: destination.hostPath,
+        reason: "\(host) has no workload any more", hint: "until one starts, calls to it fail")
+    }
   }
 
   /// Converts the problem to a warning. For an unknown host, adds hints based on the running mesh.

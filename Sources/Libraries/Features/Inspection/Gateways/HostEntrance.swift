@@ -5,6 +5,8 @@ import Traffic
 
 /// One host at one gateway port. It uses the proxy's own router, logins and patches to find how a request is handled.
 final class HostEntrance {
+  private typealias Policies = (guards: [PageGuard], allowRules: [AuthorizationRule])
+
   let listener: GatewayListener
   let routes: [Route]
   /// A name or a wildcard.
@@ -13,7 +15,7 @@ final class HostEntrance {
   private let virtualHost: (index: Int, content: VirtualHost)?
   private var head = RequestHead()
   private lazy var router = ProbeRouter(routes, RequestContext(port: listener.port, isHTTPS: listener.role.isTLS))
-  private var policiesByOwner: [Int?: [PageGuard]] = [:]
+  private var policiesByOwner: [Int?: Policies] = [:]
   /// The number of routes and rules examined so far.
   private(set) var work: Int = 0
 
@@ -83,7 +85,8 @@ final class HostEntrance {
     let opening = route.origin.flatMap { listener.access.logins?.policy(on: $0) }.flatMap { listener.access.logins?[$0] }
     page.login = (required ?? opening).map { "SecurityPolicy \($0.policy)" }
     if let required, let name = page.login { page.guards.append(PageGuard(.login(required), of: name)) }
-    let rules = policies(of: owner).filter { found in
+    page.allowRules = policies(of: owner).allowRules
+    let rules = policies(of: owner).guards.filter { found in
       guard case .denial(let rule) = found.check, rule.isListOfUsers else { return true }
       return required?.oidc != nil || required?.problem != nil
     }
@@ -107,7 +110,7 @@ final class HostEntrance {
       page.guards.append(PageGuard(.login(logins[index]), of: name))
     }
     // At a shared port, the policies of one Gateway hold only for its routes.
-    if listener.accessByGateway.isEmpty { page.guards += ofListener + policies(of: nil) }
+    if listener.accessByGateway.isEmpty { page.guards += ofListener + policies(of: nil).guards }
     return page.guards.isEmpty ? nil : page
   }
 
@@ -161,7 +164,7 @@ final class HostEntrance {
     }
   }
 
-  private func policies(of owner: Int?) -> [PageGuard] {
+  private func policies(of owner: Int?) -> Policies {
     if let known = policiesByOwner[owner] { return known }
     let access =
       listener.accessByGateway.isEmpty ? listener.access : owner.map { listener.accessByGateway[$0] } ?? listener.access
@@ -173,8 +176,10 @@ final class HostEntrance {
       origin.map { "\(kind) \($0.namespace)/\($0.policy)" } ?? "an ALLOW policy"
     }
     var found = here(access.requests.deny).map { PageGuard(.denial($0), of: name($0.origin)) }
+    var allowRules: [AuthorizationRule] = []
     for list in [access.requests.allow].compactMap(\.self) + access.requests.allowAtServices {
       let rules = here(list)
+      allowRules += rules
       if rules.contains(where: \.matchesEverything) { continue }
       found.append(PageGuard(.allowance(rules), of: name(rules.first?.origin ?? list.origins.first)))
     }
@@ -184,8 +189,8 @@ final class HostEntrance {
     for rule in access.tokens {
       found.append(PageGuard(.token(issuer: rule.issuer), of: name(rule.origin, "RequestAuthentication")))
     }
-    policiesByOwner[owner] = found
-    return found
+    policiesByOwner[owner] = (found, allowRules)
+    return (found, allowRules)
   }
 
   /// Nil for a test that depends on the request or its client.

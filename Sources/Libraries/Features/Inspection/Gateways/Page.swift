@@ -8,6 +8,8 @@ struct Page {
   /// The domain of the request's virtual host.
   var domain: String = ""
   var guards: [PageGuard] = []
+  /// The rules of all ALLOW policies, also where one admits everybody, so that they are no guard.
+  var allowRules: [AuthorizationRule] = []
   /// The SecurityPolicy that requires or waives a login for the page.
   var login: String?
   /// False where the gateway only refuses or redirects.
@@ -40,6 +42,19 @@ struct Page {
       // Ignore a lost rejection or redirect of a wildcard host, which was meant only for unpublished names.
       if !old.isServed, old.domain != domain, lost.owner == old.route { return false }
       return !same.contains(lost) && !guards.contains(where: lost.isKept)
-    }.map(\.loss).filter { told.insert($0).inserted }
+    }.map(loss).filter { told.insert($0).inserted }
+  }
+
+  /// ALLOW policies add up, so a further rule takes nothing from the earlier policies. The loss then names that rule.
+  private func loss(of lost: PageGuard) -> GatewayComparison.Loss {
+    var loss = lost.loss
+    guard case .allowance(let known) = lost.check else { return loss }
+    let stillApplies = known.isEmpty || allowRules.contains { $0.policyName == lost.owner }
+    let same = Set(known)
+    let added = allowRules.filter { !same.contains($0) && !known.contains(where: $0.isWithin) }
+    if stillApplies, !added.isEmpty {
+      loss.additions = added.map { GatewayComparison.Addition(policy: $0.policyName, paths: $0.writtenPaths) }
+    }
+    return loss
   }
 }

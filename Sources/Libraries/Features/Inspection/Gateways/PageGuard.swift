@@ -87,7 +87,9 @@ struct PageGuard: Hashable {
       let exempt = (rule.sources.joined() + rule.conditions).filter(\.any.isEmpty).flatMap(\.none).map { "\($0)" }
       if rule.isListOfUsers, !exempt.isEmpty { return ["with the address or group \(Self.list(exempt))"] }
       return ["whom \(owner) admits" + (exempt.isEmpty ? "" : " (\(Self.list(exempt)))")]
-    case .allowance, .provider, .token, .authorizer: return ["whom \(owner) admits"]
+    case .allowance(let rules):
+      return ["whom \(rules.isEmpty ? owner : Self.list(Set(rules.map(\.policyName)).sorted())) admits"]
+    case .provider, .token, .authorizer: return ["whom \(owner) admits"]
     case .filter(_, let effects): return effects.mayGuard ? ["whom \(owner) admits"] : []
     case .https, .refusal, .removal, .responses, .listener: return []
     }

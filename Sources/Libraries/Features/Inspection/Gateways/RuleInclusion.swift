@@ -43,6 +43,14 @@ extension AuthorizationRule {
     return rule
   }
 
+  var policyName: String { "AuthorizationPolicy \(origin.namespace)/\(origin.policy)" }
+
+  /// The paths to which the rule is confined; empty if it can match any.
+  var writtenPaths: [String] {
+    let byOperation = operations.map { tests in tests.filter { $0.attribute == .path }.flatMap(\.any) }
+    return byOperation.contains(where: \.isEmpty) ? [] : byOperation.joined().map(\.description)
+  }
+
   var matchesEverything: Bool { sources.isEmpty && operations.isEmpty && conditions.isEmpty }
 
   /// Whether the other rule matches every call that this one matches.

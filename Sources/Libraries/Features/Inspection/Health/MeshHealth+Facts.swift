@@ -108,6 +108,8 @@ extension MeshHealth {
     public var missing: [MissingDestination] = []
     /// For each ejected endpoint, the nodes that have ejected it.
     public var ejected: [EjectedEndpoint: [String]] = [:]
+    /// The ejected endpoints that are workloads, as `api-3 on n2`.
+    public var ejectedReplicas: [EjectedEndpoint: String] = [:]
     /// The node that has each address.
     public var addresses: [String: String] = [:]
     /// When each live node last came up, in milliseconds since 1970.

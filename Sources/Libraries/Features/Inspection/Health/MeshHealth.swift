@@ -204,12 +204,12 @@ public struct MeshHealth: Sendable {
     for (id, ejected) in Dictionary(grouping: facts.ejected, by: \.key.service).sorted(by: { $0.key < $1.key }) {
       let nodes = Set(ejected.flatMap(\.value)).sorted()
       let count = graph.index(of: id).map { graph.services[$0].endpoints } ?? 0
-      let replicas =
-        count > 1 && ejected.count >= count ? "all \(count) replicas" : Self.list(ejected.map(\.key.name).sorted())
+      let names = Set(ejected.map { facts.ejectedReplicas[$0.key] ?? $0.key.name }).sorted()
+      let replicas = count > 1 && names.count >= count ? "all \(count) replicas" : Self.list(names)
       say(
         .endpointEjected, .atRisk,
         "\(Self.list(nodes)) \(nodes.count == 1 ? "sends" : "send") nothing to \(replicas) of \(Self.short(id)) for a while: "
-          + "outlier detection has ejected \(ejected.count == 1 ? "it" : "them") after too many failures",
+          + "outlier detection has ejected \(names.count == 1 ? "it" : "them") after too many failures",
         Self.link("service", "name", id), service: graph.index(of: id))
     }
   }

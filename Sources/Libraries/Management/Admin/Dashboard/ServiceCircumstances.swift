@@ -21,6 +21,7 @@ struct ServiceCircumstances {
       facts.crashedReplicas["\(crash.entry.namespace)/\(crash.entry.service)", default: []].append(
         "\(crash.entry.name) on \(crash.owner)")
     }
+    for ejected in facts.ejected.keys { facts.ejectedReplicas[ejected] = replica(at: ejected) }
     for service in endpoints.services where service.party.kind == .service {
       guard service.endpointsUp < max(1, service.endpoints) || !flapping.isEmpty else { continue }
       let id = service.party.id
@@ -42,6 +43,18 @@ struct ServiceCircumstances {
       }
       if !rows.isEmpty, rows.allSatisfy({ isYoung($0.entry) && $0.entry.health != .healthy }) { facts.youngServices.insert(id) }
     }
+  }
+
+  /// A place has the address of its workload's first port, so another port is recognised by its host.
+  private func replica(at ejected: MeshHealth.Facts.EjectedEndpoint) -> String? {
+    func host(_ address: String) -> Substring { address.prefix(upTo: address.lastIndex(of: ":") ?? address.endIndex) }
+    let near = (endpoints.places[ejected.service] ?? []).filter { place in
+      let isOnNode = ejected.node == nil || ejected.node == place.node?.string
+      return isOnNode && host(place.address) == host(ejected.address)
+    }
+    let found = near.count == 1 ? near : near.filter { $0.address == ejected.address }
+    guard found.count == 1, let node = found[0].node else { return nil }
+    return "\(found[0].name) on \(node)"
   }
 
   private func row(of place: ServiceEndpoints.Place) -> WorkloadRegistryEntry? {
