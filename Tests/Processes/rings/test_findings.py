@@ -85,6 +85,24 @@ def test_the_first_gateway_opens_a_port_and_the_last_one_closes_it(mesh, gateway
     assert status((mesh.address, other)) is None
 
 
+def test_an_ingress_of_another_controller_keeps_no_port_open(mesh):
+    def ingress(name, kind="istio"):
+        paths = [{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}]
+        spec = {"ingressClassName": kind, "rules": [{"host": f"{name}.test", "http": {"paths": paths}}]}
+        return document("Ingress", name, spec, version="networking.k8s.io/v1")
+
+    def ports(verb, name):
+        return [message for _, message in findings(mesh, "MESH0062", ingress(name), verb=verb, options=())]
+
+    # The Service keeps the gateway from the privileged port.
+    spec = {"selector": {"istio": "ingressgateway"}, "ports": [{"name": "http", "port": 80, "targetPort": (port := next(PORTS))}]}
+    subject = f"port {port} of the gateway istio-ingressgateway"
+    with mesh.applied(document("Service", "front", spec, namespace="istio-system"), ingress("a", "nginx")):
+        assert ports("apply", "b") == [f"{subject} opens for Ingress default/b"]
+        assert ports("apply", "c") + ports("delete", "b") == []
+        assert ports("delete", "c") == [f"{subject} closes for Ingress default/c"]
+
+
 def test_a_service_that_moves_a_port_gets_a_warning(mesh):
     port, target = next(PORTS), next(PORTS)
     spec = {"selector": {"istio": "ingressgateway"}, "ports": [{"name": "http", "port": port, "targetPort": target}]}

@@ -32,11 +32,23 @@ struct GatewayPortReview {
   }
 
   var findings: [Finding] {
-    var found = findings(among: change.related)
-    // A Gateway of another host may keep a port open. Compiling those too is costly, but few changes get this far.
-    if !found.isEmpty, !change.hosts.contains("*") { found = findings(among: change.ofAllHosts) }
+    // Other objects may keep a port open. Compiling all of them is costly, but few changes get that far.
+    if findings(among: sample).isEmpty { return [] }
+    let found = findings(among: change.ofAllHosts)
     if found.count <= Self.portsShownMax { return found }
     return found.prefix(Self.portsShownMax) + [Self.note("further ports open or close")]
+  }
+
+  /// The objects of the changed hosts. Ingresses share two ports, so one for each stands for the others that stay as they are.
+  private var sample: [StoredObject] {
+    let mayMoveIngresses = change.changed.contains { [.ingressClass, .service, .configMap, .namespace].contains($0.key.kind) }
+    if mayMoveIngresses { return change.related }
+    let edited = Set(change.changed.map(\.key))
+    var seen: Set<Bool> = []
+    return change.related.filter { stored in
+      guard case .ingress(let ingress) = stored.object.spec, !edited.contains(stored.key) else { return true }
+      return seen.insert(ingress.tls.isEmpty).inserted
+    }
   }
 
   private func findings(among objects: [StoredObject]) -> [Finding] {
