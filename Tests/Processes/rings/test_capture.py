@@ -307,7 +307,8 @@ def test_names(lab):
         assert "418" in web_tries(lab, "www.outside.test").stdout
         assert " tc " in dig(lab, "+noedns +ignore many.test")
         assert len(dig(lab, "+noedns +short many.test").split()) == 60
-    for kind in ("AAAA", "HTTPS", "SRV"):
+    assert " api.default.svc.cluster.local." in dig(lab, "+short api SRV")
+    for kind in ("AAAA", "HTTPS", "TXT"):
         reply = dig(lab, f"api {kind}")
         assert all(part in reply for part in ("NOERROR", "ANSWER: 0", "SOA", "EDNS")), reply
     assert "NXDOMAIN" in dig(lab, "nobody.default.svc.cluster.local")

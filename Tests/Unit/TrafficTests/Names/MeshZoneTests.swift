@@ -168,6 +168,17 @@ private func istio(_ kind: String, _ name: String, _ spec: String) -> String {
     #expect(mesh.ask(digits.joined(separator: ".") + ".ip6.arpa", .ptr) == ["log.\(Self.zone)."])
   }
 
+  @Test func `a service's own name has the SRV records of all its ports`() throws {
+    let workloads = try [NamedMesh.workload("db-0", of: "db"), NamedMesh.workload("db-1", of: "db", on: 2)]
+    let mesh = try NamedMesh(
+      service("web", "ports: [{name: http, port: 80}, {name: syslog, port: 514, protocol: UDP}]")
+        + service("unnamed", "ports: [{port: 81}]") + service("db", Self.headless), workloads)
+    #expect(mesh.ask("web.\(Self.zone)", .srv) == ["80 web.\(Self.zone).", "514 web.\(Self.zone)."])
+    #expect(mesh.ask("unnamed", .srv) == ["81 unnamed.\(Self.zone)."])
+    #expect(mesh.ask("db", .srv) == ["5432 db-0.db.\(Self.zone).", "5432 db-1.db.\(Self.zone)."])
+    #expect(mesh.ask("db-1.db", .srv) == ["5432 db-1.db.\(Self.zone)."])
+  }
+
   @Test func `the first export makes the cluster set a zone of the mesh`() throws {
     let web = service("web", "ports: [{name: http, port: 80}]")
     let export = "apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: web}\n---\n"

@@ -99,7 +99,10 @@ public struct MeshZone: Sendable {
 
   private func node(_ name: String, _ kind: DNSRecord.Kind) -> Node? {
     if let address = ReverseName.address(of: name) { return pointer(to: address) }
-    return service(name, kind) ?? port(name) ?? instance(name) ?? fixed(name)
+    guard var found = service(name, kind) else { return port(name) ?? instance(name, kind) ?? fixed(name) }
+    // As in Kubernetes, a service's own name stands for all its ports, also those without a name.
+    if kind == .srv, found.alias == nil, let host = hostInZone(name) { found.records = locations(ports(of: host), of: host) }
+    return found
   }
 
   private func service(_ name: String, _ kind: DNSRecord.Kind) -> Node? {
@@ -132,19 +135,30 @@ public struct MeshZone: Sendable {
     guard labels.count == 3, labels[1].hasPrefix("_") else { return nil }
     let port = String(labels[0].dropFirst())
     let transport = labels[1].dropFirst()
-    let serviceName = String(labels[2])
-    guard let host = routedService(serviceName)?.host ?? named(serviceName)?.host, isInZone(host), !port.isEmpty,
-      let number = ports(of: host).first(where: { $0.name == port && $0.transport == transport })?.number
+    guard let host = hostInZone(String(labels[2])), !port.isEmpty,
+      let found = ports(of: host).first(where: { $0.name == port && $0.transport == transport })
     else { return nil }
+    return .ifAny(locations([found], of: host))
+  }
+
+  private func hostInZone(_ name: String) -> String? {
+    (routedService(name)?.host ?? named(name)?.host).flatMap { isInZone($0) ? $0 : nil }
+  }
+
+  /// The SRV records of some ports of a service. Those of a headless Service lead to its instances.
+  private func locations(_ ports: [NamedService.Port], of host: String) -> [DNSRecord] {
     guard let service = names.services[host], endpoints(of: service) != nil else {
-      return Node(records: [DNSRecord(serviceAt: host, port: number, seconds: NameLimits.addressSeconds)])
+      return ports.map { DNSRecord(serviceAt: host, port: $0.number, seconds: NameLimits.addressSeconds) }.withoutRepeats
     }
-    let records = (service.instances?.value.all ?? []).filter(\.isReady).compactMap { instance in
-      instance.ports[port].map {
+    return locations(ports, of: host, at: service.instances?.value.all ?? [])
+  }
+
+  private func locations(_ ports: [NamedService.Port], of host: String, at instances: [ServiceInstance]) -> [DNSRecord] {
+    instances.filter(\.isReady).flatMap { instance in
+      ports.compactMap { instance.ports[$0.name] }.map {
         DNSRecord(serviceAt: "\(instance.hostname).\(host)", port: $0, seconds: NameLimits.endpointSeconds)
       }
-    }
-    return .ifAny(records.withoutRepeats)
+    }.withoutRepeats
   }
 
   private func ports(of host: String) -> [NamedService.Port] {
@@ -156,13 +170,18 @@ public struct MeshZone: Sendable {
   }
 
   /// Resolves the name of a headless service's instance, such as `db-0.db`.
-  private func instance(_ name: String) -> Node? {
+  private func instance(_ name: String, _ kind: DNSRecord.Kind) -> Node? {
     let labels = name.split(separator: ".", maxSplits: 1)
     guard !names.services.isEmpty, labels.count == 2 else { return nil }
-    let service = routedService(String(labels[1])).flatMap { names.services[$0.host] } ?? named(String(labels[1]))?.service
+    let routed: String? = routedService(String(labels[1]))?.host
+    let hosts: [String] = [routed, named(String(labels[1]))?.host].compactMap(\.self)
+    guard let host = hosts.first(where: { names.services[$0] != nil }) else { return nil }
     let label = String(labels[0])
-    let found = service?.instances?.value.all.filter { $0.hostname == label || $0.workload?.name == label } ?? []
-    return found.isEmpty ? nil : .ifAny(addresses(of: found))
+    let found = names.services[host]?.instances?.value.all.filter { $0.hostname == label || $0.workload?.name == label } ?? []
+    if found.isEmpty { return nil }
+    var node: Node = .ifAny(addresses(of: found))
+    if kind == .srv, node.exists { node.records = locations(ports(of: host), of: host, at: found) }
+    return node
   }
 
   /// Resolves `dns-version.cluster.local`, and pod names such as `10-0-0-1.default.pod.cluster.local`.
