@@ -20,10 +20,18 @@ import Testing
   @Test(arguments: [
     ("['./*']", ["a.default", "b.default"]), ("['*/*']", ["a.default", "b.default", "c.other"]),
     ("['other/*']", ["c.other"]), ("['./a.default.svc.cluster.local']", ["a.default"]), ("['~/*']", []),
-    ("['*/*', '~other/*']", ["a.default", "b.default"]),
+    ("['*/*', '~other/*']", ["a.default", "b.default"]), ("['~/*', 'other/*']", ["c.other"]),
+    ("['*/*', '~/c.other.svc.cluster.local']", ["a.default", "b.default"]),
+    ("['*/*', '~/*.default.svc.cluster.local']", ["c.other"]),
   ])
   func `only hosts under egress are visible`(hosts: String, expected: [String]) throws {
     #expect(sees(try snapshot(Fixture.object("Sidecar", "s", spec: "egress: [{hosts: \(hosts)}]"))) == expected)
+  }
+
+  @Test(arguments: [("'~/a.test'", false), ("'~other/*'", false), ("'other/*'", true)])
+  func `an exclusion is not covered by all hosts`(host: String, isCovered: Bool) {
+    let findings = Fixture.changeSet(Fixture.object("Sidecar", "s", spec: "egress: [{hosts: ['*/*', \(host)]}]")).findings
+    #expect(findings.map(\.severity) == (isCovered ? [.warning] : []))
   }
 
   @Test func `a selector comes before the namespace's, that before the mesh's`() throws {

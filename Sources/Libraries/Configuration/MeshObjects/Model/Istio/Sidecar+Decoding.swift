@@ -71,7 +71,7 @@ extension Sidecar.Egress: FieldDecodable {
       }
       if written[..<index].contains(text) { fields.report.warning(path[index], "duplicated egress host") }
     }
-    if written.contains("*/*") && written.count > 1 {
+    if written.contains("*/*") && hosts.count(where: { !$0.isExcluded }) > 1 {
       fields.report.warning(path, "*/* covers the other hosts", hint: "leave one of them out")
     }
     if let bind, !AddressForm.isAddress(bind) && !bind.hasPrefix("unix://") {
@@ -95,8 +95,9 @@ extension Sidecar.Host {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
     guard parts.count == 2 else { return nil }
     var namespace = parts[0]
-    isExcluded = namespace.hasPrefix("~") && namespace.utf8.count > 1
-    if isExcluded { namespace.removeFirst() }
+    // `~/*` is the older way to import nothing, and leaves the other hosts alone.
+    isExcluded = namespace.hasPrefix("~") && text != "~/*"
+    if isExcluded { namespace = namespace == "~" ? "*" : String(namespace.dropFirst()) }
     guard ["*", ".", "~"].contains(namespace) || NameForm.isLabel(namespace) else { return nil }
     let name = parts[1]
     guard name == "*" || name.utf8.contains(ASCII.dot), !name.hasPrefix("*") || name == "*" || name.hasPrefix("*.") else {
