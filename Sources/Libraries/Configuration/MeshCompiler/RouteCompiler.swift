@@ -144,24 +144,27 @@ final class RouteCompiler: Sendable {
   }
 
   private static func fault(_ written: VirtualService.Fault) -> FaultPolicy? {
-    let abort: FaultPolicy.Abort?
-    if let status = written.abort?.httpStatus {
-      abort = .http(UInt16(clamping: status))
-    } else {
-      abort = written.abort?.grpcStatus.flatMap(GRPCStatusNames.code).map { .grpc($0) }
-    }
-    return FaultPolicy(
+    FaultPolicy(
       delayDuration: written.delay?.fixedDelay, delayPartsPerMillion: partsPerMillion(written.delay?.percentage ?? 0),
-      abort: abort, abortPartsPerMillion: partsPerMillion(written.abort?.percentage ?? 0))
+      abort: written.abort?.answer, abortPartsPerMillion: partsPerMillion(written.abort?.percentage ?? 0))
   }
 
   private static func cors(_ written: VirtualService.CORS) -> CORSPolicy {
-    // Envoy also tries each matcher on "*", so the exact origin `*` allows every origin.
-    let origins = written.allowOrigins.map { $0 == .exact("*") ? .present : $0 }
+    let origins: [StringMatch] = written.allowOrigins.compactMap(MatchCompiler.text)
     return CORSPolicy(
-      allowOrigins: origins.compactMap(MatchCompiler.text), allowMethods: written.allowMethods,
+      allowOrigins: origins.map { admitsEveryOrigin($0) ? .present : $0 }, allowMethods: written.allowMethods,
       allowHeaders: written.allowHeaders, exposeHeaders: written.exposeHeaders, maxAge: written.maxAge,
       allowCredentials: written.allowCredentials, forwardUnmatchedPreflights: written.unmatchedPreflights != .ignore)
+  }
+
+  /// Envoy also tries each matcher on `*`, and one that matches it allows every origin.
+  private static func admitsEveryOrigin(_ match: StringMatch) -> Bool {
+    let asterisk: [UInt8] = [ASCII.asterisk]
+    return switch match {
+    case .exact(let text), .prefix(let text): text == asterisk
+    case .regex(let pattern): pattern.matches(asterisk)
+    case .present: true
+    }
   }
 }
 

@@ -54,8 +54,15 @@ extension Route {
     return 403
   }
 
+  /// Nil if the route serves some requests, or only injects a fault.
+  public var restriction: RouteRestriction? {
+    if case .directResponse(let status, _) = action { return RouteRestriction(answering: Int(status)) }
+    guard refusalStatus != nil else { return nil }
+    return fault?.abort.flatMap(RouteRestriction.init(aborting:))
+  }
+
   /// Whether the route blocks some requests, which must then not reach the application by another route.
-  var isGuard: Bool { refusalStatus != nil || !authorizers.isEmpty || destinations.contains { !$0.authorizers.isEmpty } }
+  var isGuard: Bool { restriction != nil || !authorizers.isEmpty || destinations.contains { !$0.authorizers.isEmpty } }
 }
 
 /// Where a route was written, for `explain` and `config routes`.

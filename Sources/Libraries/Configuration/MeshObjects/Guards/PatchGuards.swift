@@ -93,15 +93,19 @@ enum PatchGuards {
     if value.hasEntry(where: { key, _ in key == "sourceprefixranges" || key == "directsourceprefixranges" }) {
       return ("a match on clients' addresses", .addresses)
     }
-    if value.hasEntry(where: { $0 == "directresponse" && ($1["status"].number ?? 0) >= 400 }) {
+    if value.hasEntry(where: { $0 == "directresponse" && RouteRestriction(answering: $1["status"].number ?? 0) != nil }) {
       return ("a route that refuses requests", .response)
     }
-    // Only a 401 or 403 abort restricts access. Other statuses are fault injection.
-    if value.hasEntry(where: { $0 == "abort" && [401, 403].contains($1["http_status"].number ?? $1["httpStatus"].number) }) {
+    if value.hasEntry(where: { $0 == "abort" && restriction(ofAbort: $1) == .denial }) {
       return ("a fault that refuses requests", .response)
     }
     if value.hasEntry(where: { $0 == "requiretls" && !["NONE", "0"].contains($1.text) }) { return ("require_tls", .httpsOnly) }
     return nil
+  }
+
+  private static func restriction(ofAbort abort: DocumentTree) -> RouteRestriction? {
+    let status: Int? = abort["http_status"].number ?? abort["httpStatus"].number
+    return status.flatMap { RouteRestriction(aborting: .http(UInt16(clamping: $0))) }
   }
 
   /// Returns the components of all filter names and types in a value, excluding filters that a route disables.

@@ -110,9 +110,9 @@ extension LoginAttachments {
         return (route(key)?.rules ?? []).filter(\.asksAuthorizer).flatMap(\.prefixes)
       }
       return service.http.flatMap { rule -> [String] in
-        let status: Int = rule.directResponse?.status ?? (rule.fault?.abort?.percentage == 100 ? 403 : 200)
+        guard let restriction = rule.restriction else { return [] }
         // A final catch-all 404 is not an access control: it hides nothing that another rule would serve.
-        return rule.prefixes.filter { status == 401 || status == 403 || status >= 400 && $0.utf8.count > 1 }
+        return rule.prefixes.filter { restriction == .denial || $0.utf8.count > 1 }
       }
     }
     return paths.removingRepeats().map { Array($0.lowercased().utf8) }

@@ -155,14 +155,14 @@ public struct OtherRoutes {
     return Array(path.prefix(prefix.count)) + [ASCII.slash] + path.dropFirst(prefix.count)
   }
 
-  /// Whether any of the other routes refuses requests, or has an authorizer that the request's own route lacks.
+  /// Whether any of the other routes restricts access, or has an authorizer that the request's own route lacks.
   public var haveStricterRoute: Bool {
     let asked = host.routes[own.route].authorizers
     let destinations = host.routes[own.route].destinations
     return references.contains { other in
       let route = host.routes[other.route]
       // A final route that returns 404 is not an access control: it is equivalent to having no route.
-      if let status = route.refusalStatus { return status == 401 || status == 403 || other.route < own.route || climbs }
+      if let restriction = route.restriction { return restriction == .denial || other.route < own.route || climbs }
       return (route.authorizers + route.destinations.flatMap(\.authorizers)).contains { authorizer in
         !asked.contains(authorizer) && !destinations.allSatisfy { $0.authorizers.contains(authorizer) }
       }

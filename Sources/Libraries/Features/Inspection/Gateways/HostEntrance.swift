@@ -135,7 +135,7 @@ final class HostEntrance {
     for name in route.requestHeaders.remove + route.destinations.flatMap(\.requestHeaders.remove) {
       checks.append(.removal(header: String(decoding: name, as: UTF8.self)))
     }
-    if let status = route.refusalStatus { checks.append(.refusal(status: status)) }
+    if route.restriction != nil, let status = route.refusalStatus { checks.append(.refusal(status: status)) }
     return checks
   }
 

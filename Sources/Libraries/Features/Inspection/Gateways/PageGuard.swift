@@ -67,7 +67,8 @@ struct PageGuard: Hashable {
       case .provider, .authorizer: (.accessControl, "the authorizer")
       case .token: (.accessControl, "the check of tokens")
       case .filter(_, let effects): (effects.mayRefuse ? .accessControl : .setting, "the filter")
-      case .refusal(let status): (status == 401 || status == 403 ? .accessControl : .setting, "the answer \(status)")
+      case .refusal(let status):
+        (RouteRestriction(answering: Int(status)) == .denial ? .accessControl : .setting, "the answer \(status)")
       case .removal(let header): (.removal(header: header), "the rule against the header \(header)")
       case .responses: (.setting, "the compression or error pages")
       case .listener: (.setting, "a patch for the listener")
