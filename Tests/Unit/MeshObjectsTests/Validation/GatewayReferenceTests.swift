@@ -151,7 +151,7 @@ import Testing
 
   @Test func `a service of another namespace is proposed by its whole name`() {
     let route = Fixture.object(
-      "VirtualService", "r", namespace: "shop", spec: "hosts: [a.example]\nhttp: [{route: [{destination: {host: reviews}}]}]")
+      "VirtualService", "r", namespace: "shop", spec: "hosts: [a]\nhttp: [{route: [{destination: {host: reviews}}]}]")
     let found = Self.findings(route, over: Fixture.object("Service", "reviews", spec: "ports: [{port: 80, name: http}]"))
     #expect(found.count == 1 && found[0].hint?.hasPrefix("did you mean 'reviews.default.svc.cluster.local'?") == true)
   }

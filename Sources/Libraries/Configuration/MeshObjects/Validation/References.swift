@@ -53,7 +53,8 @@ struct References {
   private mutating func references(of object: MeshObject) -> [Problem] {
     let namespace = object.key.namespace
     switch object.spec {
-    case .virtualService: return unresolved(of: object)
+    case .virtualService(let service):
+      return unresolved(of: object) + OutsideHosts(directory: resolver.directory).problems(of: service, in: namespace)
     case .ingress(let ingress):
       if let foreign = foreignClass(of: object, at: .spec / "ingressClassName") { return [foreign] }
       return unserved(ingress) + unresolved(of: object)
