@@ -158,6 +158,12 @@ import Testing
     #expect(Set(endpoints.filter { !$0.isLocal }.map(\.priority)) == [1])
   }
 
+  @Test func `the field for near endpoints comes before the annotation, which may have any case`() {
+    let annotations = [IstioKey.trafficDistribution.name: "prefersamenode"]
+    #expect(TrafficDistribution(annotations, nil) == .sameNode)
+    #expect(TrafficDistribution(annotations, "PreferSameZone") == .sameZone)
+  }
+
   @Test func `routes of a gateway ask for claims`() throws {
     let gateway = Fixture.object(
       "Gateway", "gw",

@@ -1,14 +1,16 @@
+import MeshObjects
+
 /// A service's preference for nearby endpoints, which needs no outlier detection (Istio, labels and annotations).
-enum TrafficDistribution: String {
+enum TrafficDistribution: String, CaseIterable {
   case close = "PreferClose"
   case sameZone = "PreferSameZone"
   case sameNode = "PreferSameNode"
 
-  private static let annotation = "networking.istio.io/traffic-distribution"
-
-  /// Reads Istio's annotation, falling back to the Service's `trafficDistribution` field.
+  /// As in Istio, the Service's `trafficDistribution` comes before the annotation, whose letter case does not count.
   init?(_ annotations: [String: String], _ field: String?) {
-    guard let written = annotations[Self.annotation] ?? field else { return nil }
-    self.init(rawValue: written)
+    let annotated: String? = annotations[IstioKey.trafficDistribution.name]?.lowercased()
+    let ofAnnotation: Self? = Self.allCases.first { $0.rawValue.lowercased() == annotated }
+    guard let found = field.flatMap(Self.init(rawValue:)) ?? ofAnnotation else { return nil }
+    self = found
   }
 }

@@ -41,8 +41,8 @@ struct TargetedServices: Sendable {
     let namespace = entry.service.namespace
     let places = [entry.definition ?? names(of: entry).first, ObjectKey(kind: .namespace, namespace: "", name: namespace)]
     for labels in places.compactMap({ $0.flatMap { objects[$0]?.stored.object.meta.labels } }) {
-      guard let name = labels["istio.io/use-waypoint"] else { continue }
-      let place = labels["istio.io/use-waypoint-namespace"] ?? namespace
+      guard let name = labels[IstioKey.waypoint.name] else { continue }
+      let place = labels[IstioKey.waypointNamespace.name] ?? namespace
       return name == "none" ? nil : ObjectKey(kind: .kubernetesGateway, namespace: place, name: name)
     }
     return nil

@@ -92,7 +92,7 @@ public struct AnalysisInput {
   public mutating func buildIndex() { builtIndex = index }
 
   static func suppressedCodes(_ annotations: [String: String]) -> Set<String>? {
-    annotations["galley.istio.io/analyze-suppress"].map {
+    annotations[IstioKey.suppressedCodes.name].map {
       Set($0.split(separator: ",").map { String($0.filter { $0 != " " }) })
     }
   }

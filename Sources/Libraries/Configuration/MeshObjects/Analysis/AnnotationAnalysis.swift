@@ -50,7 +50,7 @@ enum AnnotationAnalysis {
     if name == ingressClass { return true }
     let domain = name.prefix { $0 != "/" }
     if domain == "ambient.istio.io" || domain == "gateway.istio.io" { return false }
-    return domain == "istio.io" || domain.hasSuffix(".istio.io")
+    return IstioKey.isIstios(name)
   }
 
   private static let inject = "sidecar.istio.io/inject"

@@ -21,10 +21,10 @@ extension GatewayAPI {
 
     private static let path = FieldPath.spec / "infrastructure"
     private static let overlays = ["deployment", "service", "serviceAccount", "horizontalPodAutoscaler", "podDisruptionBudget"]
-    private static let serviceKeys = ["networking.istio.io/exportTo", "networking.istio.io/traffic-distribution"]
+    private static let serviceKeys: [String] = [IstioKey.exportTo.name, IstioKey.trafficDistribution.name]
     /// The prefixes of Istio's annotations for the Service type, the proxy container and its injection.
     private static let deploymentKeys = [
-      "networking.istio.io/service-type", "sidecar.istio.io/proxy", "sidecar.istio.io/inject", "ambient.istio.io/",
+      IstioKey.serviceType.name, "sidecar.istio.io/proxy", "sidecar.istio.io/inject", "ambient.istio.io/",
       "istio.io/rev",
     ]
 
@@ -71,9 +71,7 @@ extension GatewayAPI {
           listenerSettings = ProxyAnnotation.settings(value, at: path / key, into: &report)
         } else if Self.serviceKeys.contains(key), ofService {
           serviceAnnotations[key] = value
-        } else if key.split(separator: "/").first?.hasSuffix("istio.io") == true,
-          !Self.deploymentKeys.contains(where: key.hasPrefix)
-        {
+        } else if IstioKey.isIstios(key), !Self.deploymentKeys.contains(where: key.hasPrefix) {
           report.notEnforced(path / key, "this annotation is not read here")
         } else {
           skipped.append(key)
@@ -136,13 +134,6 @@ extension GatewayAPI {
       let path = FieldPath.root / "data" / "service"
       return FieldGuards.sourceRanges(in: service["spec"], at: path / "spec")
         + AnnotationGuards.guards(in: service["metadata"]["annotations"], at: path / "metadata" / "annotations")
-    }
-
-    static func checkClassDefaults(_ meta: ObjectMeta, into report: inout Report) {
-      let label = "gateway.istio.io/defaults-for-class"
-      guard meta.labels[label] != nil else { return }
-      report.notEnforced(
-        .root / "metadata" / "labels" / label, "a class has no defaults; name such a ConfigMap in infrastructure.parametersRef")
     }
   }
 }

@@ -33,8 +33,8 @@ extension GatewayAPI {
     /// The request that keeps the public default gateways from serving the Gateway. One that names their address gets them.
     var awaitedPrivacy: PrivateRequest? { addresses.isEmpty && services.isEmpty ? privateRequest : nil }
 
-    static let nameAnnotation = "gateway.istio.io/name-override"
-    static let accountAnnotation = "gateway.istio.io/service-account"
+    static let nameAnnotation: String = IstioKey.gatewayName.name
+    static let accountAnnotation: String = IstioKey.gatewayAccount.name
 
     package init(_ gateway: Gateway, _ key: ObjectKey, of object: MeshObject?, among objects: (ObjectKey) -> MeshObject?) {
       let annotations = object?.meta.annotations ?? [:]
@@ -71,8 +71,8 @@ extension GatewayAPI {
       privateRequest = annotations[UnenforcedGuard.waiver] == "true" ? nil : requests.compactMap(\.self).first
       serviceAccount = infrastructure.serviceAccount ?? annotations[Self.accountAnnotation] ?? usual
       let own = object?.meta.labels ?? [:]
-      autoPassthroughPort = own["topology.istio.io/network"].flatMap { _ in
-        UInt16(own["networking.istio.io/gatewayPort"] ?? "15443")
+      autoPassthroughPort = own[IstioKey.network.name].flatMap { _ in
+        UInt16(own[IstioKey.gatewayPort.name] ?? "15443")
       }
       labels = gateway.labels.merging(infrastructure.podLabels) { $1 }.merging([GatewayLabels.gatewayName: key.name]) { $1 }
       let canonical = [CanonicalLabels.nameKey: name, CanonicalLabels.revisionKey: "latest"]

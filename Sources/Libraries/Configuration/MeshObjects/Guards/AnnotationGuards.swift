@@ -48,7 +48,7 @@ enum AnnotationGuards {
 
   /// Whether it asks for a load balancer that only a private network reaches.
   static func asksForPrivateAddress(_ key: String, _ value: String) -> Bool {
-    if key == "networking.istio.io/service-type" { return value == "ClusterIP" }
+    if key == IstioKey.serviceType.name { return value == "ClusterIP" }
     guard let name = controllerSetting(key) else { return false }
     return value.lowercased() == "internal" || name.words.contains("internal") && value.lowercased() != "false"
   }

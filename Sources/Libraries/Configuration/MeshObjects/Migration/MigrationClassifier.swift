@@ -109,6 +109,7 @@ struct MigrationClassifier {
     }
     let differences = [Finding.Code.notEnforced, Finding.Code.differentProxy, Finding.Code.droppedGuard]
     warnings += findings.count { $0.severity == .warning && !differences.contains($0.code) }
+    findings.removeAll(where: \.listsUnreadKeys)
     if case .workloadGroup = object.spec { findings.removeAll { $0.isOfWholeObject } }
     let causes =
       findings.filter { differences.contains($0.code) && ($0.severity > .info || object.key != MeshConfiguration.key) }

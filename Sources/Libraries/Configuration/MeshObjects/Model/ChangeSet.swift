@@ -47,6 +47,7 @@ public struct ChangeSet: Sendable {
   public var hasErrors: Bool { findings.hasErrors }
   private(set) var places: [ObjectKey: Place] = [:]
   private var remarks = 0
+  private var unreadKeyLists: Int = 0
 
   /// An object's location in its source.
   struct Place: Sendable {
@@ -139,7 +140,11 @@ public struct ChangeSet: Sendable {
   /// Keeps every error, and warnings and remarks up to their limit.
   private mutating func keep(_ more: [Finding]) {
     for finding in more {
-      if finding.severity != .error {
+      if finding.listsUnreadKeys {
+        // A chart has these on every object, and they must not crowd out a warning.
+        unreadKeyLists += 1
+        if unreadKeyLists > ConfigLimits.remarksMax { continue }
+      } else if finding.severity != .error {
         remarks += 1
         if remarks == ConfigLimits.remarksMax {
           findings.append(

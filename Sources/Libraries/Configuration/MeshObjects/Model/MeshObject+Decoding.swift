@@ -122,6 +122,7 @@ struct DocumentDecoder {
     } else if guards.isEmpty, let consequence = Enforcement.consequence(of: spec, key) {
       report.notEnforced(.root.field("kind"), "\(kind.documentKind): \(consequence)")
     }
+    if !isStored { UnreadKeys.check(meta, spec, kind: kind, into: &report) }
     let canonical = JSONText.canonical(Self.canonicalTree(document, kind: kind, namespace: meta.namespace))
     return .object(
       MeshObject(

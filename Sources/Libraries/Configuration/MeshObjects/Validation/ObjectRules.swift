@@ -23,7 +23,6 @@ enum ObjectRules {
       MeshConfiguration.check(value, meta: meta, into: &report)
       RateLimitConfiguration.check(value, into: &report)
       FloatingAddresses.check(value, meta: meta, into: &report)
-      GatewayAPI.Infrastructure.checkClassDefaults(meta, into: &report)
     case .sidecar(let value): SidecarRules.check(value, into: &report)
     case .workloadEntry(let value): ServiceEntryRules.check(value, into: &report)
     case .workloadGroup(let value):

@@ -1,6 +1,6 @@
 /// Istio's validation rules that concern several fields of a policy.
 package enum PolicyRules {
-  static let dryRun = "istio.io/dry-run"
+  static let dryRun: String = IstioKey.dryRun.name
   /// The strings that Go parses as booleans (`strconv.ParseBool`).
   static let truthValues: Set<String> = [
     "1", "t", "T", "true", "TRUE", "True", "0", "f", "F", "false", "FALSE", "False",

@@ -221,7 +221,7 @@ struct ObjectWriter {
       throw StatusError.invalid(
         resource, name.name, errors.map { .init(field: $0.path.description, message: "\($0.text) [\($0.code)]") })
     }
-    warnings += findings.filter { $0.severity == .warning || $0.code == Finding.Code.notEnforced }.map {
+    warnings += findings.filter { $0.severity == .warning || $0.code == Finding.Code.notEnforced && !$0.listsUnreadKeys }.map {
       "\($0.code) \($0.object) \($0.path): \($0.text)"
     }
     if reply.isAccepted, isDryRun { return true }

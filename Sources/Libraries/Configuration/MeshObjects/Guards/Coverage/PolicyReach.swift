@@ -139,7 +139,7 @@ struct PolicyReach {
 
   private func isUsedAsWaypoint(_ gateway: ObjectKey) -> Bool {
     [ObjectKind.namespace, .service, .serviceEntry].contains { kind in
-      scene.all(kind).contains { $0.object.meta.labels["istio.io/use-waypoint"] == gateway.name }
+      scene.all(kind).contains { $0.object.meta.labels[IstioKey.waypoint.name] == gateway.name }
     }
   }
 

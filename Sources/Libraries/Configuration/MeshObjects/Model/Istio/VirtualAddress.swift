@@ -2,7 +2,7 @@ import Primitives
 
 /// Virtual addresses of ServiceEntries (Istio, ServiceEntry `addresses`).
 package enum VirtualAddress {
-  package static let label = "networking.istio.io/enable-autoallocate-ip"
+  private static let label: String = IstioKey.allocatesAddress.name
 
   /// Returns an allocated IPv4 address and its equally permanent IPv6 counterpart in 2001:2::/48.
   package static func all(_ address: String) -> [String] {

@@ -15,7 +15,7 @@ public enum Visibility {
     }
   }
 
-  static let annotation: String = "networking.istio.io/exportTo"
+  static let annotation: String = IstioKey.exportTo.name
 
   /// Resolves `exportTo` to namespaces and `*`; `~` becomes the empty set. If it is unset, the mesh's default applies, or else
   /// `*`.
