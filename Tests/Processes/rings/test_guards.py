@@ -1,6 +1,7 @@
 """Access controls where two features meet. test_guard_properties.py draws further combinations."""
 
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -14,6 +15,7 @@ import pytest
 from guard_lab import API_PORT, AT_GATEWAY, ISTIO_PORT, GuardLab, api_gateway, gateway, http_route, login, made, oidc, password, routes, rule, target, to, under
 from guard_scenes import REFUSAL, single_sign_on
 from mesh import eventually
+from objects import mesh_config
 
 DOOR = gateway("default/door", "*", "shop/shop.test")
 COOKIE = {"cookie": "theme=dark; mesh-login-0a1b2c3d-0=1session"}
@@ -61,6 +63,22 @@ def test_a_last_route_that_answers_404_refuses_only_a_path_that_climbs(lab):
     project = {"match": [{"uri": {"regex": "/projects/[^/]+"}}], **to("site")}
     with lab.applied(DOOR, at_door("default/a", under("/projects/secret", REFUSAL), project, {"directResponse": {"status": 404}})):
         assert [status(lab, f"/projects/{name}") for name in ("group%2Fname", "..%2Fadmin", "%2Fsecret")] == [200, 400, 400]
+
+
+@pytest.mark.parametrize(("aborted", "neighbour"), [(503, 200), (429, 200), (403, 400), (404, 400)])
+def test_fault_injection_closes_no_neighbouring_path(lab, aborted, neighbour):
+    fault = {"match": [{"uri": {"regex": "/api/.*"}}], "fault": {"abort": {"httpStatus": aborted, "percentage": {"value": 100}}}, **to("site")}
+    with lab.applied(DOOR, at_door("default/a", fault, to("site"))):
+        assert [status(lab, path) for path in ("/api/x", "/API/x", "//api/x")] == [aborted, neighbour, neighbour]
+
+
+def test_the_edge_profile_leaves_no_way_by_slashes_past_a_gateways_policy(lab):
+    closed = made("AuthorizationPolicy", "istio-system/closed", {"selector": AT_GATEWAY, "action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/admin*"]}}]}]})
+    with lab.applied(DOOR, at_door("default/a", to("site")), closed, mesh_config({"defaultConfig": {"connectionSettings": {"profile": "EDGE"}}})):
+        assert lab.get(ISTIO_PORT, "a.test", "/a//b").echo["path"] == "/a/b"
+        for path, wanted in [("/admin", 403), ("//admin", 403), ("/%2Fadmin", 307)]:
+            explained = json.loads(lab.command("explain", "--gateway", "8080", f"http://a.test{path}", "-o", "json", check=False))
+            assert (status(lab, path), explained["explanation"]["verdict"]["status"]) == (wanted, wanted), path
 
 
 @pytest.mark.parametrize(("rest", "climbing"), [([], 400), ([to("blog")], 400), ([to("site")], 200)], ids=["none", "another application", "the same"])

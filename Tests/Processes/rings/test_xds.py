@@ -272,6 +272,20 @@ def test_envoy_gateway_authorizes_like_a_node(mesh):
         compare(cases.GATEWAY_REQUESTS, at(mesh.addresses["n1"]), at(mesh.envoy_gateway))
 
 
+def test_envoy_gateway_treats_slashes_and_origins_like_a_node(mesh):
+    def at(address):
+        return lambda path, headers, method: outcome((address, 8080), path, {"host": "web.test", **headers}, method)
+
+    rule = {"route": [{"destination": {"host": "web", "subset": "v1"}}], "corsPolicy": {"allowOrigins": [{"prefix": "*"}]}}
+    requests = [("GET", "/a//b", {}, 200), ("GET", "/a%2Fb", {}, 307), ("GET", "/", {"origin": "https://a.test"}, 200)]
+    mesh.apply(mesh_config(PROVIDERS + "defaultConfig: {connectionSettings: {profile: EDGE}}"))
+    try:
+        with mesh.applied(document("VirtualService", "web", {"hosts": ["web.test"], "gateways": ["entrance"], "http": [rule]})):
+            compare(requests, at(mesh.addresses["n1"]), at(mesh.envoy_gateway))
+    finally:
+        mesh.apply(mesh_config(PROVIDERS))
+
+
 def test_a_global_rate_limit_denies_at_envoy(mesh):
     proxy = mesh.proxy("plain")
     becomes(lambda: request(proxy, "http://sidecar:9080/")[0], 200)

@@ -85,6 +85,21 @@ private func explain(_ request: TestRequest, port: UInt16 = 9080) throws -> Expl
   #expect(text == expected)
 }
 
+@Test func `an explanation lists only the retry conditions that hold for the method`() throws {
+  func retries(_ method: String, _ policy: RetryPolicy) throws -> [String] {
+    var only = route("all")
+    only.retry = policy
+    let rules = table(port: 9080, [(["reviews"], [only])])
+    let explanation = Explanation(TestRequest(method, "/"), RequestContext(port: 9080), in: rules, try snapshot())
+    return explanation.policies.filter { $0.name != "timeout" }.map(\.value)
+  }
+  let unsent = "2 on connect-failure,refused-stream,retriable-status-codes"
+  let withheld = "on cancelled,unavailable: a POST that may have run needs them written in retryOn"
+  #expect(try retries("POST", .istioDefault) == [unsent, withheld])
+  #expect(try retries("PUT", .istioDefault) == [unsent + ",cancelled,unavailable"])
+  #expect(try retries("POST", RetryPolicy(attempts: 3, conditions: [.reset, .grpcUnavailable])) == ["3 on reset,unavailable"])
+}
+
 @Test func `an explanation survives JSON`() throws {
   let it = try explain(TestRequest())
   let data = try JSONEncoder().encode(it)

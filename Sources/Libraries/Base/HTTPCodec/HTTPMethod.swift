@@ -2,7 +2,7 @@
 public enum HTTPMethod: UInt8, Hashable, Sendable {
   case get, head, post, put, delete, connect, options, trace, patch, other
 
-  init(_ bytes: Span<UInt8>) {
+  public init(_ bytes: Span<UInt8>) {
     func has(_ text: StaticString) -> Bool {
       text.withUTF8Buffer { name in
         guard name.count == bytes.count else { return false }

@@ -145,6 +145,8 @@ public struct SnapshotCompiler: Sendable {
     let listenerPatches = ListenerPatchCompiler(index: patches)
     var unshared = listenerPatches.apply(to: &own, &gateways, workloads)
     unshared += AnnotatedListeners(placements: gatewayAPI?.placements ?? [:]).apply(to: &gateways)
+    // The mesh's settings go first, so that a Gateway's own and those of patches replace them.
+    for index in gateways.indices { gateways[index].settings.insert(contentsOf: settings.snapshot.proxy.gatewaySlashes, at: 0) }
     responses.apply(to: &gateways, &objects, gatewayAPI, teams: settings.teams) { [own, settings] local in
       GatewaySite(workloads.entries[own[local].workload].record, hosts: [settings.localAddress])
     }

@@ -11,6 +11,8 @@ public struct ProxyDefaults: Hashable, Sendable {
   public var drain: Duration?
   /// How gateways treat header names with underscores.
   public var underscores = HeadersWithUnderscores.allow
+  /// What gateways do with slashes in a path, after the mesh's `pathNormalization`.
+  public var gatewaySlashes: [ListenerSetting] = []
 
   public init() {}
 

@@ -165,6 +165,19 @@ extension Explanation {
       status: 301, flags: "-")
   }
 
+  /// Explains a request that a gateway answers by the settings of its listener, before any policy or route.
+  public init(_ request: some RequestView, answeredWith reply: LocalReply, at gateway: GatewayListener) {
+    let isRedirect: Bool = reply.status < 400
+    let action: String = isRedirect ? "redirected to the path without escaped slashes" : "refused (\(reply.details))"
+    let verdict = Verdict(
+      kind: isRedirect ? .redirect : .denied, sentence: "\(action) by the settings of the gateway's listener",
+      status: reply.status, flags: reply.flags.text)
+    self.init(
+      method: request.text(request.methodName), target: request.text(request.target),
+      authority: request.text(request.authority), port: gateway.port,
+      rules: [], rulesNotReached: 0, verdict: verdict, split: [], policies: [], clusters: [])
+  }
+
   static func rule(
     _ route: Route, _ request: some RequestView, _ context: RequestContext, isDeciding: Bool
   ) -> Rule {
@@ -250,7 +263,7 @@ extension Explanation {
     func add(_ name: String, _ value: String?) { if let value { list.append(Policy(name: name, value: value)) } }
     if case .forward = route.action {
       add("timeout", route.timeout.map { "\($0.inSeconds) s" } ?? "none")
-      add("retries", route.retry.map(text) ?? "none")
+      list += policies(of: route.retry, request)
     }
     if let fault = route.fault {
       add("delay", fault.delayDuration.map { "\($0.inSeconds) s for \(percent(fault.delayPartsPerMillion))" })
@@ -270,11 +283,16 @@ extension Explanation {
 
   private static func percent(_ partsPerMillion: UInt32) -> String { "\(Double(partsPerMillion) / 10_000) %" }
 
-  private static func text(_ retry: RetryPolicy) -> String {
-    if retry.attempts <= 0 { return "none" }
+  private static func policies(of retry: RetryPolicy?, _ request: some RequestView) -> [Policy] {
+    guard let retry, retry.attempts > 0 else { return [Policy(name: "retries", value: "none")] }
+    let method: HTTPMethod = request.withBytes { HTTPMethod($0.extracting(request.methodName)) }
+    let withheld: RetryConditions = RetryDecision.conditions(of: retry, withheldFrom: method)
     let perTry = retry.perTryTimeout.map { ", \($0.inSeconds) s a try" } ?? ""
-    let words = retry.conditions.words + retry.statusCodes.map(String.init)
-    return "\(retry.attempts) on \(words.joined(separator: ","))\(perTry)"
+    let words = retry.conditions.subtracting(withheld).words + retry.statusCodes.map(String.init)
+    let retries = Policy(name: "retries", value: "\(retry.attempts) on \(words.joined(separator: ","))\(perTry)")
+    if withheld.isEmpty { return [retries] }
+    let reason = "a \(request.text(request.methodName)) that may have run needs them written in retryOn"
+    return [retries, Policy(name: "no retry", value: "on \(withheld.words.joined(separator: ",")): \(reason)")]
   }
 
   private static func text(_ abort: FaultPolicy.Abort) -> String {

@@ -36,7 +36,21 @@ import Testing
       [.proxyProtocol(isOptional: false), .serverName("door")]
     ),
     (gateway(own: hops) + gateway("b", own: hops), [.trustedHops(2)]),
+    (gateway(own: connections("profile: EDGE")), [.underscores(.reject), .mergesSlashes, .escapedSlashes(.redirect)]),
+    (gateway() + mesh("profile: EDGE"), [.mergesSlashes, .escapedSlashes(.redirect)]),
+    (gateway() + mesh("profile: EDGE, httpMergeSlashes: false, httpPathWithEscapedSlashesAction: KEEP_UNCHANGED"), []),
+    (
+      gateway(own: connections("httpPathWithEscapedSlashesAction: KEEP_UNCHANGED")) + mesh("profile: EDGE"),
+      [.mergesSlashes, .escapedSlashes(.redirect), .escapedSlashes(.keep)]
+    ),
   ]
+
+  private static func connections(_ settings: String) -> String { "proxy.istio.io/config: 'connectionSettings: {\(settings)}'" }
+
+  private static func mesh(_ settings: String) -> String {
+    "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, "
+      + "data: {mesh: 'defaultConfig: {connectionSettings: {\(settings)}}'}}\n---\n"
+  }
 
   @Test(arguments: settings) func `the annotation for the proxy sets up the Gateway's listeners`(
     text: String, wanted: [ListenerSetting]

@@ -34,7 +34,7 @@ struct AnnotatedListeners {
       }
       listeners[index].settings.insert(contentsOf: agreed, at: 0)
     }
-    return findings
+    return findings.removingRepeats()
   }
 
   private func settings(of gateway: ObjectKey) -> [ListenerSetting] {

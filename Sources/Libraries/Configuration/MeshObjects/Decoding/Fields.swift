@@ -30,7 +30,7 @@ struct Fields {
   }
 
   @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-  private static func decode<T>(_ node: YAMLNode, at path: FieldPath, into report: inout Report, _ read: (inout Fields) -> T?)
+  static func decode<T>(_ node: YAMLNode, at path: FieldPath, into report: inout Report, _ read: (inout Fields) -> T?)
     -> T?
   {
     guard case .mapping(let entries) = node.value else {

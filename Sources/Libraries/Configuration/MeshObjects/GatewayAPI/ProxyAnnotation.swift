@@ -2,7 +2,7 @@ import SnapshotModel
 
 /// Parses the `proxy.istio.io/config` annotation, which overrides MeshConfig's `defaultConfig` for one Gateway.
 enum ProxyAnnotation {
-  static let key = "proxy.istio.io/config"
+  static let key: String = IstioKey.proxyConfig.name
   /// Unsupported settings that would change the proxy's behaviour in Istio, and so cause a warning.
   private static let unread: [String] = [
     "proxyMetadata", "runtimeValues", "customConfigFile", "proxyBootstrapTemplatePath", "caCertificatesPem", "zipkinAddress",
@@ -14,7 +14,7 @@ enum ProxyAnnotation {
     guard let tree = DocumentTree(embedded: text, at: path, into: &report), let node = tree.node else { return [] }
     var inner = Report(source: "", document: node)
     inner.isProtobufJSON = true
-    let config: ProxyDefaults? = Fields.decode(node, at: path, into: &inner)
+    let config: ProxyDefaults? = Fields.decode(node, at: path, into: &inner) { ProxyDefaults(&$0, isOfGateway: true) }
     for finding in inner.findings {
       if finding.severity == .error {
         report.notEnforced(finding.path, "\(finding.reason); the whole annotation is left out")
@@ -46,6 +46,7 @@ enum ProxyAnnotation {
     if let mode = config.gatewayClientCertificate, mode != .undefined { settings.append(.clientCertificate(mode)) }
     if config.expectsProxyProtocol { settings.append(.proxyProtocol(isOptional: false)) }
     if config.underscores != .allow { settings.append(.underscores(config.underscores)) }
+    settings += config.gatewaySlashes
     if let name = headers.server { settings.append(.serverName(name)) }
     if headers.keepsServer { settings.append(.serverHeader(.passThrough)) }
     if headers.leavesOutRequestID { settings.append(.generatesRequestID(false)) }

@@ -40,12 +40,19 @@ struct RequestExplainer {
     if let port = request.gatewayPort {
       let gateway = try await gateway(port, at: request.gatewayAddress, for: target, snapshot)
       entered = gateway
+      caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
+      let asked: RequestHead = target.head
+      if let reply = gateway.applyHeadRules(to: &target.head, in: snapshot) {
+        let answered = Explanation(asked, answeredWith: reply, at: gateway)
+        var found = await answer(request, target, answered, from: caller, snapshot)
+        await addState(of: gateway, to: &found)
+        return found
+      }
       let entrance = await place(
         "the gateway", gateway.access(for: target.head, isHTTPS: target.isHTTPS), target.call(from: nil, to: "", port: port))
       let (head, claims) = entrance.admitted
       target.head = head ?? target.head
       explanation = Explanation(target.head, isHTTPS: target.isHTTPS, at: gateway, snapshot, claims: claims)
-      caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       explanation.add([entrance.forOwnResponse(at: gateway, isHTTPS: target.isHTTPS)], isBeforeRoutes: true)
       responsePolicies = explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
       if explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims) {

@@ -49,7 +49,7 @@ extension EnvoyListeners {
   private mutating func servers(_ server: GatewayListener, on port: String, neighbours: [ServerNamePattern]) -> [Server] {
     let name = server.role.isTLS ? "\(port)/\(server.server)" : port
     let names = server.serverNames.map(\.text)
-    if !server.settings.isEmpty {
+    if !server.settings.allSatisfy(\.isAboutSlashes) {
       translation.note("\(name) lacks the listener settings of EnvoyFilters and proxy.istio.io/config")
     }
     if server.exposedHosts != nil {
@@ -107,10 +107,24 @@ extension EnvoyListeners {
       manager.commonHttpProtocolOptions.headersWithUnderscoresAction =
         defaults.underscores == .drop ? .dropHeader : .rejectRequest
     }
+    for setting in server.settings { treatSlashes(by: setting, in: &manager) }
     // Envoy would forward the details of an unverified client certificate as if it were verified.
     let isVerified = if case .https(let tls) = server.role { !tls.acceptsUnverified } else { true }
     if isVerified { forwardClientCertificate(defaults.gatewayClientCertificate ?? .sanitizeSet, in: &manager) }
     return V3.FilterChain { $0.filters = [V3.Filter(http: manager)] }
+  }
+
+  private func treatSlashes(by setting: ListenerSetting, in manager: inout V3.HttpConnectionManager) {
+    switch setting {
+    case .mergesSlashes: manager.mergeSlashes = true
+    // A node applies the mesh's `pathNormalization` first, which then leaves no escaped slash.
+    case .escapedSlashes where snapshot.settings.pathNormalization == .decodeAndMergeSlashes: break
+    case .escapedSlashes(.keep): manager.pathWithEscapedSlashesAction = .keepUnchanged
+    case .escapedSlashes(.reject): manager.pathWithEscapedSlashesAction = .rejectRequest
+    case .escapedSlashes(.redirect): manager.pathWithEscapedSlashesAction = .unescapeAndRedirect
+    case .escapedSlashes(.unescape): manager.pathWithEscapedSlashesAction = .unescapeAndForward
+    default: break
+    }
   }
 
   private func connections(at server: GatewayListener, _ routes: [TCPRoute]) -> V3.FilterChain {
@@ -123,6 +137,15 @@ extension EnvoyListeners {
     }
     return V3.FilterChain {
       $0.filters = PolicyFilters(server, of: workload, translation).network + [V3.Filter(forwardingTo: destinations)]
+    }
+  }
+}
+
+extension ListenerSetting {
+  fileprivate var isAboutSlashes: Bool {
+    switch self {
+    case .mergesSlashes, .escapedSlashes: true
+    default: false
     }
   }
 }

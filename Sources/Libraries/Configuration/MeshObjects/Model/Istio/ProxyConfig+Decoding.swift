@@ -10,7 +10,7 @@ extension ProxyConfig: FieldDecodable {
       fields.report.error(fields.path / "environmentVariables" / name, "at most 2048 bytes")
     }
     fields.object("image") { $0.string("imageType") }
-    _ = fields.object("connectionSettings") as ConnectionSettings?
+    _ = fields.object("connectionSettings") { ConnectionSettings(&$0, isOfGateway: false) }
   }
 
 }

@@ -1,9 +1,10 @@
 import SnapshotModel
 
-/// `defaultConfig.connectionSettings`. The header name settings are honoured; buffers, timeouts and connection limits come from
-/// the node's own settings.
-struct ConnectionSettings: FieldDecodable {
+/// `defaultConfig.connectionSettings`. Gateways honour the settings for header names and slashes; buffers, timeouts and
+/// connection limits come from the node's own settings.
+struct ConnectionSettings {
   let underscores: HeadersWithUnderscores
+  let slashes: [ListenerSetting]
 
   private enum Profile: String, CaseIterable {
     case sidecar = "SIDECAR"
@@ -23,7 +24,8 @@ struct ConnectionSettings: FieldDecodable {
     case forward = "UNESCAPE_AND_FORWARD"
   }
 
-  init(_ fields: inout Fields) {
+  /// - Parameter isOfGateway: the settings are those of one Gateway, and are not meant for workloads too.
+  init(_ fields: inout Fields, isOfGateway: Bool) {
     let profile: Profile? = fields.name("profile")
     switch fields.name("httpHeadersWithUnderscoresAction") as Underscores? {
     case .allow: underscores = .allow
@@ -34,16 +36,34 @@ struct ConnectionSettings: FieldDecodable {
     if profile == .edge {
       fields.report.notEnforced(
         fields.path / "profile",
-        "of this profile, gateways refuse header names with underscores; times, sizes and numbers are the node's own")
+        "of this profile, gateways follow the rules for underscores and slashes; times, sizes and numbers are the node's own")
     }
-    let slashes: EscapedSlashes? = fields.name("httpPathWithEscapedSlashesAction")
-    let merges = fields.bool("httpMergeSlashes")
-    for (name, isWritten) in [
-      ("httpPathWithEscapedSlashesAction", slashes != nil && slashes != .unspecified && slashes != .keep),
-      ("httpMergeSlashes", merges == true),
-    ] where isWritten { fields.report.notEnforced(fields.path / name, "the mesh's pathNormalization says it for all paths") }
+    slashes = Self.slashes(&fields, isEdge: profile == .edge, isOfGateway: isOfGateway)
     for name in Self.numbers where fields.int(name, in: 0...Int(Int32.max)) != nil { fields.noteLimit(name) }
     for name in Self.times where fields.duration(name, min: .zero) != nil { fields.noteLimit(name) }
+  }
+
+  private static func slashes(_ fields: inout Fields, isEdge: Bool, isOfGateway: Bool) -> [ListenerSetting] {
+    let written: ListenerSetting.EscapedSlashes? =
+      switch fields.name("httpPathWithEscapedSlashesAction") as EscapedSlashes? {
+      case .keep: .keep
+      case .reject: .reject
+      case .redirect: .redirect
+      case .forward: .unescape
+      case .unspecified, nil: nil
+      }
+    let merges: Bool? = fields.bool("httpMergeSlashes")
+    let changes: [(name: String, isAsked: Bool)] = [
+      ("httpPathWithEscapedSlashesAction", written != nil && written != .keep), ("httpMergeSlashes", merges == true),
+    ]
+    for (name, isAsked) in changes where isAsked && !isOfGateway {
+      fields.report.notEnforced(fields.path / name, "only gateways follow it; for workloads, set the mesh's pathNormalization")
+    }
+    var settings: [ListenerSetting] = merges ?? isEdge ? [.mergesSlashes] : []
+    let action: ListenerSetting.EscapedSlashes? = written ?? (isEdge ? .redirect : nil)
+    // Keeping is the default, so it says something only where it replaces the mesh's action.
+    if let action, action != .keep || isOfGateway { settings.append(.escapedSlashes(action)) }
+    return settings
   }
 
   private static let numbers = [

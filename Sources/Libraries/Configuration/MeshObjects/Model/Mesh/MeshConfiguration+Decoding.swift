@@ -198,7 +198,9 @@ extension TLSDefaults: FieldDecodable {
 }
 
 extension ProxyDefaults: FieldDecodable {
-  init(_ fields: inout Fields) {
+  init(_ fields: inout Fields) { self.init(&fields, isOfGateway: false) }
+
+  init(_ fields: inout Fields, isOfGateway: Bool) {
     self.init()
     fields.object("gatewayTopology") { topology in
       trustedProxies = topology.int("numTrustedProxies", in: 0...100)
@@ -208,7 +210,11 @@ extension ProxyDefaults: FieldDecodable {
     headers = fields.object("proxyHeaders") ?? .init()
     terminationDrain = fields.duration("terminationDrainDuration", min: .zero)
     drain = fields.duration("drainDuration", min: .zero)
-    underscores = (fields.object("connectionSettings") as ConnectionSettings?)?.underscores ?? .allow
+    let connections: ConnectionSettings? = fields.object("connectionSettings") {
+      ConnectionSettings(&$0, isOfGateway: isOfGateway)
+    }
+    underscores = connections?.underscores ?? .allow
+    gatewaySlashes = connections?.slashes ?? []
     // `proxyStatsMatcher` enables extra Envoy statistics. This proxy is not Envoy, and always exposes all its metrics.
     fields.object("proxyStatsMatcher") { Self.checkStatsMatcher(&$0) }
     // Zero asks for a thread for each core.

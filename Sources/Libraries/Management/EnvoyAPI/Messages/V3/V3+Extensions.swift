@@ -93,6 +93,7 @@ extension V3.Schemas {
     let number: Int
     static var keepUnchanged: Self { Self(number: 1) }
     static var rejectRequest: Self { Self(number: 2) }
+    static var unescapeAndRedirect: Self { Self(number: 3) }
     static var unescapeAndForward: Self { Self(number: 4) }
   }
   struct HttpConnectionManagerServerHeaderTransformation: EnumValue {
