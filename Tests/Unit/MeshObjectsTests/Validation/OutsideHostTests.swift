@@ -16,7 +16,7 @@ import Testing
   func `rules for an outside name say that captured callers need a ServiceEntry`(hosts: String, other: String, isSaid: Bool) {
     let rules = Fixture.object("VirtualService", "v", spec: hosts + "\nhttp: [{directResponse: {status: 204}}]")
     let plan = Plan(applying: Fixture.changeSet(rules + other), to: [], settings: ReferenceRules.Settings())
-    let said = plan.findings.filter { $0.code == Finding.Code.notEnforced && $0.path.description == "spec.hosts[0]" }
+    let said = plan.findings.filter { $0.code == Finding.Code.differentProxy && $0.path.description == "spec.hosts[0]" }
     #expect(said.map(\.severity) == (isSaid ? [.info] : []), "\(plan.findings)")
   }
 }

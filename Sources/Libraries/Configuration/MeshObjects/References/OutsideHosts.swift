@@ -14,7 +14,7 @@ struct OutsideHosts {
       let host: String = HostName.resolve(written, namespace: namespace, domain: directory.domain)
       guard isOutside(host, seenFrom: namespace) else { return nil }
       return References.Problem(
-        severity: .info, code: Finding.Code.notEnforced, path: (.spec / "hosts")[position],
+        severity: .info, code: Finding.Code.differentProxy, path: (.spec / "hosts")[position],
         reason:
           "no service is known as \(host), so these rules hold for calls by proxy to port 80, and captured calls can miss them",
         hint: "captured callers need a ServiceEntry for this host, with an HTTP port")

@@ -85,7 +85,7 @@ extension Finding {
     /// A rate limit is keyed on the path including its query string.
     static let countedWithQuery: String = "MESH0017"
     static let authorizerCycle: String = "MESH0020"
-    /// An object relies on an Istio proxy that does not exist in this mesh, so requests fail.
+    /// An object relies on an Istio proxy that does not exist in this mesh, so requests fail or miss their rules.
     static let differentProxy: String = "MESH0030"
     /// A policy holds in a namespace where Istio would inject no sidecar.
     static let uninjectedNamespace: String = "MESH0031"
