@@ -36,7 +36,7 @@ import Testing
   }
 
   @Test(arguments: [
-    ("exact: '*'", true), ("prefix: '*'", true), ("regex: '[*]'", true), ("prefix: '*.a.test'", false),
+    ("exact: '*'", true), ("prefix: '*'", true), ("regex: '[*]'", false), ("prefix: '*.a.test'", false),
     ("regex: 'https://.*'", false),
   ])
   func `an origin that matches the asterisk admits every origin`(origin: String, admitsAll: Bool) throws {

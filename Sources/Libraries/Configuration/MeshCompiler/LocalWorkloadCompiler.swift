@@ -31,11 +31,13 @@ struct LocalWorkloadCompiler {
       candidates = candidates.filter { !isSecondary($0) } + candidates.filter(isSecondary)
       let fronts = servicesBeforePorts(record, among: candidates)
       let behind = fronts.map(\.first)
+      func spoken(_ service: Int, at port: UInt16) -> PortProtocol? {
+        catalog.entries[service].service.ports.first { $0.number == port }?.protocol
+      }
       for (port, service) in behind.enumerated() {
         guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
         // `run` defaults to HTTP when no protocol is given, so a service's declared `http2` takes precedence.
-        let spoken = catalog.entries[service.service].service.ports.first { $0.number == service.port }?.protocol
-        if let spoken, spoken.isHTTP2 { record.ports[port].protocol = spoken }
+        if let spoken = spoken(service.service, at: service.port), spoken.isHTTP2 { record.ports[port].protocol = spoken }
       }
       var workload = LocalWorkload(
         workload: index, identity: entry.identity, address: record.address, ports: record.ports,
@@ -43,11 +45,14 @@ struct LocalWorkloadCompiler {
         isGateway: record.isGateway, health: record.health)
       let written = catalog.writtenFronts(of: record, selectedBy: candidates)
       for (port, selecting) in zip(record.ports, fronts) where selecting.count + written.count > 1 {
-        var services = selecting.map(\.service)
-        for front in written where !front.isUDP && front.port == port.port && !services.contains(front.service) {
-          services.append(front.service)
+        var shared: [(service: Int, port: UInt16)] = selecting.map { ($0.service, $0.port) }
+        for front in written where !front.isUDP && front.port == port.port {
+          if !shared.contains(where: { $0.service == front.service }) { shared.append((front.service, front.servicePort)) }
         }
-        if services.count > 1 { workload.sharedPorts[port.port] = services }
+        guard shared.count > 1 else { continue }
+        workload.sharedPorts[port.port] = shared.map(\.service)
+        let declaring = shared.filter { spoken($0.service, at: $0.port)?.isHTTP2 == true }
+        if !declaring.isEmpty { workload.http2Services[port.port] = declaring.map(\.service) }
       }
       workload.udpServices = catalog.udpServices(of: record, among: candidates)
       // A workload's port accepts UDP only if a service selects that workload.

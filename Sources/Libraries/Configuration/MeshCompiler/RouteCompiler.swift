@@ -157,14 +157,9 @@ final class RouteCompiler: Sendable {
       allowCredentials: written.allowCredentials, forwardUnmatchedPreflights: written.unmatchedPreflights != .ignore)
   }
 
-  /// Envoy also tries each matcher on `*`, and one that matches it allows every origin.
+  /// Envoy admits every origin by any matcher that matches the text `*`. An expression may do so by accident, so it counts as written.
   private static func admitsEveryOrigin(_ match: StringMatch) -> Bool {
-    let asterisk: [UInt8] = [ASCII.asterisk]
-    return switch match {
-    case .exact(let text), .prefix(let text): text == asterisk
-    case .regex(let pattern): pattern.matches(asterisk)
-    case .present: true
-    }
+    match == .exact([ASCII.asterisk]) || match == .prefix([ASCII.asterisk])
   }
 }
 

@@ -25,6 +25,7 @@ struct WrittenRoute: Hashable {
 struct WrittenFront {
   /// An index into the catalog's entries.
   let service: Int
+  let servicePort: UInt16
   let port: UInt16
   let isUDP: Bool
   /// The service that the endpoint names, or nil if the endpoint has the workload's address.
@@ -83,13 +84,15 @@ extension ServiceCatalog {
       guard entries[named].selectsWorkloads else { return }
       for route in routes(to: entries[named].service.host, servicePort) {
         guard let service = index(of: route.service) else { continue }
-        found.append(WrittenFront(service: service, port: port, isUDP: route.isUDP, through: named))
+        found.append(
+          WrittenFront(service: service, servicePort: route.servicePort, port: port, isUDP: route.isUDP, through: named))
       }
     }
     for port in record.ports {
       for route in routes(to: record.address, port.port) {
         guard let service = index(of: route.service) else { continue }
-        found.append(WrittenFront(service: service, port: port.port, isUDP: route.isUDP, through: nil))
+        found.append(
+          WrittenFront(service: service, servicePort: route.servicePort, port: port.port, isUDP: route.isUDP, through: nil))
         if !route.isUDP { addNames(of: service, route.servicePort, leadingTo: port.port) }
       }
     }

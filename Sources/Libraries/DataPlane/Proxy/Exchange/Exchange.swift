@@ -258,7 +258,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   private func decide() {
     if !isGateway, head.headers.mayContain(anyOf: Names.overrides) {
-      routing.overrides = RequestOverrides.take(from: &head.headers, of: caller)
+      routing.overrides = RequestOverrides.take(from: &head.headers, of: caller, isWorkload: peers.sourceLocal != nil)
     }
     if peers.inbound != nil {
       return selectBuiltinFilters() ? beginAttempt() : ()

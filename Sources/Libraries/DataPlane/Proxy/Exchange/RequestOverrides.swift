@@ -31,9 +31,10 @@ struct RequestOverrides {
 
 extension RequestOverrides {
   /// Takes the caller's overrides out of a request, as they are for this proxy alone. Nil where the caller may set none.
-  static func take(from headers: inout HeaderBlock, of caller: DownstreamConnectionInfo) -> RequestOverrides? {
+  static func take(from headers: inout HeaderBlock, of caller: DownstreamConnectionInfo, isWorkload: Bool) -> RequestOverrides?
+  {
     defer { headers.remove(Names.overrides) }
-    guard caller.isInside(forwardedFor: headers) else { return nil }
+    guard caller.isInside(forwardedFor: headers, isWorkload: isWorkload) else { return nil }
     let fields = OverrideFields(headers: headers)
     var overrides = RequestOverrides()
     overrides.conditions = fields.conditions(.retryOn).subtracting(.grpc).union(
@@ -73,10 +74,10 @@ private struct OverrideFields {
 }
 
 extension DownstreamConnectionInfo {
-  /// Whether the request comes from a single private address. Headers forwarded on behalf of an external client are not trusted
+  /// Whether the request comes from a workload or a private address. Headers forwarded on behalf of an external client are not trusted
   /// (Envoy, "internal requests").
-  fileprivate func isInside(forwardedFor headers: HeaderBlock) -> Bool {
-    guard let value = headers.value(.forwardedFor) else { return address.ip?.isOfSite ?? true }
+  fileprivate func isInside(forwardedFor headers: HeaderBlock, isWorkload: Bool) -> Bool {
+    guard let value = headers.value(.forwardedFor) else { return isWorkload || address.ip?.isOfSite ?? true }
     return IPAddress(headers.text(value))?.isOfSite ?? false
   }
 }

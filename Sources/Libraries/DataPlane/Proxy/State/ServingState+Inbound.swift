@@ -67,9 +67,17 @@ extension ServingState {
       return target
     }
     var target = inboundTargets.port(endpoint.port, ofLocal: local, at: endpoint.address)
-    target.service = service
+    choose(service, at: &target)
     target.isAmbiguous = false
     return target
+  }
+
+  /// Several services may declare other protocols for one port. The application is called in that of the called one.
+  @inline(__always) private func choose(_ service: Int?, at target: inout InboundTarget) {
+    guard exchange(&target.service, with: service) != service, let service,
+      snapshot.localWorkloads[target.localWorkload].http2Services[target.port]?.contains(service) == true
+    else { return }
+    target.protocol = .http2
   }
 
   /// The target for a request that names one of several services. The peer's claim must not bypass a policy: it counts only for a
@@ -81,7 +89,7 @@ extension ServingState {
     let shared = snapshot.localWorkloads[target.localWorkload].sharedPorts[target.port] ?? []
     guard service == target.service || shared.contains(service) else { return target }
     var target = target
-    target.service = service
+    choose(service, at: &target)
     target.isAmbiguous = namesAnotherService(head, than: target)
     return target
   }
