@@ -99,6 +99,9 @@ install-test: $(BUILT) ## the oldest libraries, the RPM with firewalld, and the 
 chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
 
+twins: $(BUILT) ## compare the ways of a call on drawn configurations: MINUTES=30, or SEEDS=7 (root)
+	$(call rings,twins -s $(if $(SEEDS),--seeds=$(SEEDS),--minutes=$(or $(MINUTES),30)))
+
 histories: $(BUILT) ## judge what clients and servers record through gaps and lost hosts: SEEDS=1-100 (root)
 	$(call rings,call_histories --seeds=$(or $(SEEDS),1-100))
 

@@ -34,7 +34,8 @@ TAILS: list[str] = ["", "", "/x", "/admin", "/admin", "admin", "//admin", "./adm
 HEADERS: list[tuple[str, str]] = [
     *((name, value) for name in ("x-a", "x-b", "x-c") for value in ("a", "b", "deny")),
     ("x_under", "a"), ("X-Mixed-Case", "a"), ("origin", "https://a.test"), ("x-forwarded-for", "10.1.1.1"), ("x-forwarded-client-cert", "By=forged"),
-    ("x-mesh-source", "default/forged"), ("x-envoy-attempt-count", "7"), ("cookie", "a=1; b=2"),
+    ("x-mesh-source", "default/forged"), ("x-envoy-attempt-count", "7"), ("cookie", "a=1; b=2"), ("x-envoy-retry-on", "5xx"),
+    ("x-envoy-original-path", "/forged"), ("x-forwarded-proto", "https"), ("x-request-id", "own"),
     # These tell the application how to answer.
     ("x-do", "fail once"), ("x-do", "fail once"), ("x-do", "fail"),
 ]
@@ -161,7 +162,8 @@ def draw_call(target: str, objects: list[dict], draw: random.Random) -> Call:
     url = urllib.parse.urlsplit(text)
     entry = "gateway" if gateway else draw.choice(["proxy", "captured"])
     way = Way(entry, draw.choice(["n1", "n2"]), is_http2=url.scheme == "grpc" or url.scheme[0] != "t" and draw.random() < 0.5)
-    call = Call(url.scheme, url.hostname, url.port, way)
+    suffixes = [""] * 6 + [".default", ".default.svc.cluster.local"] if url.hostname == "api" else [""]
+    call = Call(url.scheme, url.hostname + draw.choice(suffixes), url.port, way)
     if call.is_opaque:
         return call
     names = fields(objects)

@@ -1,7 +1,7 @@
 """A cluster in which each call can be made in every way, and which tells what the client got and the application received.
 
 `api` and `guard` run on n1, and `db` on n2. Each node has a gateway, and the workload `web` twice: captured, and with a proxy.
-With `is_envoy`, Envoys that the nodes configure stand in front of `api` and `db`, and are the gateway and the proxy of n2.
+With `is_envoy`, Envoys that the nodes configure stand in front of `api`, and are the gateway and the proxy of n2.
 """
 
 from __future__ import annotations
@@ -112,7 +112,8 @@ class TwinLab(TwoHosts):
         self.listen("outside", OUTSIDE, [80, 8080, 8082, 8083])
         self.start()
         sidecar = ["--xds", "envoy", *ENVOY] * self._is_envoy
-        for service, node, first, more in [("api", "n1", 8080, PORTS + sidecar), ("db", "n2", 8080, PORTS + sidecar), ("guard", "n1", 8090, ["--port", "grpc=8091"])]:
+        applications = [("api", "n1", 8080, PORTS + sidecar), ("db", "n2", 8080, PORTS), ("guard", "n1", 8090, ["--port", "grpc=8091"])]
+        for service, node, first, more in applications:
             with inside(node):
                 self.listen(service, self.addresses[node], range(first, first + 5))
             self.run(service, first, ["sleep", "infinity"], node, ["--protocol", "http", "--service-port", "80", "--service-account", service, *more])

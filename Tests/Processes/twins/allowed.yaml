@@ -11,13 +11,15 @@
   part: response (x-envoy-upstream-service-time|s|x-session|set-cookie)$
   values: None
   reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed, and begins a session.
-- {pair: node, part: body, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
-- pair: node
+- {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth, reason: The same holds for an authorizer's answer.}
+- {pair: node, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
+- pair: node|explain|release
   field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
   reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
 
 - {pair: explain, values: 'would refuse this request.* \| 400|as an opaque connection', reason: It says in words that it has no answer.}
 - {pair: explain|age|envoy|release, field: gatewayTopology.proxyProtocol, reason: 'The clients send no PROXY header, which only a new connection needs.'}
+- {pair: explain, values: '\[\]$|413$', field: 'filters.externalAuth|action=CUSTOM', reason: It asks no authorizer.}
 - {pair: explain, field: 'request.headers\[x-(envoy|forwarded)', reason: It does not know the headers that proxies add.}
 
 - {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin), reason: Envoy is not given patches or plug-ins.}
@@ -34,3 +36,5 @@
 - {pair: release, part: path$, field: pathNormalization, reason: Open connections between nodes kept the earlier setting.}
 - {pair: release, part: status|reached, field: 'pathNormalization and \.(paths|notPaths)=', reason: The same.}
 - {pair: release, part: x-envoy-original-path, values: None$, reason: It was removed between nodes.}
+- {pair: release, part: guard's x-envoy-attempt-count, reason: 'A mirror got the client''s own header, or none, unless the first attempt had begun.'}
+- {pair: release, field: 'Sidecar.egress.hosts=~/', reason: 'The host stayed reachable, with a false warning.'}

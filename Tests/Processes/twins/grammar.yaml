@@ -26,8 +26,9 @@ words:
 - &selected !one [{selector: {matchLabels: *app}}, {selector: {matchLabels: *app}}, {targetRefs: *ofService}]
 
 routes:
+- &ofProxies !one [{x_under: b}, {x-forwarded-proto: https}, {x-forwarded-client-cert: By=route}, {x-envoy-retry-on: 5xx}, {x-forwarded-for: 10.2.2.2}]
 - &changes
-  request~: {set~: {x-a: b, x-d~: "%REQ(x-b)%"}, add~: {x-b: c, x-e~: d}, remove~: !some [x-a, x-c, authorization, x-request-id]}
+  request~: {set~: {x-a: b, x-d~: "%REQ(x-b)%", +~: *ofProxies}, add~: {x-b: c, x-e~: d}, remove~: !some [x-a, x-c, authorization, x-request-id, x-forwarded-proto]}
   response~: {set~: {x-a: b, x-d~: c, server~~: own}, add~: {x-b: c, x-e~: d}, remove~: !some [x-app, server, x-a]}
 - &web !one
   - {host: *service, port: {number: 80}, subset~: !one [v1, v1, v1, v9]}
@@ -63,7 +64,7 @@ routes:
   headers~: *changes
   +rewrite: !one
   - {}
-  - {rewrite: {uri: *rewritten, authority~~: other.test}}
+  - {rewrite: {uri: *rewritten, authority~~: !one [other.test, Other.Test:80, db]}}
   - {rewrite: !one [{uri: *rewritten}, {authority: other.test}, {uriRegexRewrite: {match: "^/[a-z]+/?(.*)", rewrite: !one ['/\1', '//\1']}}]}
   timeout~~: *long
   retries~:
@@ -548,7 +549,7 @@ parts:
     spec:
       hosts: [listed.test]
       addresses~: [198.51.100.7]
-      ports: [{number: 80, name: http, protocol: HTTP, targetPort: 8080}, {number: 8082, name: other, protocol: TCP}]
+      ports: [{number: 80, name: http, protocol: !one [HTTP, HTTP, HTTP2], targetPort: 8080}, {number: 8082, name: other, protocol: TCP}]
       resolution: STATIC
       exportTo~: *exported
       subjectAltNames~~: [server.test]
@@ -562,6 +563,16 @@ parts:
     name: machine
     spec: {address: 192.0.2.99, labels: {app: machine}, ports~: {http: 8080}, locality~: east/a, weight~: 3, serviceAccount~: b, network~~: own}
   - {kind: DestinationRule, name: listed, spec: {host: listed.test, trafficPolicy~: *policy}}
+- chance: 0.1
+  targets: ["http://alias:90", "http://alias:90", "grpc://alias:90", "ws://alias:90", "tcp://alias:92"]
+  objects:
+  - kind: Service
+    name: alias
+    spec:
+      selector: *app
+      ports:
+      - {name: first, port: 90, targetPort: !one [8080, 8083], appProtocol~: !one [http, http2, grpc]}
+      - {name: tcp, port: 92, targetPort: 8082}
 - chance: 0.1
   targets: ["http://www.test:80", "tcp://www.test:8082"]
   objects:

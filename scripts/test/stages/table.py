@@ -134,6 +134,7 @@ LONG = [
     ring("reload"),
     ring("unnoticed"),
     ring("explain", "explain_properties", "--seed=1"),
+    ring("twins", lanes=2),
     ring("released"),
     ring("lasting"),
     ring("releases"),
