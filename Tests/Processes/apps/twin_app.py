@@ -146,7 +146,12 @@ class Application:
                 respond(event.stream_id)
 
         while data:
-            for event in peer.receive_data(data):
+            try:
+                events = peer.receive_data(data)
+            except h2.exceptions.ProtocolError:
+                # The library takes no frame after a GOAWAY.
+                return
+            for event in events:
                 # The stream may have been reset by a later frame.
                 with contextlib.suppress(h2.exceptions.ProtocolError):
                     take(event)

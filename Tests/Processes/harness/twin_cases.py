@@ -172,6 +172,7 @@ def draw_call(target: str, objects: list[dict], draw: random.Random) -> Call:
     path = draw.choice(prefixes * 3 + ["/", "/api", "/API"]) + draw.choice(TAILS) + draw.choice(["", "", "", "?q=a"])
     if any(name.startswith("RequestAuthentication") for name, _ in names) and draw.random() < 0.8:
         sent = token(**draw.choice([{}, {}, {"roles": "admin staff"}, {"sub": "bob"}, {"exp": 1}]))
+        path = path if "?" in path or draw.random() < 0.7 else f"{path}?token={sent}"
         headers.update([draw.choice([("authorization", f"Bearer {sent}")] * 3 + [("x-token", f"Token {sent}"), ("cookie", f"token={sent}")])])
     method, body = draw.choice([("GET", b"")] * 5 + [("POST", b"a body"), ("POST", b""), ("PUT", b"x" * 3000), ("HEAD", b""), ("OPTIONS", b"")])
     if call.kind == "grpc":

@@ -22,6 +22,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import time
 from concurrent import futures
 
 import namespaces
@@ -160,10 +161,11 @@ class TwinLab(TwoHosts):
             eventually(lambda: "stale" not in json.dumps(self.json("status", node=node)["xdsClients"]), "the Envoys have answered", 60)
         return done
 
-    def answer(self, questions: list[Question]) -> dict[Question, dict]:
+    def answer(self, questions: list[Question], pause: float) -> dict[Question, dict]:
         numbers = {question: str(next(self._numbers)) for question in questions}
         got = {question: self.make(*question, number) for question, number in numbers.items()}
-        # Mirrors are not waited for, so the journal is read last.
+        # No client waits for a mirror.
+        time.sleep(pause)
         outcomes = {question: got[question] | {"received": self._journal.pop(number, [])} for question, number in numbers.items()}
         self._journal.clear()
         return outcomes

@@ -15,19 +15,17 @@ from twin_judge import AGE, CAPTURE, ENVOY, EXPLAIN, NODE, PAIRS, RELEASE, VERSI
 from twin_lab import JOB_PORT, LabProcess
 
 # Addresses, keys, modules, mirrors and Envoy's listeners follow a change a moment later. A difference counts if it outlasts these pauses.
-PAUSES: tuple[float, ...] = (0.02, 0.1, 0.5, 2, 8)
-SHORT_PAUSES: tuple[float, ...] = PAUSES[:2]
+PAUSES: tuple[float, ...] = (0.02, 0.1, 0.5, 2, 5, 5)
+SHORT_PAUSES: tuple[float, ...] = PAUSES[:3]
 SHRINK_TRIES: int = 150
 NEXT_STEPS: dict[str, list[str]] = {"start": ["stop", "crash"], **dict.fromkeys(["stop", "crash", "fail"], ["start", "start", "fail"])}
 
 
-def lasting(find: Callable[[list[Difference]], list[Difference]], pauses: Iterable[float]) -> list[Difference]:
-    """`find` gets the differences that are left, and looks again."""
-    found = find([])
+def lasting(look: Callable[[list[Difference], float], list[Difference]], pauses: Iterable[float]) -> list[Difference]:
+    """`look` gets the differences that are left, and the time that it should give them."""
+    found = look([], 0)
     for pause in pauses:
-        if found:
-            time.sleep(pause)
-            found = find(found)
+        found = found and look(found, pause)
     return found
 
 
@@ -46,9 +44,9 @@ class Twins:
         self._opened.close()
 
     def differences(self, case: Case, pairs: Iterable[str] = PAIRS, pauses: Iterable[float] = PAUSES) -> list[Difference]:
-        def look(left: list[Difference]) -> list[Difference]:
+        def look(left: list[Difference], pause: float) -> list[Difference]:
             calls = list({one.call for one in left} - {None}) if left else case.calls
-            found = [*self._compare_calls(Case(case.objects, calls), pairs)]
+            found = [*self._compare_calls(Case(case.objects, calls), pairs, pause)]
             if RELEASE in pairs and (not left or any(one.call is None for one in left)):
                 found += self._compare_commands(["analyze"])
             return [one for one in found if not judge.is_allowed(one, case)]
@@ -70,9 +68,9 @@ class Twins:
         own = [*((call, call.way) for call in case.calls), *twins]
         return list(dict.fromkeys(through_envoy if lab is self._envoy else own + through_envoy * (lab is self._own)))
 
-    def _compare_calls(self, case: Case, pairs: list[str]) -> Iterator[Difference]:
+    def _compare_calls(self, case: Case, pairs: list[str], pause: float) -> Iterator[Difference]:
         labs = {"own": self._own, RELEASE: self._last, ENVOY: self._envoy}
-        asked = {name: lab.start("answer", self._questions(lab, case, pairs)) for name, lab in labs.items() if name in ("own", *pairs)}
+        asked = {name: lab.start("answer", self._questions(lab, case, pairs), pause) for name, lab in labs.items() if name in ("own", *pairs)}
         explained = self._own.start("explain", case.calls if EXPLAIN in pairs else []).result()
         own, last, envoy = (asked[name].result() if name in asked else {} for name in labs)
         for call in case.calls:
@@ -107,7 +105,8 @@ class Twins:
 
     def differences_in_life(self, seed: int, steps: int) -> Iterator[tuple[str, Difference]]:
         """What the commands of the two releases say while the workload of a routed service comes and goes."""
-        def look(_: list[Difference]) -> list[Difference]:
+        def look(_: list[Difference], pause: float) -> list[Difference]:
+            time.sleep(pause)
             commands = [["services"], ["workloads"], ["describe", "service", service], ["analyze"], ["top"], ["apply", "--dry-run", "--strict", "-f", "-"]]
             found = self._compare_commands(*commands, stdin=stream(document("VirtualService", "new", route | {"hosts": ["new.test"]})))
             return [one for one in found if not judge.is_allowed(one, Case([], []))]

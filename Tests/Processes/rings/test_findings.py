@@ -109,6 +109,9 @@ def test_a_service_that_moves_a_port_gets_a_warning(mesh):
     service = document("Service", "istio-ingressgateway", spec, namespace="istio-system")
     with mesh.applied(istio_gateway("moved", port)):
         assert mesh.outcome("apply", "--strict", "--dry-run", "-f", "-", stdin=stream(service))[0] == 1
+        relabelled = istio_gateway("moved", port)
+        relabelled["metadata"]["labels"] = {"helm.sh/chart": "shop-2"}
+        assert mesh.outcome("apply", "--strict", "--dry-run", "-f", "-", stdin=stream(service, relabelled))[0] == 1
         with mesh.applied(service) as said:
             assert re.search(rf"warning \[MESH0062\]: port {port} .* closes for Gateway default/moved: .* to {target}", said)
             assert re.search(rf"info \[MESH0062\]: port {target} .* opens", said)

@@ -16,6 +16,7 @@ from guard_lab import API_PORT, AT_GATEWAY, ISTIO_PORT, GuardLab, api_gateway, g
 from guard_scenes import REFUSAL, single_sign_on
 from mesh import eventually
 from objects import mesh_config
+from server import Server
 
 DOOR = gateway("default/door", "*", "shop/shop.test")
 COOKIE = {"cookie": "theme=dark; mesh-login-0a1b2c3d-0=1session"}
@@ -206,7 +207,7 @@ def test_addresses_are_judged_before_passwords(lab, action, rule, statuses):
         assert [status(lab, "/", user) for user in (None, "guess", "boss")] == statuses
 
 
-def test_an_api_key_in_the_query_is_not_logged(lab):
+def test_an_api_key_in_the_query_is_neither_logged_nor_traced(lab):
     method = {"credentialRefs": [{"name": "keys"}], "extractFrom": [{"params": ["key"]}]}
     objects = [{**made("Secret", "default/keys"), "stringData": {"billing": "6f1c0a9e"}},
                made("SecurityPolicy", "default/keys", {"targetRefs": [target("VirtualService", "a")], "apiKeyAuth": method})]
@@ -215,6 +216,15 @@ def test_an_api_key_in_the_query_is_not_logged(lab):
         assert lab.get(ISTIO_PORT, "a.test", "/old?key=6f1c0a9e&page=2").echo["path"] == "/new?key=6f1c0a9e&page=2"
         eventually(lambda: "&page=2" in log.read_text(), "the request is logged")
         assert "/old?key=REDACTED&page=2" in log.read_text() and "6f1c0a9e" not in log.read_text()
+        spans = []
+        with Server((lab.address, 0), lambda request: (spans.append(request.body().decode()), request.answer()), "POST") as collector:
+            entry = made("ServiceEntry", "default/spans", {"hosts": ["spans.test"], "resolution": "STATIC", "endpoints": [{"address": lab.address}],
+                                                           "ports": [{"number": collector.port, "name": "http", "protocol": "HTTP"}]})
+            tracing = {"zipkin": {"address": f"spans.test:{collector.port}"}, "sampling": 100}
+            with lab.applied(entry, mesh_config({"enableTracing": True, "defaultConfig": {"tracing": tracing}})):
+                lab.get(ISTIO_PORT, "a.test", "/old?key=6f1c0a9e&page=3")
+                eventually(lambda: "".join(spans).count('"SERVER"') == 2, "the spans of the gateway and the workload have come", 60)
+        assert "key=REDACTED" in "".join(spans) and "6f1c0a9e" not in "".join(spans)
 
 
 def test_lifting_the_policies_opens_no_gateway(mesh_node):

@@ -4,8 +4,8 @@
 # `call`, and one `field` of the configuration. ` and ` joins two. A rule with only a pair and a field leaves that pair out for such configurations.
 
 - {pair: capture, call: 'www\.test', reason: A captured call to an outside address leaves as it would without the mesh.}
-- {pair: capture|age, values: 'unknown name \| (50.|closed)|(50.|closed) \| unknown name', reason: A captured client resolves names itself.}
-- {pair: version, part: received (version|method), call: 'www\.test', reason: A call to an outside address keeps its protocol.}
+- {pair: capture|age, values: unknown name, reason: A captured client resolves names itself.}
+- {pair: version, part: received (version|method)|body, call: 'www\.test', reason: A call to an outside address keeps its protocol.}
 - {pair: version, part: received (version|method), field: useClientProtocol, reason: That is what the field asks for.}
 - pair: node
   part: response (x-envoy-upstream-service-time|s|x-session|set-cookie)$
@@ -13,28 +13,47 @@
   reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed, and begins a session.
 - {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth, reason: The same holds for an authorizer's answer.}
 - {pair: node, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
+- pair: node|version|capture|age|envoy|release
+  part: reached
+  values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]'
+  call: ^(POST|PUT)
+  reason: A request is mirrored once its body has arrived, and a refusal may come first.
 - pair: node|explain|release
   field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
   reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
 
 - {pair: explain, values: 'would refuse this request.* \| 400|as an opaque connection', reason: It says in words that it has no answer.}
 - {pair: explain|age|envoy|release, field: gatewayTopology.proxyProtocol, reason: 'The clients send no PROXY header, which only a new connection needs.'}
-- {pair: explain, values: '\[\]$|413$', field: 'filters.externalAuth|action=CUSTOM', reason: It asks no authorizer.}
+- {pair: explain, values: '\[\]$|413$', field: 'externalAuth|=CUSTOM|ExternalProcessor|inline_?[cC]ode', reason: It asks no authorizer and runs no filter.}
 - {pair: explain, field: 'request.headers\[x-(envoy|forwarded)', reason: It does not know the headers that proxies add.}
 
 - {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin), reason: Envoy is not given patches or plug-ins.}
 - {pair: envoy, field: '\.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy', reason: Envoy does not originate TLS towards workloads.}
 - {pair: envoy, part: response (server|date|x-request-id|x-envoy-upstream-service-time|grpc-message), reason: Each proxy signs and times responses in its way.}
 - {pair: envoy, field: filters.externalAuth, reason: Envoy denies the requests of a route with an authorizer.}
-- {pair: envoy, part: received (x-envoy-original-host|x-envoy-expected-rq-timeout-ms), reason: 'Only Envoy tells the former, and only the node the latter also of an upgrade.'}
+- {pair: envoy, part: (x-envoy-original-host|x-envoy-expected-rq-timeout-ms), reason: 'Only Envoy tells the former, and only the node the latter also of an upgrade.'}
 - {pair: envoy, part: reached, call: ^POST grpc, reason: Envoy repeats a gRPC call that has failed as unavailable. The node does so only if a route asks for it.}
 - {pair: envoy, part: status, values: '^400 ', reason: Only the node refuses a path that an application may take for that of a stricter route.}
 - {pair: envoy, part: status, values: '^413 ', reason: Envoy holds a body against an authorizer's limit only if it arrives in several parts.}
 - {pair: envoy, part: body, values: Jwks remote fetch is failed, reason: Envoy is given a key that nobody has where the issuer's are missing.}
+- pair: envoy
+  part: (tracestate|www-authenticate|location|guard's x-envoy-internal|guard's x-forwarded-for|received host)$
+  reason: Envoy writes these headers a little differently.
+- {pair: envoy, part: x-forwarded-client-cert, values: 'URI=;', reason: The same.}
+- {pair: envoy, part: status|reached, call: x-envoy-retry-on, reason: Envoy takes no caller for an internal one.}
+- {pair: envoy, part: response (set-cookie|s|x-session)$, field: sessionPersistence, reason: Envoy is not given sessions.}
+- {pair: envoy, part: received (x-mesh-s|version), call: listed\.test|alias, reason: Envoy does not tell the endpoints or services of one port apart.}
+- {pair: envoy, part: status, values: 'open \| closed', field: ^(AuthorizationPolicy|RequestAuthentication), reason: With any policy Envoy closes opaque connections to an HTTP port.}
+- {pair: envoy, part: reached, call: ' ws://', field: '[mM]irror', reason: Only Envoy mirrors an upgrade.}
+- {pair: envoy, call: alias, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
+- {pair: envoy, part: x-envoy-original-path, values: token=, reason: Envoy removes a token only from the path.}
 
 # Results of 0.5.0 that were wrong on every way, and additions.
-- {pair: release, part: path$, field: pathNormalization, reason: Open connections between nodes kept the earlier setting.}
-- {pair: release, part: status|reached, field: 'pathNormalization and \.(paths|notPaths)=', reason: The same.}
+- {pair: release, part: path$, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
+- {pair: release, part: status, values: '403', field: '\.(paths|notPaths)=', reason: The same.}
 - {pair: release, part: x-envoy-original-path, values: None$, reason: It was removed between nodes.}
 - {pair: release, part: guard's x-envoy-attempt-count, reason: 'A mirror got the client''s own header, or none, unless the first attempt had begun.'}
 - {pair: release, field: 'Sidecar.egress.hosts=~/', reason: 'The host stayed reachable, with a false warning.'}
+- {pair: release, part: x-envoy-original-path, values: token=, reason: It kept a token that is not to be forwarded.}
+- {pair: release, part: location, field: derivePort=FROM_REQUEST_PORT, reason: It had the port of the caller's proxy.}
+- {pair: release, call: gateway, field: profile=EDGE, reason: The profile's rules for slashes had no effect.}

@@ -64,7 +64,7 @@ routes:
   headers~: *changes
   +rewrite: !one
   - {}
-  - {rewrite: {uri: *rewritten, authority~~: !one [other.test, Other.Test:80, db]}}
+  - {rewrite: {uri: !one [*rewritten, *rewritten, *rewritten, "/admin?v=2"], authority~~: !one [other.test, Other.Test:80, db]}}
   - {rewrite: !one [{uri: *rewritten}, {authority: other.test}, {uriRegexRewrite: {match: "^/[a-z]+/?(.*)", rewrite: !one ['/\1', '//\1']}}]}
   timeout~~: *long
   retries~:
@@ -564,7 +564,7 @@ parts:
     spec: {address: 192.0.2.99, labels: {app: machine}, ports~: {http: 8080}, locality~: east/a, weight~: 3, serviceAccount~: b, network~~: own}
   - {kind: DestinationRule, name: listed, spec: {host: listed.test, trafficPolicy~: *policy}}
 - chance: 0.1
-  targets: ["http://alias:90", "http://alias:90", "grpc://alias:90", "ws://alias:90", "tcp://alias:92"]
+  targets: ["http://alias:90", "http://alias:91", "grpc://alias:90", "ws://alias:90", "tcp://alias:92"]
   objects:
   - kind: Service
     name: alias
@@ -572,6 +572,7 @@ parts:
       selector: *app
       ports:
       - {name: first, port: 90, targetPort: !one [8080, 8083], appProtocol~: !one [http, http2, grpc]}
+      - {name: !one [http, grpc], port: 91, targetPort: 8080}
       - {name: tcp, port: 92, targetPort: 8082}
 - chance: 0.1
   targets: ["http://www.test:80", "tcp://www.test:8082"]

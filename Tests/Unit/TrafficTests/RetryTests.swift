@@ -294,3 +294,20 @@ func `under the default policy what may have been executed is never sent again`(
     }
   }
 }
+
+@Test(arguments: [reset, response(503)]) func `an application's reset counts as a reset and as 503`(seen: AttemptOutcome) {
+  func decision(_ written: RetryPolicy) -> RetryDecision {
+    decide(written, seen, .post) { $0.answerToReset = AttemptResponse(status: 503) }
+  }
+  #expect(isRetry(decision(policy(.reset))))
+  #expect(isRetry(decision(policy(.retriableStatusCodes, [503]))))
+  #expect(!decision(policy(.connectFailure)).sendsAgain)
+  #expect(!decision(.istioDefault).sendsAgain)
+}
+
+@Test(arguments: [nil, policy(.retriable4xx)]) func `a call that a local application has not taken goes elsewhere`(
+  written: RetryPolicy?
+) {
+  #expect(decide(written, .connectFailed, .post) { $0.mayRepick = true } == decide(written, .notProcessed, .post))
+  #expect(!decide(written, reset, .post) { $0.mayRepick = true }.sendsAgain)
+}

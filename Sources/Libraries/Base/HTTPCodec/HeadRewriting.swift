@@ -20,10 +20,13 @@ extension RequestHead {
     return setAuthority(new.headers.copy(new.authority))
   }
 
-  /// Makes a path canonical that was changed after the request had been parsed.
-  public mutating func normalisePath(by mode: PathNormalization) throws(MessageError) {
-    guard form != .asterisk, let canonical = try mode.canonical(headers.bytes.span.extracting(path)) else { return }
-    guard setTarget(path: canonical, query: query.map(headers.copy)) else { throw MessageError(.malformedTarget) }
+  /// Makes the target and the authority what the next hop's parser would make of them, after they have been changed.
+  public mutating func readAgain(by normalization: PathNormalization) throws(MessageError) {
+    var options = RequestParser.Options()
+    options.normalization = normalization
+    let parser = RequestParser(options: options)
+    if form != .asterisk { try parser.setPath(target, &self) }
+    try parser.setAuthority(authority, from: &self, isHostField: true)
   }
 
   /// Sets the framing for a body of this length, or of unknown length if nil.

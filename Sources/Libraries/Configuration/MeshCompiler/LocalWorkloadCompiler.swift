@@ -31,13 +31,11 @@ struct LocalWorkloadCompiler {
       candidates = candidates.filter { !isSecondary($0) } + candidates.filter(isSecondary)
       let fronts = servicesBeforePorts(record, among: candidates)
       let behind = fronts.map(\.first)
-      func spoken(_ service: Int, at port: UInt16) -> PortProtocol? {
-        catalog.entries[service].service.ports.first { $0.number == port }?.protocol
-      }
       for (port, service) in behind.enumerated() {
         guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
         // `run` defaults to HTTP when no protocol is given, so a service's declared `http2` takes precedence.
-        if let spoken = spoken(service.service, at: service.port), spoken.isHTTP2 { record.ports[port].protocol = spoken }
+        let spoken = catalog.entries[service.service].service.ports.first { $0.number == service.port }?.protocol
+        if let spoken, spoken.isHTTP2 { record.ports[port].protocol = spoken }
       }
       var workload = LocalWorkload(
         workload: index, identity: entry.identity, address: record.address, ports: record.ports,
@@ -45,14 +43,16 @@ struct LocalWorkloadCompiler {
         isGateway: record.isGateway, health: record.health)
       let written = catalog.writtenFronts(of: record, selectedBy: candidates)
       for (port, selecting) in zip(record.ports, fronts) where selecting.count + written.count > 1 {
-        var shared: [(service: Int, port: UInt16)] = selecting.map { ($0.service, $0.port) }
-        for front in written where !front.isUDP && front.port == port.port {
-          if !shared.contains(where: { $0.service == front.service }) { shared.append((front.service, front.servicePort)) }
+        var services = selecting.map(\.service)
+        for front in written where !front.isUDP && front.port == port.port && !services.contains(front.service) {
+          services.append(front.service)
         }
-        guard shared.count > 1 else { continue }
-        workload.sharedPorts[port.port] = shared.map(\.service)
-        let declaring = shared.filter { spoken($0.service, at: $0.port)?.isHTTP2 == true }
-        if !declaring.isEmpty { workload.http2Services[port.port] = declaring.map(\.service) }
+        if services.count > 1 { workload.sharedPorts[port.port] = services }
+      }
+      for position in record.ports.indices where !entry.record.ports[position].protocol.isHTTP2 {
+        let declared = versions(atPort: position, of: record, among: candidates, written)
+        let disagrees = declared.contains { $0.isHTTP2 != record.ports[position].protocol.isHTTP2 }
+        if disagrees { workload.versions[record.ports[position].port] = declared }
       }
       workload.udpServices = catalog.udpServices(of: record, among: candidates)
       // A workload's port accepts UDP only if a service selects that workload.
@@ -105,5 +105,24 @@ struct LocalWorkloadCompiler {
         return found.map { (index, entry.service.ports[$0].number) }
       }
     }
+  }
+
+  /// What the ports of all services in front of a workload's port declare.
+  private func versions(atPort position: Int, of record: WorkloadRecord, among selecting: [Int], _ written: [WrittenFront])
+    -> [DeclaredVersion]
+  {
+    func declared(by index: Int, where leadsHere: (Int) -> Bool) -> [DeclaredVersion] {
+      let service = catalog.entries[index].service
+      return service.ports.indices.filter(leadsHere).compactMap {
+        DeclaredVersion(of: service.ports[$0], of: service, at: index)
+      }
+    }
+    let bySelector = selecting.flatMap { index in
+      declared(by: index) { EndpointCompiler.target(of: catalog.entries[index], port: $0, in: record) == position }
+    }
+    let byAddress = written.filter { !$0.isUDP && $0.port == record.ports[position].port }.flatMap { front in
+      declared(by: front.service) { catalog.entries[front.service].service.ports[$0].number == front.servicePort }
+    }
+    return bySelector + byAddress
   }
 }

@@ -26,7 +26,6 @@ public struct MeshSettings: Sendable, Hashable {
   /// Whether auto mTLS is on, so that mesh endpoints are called over mutual TLS unless configured otherwise.
   public var usesAutoMTLS = true
   public var keepAlive: TCPKeepAlive?
-  public var upgradesHTTP1 = false
   /// The mesh-wide defaults for the traffic policy sections that a DestinationRule omits.
   public var trafficPolicy: DestinationRule.Blocks?
   public var locality: DestinationRule.LocalitySetting?
@@ -64,7 +63,6 @@ extension MeshSettings {
     settings.usesAutoMTLS = written.usesAutoMTLS ?? usesAutoMTLS
     settings.outboundPolicy = written.outboundPolicy.map { $0 == .allowAny ? .allowAny : .registryOnly } ?? outboundPolicy
     settings.keepAlive = written.keepAlive ?? keepAlive
-    settings.upgradesHTTP1 = written.upgradesHTTP1 ?? upgradesHTTP1
     settings.trafficPolicy = written.trafficPolicy ?? trafficPolicy
     settings.locality = written.locality ?? locality
     settings.exportTo = ExportDefaults(written)
@@ -99,6 +97,7 @@ extension SnapshotSettings {
     var settings = self
     settings.connectTimeout = written.connectTimeout ?? connectTimeout
     settings.pathNormalization = written.pathNormalization ?? pathNormalization
+    settings.upgradesHTTP1 = written.upgradesHTTP1 ?? upgradesHTTP1
     settings.defaultRetry = RetryPolicy(written.httpRetry, over: defaultRetry)
     settings.inboundRetry = RetryPolicy(written.inboundRetry, over: inboundRetry)
     settings.tlsDefaults = written.tlsDefaults

@@ -67,7 +67,7 @@ struct TrafficPolicyCompiler {
     policy.keepAlive = written?.keepAlive ?? settings.keepAlive
     policy.maxConcurrentStreams = limit(written?.maxConcurrentStreams)
     policy.http2KeepAlive = written?.http2KeepAlive
-    if written?.upgradesHTTP1 ?? settings.upgradesHTTP1 { policy.http2 = .always }
+    if written?.upgradesHTTP1 ?? settings.snapshot.upgradesHTTP1 { policy.http2 = .always }
     if written?.useClientProtocol == true { policy.http2 = .likeClient }
     policy.retryBudget = budget.map {
       ConnectionPoolPolicy.RetryBudget(

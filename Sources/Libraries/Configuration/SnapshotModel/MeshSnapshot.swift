@@ -150,8 +150,8 @@ public struct LocalWorkload: Sendable, Hashable {
   public var services: [Int?]
   /// For each port number that several services target, all of those services.
   public var sharedPorts: [UInt16: [Int]] = [:]
-  /// Those of them that declare their port as HTTP/2 or gRPC.
-  public var http2Services: [UInt16: [Int]] = [:]
+  /// For each port number whose services' ports disagree about the version of HTTP, what each of those declares.
+  public var versions: [UInt16: [DeclaredVersion]] = [:]
   /// The services that target each UDP port.
   public var udpServices: [UInt16: [Int]] = [:]
   /// The index of the service that the workload registered with, which also covers its undeclared ports.

@@ -18,3 +18,20 @@ extension LocalWorkload {
     return ports[index].protocol == .http ? .auto : ports[index].protocol
   }
 }
+
+/// The version of HTTP that a service's port declares for a workload's port.
+public struct DeclaredVersion: Sendable, Hashable {
+  /// An index into `MeshSnapshot.services`.
+  public let service: Int
+  public let servicePort: UInt16
+  public let isHTTP2: Bool
+
+  /// Nil if the port declares none.
+  public init?(of port: Service.Port, of service: Service, at index: Int) {
+    let declared = service.declaration(of: port)
+    guard declared == .http || declared.isHTTP2 else { return nil }
+    self.service = index
+    servicePort = port.number
+    isHTTP2 = declared.isHTTP2
+  }
+}

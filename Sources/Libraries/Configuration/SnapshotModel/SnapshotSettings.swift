@@ -11,6 +11,8 @@ public struct SnapshotSettings: Sendable, Hashable {
   public var defaultRetry = RetryPolicy.istioDefault
   /// The retry policy for requests to this node's applications.
   public var inboundRetry = RetryPolicy.istioInboundDefault
+  /// `h2UpgradePolicy: UPGRADE` for the whole mesh.
+  public var upgradesHTTP1: Bool = false
   public var pathNormalization = PathNormalizationMode.byDefault
   /// The defaults for TLS with peers outside the mesh.
   public var tlsDefaults = TLSDefaults()

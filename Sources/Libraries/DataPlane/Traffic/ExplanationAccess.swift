@@ -73,11 +73,12 @@ extension Explanation {
     return head
   }
 
-  /// Shows the path that a workload's policies and application get, where a rewrite has left one that is not canonical.
+  /// Shows the path that a workload's policies and application get, where a rewrite has left one that is not canonical, or a query.
   public mutating func add(pathAtWorkloadOf head: RequestHead, by mode: PathNormalization) {
-    let rewritten = delivered(head)
-    guard let path = try? mode.canonical(rewritten.headers.copy(rewritten.path).span) else { return }
-    add(Self.pathAtWorkload, String(decoding: path, as: UTF8.self))
+    var read = delivered(head)
+    let rewritten = read.headers.copy(read.path)
+    guard (try? read.readAgain(by: mode)) != nil, read.headers.copy(read.path) != rewritten else { return }
+    add(Self.pathAtWorkload, read.headers.text(read.path))
   }
 
   public mutating func add(caller: String) { add("caller", caller) }

@@ -94,10 +94,11 @@ struct GatewayPortReview {
     }
   }
 
-  /// The new ports of the Gateways that a Service moves. Whoever edits a Gateway itself has asked for its ports.
+  /// The new ports of the Gateways that a Service moves. Whoever edits a Gateway's `spec` has asked for its ports.
   private func movedByService(from before: Ports, to after: Ports) -> [ObjectKey: [String]] {
     guard change.changed.contains(where: { $0.key.kind == .service }) else { return [:] }
-    let edited = Set(change.changed.map(\.key))
+    let versions = Dictionary(grouping: change.changed, by: \.key)
+    let edited = Set(versions.filter { $0.value.count == 1 || $0.value[0].spec != $0.value[1].spec }.keys)
     var found: [ObjectKey: [String]] = [:]
     for (port, served) in after {
       for key in served.subtracting(before[port] ?? []).subtracting(edited) { found[key, default: []].append(port.place.name) }

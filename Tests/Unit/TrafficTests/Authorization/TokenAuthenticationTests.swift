@@ -28,6 +28,9 @@ import Testing
     #expect(query.claims != nil && query.head.hasPrefix("GET /x?b=1&c HTTP/1.1\r\n"))
     let alone = try self.answer([Self.rule()], target: "/x?access_token=\(Self.jane)")
     #expect(alone.claims != nil && alone.head.hasPrefix("GET /x HTTP/1.1\r\n"))
+    let before = "x-envoy-original-path: /old?access_token=\(Self.jane)&c"
+    let rewritten = try self.answer([Self.rule()], before, target: "/x?access_token=\(Self.jane)&c")
+    #expect(rewritten.head.contains("x-envoy-original-path: /old?c\r\n"))
   }
 
   @Test func `places that are written replace the usual ones`() throws {

@@ -25,7 +25,7 @@ extension RequestHead {
   /// the workload's node reads it anew. This does the same within a node. Returns the reply to a request that is invalid now.
   @inline(__always) mutating func arrive(at target: InboundTarget, in state: ServingState, on worker: Worker) -> LocalReply? {
     do throws(MessageError) {
-      try normalisePath(by: state.pathNormalization)
+      try readAgain(by: state.pathNormalization)
     } catch {
       return ProxyReply(error).answer
     }

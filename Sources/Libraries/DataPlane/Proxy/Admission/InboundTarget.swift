@@ -22,6 +22,8 @@ struct InboundTarget: Sendable, Hashable {
   var isNew = false
   /// Several services share the port, and the call does not identify one of them unambiguously.
   var isAmbiguous = false
+  /// The services' ports in front of it disagree about the version of HTTP, so that the called one decides.
+  var hasSeveralVersions: Bool = false
   /// The workload has the label of `LegacyHTTP`.
   var isLegacyHTTP = false
   /// The workload was not registered with this port, so the kernel has to say whether it is the one that listens there.
@@ -77,6 +79,7 @@ struct InboundTargets: Sendable {
           endpoint: UpstreamKey.endpoint(workload.address, port.port),
           cluster: workload.inbound.indices.contains(position) ? workload.inbound[position] : nil)
         target.isAmbiguous = workload.sharedPorts[port.port] != nil
+        target.hasSeveralVersions = workload.versions[port.port] != nil
         target.isLegacyHTTP = LegacyHTTP.isSet(in: facts.labels)
         byWorkload[index].append(target)
         named.append((Self.serverName(port.port, facts), target))

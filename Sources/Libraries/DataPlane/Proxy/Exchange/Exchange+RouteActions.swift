@@ -47,7 +47,8 @@ extension Exchange {
     case .redirect:
       guard let route, case .redirect(let redirect) = route.action else { return reply(.noRoute) }
       var location: [UInt8] = []
-      let context = RequestContext(port: caller.port.address.port ?? 80, isHTTPS: isHTTPS)
+      let port = isGateway ? caller.port.address.port ?? 80 : routeContext.port
+      let context = RequestContext(port: port, isHTTPS: isHTTPS)
       PathRewriting.appendLocation(
         of: head, context, route, redirect, match: routing.plan.route?.match, to: &location)
       self.redirect(status: redirect.status, to: location)

@@ -319,16 +319,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     limitTime()
     applyRequestChanges()
     if routing.areMirrorsDue, body.hasEnded { sendMirrors(body.replay) }
-    guard routing.plan.mirrors == 0 || mirrorWhatHasArrived() else { return }
     beginAttempt()
-  }
-
-  /// A workload of this node may refuse the request at once, which would leave no time for its copies. False if it has ended.
-  @inline(never) private func mirrorWhatHasArrived() -> Bool {
-    let request = serial
-    markAttempt()
-    pumpRequestBody()
-    return serial == request && phase.isDeciding
   }
 
   func route(at gateway: Int, claims: VerifiedClaims?) {
@@ -565,6 +556,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Picks the endpoint for this attempt and obtains a connection to it.
   func beginAttempt() {
     if let managed, !managed.mayBeginAttempt() { return }
+    if routing.plan.mirrors != 0, retries.attempts == 0, !mirrorWhatHasArrived() { return }
     phase.beginAttempt()
     attempt.isReady = false
     attempt.began = now
@@ -825,9 +817,21 @@ final class Exchange: UpstreamObserver, TimerHandler {
     var client = lend(&state) { $0.clientAddresses.client(of: caller, at: target) }
     if isLimited { client = client.map { TransparentProxy.standIn(isV6: $0.isV6) } }
     if let client { key.keep(for: client) }
-    let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
+    let http2 = speaksHTTP2(at: target)
     guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }
     connectAnew(key, place.host, place.port, nil, client.map { .transparent(client: $0) } ?? .plain, http2: http2)
+  }
+
+  /// gRPC needs HTTP/2. It goes without only where the port is declared as HTTP/1.1, and no setting asks for an upgrade.
+  @inline(__always) private func speaksHTTP2(at target: InboundTarget) -> Bool {
+    if isGRPC, target.declared != .http || isUpgradeAskedFor { return true }
+    guard target.hasSeveralVersions else { return target.protocol.isHTTP2 }
+    return state.speaksHTTP2(at: target, calledAt: clusterOfLocalCall.map { snapshot.clusters[$0].port } ?? head.port ?? 80)
+  }
+
+  private var isUpgradeAskedFor: Bool {
+    let pools = [inboundAdmission?.limits?.pool, clusterOfLocalCall.map { snapshot.clusters[$0].connectionPool }]
+    return snapshot.settings.upgradesHTTP1 || pools.contains { ($0?.http2 ?? .byPort) != .byPort }
   }
 
   /// Connects to an application that terminates the caller's TLS itself.
@@ -845,7 +849,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func connectTransparently() {
     guard let inboundAdmission else { return }
     var place = EndpointAddress(inboundAdmission, for: caller, in: state)
-    let http2 = place.speaksHTTP2 || inboundAdmission.target.declared == .auto && isGRPC
+    let http2 = speaksHTTP2(at: inboundAdmission.target)
     if !reuse(&place.key, http2: http2) { connectAnew(place.key, place.host, place.port, nil, place.security, http2: http2) }
   }
 
@@ -1098,6 +1102,14 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   private var requestTrailers: HeaderBlock? {
     if let filters { filters.requestTrailers } else { lend(&client) { $0?.requestTrailers } }
+  }
+
+  /// A workload of this node may refuse the request at once, which would leave no time for its copies. False if it has ended.
+  @inline(never) private func mirrorWhatHasArrived() -> Bool {
+    let request = serial
+    markAttempt()
+    pumpRequestBody()
+    return serial == request && phase.awaitsResponse
   }
 
   /// Mirrors the request once it is complete and admitted. A request too long to buffer is not mirrored.
@@ -1937,11 +1949,12 @@ final class Exchange: UpstreamObserver, TimerHandler {
       let flow = worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) }
       RequestEntry(exchange: self).count(flow, finished.result, nanoseconds: finished.waitNanoseconds)
     }
+    let isShown = trace != nil || state.isLogging || inboundAdmission?.span != nil
+    if isShown { original.target = LoggedCredentials.mask(in: self) }
     // Record the server-side metrics if the destination workload is on this node.
     if let target = inboundAdmission?.target ?? peers.inbound {
       countAtWorkload(target, finished)
     }
-    if head.query != nil, trace != nil || state.isLogging { original.target = LoggedCredentials.mask(in: self) }
     if let trace {
       self.trace = nil
       tracing.endTrace(trace, finished)

@@ -67,17 +67,17 @@ extension ServingState {
       return target
     }
     var target = inboundTargets.port(endpoint.port, ofLocal: local, at: endpoint.address)
-    choose(service, at: &target)
+    target.service = service
     target.isAmbiguous = false
     return target
   }
 
-  /// Several services may declare other protocols for one port. The application is called in that of the called one.
-  @inline(__always) private func choose(_ service: Int?, at target: inout InboundTarget) {
-    guard exchange(&target.service, with: service) != service, let service,
-      snapshot.localWorkloads[target.localWorkload].http2Services[target.port]?.contains(service) == true
-    else { return }
-    target.protocol = .http2
+  /// Whether the application gets HTTP/2 for a call to this port of the target's service. Another node does not tell the port, so
+  /// that may be one that the service lacks.
+  @inline(never) func speaksHTTP2(at target: InboundTarget, calledAt port: UInt16) -> Bool {
+    let all = target.isNew ? [] : snapshot.localWorkloads[target.localWorkload].versions[target.port] ?? []
+    let own = all.filter { $0.service == target.service }
+    return (own.first { $0.servicePort == port } ?? own.first)?.isHTTP2 ?? target.protocol.isHTTP2
   }
 
   /// The target for a request that names one of several services. The peer's claim must not bypass a policy: it counts only for a
@@ -89,7 +89,7 @@ extension ServingState {
     let shared = snapshot.localWorkloads[target.localWorkload].sharedPorts[target.port] ?? []
     guard service == target.service || shared.contains(service) else { return target }
     var target = target
-    choose(service, at: &target)
+    target.service = service
     target.isAmbiguous = namesAnotherService(head, than: target)
     return target
   }

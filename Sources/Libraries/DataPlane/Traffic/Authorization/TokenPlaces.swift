@@ -38,13 +38,28 @@ extension TokenRule.Location {
     switch self {
     case .header(let name, _): if let name = HeaderName(bytes: name) { head.headers.remove(name) }
     case .query(let name):
-      guard let query = head.query else { return }
-      let bytes = head.headers.bytes
-      let others = Self.pairs(in: query, of: bytes, separator: ASCII.ampersand).filter { !Self.isNamed(name, $0, bytes) }
-      let rest = Array(others.map { bytes[$0] }.joined(separator: [ASCII.ampersand]))
-      head.setTarget(path: head.headers.copy(head.path), query: rest.isEmpty ? nil : rest)
+      if let query = head.query {
+        let rest = Self.query(query, of: head.headers.bytes, without: name)
+        head.setTarget(path: head.headers.copy(head.path), query: rest.isEmpty ? nil : rest)
+      }
+      Self.remove(name, fromOriginalPathOf: &head)
     case .cookie: break
     }
+  }
+
+  /// A route that has rewritten the path has copied the query into this header.
+  private static func remove(_ name: [UInt8], fromOriginalPathOf head: inout RequestHead) {
+    let bytes = head.headers.bytes
+    guard let field = HeaderName(.originalPath), let value = head.headers.value(.originalPath),
+      let mark = bytes[value].firstIndex(of: ASCII.questionMark)
+    else { return }
+    let rest = query((mark + 1)..<value.upperBound, of: bytes, without: name)
+    head.headers.set(field, Array(bytes[value.lowerBound..<mark]) + (rest.isEmpty ? [] : [ASCII.questionMark] + rest))
+  }
+
+  private static func query(_ query: Range<Int>, of bytes: [UInt8], without name: [UInt8]) -> [UInt8] {
+    let others = pairs(in: query, of: bytes, separator: ASCII.ampersand).filter { !isNamed(name, $0, bytes) }
+    return Array(others.map { bytes[$0] }.joined(separator: [ASCII.ampersand]))
   }
 
   /// Finds the tokens after `prefix`, which may occur anywhere, as in `id=1,jwt=TOKEN`, or repeatedly in joined headers.

@@ -34,7 +34,9 @@ struct EnvoyListeners {
   }
 
   /// Builds an HTTP connection manager without routes.
-  func manager(_ name: String, filters: [V3.HttpFilter], telemetry settings: TelemetrySettings?) -> V3.HttpConnectionManager {
+  func manager(_ name: String, removing: [String] = [], filters: [V3.HttpFilter], telemetry settings: TelemetrySettings?)
+    -> V3.HttpConnectionManager
+  {
     let headers = snapshot.settings.proxy.headers
     let router = V3.Router { $0.suppressEnvoyHeaders = headers.leavesOutDebug }
     let meshHeaders = [EnvoyRoute.sourceHeader, EnvoyRoute.serviceHeader, "x-mesh-header-case"]
@@ -43,7 +45,9 @@ struct EnvoyListeners {
     // Nodes trust these headers of a response, and no client is to see them.
     let ofResponses = meshHeaders + ["x-mesh-reason-phrase", "x-mesh-not-processed"]
     manager.httpFilters =
-      [V3.HttpFilter("mesh-headers", removing: meshHeaders, fromResponses: ofResponses)] + filters + [.router(router)]
+      [V3.HttpFilter("mesh-headers", removing: meshHeaders + removing, fromResponses: ofResponses)] + filters + [
+        .router(router)
+      ]
     manager.serverName = headers.server ?? "istio-envoy"
     if headers.keepsServer { manager.serverHeaderTransformation = .passThrough }
     manager.generateRequestId = !headers.leavesOutRequestID
@@ -65,7 +69,8 @@ struct EnvoyListeners {
   /// Builds an HTTP connection manager that gets the routes of the same name from RDS.
   func routingManager(_ name: String, filters: [V3.HttpFilter]) -> V3.HttpConnectionManager {
     let all = filters + [.faults, V3.HttpFilter(EnvoyRoute.corsFilter, V3.Cors().packed)]
-    var manager = manager(name, filters: all, telemetry: workload.telemetry?.client)
+    // Only the router may tell the path before its rewrite.
+    var manager = manager(name, removing: ["x-envoy-original-path"], filters: all, telemetry: workload.telemetry?.client)
     manager.rds.configSource = .aggregated
     manager.rds.routeConfigName = name
     return manager

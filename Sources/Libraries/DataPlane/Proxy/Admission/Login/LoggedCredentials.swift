@@ -15,13 +15,13 @@ enum LoggedCredentials {
       nil, exchange.route?.origin?.namespace, exchange.peers.destination.map { exchange.snapshot.workloads[$0].namespace },
     ]
     let names: [[UInt8]] = known.filter { places.contains($0.namespace) }.map(\.name) + (isCallback ? [Array("code".utf8)] : [])
+    if let sent = exchange.head.headers.value(.originalPath).flatMap({ exchange.head.masking(names, in: $0) }) {
+      exchange.head.headers.set(Names.originalPath, sent.path + [ASCII.questionMark] + sent.query)
+    }
     guard let masked = exchange.head.masking(names, in: exchange.head.target) else { return original }
     if let sent = original.flatMap({ exchange.head.masking(names, in: $0) }) {
       exchange.head.setTarget(path: sent.path, query: sent.query)
       original = exchange.head.target
-      if exchange.head.headers.contains(.originalPath) {
-        exchange.head.headers.set(Names.originalPath, sent.path + [ASCII.questionMark] + sent.query)
-      }
     }
     exchange.head.setTarget(path: masked.path, query: masked.query)
     return original

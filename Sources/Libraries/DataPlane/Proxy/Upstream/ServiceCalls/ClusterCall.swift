@@ -223,6 +223,9 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
       return EndpointAddress(endpoint, in: cluster, source: source.local, state)
     }
     var place = EndpointAddress(admission, in: state)
+    if admission.target.hasSeveralVersions {
+      place.speaksHTTP2 = state.speaksHTTP2(at: admission.target, calledAt: state.snapshot.clusters[cluster].port)
+    }
     place.originateTLS(ifAskedBy: cluster, source: source.local, at: admission.target, state)
     return place
   }
