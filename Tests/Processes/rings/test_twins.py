@@ -18,7 +18,7 @@ from twin_lab import as_text, make_files
 from twin_play import Twins
 from violations import seeds_of
 
-FIXED = "1-40"
+FIXED = "1-60"
 SHRUNK_MAX = 5
 
 

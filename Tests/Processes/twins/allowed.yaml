@@ -3,7 +3,7 @@
 # Each key but `reason` is a regular expression, and all have to match: `pair`, the `part` that differs, the `values` of both ways, the
 # `call`, and one `field` of the configuration. ` and ` joins two. A rule with only a pair and a field leaves that pair out for such configurations.
 
-- {pair: capture, call: 'www\.test', reason: A captured call to an outside address leaves as it would without the mesh.}
+- {pair: capture, call: 'www\.test', reason: 'A captured call to an outside address leaves as it would without the mesh, and `apply` says so.'}
 - {pair: capture|age, values: unknown name, reason: A captured client resolves names itself.}
 - {pair: version, part: received (version|method)|body, call: 'www\.test', reason: A call to an outside address keeps its protocol.}
 - {pair: version, part: received (version|method), field: useClientProtocol, reason: That is what the field asks for.}

@@ -394,6 +394,36 @@ parts:
   targets: ["http://api:80", "http://api:80", "ws://api:80", "grpc://api:80", "gateway http://shop.test:7000", "gateway http://shop.test:7000"]
   objects:
   - {kind: VirtualService, name: api, spec: {hosts: [api, shop.test], gateways: [mesh, edge], exportTo~~: *exported, http: *rules}}
+# Rules on paths meet the paths that a rewrite makes.
+- chance: 0.2
+  targets: ["gateway http://rewritten.test:7000"]
+  objects:
+  - kind: VirtualService
+    name: rewritten
+    spec:
+      hosts: [rewritten.test]
+      gateways: [edge]
+      http: [{match: [{uri: {prefix: /api}}], rewrite: {uri: !one [/, /, /public/]}, route: [{destination: {host: api, port: {number: 80}}}]}]
+  - kind: AuthorizationPolicy
+    name: paths
+    spec:
+      selector: {matchLabels: {app: api}}
+      action: DENY
+      rules: [{to: [{operation: {ports: ["8080"], +: !one [{paths: [/admin*]}, {paths: [/admin*]}, {notPaths: [/public/*]}]}}]}]
+# A route that every namespace sees leads to what only some see.
+- chance: 0.1
+  targets: ["http://private.test:80"]
+  objects:
+  - kind: ServiceEntry
+    name: private
+    spec:
+      hosts: [private.test]
+      exportTo~: ["."]
+      ports: [{number: 80, name: http, protocol: HTTP}]
+      resolution: STATIC
+      endpoints: [{address: 192.0.2.99, labels: {version: v1}}]
+  - {kind: DestinationRule, name: private, spec: {host: private.test, exportTo: !one [["."], *exported], subsets: [{name: v1, labels: {version: v1}}]}}
+  - {kind: VirtualService, name: private, spec: {hosts: [private.test], http: [{route: [{destination: {host: private.test, subset: v1}}]}]}}
 - chance: 0.05
   targets: ["gateway http://whole.test:7000"]
   objects:
