@@ -161,6 +161,18 @@ class CountedCall(CountedTwoHops):
         super().start()
 
 
+class CountedWithinNode(CountedCall):
+    """The caller and the application have one node."""
+
+    nodes = 1
+    connections, warm_up, rounds = 1, 500, 2000
+
+    def run_workloads(self) -> None:
+        """The first workload gets the outbound port that the clients call."""
+        self.mesh.run_caller("caller", "n0")
+        self.mesh.run("echo", self.site.origin_port, None, node="n0", options=("--address", self.site.origin, "--service-port", "9080"))
+
+
 class CountedTunnels(CountedTwoHops):
     """The same messages, which the nodes do not read."""
 
@@ -370,7 +382,8 @@ WORK = {"one plaintext HTTP/1.1 hop": CountedOneHop, "one hop with 1,000 authori
         "two hops with mTLS, 32 at once": CountedTwoHops, "one hop, 2,000 connections": CountedCrowd,
         "one hop from an HTTP/2 client": CountedHTTP2, "a TLS handshake and one request": CountedHandshakes,
         "one hop, the whole URL as with http_proxy": CountedAbsolute, "two hops with STRICT and a policy": CountedCall,
-        "two hops of opaque TCP": CountedTunnels}
+        "two hops of opaque TCP": CountedTunnels,
+        "a call within a node, with STRICT and a policy": CountedWithinNode}
 # How many system calls a batch shares depends a little on how the nodes' turns meet.
 TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "socketCalls": (1.05, 0.3), "allocations": (1.01, 0.05),
              "referenceCounts": (1.03, 1)}

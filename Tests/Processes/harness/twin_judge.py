@@ -147,12 +147,16 @@ def said(done: subprocess.CompletedProcess[str]) -> dict[str, object]:
 
 def compare_commands(command: str, present: subprocess.CompletedProcess[str], last: subprocess.CompletedProcess[str]) -> list[Difference]:
     """A new field is an addition. A new item, warning or error is none, since scripts count those."""
-    def is_addition(name: str, old: object) -> bool:
-        is_new_field = "." in name and any(known.startswith(name.rpartition(".")[0]) for known in earlier)
-        return " info " in name and (old or set()) <= (now.get(name) or set()) or old is None and is_new_field and " " not in name
+    def is_addition(name: str, gone: object) -> bool:
+        is_new_field = " " not in name and "." in name and any(known.startswith(name.rpartition(".")[0]) for known in earlier)
+        return gone is None and (" info " in name or is_new_field and name not in earlier)
+
+    def only(these: object, those: object) -> object:
+        return (these - those or None) if isinstance(these, set) and isinstance(those, set) else these
 
     now, earlier = said(present), said(last)
-    return [Difference(RELEASE, f"{command} {name.strip()}", new, old) for name, new, old in unequal(now, earlier) if not is_addition(name, old)]
+    changes = [(name, only(new, old), only(old, new)) for name, new, old in unequal(now, earlier)]
+    return [Difference(RELEASE, f"{command} {name.strip()}", new, gone) for name, new, gone in changes if not is_addition(name, gone)]
 
 
 def is_allowed(difference: Difference, case: Case) -> bool:

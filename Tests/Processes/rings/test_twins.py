@@ -12,9 +12,10 @@ import time
 
 import needs
 import pytest
+from objects import document
 from paths import ROOT
-from twin_cases import draw_case, fields
-from twin_lab import as_text, make_files
+from twin_cases import Call, Way, draw_case, fields
+from twin_lab import LabProcess, as_text, make_files
 from twin_play import Twins
 from violations import seeds_of
 
@@ -64,6 +65,17 @@ def test_every_enforced_field_is_drawn_in_a_valid_configuration(mesh_node, varia
         if names & missing and is_valid(objects):
             missing -= names
     assert sorted(missing) == [], "add them to Tests/Processes/twins/grammar.yaml"
+
+
+def test_a_new_default_endpoint_holds_for_the_next_call(mesh_node, variables, own_host):
+    """The twins cannot see this: the old and the new connection of a client share the node's connections to the application."""
+    needs.programs("nft")
+    questions = [(Call("http", "api", 80, way), way) for way in (Way("proxy", "n1"), Way("proxy", "n2"))]
+    with LabProcess(mesh_node, variables) as lab:
+        for port in (8083, 8084):
+            ingress = {"port": {"number": 8080, "name": "http", "protocol": "HTTP"}, "defaultEndpoint": f"0.0.0.0:{port}"}
+            lab.start("apply", document("Sidecar", "api", {"workloadSelector": {"labels": {"app": "api"}}, "ingress": [ingress]})).result()
+            assert [outcome["received"][0]["port"] for outcome in lab.start("answer", questions, 0).result().values()] == [port, port]
 
 
 def test_commands_answer_as_in_the_last_release_while_workloads_come_and_go(twins, pytestconfig):

@@ -8,23 +8,27 @@
 - {pair: version, part: received (version|method)|body, call: 'www\.test', reason: A call to an outside address keeps its protocol.}
 - {pair: version, part: received (version|method), field: useClientProtocol, reason: That is what the field asks for.}
 - pair: node
-  part: response (x-envoy-upstream-service-time|s|x-session|set-cookie)$
+  part: response (x-envoy-upstream-service-time|server|s|x-session|mesh-session-.*|set-cookie)$
   values: None
-  reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed, and begins a session.
-- {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth, reason: The same holds for an authorizer's answer.}
+  reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed and renamed, and begins a session.
+- {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
 - {pair: node, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
 - pair: node|version|capture|age|envoy|release
   part: reached
   values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]'
   call: ^(POST|PUT)
   reason: A request is mirrored once its body has arrived, and a refusal may come first.
+- {pair: node|version|capture|age|release, part: reached, values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]', field: ^(EnvoyFilter|TrafficExt|Wasm), reason: 'The same, while a filter holds its end.'}
 - pair: node|explain|release
   field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
   reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
 
 - {pair: explain, values: 'would refuse this request.* \| 400|as an opaque connection', reason: It says in words that it has no answer.}
 - {pair: explain|age|envoy|release, field: gatewayTopology.proxyProtocol, reason: 'The clients send no PROXY header, which only a new connection needs.'}
-- {pair: explain, values: '\[\]$|413$', field: 'externalAuth|=CUSTOM|ExternalProcessor|inline_?[cC]ode', reason: It asks no authorizer and runs no filter.}
+- {pair: explain, values: '\[\]$|413$', field: externalAuth|=CUSTOM, reason: It asks no authorizer.}
+- {pair: explain, part: status|reached, field: 'ExternalProcessor|inline_?[cC]ode', reason: It runs no filter.}
+- {pair: explain, field: HttpConnectionManager, reason: It does not apply the patches of a workload's listeners.}
+- {pair: explain, call: gateway, field: '[iI]pBlocks and matchLabels.istio', reason: It does not know the address of a gateway's client.}
 - {pair: explain, field: 'request.headers\[x-(envoy|forwarded)', reason: It does not know the headers that proxies add.}
 
 - {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin), reason: Envoy is not given patches or plug-ins.}
@@ -41,12 +45,15 @@
   reason: Envoy writes these headers a little differently.
 - {pair: envoy, part: x-forwarded-client-cert, values: 'URI=;', reason: The same.}
 - {pair: envoy, part: status|reached, call: x-envoy-retry-on, reason: Envoy takes no caller for an internal one.}
-- {pair: envoy, part: response (set-cookie|s|x-session)$, field: sessionPersistence, reason: Envoy is not given sessions.}
+- {pair: envoy, part: response (set-cookie|s|x-session|mesh-session-.*)$, field: sessionPersistence, reason: Envoy is not given sessions.}
 - {pair: envoy, part: received (x-mesh-s|version), call: listed\.test|alias, reason: Envoy does not tell the endpoints or services of one port apart.}
-- {pair: envoy, part: status, values: 'open \| closed', field: ^(AuthorizationPolicy|RequestAuthentication), reason: With any policy Envoy closes opaque connections to an HTTP port.}
+- {pair: envoy, part: status, values: 'open \| closed', field: port.number=8083|=CUSTOM, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
 - {pair: envoy, part: reached, call: ' ws://', field: '[mM]irror', reason: Only Envoy mirrors an upgrade.}
 - {pair: envoy, call: alias, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
 - {pair: envoy, part: x-envoy-original-path, values: token=, reason: Envoy removes a token only from the path.}
+- {pair: envoy, part: x-envoy-original-path, field: envoyDebugHeaders.disabled, reason: Envoy counts it among those headers.}
+- {pair: envoy, part: (x-b3-.*|traceparent)$, field: '[sS]ampling|^Telemetry|[tT]racing', reason: Envoy begins a trace context also for a call that it does not sample.}
+- {pair: envoy, part: x-forwarded-proto, field: remove=x-forwarded-proto, reason: 'Envoy puts in that of the hop, which is https.'}
 
 # Results of 0.5.0 that were wrong on every way, and additions.
 - {pair: release, part: path$, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
@@ -57,3 +64,6 @@
 - {pair: release, part: x-envoy-original-path, values: token=, reason: It kept a token that is not to be forwarded.}
 - {pair: release, part: location, field: derivePort=FROM_REQUEST_PORT, reason: It had the port of the caller's proxy.}
 - {pair: release, call: gateway, field: profile=EDGE, reason: The profile's rules for slashes had no effect.}
+- {pair: release, part: warning IST0101, values: ^None, field: exportTo, reason: It warned although no caller was affected.}
+- {pair: release, field: 'allowOrigins.prefix=\*', part: access-control|status|reached, reason: It admitted no origin.}
+- {pair: release, part: status|reached, call: x-envoy-retry-on, reason: It was ignored at a public address.}

@@ -29,7 +29,7 @@ import Testing
     let alone = try self.answer([Self.rule()], target: "/x?access_token=\(Self.jane)")
     #expect(alone.claims != nil && alone.head.hasPrefix("GET /x HTTP/1.1\r\n"))
     let before = "x-envoy-original-path: /old?access_token=\(Self.jane)&c"
-    let rewritten = try self.answer([Self.rule()], before, target: "/x?access_token=\(Self.jane)&c")
+    let rewritten = try self.answer([Self.rule()], target: "/x?access_token=\(Self.jane)&c", before)
     #expect(rewritten.head.contains("x-envoy-original-path: /old?c\r\n"))
   }
 

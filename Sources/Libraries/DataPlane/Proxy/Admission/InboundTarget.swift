@@ -78,6 +78,11 @@ struct InboundTargets: Sendable {
           protocol: declared.isHTTP2 ? declared : port.protocol, declared: declared,
           endpoint: UpstreamKey.endpoint(workload.address, port.port),
           cluster: workload.inbound.indices.contains(position) ? workload.inbound[position] : nil)
+        let place = target.cluster.flatMap { snapshot.inbound[$0].endpoints.first }
+        // When a Sidecar leads the port elsewhere, the connections to the former place must not be reused.
+        if let place, place.address != workload.address || place.port != port.port {
+          target.endpoint = target.endpoint &* 31 &+ UpstreamKey.endpoint(place.address, place.port)
+        }
         target.isAmbiguous = workload.sharedPorts[port.port] != nil
         target.hasSeveralVersions = workload.versions[port.port] != nil
         target.isLegacyHTTP = LegacyHTTP.isSet(in: facts.labels)
@@ -89,7 +94,6 @@ struct InboundTargets: Sendable {
           datagrams.isAmbiguous = services.count > 1
           udp[Array(Endpoint.MeshRoute.udpPrefix.utf8) + Self.serverName(port.port, facts)] = datagrams
         }
-        let place = target.cluster.flatMap { snapshot.inbound[$0].endpoints.first }
         for (address, port) in [(workload.address, port.port), (place?.address ?? "", place?.port ?? 0)] {
           guard let place = SocketAddress(endpoint: address, port: port) else { continue }
           byAddress[Self.normal(place)] = target

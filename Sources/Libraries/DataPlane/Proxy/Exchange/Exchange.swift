@@ -248,7 +248,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func removeFieldsOfMesh() {
     head.headers.remove(Names.neverFromNodes)
     if !tracing.keepsOperation { head.headers.remove(.decoratorOperation) }
-    if !isFromNodeOfSite { head.headers.remove(.originalPath) }
+    if lend(&head.headers, to: { $0.contains(.originalPath) }), !isFromNodeOfSite { head.headers.remove(.originalPath) }
   }
 
   /// A known calling workload implies that the peer is a node of this site, since only those identify it.

@@ -202,12 +202,15 @@ extension Admission.Refusal {
 
 extension Explanation {
   /// Changes the verdict to a denial if a variant of the path matches a route with stricter access controls.
+  ///
+  /// - Parameter isPatched: EnvoyFilters apply to the gateway, which then looks at the variants of every path.
   public mutating func addPathVariants(
-    of head: RequestHead, at listener: GatewayListener, isHTTPS: Bool, _ claims: VerifiedClaims?
+    of head: RequestHead, at listener: GatewayListener, isHTTPS: Bool, isPatched: Bool, _ claims: VerifiedClaims?
   ) {
-    var context = RequestContext(port: listener.port, isHTTPS: isHTTPS)
-    context.claims = claims
-    guard verdict.kind != .denied, let route = Router.find(head, context, in: listener.table)?.route else { return }
+    var facts = RouteFacts.none
+    var random = SeededGenerator(seed: 0)
+    let plan = Router.route(head, in: [listener], at: 0, isHTTPS: isHTTPS, claims, random: &random, facts: &facts)
+    guard verdict.kind != .denied, facts.isGuarded || isPatched, let route = plan.route else { return }
     let others = OtherRoutes(of: head, on: route, in: listener.table, isHTTPS: isHTTPS, claims)
     if others.haveStricterRoute || listener.refuses(others, beside: route) { refuseAmbiguousPath() }
   }

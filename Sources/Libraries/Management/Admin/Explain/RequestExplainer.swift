@@ -56,7 +56,8 @@ struct RequestExplainer {
       explanation.add([entrance.forOwnResponse(at: gateway, isHTTPS: target.isHTTPS)], isBeforeRoutes: true)
       responsePolicies = explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
       if explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims) {
-        explanation.addPathVariants(of: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
+        let isPatched = snapshot.localWorkloads[gateway.localWorkload].patches != nil
+        explanation.addPathVariants(of: target.head, at: gateway, isHTTPS: target.isHTTPS, isPatched: isPatched, claims)
       }
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
