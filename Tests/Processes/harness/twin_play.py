@@ -17,7 +17,7 @@ from twin_lab import JOB_PORT, LabProcess
 # Addresses, keys, modules, mirrors and Envoy's listeners follow a change a moment later. A difference counts if it outlasts these pauses.
 PAUSES: tuple[float, ...] = (0.02, 0.1, 0.5, 2, 5, 5)
 SHORT_PAUSES: tuple[float, ...] = PAUSES[:3]
-SHRINK_TRIES: int = 150
+SHRINK_TRIES: int = 200
 NEXT_STEPS: dict[str, list[str]] = {"start": ["stop", "crash"], **dict.fromkeys(["stop", "crash", "fail"], ["start", "start", "fail"])}
 
 

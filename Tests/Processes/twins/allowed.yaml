@@ -12,13 +12,14 @@
   values: None
   reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed and renamed, and begins a session.
 - {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
-- {pair: node, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
+- {pair: node|envoy|release, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
 - pair: node|version|capture|age|envoy|release
   part: reached
   values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]'
   call: ^(POST|PUT)
   reason: A request is mirrored once its body has arrived, and a refusal may come first.
 - {pair: node|version|capture|age|release, part: reached, values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]', field: ^(EnvoyFilter|TrafficExt|Wasm), reason: 'The same, while a filter holds its end.'}
+- {pair: node, part: received version|response grpc-, call: ^POST grpc, field: ^Service.ports, reason: 'Only the caller''s node knows all that asks for HTTP/2 at a port which a Service declares as HTTP/1.1.'}
 - pair: node|explain|release
   field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
   reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
@@ -49,11 +50,15 @@
 - {pair: envoy, part: received (x-mesh-s|version), call: listed\.test|alias, reason: Envoy does not tell the endpoints or services of one port apart.}
 - {pair: envoy, part: status, values: 'open \| closed', field: port.number=8083|=CUSTOM, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
 - {pair: envoy, part: reached, call: ' ws://', field: '[mM]irror', reason: Only Envoy mirrors an upgrade.}
-- {pair: envoy, call: alias, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
+- {pair: envoy, call: alias|listed, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
 - {pair: envoy, part: x-envoy-original-path, values: token=, reason: Envoy removes a token only from the path.}
 - {pair: envoy, part: x-envoy-original-path, field: envoyDebugHeaders.disabled, reason: Envoy counts it among those headers.}
 - {pair: envoy, part: (x-b3-.*|traceparent)$, field: '[sS]ampling|^Telemetry|[tT]racing', reason: Envoy begins a trace context also for a call that it does not sample.}
 - {pair: envoy, part: x-forwarded-proto, field: remove=x-forwarded-proto, reason: 'Envoy puts in that of the hop, which is https.'}
+- {pair: envoy, part: path$, values: '\[''//[?'']', reason: Envoy does not merge a path of nothing but slashes.}
+- {pair: envoy, part: x-forwarded-client-cert, field: AllowInsecureFallback, reason: Envoy is not told to ask for a certificate that it need not verify.}
+- {pair: envoy, part: reached|attempt-count, call: hang up, reason: Between Envoys a reset of the application is a 503 like any other.}
+- {pair: envoy, part: received x-request-id, field: requestId.disabled, reason: 'An Envoy gateway that makes no id leaves the client''s.'}
 
 # Results of 0.5.0 that were wrong on every way, and additions.
 - {pair: release, part: path$, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
@@ -67,3 +72,6 @@
 - {pair: release, part: warning IST0101, values: ^None, field: exportTo, reason: It warned although no caller was affected.}
 - {pair: release, field: 'allowOrigins.prefix=\*', part: access-control|status|reached, reason: It admitted no origin.}
 - {pair: release, part: status|reached, call: x-envoy-retry-on, reason: It was ignored at a public address.}
+- {pair: release, part: version|body|grpc-message, field: '=UPGRADE|useClientProtocol', reason: Within a node they changed the protocol of the application.}
+- {pair: release, part: guard's, field: fault.delay, reason: A mirror got the request of before its rewrite.}
+- {pair: release, part: host$, field: authority=Other, reason: Within a node a rewritten authority kept its spelling.}

@@ -24,8 +24,7 @@ extension Exchange {
     var facts = RouteFacts.none
     /// The authorizers of its route have allowed the request.
     var isAuthorized = false
-    /// The request was complete before admission, so its mirror copies are sent once it is admitted.
-    var areMirrorsDue = false
+    var mirrors = Mirrors.tooEarly
     /// The per-attempt headers that a route or a patch has removed.
     var omitted: AttemptHeaders = []
     /// The caller's own settings (`x-envoy-…`), where it sends some.
@@ -38,6 +37,9 @@ extension Exchange {
     /// Nil where the route selects no built-in filter.
     var builtins: BuiltinFilterChain?
   }
+
+  /// Mirrors get the request as its first attempt does, once its body is complete.
+  enum Mirrors { case tooEarly, due, sent }
 
   /// One attempt to get a response from an upstream (Envoy, "upstream request").
   struct Attempt {

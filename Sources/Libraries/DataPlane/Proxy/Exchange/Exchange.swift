@@ -318,7 +318,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if let abort = routing.plan.fault.abort { return reply(.faultAbort(abort)) }
     limitTime()
     applyRequestChanges()
-    if routing.areMirrorsDue, body.hasEnded { sendMirrors(body.replay) }
     beginAttempt()
   }
 
@@ -556,7 +555,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Picks the endpoint for this attempt and obtains a connection to it.
   func beginAttempt() {
     if let managed, !managed.mayBeginAttempt() { return }
-    if routing.plan.mirrors != 0, retries.attempts == 0, !mirrorWhatHasArrived() { return }
+    if routing.plan.mirrors != 0, routing.mirrors == .tooEarly, !mirrorWhatHasArrived() { return }
     phase.beginAttempt()
     attempt.isReady = false
     attempt.began = now
@@ -824,12 +823,13 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// gRPC needs HTTP/2. It goes without only where the port is declared as HTTP/1.1, and no setting asks for an upgrade.
   @inline(__always) private func speaksHTTP2(at target: InboundTarget) -> Bool {
-    if isGRPC, target.declared != .http || isUpgradeAskedFor { return true }
+    if isGRPC, target.declared != .http || isHTTP2AskedFor { return true }
     guard target.hasSeveralVersions else { return target.protocol.isHTTP2 }
     return state.speaksHTTP2(at: target, calledAt: clusterOfLocalCall.map { snapshot.clusters[$0].port } ?? head.port ?? 80)
   }
 
-  private var isUpgradeAskedFor: Bool {
+  private var isHTTP2AskedFor: Bool {
+    if let cluster = clusterOfLocalCall, snapshot.clusters[cluster].protocol != .http { return true }
     let pools = [inboundAdmission?.limits?.pool, clusterOfLocalCall.map { snapshot.clusters[$0].connectionPool }]
     return snapshot.settings.upgradesHTTP1 || pools.contains { ($0?.http2 ?? .byPort) != .byPort }
   }
@@ -1107,15 +1107,16 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// A workload of this node may refuse the request at once, which would leave no time for its copies. False if it has ended.
   @inline(never) private func mirrorWhatHasArrived() -> Bool {
     let request = serial
+    routing.mirrors = .due
     markAttempt()
-    pumpRequestBody()
+    if body.hasEnded { sendMirrors(body.replay) } else { pumpRequestBody() }
     return serial == request && phase.awaitsResponse
   }
 
-  /// Mirrors the request once it is complete and admitted. A request too long to buffer is not mirrored.
+  /// Mirrors the request once it is complete, admitted and rewritten. A request too long to buffer is not mirrored.
   func sendMirrors(_ body: [UInt8]) {
-    routing.areMirrorsDue = pipeline?.isPausedBeforeUpstream == true
-    guard !routing.areMirrorsDue, let mirrors = route?.mirrors else { return }
+    guard routing.mirrors == .due, let mirrors = route?.mirrors else { return }
+    routing.mirrors = .sent
     for index in mirrors.indices.prefix(TrafficLimits.mirrorsMax) where routing.plan.mirrors & (1 << UInt32(index)) != 0 {
       guard let cluster = mirrors[index].cluster else { continue }
       Mirror.send(self, body, to: cluster)

@@ -21,14 +21,12 @@ final class ExchangeFilters: FilterChainOwner {
   private var responseFraming: BodyFraming?
   private var requestBytes: UInt64 = 0
   private var responseBytes: UInt64 = 0
-  private var hasMirrored: Bool
   private var hasSentContinue = false
   private var hasPausedUpstream = false
 
   init(_ exchange: Exchange) {
     self.exchange = exchange
     chain = FilterChain(on: exchange.worker.loop)
-    hasMirrored = exchange.body.hasEnded
     chain.owner = self
     if exchange.body.hasEnded {
       chain.request.inputHasEnded = true
@@ -183,10 +181,8 @@ final class ExchangeFilters: FilterChainOwner {
   /// Mirrors get the request as it has left the client's filters.
   private func mirror() {
     guard isOpen, exchange.routing.plan.mirrors != 0, exchange.body.isReplayable,
-      !hasMirrored || exchange.routing.areMirrorsDue,
       let body = chain.isMarked ? chain.recorded?.body : exchange.body.replay
     else { return }
-    hasMirrored = true
     exchange.sendMirrors(body)
   }
 
