@@ -59,6 +59,7 @@
 - {pair: envoy, part: x-forwarded-client-cert, field: AllowInsecureFallback, reason: Envoy is not told to ask for a certificate that it need not verify.}
 - {pair: envoy, part: reached|attempt-count, call: hang up, reason: Between Envoys a reset of the application is a 503 like any other.}
 - {pair: envoy, part: received x-request-id, field: requestId.disabled, reason: 'An Envoy gateway that makes no id leaves the client''s.'}
+- {pair: envoy, part: x-forwarded-client-cert, field: setCurrentClientCertDetails.(cert|chain), reason: A node tells whole certificates only at gateways.}
 
 # Results of 0.5.0 that were wrong on every way, and additions.
 - {pair: release, part: path$, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
