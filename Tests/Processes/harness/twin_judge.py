@@ -37,6 +37,7 @@ class Difference:
     other: object
     call: Call | None = None
     ways: tuple[Way, ...] = ()
+    status: object = None
 
     @property
     def kind(self) -> tuple[str, str]:
@@ -88,7 +89,7 @@ def unequal(one: dict[str, object], other: dict[str, object]) -> list[tuple[str,
 
 
 def compare(pair: str, call: Call, ways: tuple[Way, Way], one: dict, other: dict) -> list[Difference]:
-    return [Difference(pair, *found, call, ways) for found in unequal(parts(one), parts(other))]
+    return [Difference(pair, *found, call, ways, one["status"]) for found in unequal(parts(one), parts(other))]
 
 
 def compare_release(call: Call, ways: list[Way], present: dict, last: dict) -> Iterator[Difference]:
@@ -163,7 +164,8 @@ def is_allowed(difference: Difference, case: Case) -> bool:
     call = difference.call
     subjects = {
         "pair": [difference.pair], "part": [difference.part], "values": [f"{difference.one} | {difference.other}"],
-        "call": [f"{call} {difference.ways[0]}" if call else ""], "field": [f"{name}={value}" for name, value in fields(case.objects)]}
+        "call": [f"{call} {difference.ways[0]} got {difference.status}" if call else ""],
+        "field": [f"{name}={value}" for name, value in fields(case.objects)]}
 
     def holds(rule: dict) -> bool:
         wanted = [(pattern, texts) for key, texts in subjects.items() if key in rule for pattern in rule[key].split(" and ")]

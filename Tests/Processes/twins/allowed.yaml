@@ -1,15 +1,17 @@
 # The differences that the twins may find. docs/reference/differences.md and xds.md state those that users meet.
 #
 # Each key but `reason` is a regular expression, and all have to match: `pair`, the `part` that differs, the `values` of both ways, the
-# `call`, and one `field` of the configuration. ` and ` joins two. A rule with only a pair and a field leaves that pair out for such configurations.
+# `call` with its way and status, and one `field` of the configuration. ` and ` joins two expressions. A rule with only a pair and a field
+# leaves that pair out for such configurations.
 
 - {pair: capture, call: 'www\.test', reason: 'A captured call to an outside address leaves as it would without the mesh, and `apply` says so.'}
 - {pair: capture|age, values: unknown name, reason: A captured client resolves names itself.}
 - {pair: version, part: received (version|method)|body, call: 'www\.test', reason: A call to an outside address keeps its protocol.}
-- {pair: version, part: received (version|method), field: useClientProtocol, reason: That is what the field asks for.}
+- {pair: version, part: received (version|method)|body, field: useClientProtocol, reason: That is what the field asks for.}
 - pair: node
   part: response (x-envoy-upstream-service-time|server|s|x-session|mesh-session-.*|set-cookie)$
   values: None
+  call: got [45]|^POST grpc
   reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed and renamed, and begins a session.
 - {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
 - {pair: node|envoy|release, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
@@ -32,6 +34,7 @@
 - {pair: explain, call: gateway, field: '[iI]pBlocks and matchLabels.istio', reason: It does not know the address of a gateway's client.}
 - {pair: explain, field: 'request.headers\[x-(envoy|forwarded)', reason: It does not know the headers that proxies add.}
 
+# Envoy 1.40.
 - {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin), reason: Envoy is not given patches or plug-ins.}
 - {pair: envoy, field: '\.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy', reason: Envoy does not originate TLS towards workloads.}
 - {pair: envoy, part: response (server|date|x-request-id|x-envoy-upstream-service-time|grpc-message), reason: Each proxy signs and times responses in its way.}
