@@ -86,7 +86,11 @@ class HTTP2Client:
             self._connection.sendall(peer.data_to_send())
             if not (data := self._connection.recv(65536)):
                 raise ConnectionResetError
-            for event in peer.receive_data(data):
+            try:
+                events = peer.receive_data(data)
+            except h2.exceptions.ProtocolError:
+                return {"status": "malformed"}
+            for event in events:
                 if isinstance(event, h2.events.ConnectionTerminated) and event.last_stream_id < stream:
                     raise ConnectionOver
                 if getattr(event, "stream_id", None) != stream:
