@@ -11,7 +11,7 @@
 - pair: node
   part: response (x-envoy-upstream-service-time|server|s|x-session|mesh-session-.*|set-cookie)$
   values: None
-  call: got [45]|^POST grpc
+  call: got [345]|^POST grpc
   reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed and renamed, and begins a session.
 - {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
 - {pair: node|envoy|release, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
@@ -21,21 +21,22 @@
   call: ^(POST|PUT)
   reason: A request is mirrored once its body has arrived, and a refusal may come first.
 - {pair: node|version|capture|age|release, part: reached, values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]', field: ^(EnvoyFilter|TrafficExt|Wasm), reason: 'The same, while a filter holds its end.'}
-- {pair: node, part: received version|response grpc-, call: ^POST grpc, field: ^Service.ports, reason: 'Only the caller''s node knows all that asks for HTTP/2 at a port which a Service declares as HTTP/1.1.'}
+- {pair: node|envoy, part: received version|response grpc-, call: ^POST grpc, field: ^Service.ports, reason: 'Only the caller''s node knows all that asks for HTTP/2 at a port which a Service declares as HTTP/1.1.'}
 - pair: node|explain|release
   field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
   reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
 
 - {pair: explain, values: 'would refuse this request.* \| 400|as an opaque connection', reason: It says in words that it has no answer.}
 - {pair: explain|age|envoy|release, field: gatewayTopology.proxyProtocol, reason: 'The clients send no PROXY header, which only a new connection needs.'}
-- {pair: explain, values: '\[\]$|413$', field: externalAuth|=CUSTOM, reason: It asks no authorizer.}
+- {pair: explain, values: '\[\]$|413$|403$', field: externalAuth|=CUSTOM, reason: It asks no authorizer.}
 - {pair: explain, part: status|reached, field: 'ExternalProcessor|inline_?[cC]ode', reason: It runs no filter.}
+- {pair: explain, part: reached, call: ' (tcp|tls)://', field: \.wasm, reason: Nor does it know that a filter closes an HTTP port to other connections.}
 - {pair: explain, field: HttpConnectionManager, reason: It does not apply the patches of a workload's listeners.}
 - {pair: explain, call: gateway, field: '[iI]pBlocks and matchLabels.istio', reason: It does not know the address of a gateway's client.}
-- {pair: explain, field: 'request.headers\[x-(envoy|forwarded)', reason: It does not know the headers that proxies add.}
+- {pair: explain|envoy, field: 'request.headers\[x-(envoy|forwarded)', reason: 'It does not know the headers that proxies add or remove, and Envoy changes them at another moment.'}
 
 # Envoy 1.40.
-- {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin), reason: Envoy is not given patches or plug-ins.}
+- {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin)|infrastructure.annotations, reason: Envoy is not given patches or plug-ins.}
 - {pair: envoy, field: '\.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy', reason: Envoy does not originate TLS towards workloads.}
 - {pair: envoy, part: response (server|date|x-request-id|x-envoy-upstream-service-time|grpc-message), reason: Each proxy signs and times responses in its way.}
 - {pair: envoy, field: filters.externalAuth, reason: Envoy denies the requests of a route with an authorizer.}
@@ -43,9 +44,9 @@
 - {pair: envoy, part: reached, call: ^POST grpc, reason: Envoy repeats a gRPC call that has failed as unavailable. The node does so only if a route asks for it.}
 - {pair: envoy, part: status, values: '^400 ', reason: Only the node refuses a path that an application may take for that of a stricter route.}
 - {pair: envoy, part: status, values: '^413 ', reason: Envoy holds a body against an authorizer's limit only if it arrives in several parts.}
-- {pair: envoy, part: body, values: Jwks remote fetch is failed, reason: Envoy is given a key that nobody has where the issuer's are missing.}
+- {pair: envoy, part: body, values: Jwks remote fetch is failed|transport failure reason, reason: Each words these failures in its way.}
 - pair: envoy
-  part: (tracestate|www-authenticate|location|guard's x-envoy-internal|guard's x-forwarded-for|received host)$
+  part: (tracestate|www-authenticate|location|guard's x-envoy-internal|guard's x-forwarded-(for|host)|received (x-forwarded-)?host)$
   reason: Envoy writes these headers a little differently.
 - {pair: envoy, part: x-forwarded-client-cert, values: 'URI=;', reason: The same.}
 - {pair: envoy, part: status|reached, call: x-envoy-retry-on, reason: Envoy takes no caller for an internal one.}
@@ -59,23 +60,32 @@
 - {pair: envoy, part: (x-b3-.*|traceparent)$, field: '[sS]ampling|^Telemetry|[tT]racing', reason: Envoy begins a trace context also for a call that it does not sample.}
 - {pair: envoy, part: x-forwarded-proto, field: remove=x-forwarded-proto, reason: 'Envoy puts in that of the hop, which is https.'}
 - {pair: envoy, part: path$, values: '\[''//[?'']', reason: Envoy does not merge a path of nothing but slashes.}
+- {pair: envoy, part: path$|status, field: normalization=NONE and EDGE|[sS]lashes, reason: The node resolves dot segments wherever it treats slashes.}
+- {pair: envoy, part: set-cookie, call: fail once|hang up, reason: Envoy sets its cookie once for each attempt.}
 - {pair: envoy, part: x-forwarded-client-cert, field: AllowInsecureFallback, reason: Envoy is not told to ask for a certificate that it need not verify.}
 - {pair: envoy, part: reached|attempt-count, call: hang up, reason: Between Envoys a reset of the application is a 503 like any other.}
-- {pair: envoy, part: received x-request-id, field: requestId.disabled, reason: 'An Envoy gateway that makes no id leaves the client''s.'}
+- {pair: envoy, part: x-request-id|attempt-count, field: (requestId|attemptCount).disabled, reason: 'An Envoy gateway that writes none leaves the client''s.'}
+- {pair: envoy, part: response access-control, call: 'got [45]|^POST grpc', reason: Envoy's own refusals lack them.}
+- {pair: envoy, call: ^OPTIONS, field: '[cC]ors', reason: 'Envoy answers a preflight after policies and faults, and with more headers.'}
+- {pair: envoy, part: status, values: '^30. \| 403', call: gateway, field: scheme=https|httpsRedirect, reason: Envoy asks for an identity before a redirect to HTTPS.}
+- {pair: envoy, part: PROXY header, reason: Envoy sends none to a workload.}
+- {pair: envoy, part: x-a$, field: route.headers.request and http.headers.request, reason: 'Envoy applies a destination''s header changes before the route''s.'}
+- {pair: envoy, part: reached|status|grpc-status|body, field: 'subset=v9 and [mM]irror|fault.abort', reason: 'Without a destination, only Envoy injects faults and only the node mirrors.'}
 - {pair: envoy, part: x-forwarded-client-cert, field: setCurrentClientCertDetails.(cert|chain), reason: A node tells whole certificates only at gateways.}
 
 # Results of 0.5.0 that were wrong on every way, and additions.
-- {pair: release, part: path$, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
+- {pair: release, part: path$|www-authenticate, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
 - {pair: release, part: status, values: '403', field: '\.(paths|notPaths)=', reason: The same.}
 - {pair: release, part: x-envoy-original-path, values: None$, reason: It was removed between nodes.}
-- {pair: release, part: guard's x-envoy-attempt-count, reason: 'A mirror got the client''s own header, or none, unless the first attempt had begun.'}
+- {pair: release, part: guard's x-envoy-(attempt|expected), reason: 'A mirror got the client''s own headers, or none, unless the first attempt had begun.'}
 - {pair: release, field: 'Sidecar.egress.hosts=~/', reason: 'The host stayed reachable, with a false warning.'}
 - {pair: release, part: x-envoy-original-path, values: token=, reason: It kept a token that is not to be forwarded.}
 - {pair: release, part: location, field: derivePort=FROM_REQUEST_PORT, reason: It had the port of the caller's proxy.}
 - {pair: release, call: gateway, field: profile=EDGE, reason: The profile's rules for slashes had no effect.}
-- {pair: release, part: warning IST0101, values: ^None, field: exportTo, reason: It warned although no caller was affected.}
+- {pair: release, part: warning IST0101, values: ^None, field: '[eE]xportTo', reason: It warned although no caller was affected.}
 - {pair: release, field: 'allowOrigins.prefix=\*', part: access-control|status|reached, reason: It admitted no origin.}
-- {pair: release, part: status|reached, call: x-envoy-retry-on, reason: It was ignored at a public address.}
+- {pair: release, part: status|reached|received, call: x-envoy-retry-on, reason: It was ignored at a public address.}
 - {pair: release, part: version|body|grpc-message, field: '=UPGRADE|useClientProtocol', reason: Within a node they changed the protocol of the application.}
+- {pair: release, part: status, values: '\| 400', field: fault.abort, reason: Fault injection closed the paths beside its route.}
 - {pair: release, part: guard's, field: fault.delay, reason: A mirror got the request of before its rewrite.}
 - {pair: release, part: host$, field: authority=Other, reason: Within a node a rewritten authority kept its spelling.}

@@ -19,6 +19,7 @@ public struct RequestFields: Sendable {
 
   public mutating func begin(_ head: inout RequestHead) {
     head.headers.removeAll()
+    head.method = .get
     for i in pseudo.indices { pseudo[i] = nil }
     sawRegularField = false
     crumbs.removeAll()
@@ -48,6 +49,8 @@ public struct RequestFields: Sendable {
         throw MessageError(.malformedPseudoHeader)
       }
       guard field.value == .valid else { throw MessageError(.malformedFieldValue) }
+      // A later field may be refused, and the refusal of a HEAD request must have no body.
+      if field.kind == .method { head.method = HTTPMethod(value) }
       return pseudo[place] = head.headers.append(value)
     }
     sawRegularField = true
@@ -88,7 +91,6 @@ public struct RequestFields: Sendable {
     let text = head.headers.bytes
     guard name.count <= 32, Bytes.isToken(text.span.extracting(name)) else { throw MessageError(.malformedPseudoHeader) }
     head.methodName = name
-    head.method = HTTPMethod(text.span.extracting(name))
     guard self[.protocolName] == nil || head.method == .connect else {
       throw MessageError(.malformedPseudoHeader)
     }

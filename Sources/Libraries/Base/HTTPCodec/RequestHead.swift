@@ -36,6 +36,9 @@ public struct RequestHead: Sendable {
 
   public init() {}
 
+  /// What is kept of a request that the parser has refused.
+  public init(refused method: HTTPMethod) { self.method = method }
+
   /// Replaces path and query. False, and no change, when the bytes cannot stand in a request line.
   @discardableResult
   public mutating func setTarget(path newPath: [UInt8], query newQuery: [UInt8]?) -> Bool {

@@ -1,3 +1,4 @@
+import HTTPCodec
 import Primitives
 import SnapshotModel
 import Traffic
@@ -52,6 +53,27 @@ struct InboundAdmission {
     let address = (newer ?? state).otherPorts.address(ofPort: target.port, of: workload, at: target.localWorkload)
     // Without an address, return port 0, which the connector reports as a refused connection.
     return address.map { ($0, target.port) } ?? (workload.address, 0)
+  }
+
+  /// Whether the application gets the request by HTTP/2. That is up to its port, wherever the caller runs.
+  ///
+  /// - Parameter cluster: that of a caller on this node.
+  @inline(__always) func speaksHTTP2(
+    to head: borrowing RequestHead, isGRPC: Bool, from cluster: ClusterIndex?, in state: ServingState
+  ) -> Bool {
+    if isGRPC, keepsGRPCOnHTTP2(from: cluster, in: state.snapshot) { return true }
+    guard target.hasSeveralVersions else { return target.protocol.isHTTP2 }
+    // Another node does not tell the called port, so the one in the request's authority stands for it.
+    let called = cluster.map { state.snapshot.clusters[$0].port } ?? head.port ?? 80
+    return state.speaksHTTP2(at: target, calledAt: called)
+  }
+
+  /// gRPC fails over HTTP/1.1. It goes that way only if every declaration says HTTP/1.1, and no setting asks for an upgrade.
+  private func keepsGRPCOnHTTP2(from cluster: ClusterIndex?, in snapshot: MeshSnapshot) -> Bool {
+    if target.declared != .http || snapshot.settings.upgradesHTTP1 { return true }
+    if let limits, limits.pool.http2 != .byPort { return true }
+    guard let cluster else { return false }
+    return snapshot.clusters[cluster].protocol != .http || snapshot.clusters[cluster].connectionPool.http2 != .byPort
   }
 
   /// The workload in another state, an index into its local workloads; nil when it is gone.

@@ -816,22 +816,14 @@ final class Exchange: UpstreamObserver, TimerHandler {
     var client = lend(&state) { $0.clientAddresses.client(of: caller, at: target) }
     if isLimited { client = client.map { TransparentProxy.standIn(isV6: $0.isV6) } }
     if let client { key.keep(for: client) }
-    let http2 = speaksHTTP2(at: target)
+    let http2 = applicationSpeaksHTTP2
     guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }
     connectAnew(key, place.host, place.port, nil, client.map { .transparent(client: $0) } ?? .plain, http2: http2)
   }
 
-  /// gRPC needs HTTP/2. It goes without only where the port is declared as HTTP/1.1, and no setting asks for an upgrade.
-  @inline(__always) private func speaksHTTP2(at target: InboundTarget) -> Bool {
-    if isGRPC, target.declared != .http || isHTTP2AskedFor { return true }
-    guard target.hasSeveralVersions else { return target.protocol.isHTTP2 }
-    return state.speaksHTTP2(at: target, calledAt: clusterOfLocalCall.map { snapshot.clusters[$0].port } ?? head.port ?? 80)
-  }
-
-  private var isHTTP2AskedFor: Bool {
-    if let cluster = clusterOfLocalCall, snapshot.clusters[cluster].protocol != .http { return true }
-    let pools = [inboundAdmission?.limits?.pool, clusterOfLocalCall.map { snapshot.clusters[$0].connectionPool }]
-    return snapshot.settings.upgradesHTTP1 || pools.contains { ($0?.http2 ?? .byPort) != .byPort }
+  private var applicationSpeaksHTTP2: Bool {
+    let cluster = clusterOfLocalCall
+    return lend(ifSet: &inboundAdmission) { $0.speaksHTTP2(to: head, isGRPC: isGRPC, from: cluster, in: state) } ?? false
   }
 
   /// Connects to an application that terminates the caller's TLS itself.
@@ -849,7 +841,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func connectTransparently() {
     guard let inboundAdmission else { return }
     var place = EndpointAddress(inboundAdmission, for: caller, in: state)
-    let http2 = speaksHTTP2(at: inboundAdmission.target)
+    let http2 = applicationSpeaksHTTP2
     if !reuse(&place.key, http2: http2) { connectAnew(place.key, place.host, place.port, nil, place.security, http2: http2) }
   }
 
@@ -1234,7 +1226,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if isNotProcessed || response.status >= 400 || routing.overrides != nil || response.headers.contains(.grpcStatus) {
       info.cause = attempt.isMesh ? CauseField.read(response.headers) : nil
       let outcome: AttemptOutcome = isNotProcessed ? .notProcessed : .response(attemptResponse(response))
-      if retryAtWorkload(retryInput(after: outcome)) || tryAgain(after: outcome, isSent: !isNotProcessed) { return }
+      var input = retryInput(after: outcome)
+      input.isSent = !isNotProcessed
+      if retryAtWorkload(input) || carryOut(RetryDecision(input, random: &worker.random), for: input) { return }
       let isFailureOfMesh = isNotProcessed || info.cause != nil && response.status >= 500
       if isFailureOfMesh, let earlier = retries.earlier?.first { return resume(earlier) }
       managed?.gatewayResponse?.isAnsweredByMesh = isNotProcessed
@@ -1552,9 +1546,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
   }
 
   /// Starts a retry if one is allowed; returns false if this attempt was the last.
-  func tryAgain(after outcome: AttemptOutcome, isSent: Bool = true) -> Bool {
-    var input = retryInput(after: outcome)
-    input.isSent = isSent
+  func tryAgain(after outcome: AttemptOutcome) -> Bool {
+    let input = retryInput(after: outcome)
     return carryOut(RetryDecision(input, random: &worker.random), for: input)
   }
 
@@ -1721,15 +1714,19 @@ final class Exchange: UpstreamObserver, TimerHandler {
   }
 
   /// Responds to bytes that cannot be parsed as a request. They are not routed or attributed to any service.
-  func refuse(_ error: MessageError, since began: Instant) { refuse(ProxyReply(error), since: began) }
+  ///
+  /// - Parameter method: HTTP/1 needs none, because the connection ends with the response.
+  func refuse(_ error: MessageError, answering method: HTTPMethod = .get, since began: Instant) {
+    refuse(ProxyReply(error), answering: method, since: began)
+  }
 
   func refuse(status: Int, details: String, since began: Instant) {
     let answer = LocalReply(status: UInt16(clamping: status), body: "", flags: .downstreamProtocolError, details: details)
-    refuse(ProxyReply(answer, closes: true), since: began)
+    refuse(ProxyReply(answer, closes: true), answering: .get, since: began)
   }
 
-  private func refuse(_ answer: ProxyReply, since began: Instant) {
-    head = RequestHead()
+  private func refuse(_ answer: ProxyReply, answering method: HTTPMethod, since began: Instant) {
+    head = RequestHead(refused: method)
     reset(at: began)
     worker.counters.requestsRefused += 1
     manager = state.manager(of: caller)

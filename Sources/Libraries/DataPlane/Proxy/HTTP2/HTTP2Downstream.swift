@@ -43,7 +43,7 @@ final class HTTP2Downstream: Downstream {
 
   func refuse(_ stream: HTTP2Stream, _ error: MessageError) {
     take(stream, ends: false)
-    exchange.refuse(error, since: connection.worker.loop.now)
+    exchange.refuse(error, answering: stream.request.method, since: connection.worker.loop.now)
   }
 
   private func take(_ stream: HTTP2Stream, ends: Bool) {

@@ -72,8 +72,7 @@ extension ServingState {
     return target
   }
 
-  /// Whether the application gets HTTP/2 for a call to this port of the target's service. Another node does not tell the port, so
-  /// that may be one that the service lacks.
+  /// Whether the application gets HTTP/2 for a call to this port of the target's service, or else to its first port.
   @inline(never) func speaksHTTP2(at target: InboundTarget, calledAt port: UInt16) -> Bool {
     let all = target.isNew ? [] : snapshot.localWorkloads[target.localWorkload].versions[target.port] ?? []
     let own = all.filter { $0.service == target.service }

@@ -12,12 +12,12 @@ struct EndpointAddress {
   /// Other nodes always speak HTTP/2, other endpoints by the protocol of their port.
   var speaksHTTP2: Bool
 
-  /// To an application of this node, in the protocol of its port.
-  init(_ inboundAdmission: InboundAdmission, in state: ServingState) {
+  /// To an application of this node.
+  init(_ inboundAdmission: InboundAdmission, in state: ServingState, http2: Bool = false) {
     key = UpstreamKey(toApplication: inboundAdmission.target.endpoint)
     (host, port) = inboundAdmission.application(in: state)
     security = .plain
-    speaksHTTP2 = inboundAdmission.target.protocol.isHTTP2
+    speaksHTTP2 = http2
   }
 
   /// Reaches a local application with the address and TLS settings that were configured for another destination.

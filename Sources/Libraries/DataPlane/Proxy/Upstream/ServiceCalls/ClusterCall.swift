@@ -206,9 +206,9 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     key.isMirror = terms.isMirror && inboundAdmission?.limits == nil
     if key.isMesh { tellNode() } else { head.headers.remove(Names.betweenNodes) }
     if !key.isMesh, inboundAdmission == nil { CallDepth.remove(from: &head) }
-    let declared = inboundAdmission?.target.declared ?? target.protocol
-    // gRPC uses HTTP/2 whatever the port declares, but a mirrored request uses the protocol that the original would.
-    let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (declared == .auto || !terms.isMirror)
+    // The proxy's own gRPC calls use HTTP/2 whatever the port declares. A mirror gets the protocol that the original would.
+    let needsHTTP2 = terms.isGRPC && (!terms.isMirror || target.protocol == .auto)
+    let speaksHTTP2 = address.speaksHTTP2 || needsHTTP2
     if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) {
       return begin(on: place, isReady: place.isReady)
     }
@@ -222,10 +222,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     if let endpoint, admission.addressed?.isUsual == false {
       return EndpointAddress(endpoint, in: cluster, source: source.local, state)
     }
-    var place = EndpointAddress(admission, in: state)
-    if admission.target.hasSeveralVersions {
-      place.speaksHTTP2 = state.speaksHTTP2(at: admission.target, calledAt: state.snapshot.clusters[cluster].port)
-    }
+    let http2 = admission.speaksHTTP2(to: head, isGRPC: terms.isGRPC, from: cluster, in: state)
+    var place = EndpointAddress(admission, in: state, http2: http2)
     place.originateTLS(ifAskedBy: cluster, source: source.local, at: admission.target, state)
     return place
   }
