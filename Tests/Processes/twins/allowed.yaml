@@ -60,7 +60,7 @@
 - {pair: envoy, part: (x-b3-.*|traceparent)$, field: '[sS]ampling|^Telemetry|[tT]racing', reason: Envoy begins a trace context also for a call that it does not sample.}
 - {pair: envoy, part: x-forwarded-proto, field: remove=x-forwarded-proto, reason: 'Envoy puts in that of the hop, which is https.'}
 - {pair: envoy, part: path$, values: '\[''//[?'']', reason: Envoy does not merge a path of nothing but slashes.}
-- {pair: envoy, part: path$|status, field: normalization=NONE and EDGE|[sS]lashes, reason: The node resolves dot segments wherever it treats slashes.}
+- {pair: envoy, part: path$|status, field: 'normalization=NONE and EDGE|[sS]lashes', reason: The node resolves dot segments wherever it treats slashes.}
 - {pair: envoy, part: set-cookie, call: fail once|hang up, reason: Envoy sets its cookie once for each attempt.}
 - {pair: envoy, part: x-forwarded-client-cert, field: AllowInsecureFallback, reason: Envoy is not told to ask for a certificate that it need not verify.}
 - {pair: envoy, part: reached|attempt-count, call: hang up, reason: Between Envoys a reset of the application is a 503 like any other.}
