@@ -20,10 +20,9 @@ extension ProcessTests {
       let change = ConfigChange(
         .apply([.init(name: "test.yaml", text: Self.gateway)], isStrict: false), author: "test")
       let reply = try await node.configuration.submit(change, deadline: .now + .seconds(30))
-      #expect(
-        reply.isAccepted
-          && reply.findings.filter { $0.severity > .info }.map(\.reason) == ["there is no Secret istio-system/shop"],
-        "\(reply.findings)")
+      let opening = "port 8443 of the gateway istio-ingressgateway opens for Gateway default/entrance"
+      #expect(reply.isAccepted)
+      #expect(reply.findings.map(\.reason).sorted() == [opening, "there is no Secret istio-system/shop"])
 
       let request = ExplainRequest(
         from: nil, gatewayPort: 8443, namespace: "default", method: "GET", url: "https://shop.example/", headers: [])

@@ -286,6 +286,21 @@ def test_envoy_gateway_treats_slashes_and_origins_like_a_node(mesh):
         mesh.apply(mesh_config(PROVIDERS))
 
 
+def test_apply_names_the_ports_of_an_envoy_gateway(mesh):
+    server = {"port": {"number": 8082, "name": "http", "protocol": "HTTP"}, "hosts": ["*"]}
+    with mesh.applied(document("Gateway", "more", {"selector": {"istio": "ingressgateway"}, "servers": [server]})) as said:
+        assert "port 8082 of the gateway edge-v1 opens" in said
+
+
+def test_no_internal_header_leaves_envoy_with_an_upgrade_that_is_ignored(mesh):
+    route = {"hosts": ["web.test"], "gateways": ["entrance"], "http": [{"route": [{"destination": {"host": "web", "subset": "v1"}}]}]}
+    place, headers = (mesh.envoy_gateway, 8080), {"host": "web.test"}
+    with mesh.applied(document("VirtualService", "web", route)):
+        becomes(lambda: request(place, "/", headers)[0], 200)
+        status, fields, _ = request(place, "/", headers | {"connection": "upgrade", "upgrade": "websocket"})
+        assert (status, [name for name in fields if name.startswith("x-mesh")]) == (101, [])
+
+
 def test_a_global_rate_limit_denies_at_envoy(mesh):
     proxy = mesh.proxy("plain")
     becomes(lambda: request(proxy, "http://sidecar:9080/")[0], 200)

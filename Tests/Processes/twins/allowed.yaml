@@ -6,7 +6,7 @@
 
 - {pair: capture, call: 'www\.test', reason: 'A captured call to an outside address leaves as it would without the mesh, and `apply` says so.'}
 - {pair: capture|age, values: unknown name, reason: A captured client resolves names itself.}
-- {pair: version, part: received (version|method)|body, call: 'www\.test', reason: A call to an outside address keeps its protocol.}
+- {pair: version, part: received (version|method)|body, call: 'www\.test|carried', reason: 'A call to an outside address keeps its protocol, and so does one that is passed on unread.'}
 - {pair: version, part: received (version|method)|body, field: useClientProtocol, reason: That is what the field asks for.}
 - pair: node
   part: response (x-envoy-upstream-service-time|server|s|x-session|mesh-session-.*|set-cookie)$
@@ -31,6 +31,7 @@
 - {pair: explain, values: '\[\]$|413$|403$', field: externalAuth|=CUSTOM, reason: It asks no authorizer.}
 - {pair: explain, part: status|reached, field: 'ExternalProcessor|inline_?[cC]ode', reason: It runs no filter.}
 - {pair: explain, part: reached, call: ' (tcp|tls)://', field: \.wasm, reason: Nor does it know that a filter closes an HTTP port to other connections.}
+- {pair: explain, call: carried, reason: It does not look for requests inside a TCP route.}
 - {pair: explain, field: HttpConnectionManager, reason: It does not apply the patches of a workload's listeners.}
 - {pair: explain, call: gateway, field: '[iI]pBlocks and matchLabels.istio', reason: It does not know the address of a gateway's client.}
 - {pair: explain|envoy, field: 'request.headers\[x-(envoy|forwarded)', reason: 'It does not know the headers that proxies add or remove, and Envoy changes them at another moment.'}
@@ -59,6 +60,7 @@
 - {pair: envoy, part: x-envoy-original-path, field: envoyDebugHeaders.disabled, reason: Envoy counts it among those headers.}
 - {pair: envoy, part: (x-b3-.*|traceparent)$, field: '[sS]ampling|^Telemetry|[tT]racing', reason: Envoy begins a trace context also for a call that it does not sample.}
 - {pair: envoy, part: x-forwarded-proto, field: remove=x-forwarded-proto, reason: 'Envoy puts in that of the hop, which is https.'}
+- {pair: envoy, part: x-forwarded-proto|x-envoy-, call: carried, reason: 'The same, and it takes what comes inside a TCP route for the word of a proxy.'}
 - {pair: envoy, part: path$, values: '\[''//[?'']', reason: Envoy does not merge a path of nothing but slashes.}
 - {pair: envoy, part: path$|status, field: 'normalization=NONE and EDGE|[sS]lashes', reason: The node resolves dot segments wherever it treats slashes.}
 - {pair: envoy, part: set-cookie, call: fail once|hang up, reason: Envoy sets its cookie once for each attempt.}
@@ -69,6 +71,8 @@
 - {pair: envoy, call: ^OPTIONS, field: '[cC]ors', reason: 'Envoy answers a preflight after policies and faults, and with more headers.'}
 - {pair: envoy, part: status, values: '^30. \| 403', call: gateway, field: scheme=https|httpsRedirect, reason: Envoy asks for an identity before a redirect to HTTPS.}
 - {pair: envoy, part: PROXY header, reason: Envoy sends none to a workload.}
+- {pair: envoy, call: carried, field: proxyProtocol, reason: So the requests behind it are read.}
+- {pair: envoy, field: x-none, reason: 'Envoy leaves a blank before a header''s value, which HTTP/2 forbids.'}
 - {pair: envoy, part: x-a$, field: route.headers.request and http.headers.request, reason: 'Envoy applies a destination''s header changes before the route''s.'}
 - {pair: envoy, part: reached|status|grpc-status|body, field: 'subset=v9 and [mM]irror|fault.abort', reason: 'Without a destination, only Envoy injects faults and only the node mirrors.'}
 - {pair: envoy, part: x-forwarded-client-cert, field: setCurrentClientCertDetails.(cert|chain), reason: A node tells whole certificates only at gateways.}

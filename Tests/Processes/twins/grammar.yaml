@@ -28,7 +28,7 @@ words:
 routes:
 - &ofProxies !one [{x_under: b}, {x-forwarded-proto: https}, {x-forwarded-client-cert: By=route}, {x-envoy-retry-on: 5xx}, {x-forwarded-for: 10.2.2.2}]
 - &changes
-  request~: {set~: {x-a: b, x-d~: "%REQ(x-b)%", +~: *ofProxies}, add~: {x-b: c, x-e~: d}, remove~: !some [x-a, x-c, authorization, x-request-id, x-forwarded-proto]}
+  request~: {set~: {x-a: b, x-d~: "%REQ(x-b)%", x-c~~: "%REQ(x-none)% deny", +~: *ofProxies}, add~: {x-b: c, x-e~: d}, remove~: !some [x-a, x-c, authorization, x-request-id, x-forwarded-proto]}
   response~: {set~: {x-a: b, x-d~: c, server~~: own}, add~: {x-b: c, x-e~: d}, remove~: !some [x-app, server, x-a]}
 - &web !one
   - {host: *service, port: {number: 80}, subset~: !one [v1, v1, v1, v9]}
@@ -447,6 +447,12 @@ parts:
       tls:
       - match: [{+: *opaque, sniHosts: [db.default.svc.cluster.local], port: 8084}, {sniHosts: [db.default.svc.cluster.local], port: 7004}]
         route: [{destination: {host: *service, subset~: v1, port: {number: 8084}}, weight~: 100}]
+- chance: 0.1
+  targets: ["gateway http://carried.test:7002", "gateway http://carried.test:7002", "gateway ws://carried.test:7002", "gateway grpc://carried.test:7002"]
+  objects:
+  - kind: VirtualService
+    name: carried
+    spec: {hosts: [carried.test], gateways: [edge], tcp: [{route: [{destination: {host: *service, port: {number: !one [80, 8081, 8083]}}}]}]}
 - chance: 0.7
   objects:
   - kind: DestinationRule

@@ -218,6 +218,15 @@ func parseRequest(
     }
   }
 
+  @Test func `a value that is written has no blanks around it, like one that is read`() throws {
+    var block = HeaderBlock()
+    let added = try #require(HeaderName("x-added"))
+    let set = try #require(HeaderName("x-set"))
+    block.add(added, " a b\t")
+    block.set(set, Array("  ".utf8))
+    #expect([added, set].map { block.value($0).map { block.text($0) } } == ["a b", ""])
+  }
+
   @Test func `nothing that could split a message is ever written`() throws {
     var block = HeaderBlock()
     let name = try #require(HeaderName("location"))

@@ -163,14 +163,20 @@ public struct HeaderBlock: Sendable {
   }
 
   /// Appends a field. False, and no change, when the value holds CR, LF, NUL or another control byte: nothing that
-  /// could split a message is ever written, wherever the value came from.
+  /// could split a message is ever written, wherever the value came from. Blanks around the value go, as any reader
+  /// would drop them.
   @discardableResult
   public mutating func add(_ name: HeaderName, _ value: Span<UInt8>) -> Bool {
     guard Self.isFieldValue(value) else { return false }
-    let start = bytes.count
-    bytes.appendLine(name: name.prefix.span.extracting(0..<name.count), value: value)
-    noteLine(from: start, name)
+    appendLine(name, value)
     return true
+  }
+
+  @inline(__always) private mutating func appendLine(_ name: HeaderName, _ value: Span<UInt8>) {
+    let start = bytes.count
+    let trimmed = value.extracting(value.indices.trimmingBlanks(in: value))
+    bytes.appendLine(name: name.prefix.span.extracting(0..<name.count), value: trimmed)
+    noteLine(from: start, name)
   }
 
   /// Records the line from `start` to the end of the buffer as a header.
@@ -208,9 +214,7 @@ public struct HeaderBlock: Sendable {
   public mutating func set(_ name: HeaderName, _ value: [UInt8]) -> Bool {
     guard Self.isFieldValue(value.span) else { return false }
     remove(name)
-    let start = bytes.count
-    bytes.appendLine(name: name.prefix.span.extracting(0..<name.count), value: value.span)
-    noteLine(from: start, name)
+    appendLine(name, value.span)
     return true
   }
 

@@ -62,7 +62,7 @@ struct GatewayPortReview {
 
   private func ports(of snapshot: MeshSnapshot) -> Ports {
     var found: Ports = [:]
-    for listener in snapshot.gateways {
+    for listener in snapshot.gateways + snapshot.envoyGateways {
       let workload = snapshot.workloads[snapshot.localWorkloads[listener.localWorkload].workload]
       // The dry run assumes a default gateway where none runs.
       guard sites.contains(where: { $0.name == workload.name && $0.namespace == workload.namespace }) else { continue }

@@ -24,22 +24,40 @@ enum RawHTTP2 {
 
   /// What becomes of stream 1: a status, or a reset.
   static func outcome(_ wire: Wire) -> String {
+    let found: String? = read(wire) { type, _, payload in
+      switch type {
+      case 1: status(payload.first { $0 & 0xE0 != 0x20 } ?? 0)
+      case 3: "reset"
+      case 7: "goaway"
+      default: nil
+      }
+    }
+    return found ?? "closed"
+  }
+
+  /// The body of the response on stream 1.
+  static func body(_ wire: Wire) -> [UInt8] {
+    var body: [UInt8] = []
+    let whole: [UInt8]? = read(wire) { type, flags, payload in
+      if type == 0 { body += payload }
+      let endsStream = type <= 1 && flags & 1 != 0
+      return endsStream ? body : nil
+    }
+    return whole ?? body
+  }
+
+  /// Gives each frame's type, flags and payload to `take` until it has a result. Nil if the connection ends first.
+  private static func read<Result>(_ wire: Wire, take: (UInt8, UInt8, [UInt8]) -> Result?) -> Result? {
     var bytes: [UInt8] = []
     while true {
       let part = wire.receive()
-      if part.isEmpty { return "closed" }
+      if part.isEmpty { return nil }
       bytes += part
       while bytes.count >= 9 {
         let length = Int(bytes[0]) << 16 | Int(bytes[1]) << 8 | Int(bytes[2])
         guard bytes.count >= 9 + length else { break }
-        let (type, payload) = (bytes[3], Array(bytes[9..<(9 + length)]))
+        if let result = take(bytes[3], bytes[4], Array(bytes[9..<(9 + length)])) { return result }
         bytes.removeFirst(9 + length)
-        switch type {
-        case 1: return status(payload.first { $0 & 0xE0 != 0x20 } ?? 0)
-        case 3: return "reset"
-        case 7: return "goaway"
-        default: break
-        }
       }
     }
   }
@@ -107,6 +125,17 @@ enum RawHTTP2 {
     }
     for (outcome, (id, _, expected)) in zip(outcomes, Self.refused) { #expect(outcome == expected, "\(id)") }
     #expect(origin.requests.isEmpty)
+  }
+
+  @Test func `the refusal of a HEAD request has no body`() async throws {
+    let (bodies, _) = try await Self.mesh(Self.origin(http2: false), http2: false).run { port in
+      ["GET", "HEAD"].map { method -> [UInt8] in
+        let wire = Wire.connect(port: port)
+        wire.send(RawHTTP2.request([(":method", method)] + RawHTTP2.get("/a#b").dropFirst()))
+        return RawHTTP2.body(wire)
+      }
+    }
+    #expect(bodies == [Array("Bad Request".utf8), []])
   }
 
   @Test func `what HTTP/1 may not say reaches no application that speaks HTTP/2`() async throws {

@@ -57,7 +57,7 @@ enum ForwardedClientCert {
 }
 
 extension ServingState {
-  fileprivate func certificateHash(ofLocal source: Int?) -> String? {
+  func certificateHash(ofLocal source: Int?) -> String? {
     guard let source, tls.clients.indices.contains(source) else { return nil }
     return (tls.clients[source]?.identity?.chain.first).map { hexString($0.fingerprint) }
   }

@@ -809,6 +809,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if let cluster = clusterOfLocalCall {
       if snapshot.clusters[cluster].tls.originates { return connect(originatingTLSOf: cluster) }
       if inboundAdmission?.hasOnePool == false { key.confine(toPool: lend(&lease) { $0.cluster?.poolHash }) }
+      if target.declared == .tcp { announceClient(to: cluster, by: &key) }
     }
     if !attempt.preface.isEmpty { key.keep(forProxyHeaderOf: caller) }
     // Do not preserve the client address under `maxConnections`: each per-client pool could open one connection too many.

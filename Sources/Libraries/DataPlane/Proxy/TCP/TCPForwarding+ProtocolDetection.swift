@@ -54,7 +54,15 @@ extension TCPForwarding {
     if let limit = snapshot.settings.protocolDetectionTimeout {
       detectionTimer = worker.loop.schedule(after: limit, self)
     }
+    if !heard.isEmpty { judge() }
     listen()
+  }
+
+  func stopListening() {
+    isListening = false
+    listensFor = nil
+    detectionTimer.cancel(on: worker.loop)
+    client.observer = nil
   }
 
   // MARK: Listening
@@ -92,7 +100,7 @@ extension TCPForwarding {
     let heard = heard
     switch HTTPInspector(heard.span) {
     case .undecided: break
-    case .http1, .http2: becomeHTTP()
+    case .http1, .http2: if let listensFor { carryRequests(to: listensFor) } else { becomeHTTP() }
     case .opaque: relayUnread()
     case .tls: judgeHello()
     }
@@ -100,7 +108,8 @@ extension TCPForwarding {
 
   /// SNI routes take precedence over the port's routes.
   private func judgeHello() {
-    guard routeInput.way.isMesh, !caller.callsWorkload, let rules = table?.port(routeInput.request.port)?.serverNames,
+    guard routeInput.way.isMesh, listensFor == nil, !caller.callsWorkload,
+      let rules = table?.port(routeInput.request.port)?.serverNames,
       !rules.isEmpty
     else {
       return relayUnread()
@@ -122,9 +131,7 @@ extension TCPForwarding {
 
   /// The protocol is not HTTP: the bytes so far go to the server with all that follows.
   private func relayUnread() {
-    isListening = false
-    detectionTimer.cancel(on: worker.loop)
-    client.observer = nil
+    stopListening()
     if let pendingRefusal { return refuse(pendingRefusal) }
     if phase == .awaiting {
       timer.cancel(on: worker.loop)
@@ -145,7 +152,7 @@ extension TCPForwarding {
     phase = .listening
     guard greet() else { return close() }
     end.observer = self
-    listen()
+    if isListening { listen() } else { listenFirst() }
     if isListening { hearServer() }
   }
 
@@ -175,15 +182,16 @@ extension TCPForwarding {
   /// Whether a silent client may yet send an HTTP request. If so, its first bytes are awaited, so that it can get an error
   /// response.
   func mayStillSpeakHTTP(_ refusal: Refusal) -> Bool {
-    guard isListening, pendingRefusal == nil, phase == .connecting, refusal != .denied || server == nil else { return false }
-    if refusal == .deniedUnlessHTTP {
+    guard pendingRefusal == nil, phase == .connecting, refusal != .denied || server == nil else { return false }
+    let isDeniedAtHTTPPort = refusal == .denied && listensFor?.declared.isHTTP == true
+    if refusal == .deniedUnlessHTTP || isDeniedAtHTTPPort, isListening || listensFor != nil {
       pendingRefusal = refusal
       timer = worker.loop.schedule(after: state.options.headerTimeout, self)
       // A CONNECT client sends nothing until it gets the response.
-      if !greet() { close() }
+      if !greet() { close() } else if !isListening { listenFirst() }
       return true
     }
-    if client.awaitsAnswer { return false }
+    guard isListening, !client.awaitsAnswer else { return false }
     pendingRefusal = refusal
     timer = worker.loop.schedule(after: ProxyLimits.firstBytesAfterFailure, self)
     return true
@@ -228,23 +236,28 @@ extension TCPForwarding {
 
   /// Serves HTTP that is tunnelled in an HTTP/2 stream, by bridging the stream to the HTTP server with a socket pair.
   private func bridge(to caller: DownstreamConnectionInfo) {
-    guard let pair = try? Socket.pair() else { return close() }
-    let near = SocketEnd(
-      ByteStream(Socket(adopting: pair.0)), address: caller.address, loop: worker.loop)
+    guard let near = connectToHTTPServer(as: caller) else { return close() }
+    phase = .relaying
+    server = near
+    let relay = TCPRelay(client: client, server: near, worker: worker, observer: self)
+    self.relay = relay
+    relay.start(preamble: heard)
+    heard = []
+  }
+
+  /// One end of a socket pair, at whose other end this worker serves HTTP.
+  func connectToHTTPServer(as caller: DownstreamConnectionInfo) -> SocketEnd? {
+    guard let pair = try? Socket.pair() else { return nil }
+    let near = SocketEnd(ByteStream(Socket(adopting: pair.0)), address: caller.address, loop: worker.loop)
     let far = Socket(adopting: pair.1)
     do throws(SystemError) {
       try near.open()
     } catch {
       near.close(abortively: true)
-      return close()
+      return nil
     }
-    phase = .relaying
-    server = near
-    let relay = TCPRelay(client: client, server: near, worker: worker, observer: self)
-    self.relay = relay
     worker.serveHTTP(ByteStream(far), from: caller)
-    relay.start(preamble: heard)
-    heard = []
+    return near
   }
 }
 

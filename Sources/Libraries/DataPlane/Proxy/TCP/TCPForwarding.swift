@@ -31,6 +31,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   // True until the client's protocol is known (see TCPForwarding+ProtocolDetection.swift).
   var isListening = false
+  /// The port of a local workload that may get requests, although the caller's own side does not look for them.
+  var listensFor: InboundTarget?
   /// The client's first bytes; they go to the server in front of the rest.
   var heard: [UInt8] = []
   /// The server's first bytes.
@@ -267,6 +269,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard let target = state.target(of: found, for: cluster.service, latest: worker.state) else {
       return connectFailed(.refused)
     }
+    if !isListening, mayCarryRequests(to: target) { listensFor = target }
     if enter(target) { connectToApplication() }
   }
 
@@ -345,6 +348,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func connectFailed(_ failure: ProxyError.ConnectFailure) {
     guard phase == .connecting else { return }
     timer.cancel(on: worker.loop)
+    listensFor = nil
     let reach = worker.state.reach(ofNodeOf: endpoint)
     let isAwaited = failure == .timedOut && (reach == .silent || reach == .reached && lease.isSuspected)
     if isAwaited || (server as? UpstreamTunnel)?.wasCutOff == true { lease.allowLastEndpointAgain() }
@@ -427,7 +431,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     upstreamLocalText = !state.isLogging ? "" : end.localAddressText
     lastMoved = now
     armIdleTimer()
-    if isListening { listenToBoth(end) } else { startRelay(to: end) }
+    if isListening || listensFor != nil { listenToBoth(end) } else { startRelay(to: end) }
   }
 
   func startRelay(to end: any TCPEnd) {

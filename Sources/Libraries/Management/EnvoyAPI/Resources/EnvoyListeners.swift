@@ -43,7 +43,7 @@ struct EnvoyListeners {
     var manager = V3.HttpConnectionManager()
     manager.statPrefix = name
     // Nodes trust these headers of a response, and no client is to see them.
-    let ofResponses = meshHeaders + ["x-mesh-reason-phrase", "x-mesh-not-processed"]
+    let ofResponses = meshHeaders + ["x-mesh-reason-phrase", "x-mesh-not-processed", "x-mesh-not-switched"]
     manager.httpFilters =
       [V3.HttpFilter("mesh-headers", removing: meshHeaders + removing, fromResponses: ofResponses)] + filters + [
         .router(router)
