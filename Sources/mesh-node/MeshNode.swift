@@ -55,7 +55,7 @@ struct MeshNode {
     } catch let error as UsageError {
       finish(usage: error.message, command: name)
     } catch {
-      Terminal.errorLine(Terminal.styled("error: ", .red) + "\(error)")
+      Terminal.error("\(error)")
       for line in findingLines((error as? AdminFailure)?.findings ?? []) { Terminal.errorLine(line) }
       if let advice = (error as? CommandFailure)?.advice?() { Terminal.errorLine(advice) }
     }
@@ -63,7 +63,7 @@ struct MeshNode {
   }
 
   private static func finish(usage message: String, command: String?) -> Never {
-    Terminal.errorLine(Terminal.styled("usage error: ", .red) + message)
+    Terminal.errorLine(Journal.marked(Terminal.styled("usage error: ", .red) + message, as: .error))
     Terminal.errorLine("see: mesh-node \(command.map { $0 + " " } ?? "")--help")
     ExitStatus.usage.endProcess()
   }

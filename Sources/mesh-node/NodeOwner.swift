@@ -1,22 +1,63 @@
+import Cluster
 import FoundationEssentials
 import Glibc
 import Nodes
 
 extension ClusterFile {
+  /// The package's user, if the data directory lies in that user's folder.
+  private var packageUser: HostUser? {
+    guard resolved(dataDirectory).hasPrefix("\(InstalledNode.stateDirectory)/"), let user = try? HostUser(InstalledNode.user)
+    else { return nil }
+    return Self.owner(of: InstalledNode.stateDirectory) == user.id ? user : nil
+  }
+
+  private static func owner(of path: String) -> uid_t? {
+    var status = stat()
+    return stat(path, &status) == 0 ? status.st_uid : nil
+  }
+
+  /// The service could not use the files that root's node writes. A node whose data belongs to root already goes on as root.
+  func userInsteadOfRoot(of node: Node) -> HostUser? {
+    geteuid() == 0 && Self.owner(of: dataDirectory(of: node)) != 0 ? packageUser : nil
+  }
+
   /// What to do if another user has left files of the node that this one cannot use, as after one start with sudo.
   func adviceOnOwner(of node: Node) -> String? {
+    guard let (path, owner, remedy) = foreignFile(of: node) else { return nil }
+    guard let user = packageUser else {
+      return "\(path) belongs to \(owner). Start the node as \(owner), or take its files over: \(remedy)"
+    }
+    guard geteuid() == user.id else { return "This node belongs to the package. Start it with: \(Maintenance.startCommand)" }
+    return "\(path) belongs to \(owner). Give it to the node's user: \(remedy)"
+  }
+
+  /// The files that keep the package's service from starting. Only root can tell.
+  func ownerChecks(of node: Node) -> [CheckResult] {
+    guard geteuid() == 0, let user = packageUser else { return [] }
+    let why = "the service runs as the user \(user.name), and cannot start"
+    var results: [CheckResult] = []
+    try? asOwner {
+      if path == InstalledNode.clusterFile, faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) != 0 {
+        results.append(.error(.rights, "\(user.name) cannot read \(path)", why: why, fix: "sudo chmod a+r \(path)"))
+      }
+      if let (path, owner, remedy) = foreignFile(of: node) {
+        results.append(.error(.rights, "\(path) belongs to \(owner)", why: why, fix: remedy))
+      }
+    }
+    return results
+  }
+
+  /// The first file of the node that belongs to another user and is closed to this one, with the command that takes all over.
+  private func foreignFile(of node: Node) -> (path: String, owner: String, remedy: String)? {
     let data = dataDirectory(of: node)
     let parent = String(data[..<(data.lastIndex(of: "/") ?? data.endIndex)])
     let contents = ((try? FileManager.default.subpathsOfDirectory(atPath: data)) ?? []).map { "\(data)/\($0)" }
     for path in [data] + contents + [joinSecretPath, parent] {
-      var status = stat()
-      guard stat(path, &status) == 0, status.st_uid != geteuid(), access(path, R_OK) != 0 else { continue }
-      if path.hasPrefix(InstalledNode.stateDirectory) {
-        return "This node belongs to the package. Start it with: \(Maintenance.startCommand)"
-      }
-      let owner = (try? HostUser("\(status.st_uid)").name) ?? "another user"
-      return "\(path) belongs to \(owner). Start the node as \(owner), or take its files over: "
-        + "sudo chown -R \(HostUser.current) \(contents.contains(path) ? data : path)"
+      let needed = path == data ? R_OK | W_OK : R_OK
+      guard let id = Self.owner(of: path), id != geteuid(), faccessat(AT_FDCWD, path, needed, AT_EACCESS) != 0 else { continue }
+      let isOfPackage = path.hasPrefix("\(InstalledNode.stateDirectory)/")
+      let tree = isOfPackage ? InstalledNode.stateDirectory : contents.contains(path) ? data : path
+      return (path, (try? HostUser("\(id)").name) ?? "another user", "sudo chown -R \(HostUser.current) \(tree)")
     }
     return nil
   }
@@ -35,5 +76,31 @@ extension ClusterFile {
       throw CommandFailure("cannot act as the user \(user.name): \(errorText(errno))")
     }
     return try write()
+  }
+}
+
+extension HostUser {
+  /// Those of the package's unit.
+  private static let nodeCapabilities: String = "-all,+net_admin,+net_bind_service,+net_raw"
+
+  /// Replaces this process by one that runs the node as this user.
+  func startNode(_ arguments: [String], token: String?) throws -> Never {
+    Terminal.errorLine("note: the data directory is the package's, so the node runs as the user \(name)")
+    var command = ["setpriv", "--reuid=\(id)", "--regid=\(group)", "--init-groups"]
+    command += ["--inh-caps=\(Self.nodeCapabilities)", "--ambient-caps=\(Self.nodeCapabilities)"]
+    command += [resolvedPath("/proc/self/exe") ?? ProgramArguments.all[0]] + arguments
+    // The user may be unable to read the token's file, and a command line is open to all.
+    if let token {
+      var ends: [Int32] = [-1, -1]
+      guard pipe(&ends) == 0, Glibc.write(ends[1], token, token.utf8.count) == token.utf8.count else {
+        throw CommandFailure("cannot pass the token on: \(errorText(errno))")
+      }
+      close(ends[1])
+      command.append("--token=@/dev/fd/\(ends[0])")
+    }
+    execvp(command[0], command.map { strdup($0) } + [nil])
+    throw CommandFailure(
+      "cannot become the user \(name) with setpriv: \(errorText(errno)); start the service instead: \(Maintenance.startCommand)"
+    )
   }
 }

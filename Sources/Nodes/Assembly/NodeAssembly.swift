@@ -80,7 +80,8 @@ extension NodeParts {
     case "off": break
     case "stdout": options.accessLog = { LogOutput.standardOutput.add(calls: $0) }
     default:
-      let access = LogOutput(try LogDestination(path: file.resolved(file.accessLog)))
+      let access = LogOutput(
+        try LogDestination(path: file.resolved(file.accessLog), orWarnIn: self.options.isService ? log : nil))
       options.accessLog = { access.add(calls: $0) }
     }
     if let audit { options.auditLog = { audit.output.add(calls: $0) } }

@@ -86,18 +86,20 @@ struct NodeParts {
         cluster: file.cluster, joinSecret: found?.secret, key: SecretsKeyFile(in: pki).key, prepared: secretFiles.prepared,
         mark: remembered?.identity?.secret)
       rememberedRows = try storage.savedEntries()
-      audit = try Self.auditLog(file, node, clock)
+      audit = try Self.auditLog(file, node, clock, orWarnIn: options.isService ? log : nil)
       denials = DenialLog(audit)
     } catch let error as Departed {
       throw error
     } catch let error as CertificateError {
       throw StartFailure("the keys and certificates in \(pki): \(error)")
     } catch {
-      throw StartFailure("\(error)")
+      throw StartFailure("\(error)", isFinal: (error as? StorageError)?.isAboutContents == true)
     }
   }
 
-  private static func auditLog(_ file: ClusterFile, _ node: ClusterFile.Node, _ clock: WallClock) throws -> AuditLog? {
+  private static func auditLog(_ file: ClusterFile, _ node: ClusterFile.Node, _ clock: WallClock, orWarnIn log: NodeLog?) throws
+    -> AuditLog?
+  {
     let output: LogDestination
     switch file.auditLog {
     case "off": return nil
@@ -105,7 +107,7 @@ struct NodeParts {
     case let path:
       let own = "\(file.dataDirectory(of: node))/\(ClusterFile.auditLogName)"
       let chosen = path.map { file.resolved($0.replacing("{node}", with: node.name.string)) }
-      output = try LogDestination(path: chosen ?? own, isOwn: chosen == nil)
+      output = try LogDestination(path: chosen ?? own, isOwn: chosen == nil, orWarnIn: log)
     }
     return AuditLog(to: output, node: node.name.string) { clock.milliseconds() }
   }
@@ -126,6 +128,16 @@ struct NodeParts {
     credentials.token = options.token?.linkToken
     credentials.otherSecrets = secret?.otherReadings ?? []
     return credentials
+  }
+}
+
+extension StorageError {
+  /// The remedies for these replace the data directory, and no start may come between their steps.
+  fileprivate var isAboutContents: Bool {
+    switch self {
+    case .corrupt, .missing, .foreign, .newerFormat, .shortened: true
+    case .cannotOpen, .locked, .full, .io: false
+    }
   }
 }
 

@@ -26,6 +26,8 @@ public struct StartOptions: Sendable {
   public var reloadCommand: [String] = []
   /// Whether this start is a reload, in which the previous process serves until this one accepts connections.
   var isReload = false
+  /// Whether systemd runs the node, which then starts without a log that it cannot open.
+  var isService = false
   public init(workers: Int, drain: Duration?, logFile: String?, token: JoinTokenText? = nil, rejoins: Bool = false) {
     self.token = token
     self.rejoins = rejoins
@@ -87,28 +89,37 @@ public enum NodeProcess {
   ) async throws -> Bool {
     Allocator.limitArenas(workers: options.workers)
     let watchdog = Watchdog()
-    let log = try NodeLog(node: node.name.string, path: options.logFile)
+    var options = options
+    options.isReload = predecessor != nil
+    options.isService = ServiceStart.isUnderSystemd
+    let log = try NodeLog(node: node.name.string, path: options.logFile, isService: options.isService)
     log.takeCrashes()
-    let placement = NodePlacement(of: node, in: file)
-    let node = placement.node
-    if let note = NodePlacement.note(of: node, in: file) { log.warning(note) }
     do {
       _ = try ProcessSettings.raiseDescriptorLimit()
       try ProcessSettings.protectMemory()
     } catch { log.warning("\(error)") }
-    if let predecessor { try file.checkBeforeReload(of: node, replacing: predecessor) }
+    var placement = NodePlacement(of: node, in: file)
+    if predecessor == nil {
+      // Before the wait, since inherited sockets work without their address.
+      DescriptorStore.shared.activate(inheriting: RestartInPlace.inheritedDescriptors())
+      if options.isService, try await !ServiceStart.awaitAddresses(of: &placement, log, pending) { return false }
+    }
+    let node = placement.node
+    if let note = NodePlacement.note(of: node, in: file) { log.warning(note) }
     try KnownMembers(of: node, in: file)?.checkBeforeStart(hasToken: options.token != nil)
-    DescriptorStore.shared.activate(inheriting: try await predecessor?.takeOver() ?? RestartInPlace.inheritedDescriptors())
-    var options = options
-    options.isReload = predecessor != nil
+    if let predecessor {
+      try file.checkBeforeReload(of: node, replacing: predecessor)
+      DescriptorStore.shared.activate(inheriting: try await predecessor.takeOver())
+    }
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
+    placement.rememberSubnets()
     ForeignPortRecord.attach(to: runtime.proxy.foreignPorts, runtime.parts)
     try await runtime.start()
     if let process = predecessor?.process { runtime.features.replaced.expect(process, at: EventLoop.monotonicNow()) }
     await predecessor?.dismiss()
-    ServiceManager.notify("READY=1")
+    ServiceManager.notify("READY=1", "STATUS=")
     await runtime.startComponents(.established)
-    let moving = Task { await runtime.stopWhenMoved(placement) }
+    let moving = Task { [placement] in await runtime.stopWhenMoved(placement) }
     runtime.loop.post { _ = try? runtime.loop.register(signals, SignalWatch(runtime.attention)) }
     watchdog?.watch([runtime.loop] + runtime.proxy.loops)
     try await serve(runtime, watchdog, askSuccessor, pending)
@@ -174,7 +185,7 @@ public enum NodeProcess {
     second.cancel()
   }
 
-  private static func isEnd(_ signal: Int32) -> Bool { [SIGTERM, SIGINT, restartSignal].contains(signal) }
+  static func isEnd(_ signal: Int32) -> Bool { [SIGTERM, SIGINT, restartSignal].contains(signal) }
 }
 
 private final class SignalWatch: EventHandler {

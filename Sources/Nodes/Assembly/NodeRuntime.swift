@@ -284,7 +284,7 @@ actor NodeRuntime {
 
   /// Stops the node if its host's address changes, and returns whether it did.
   func stopWhenMoved(_ placement: NodePlacement) async -> Bool {
-    guard let addresses = await placement.nextAddresses(), !isStopping else { return false }
+    guard let addresses = await placement.nextAddresses(log), !isStopping else { return false }
     log.warning("the addresses of this host have changed; the node starts again at \(addresses.joined(separator: " and "))")
     askToLeave()
     return true

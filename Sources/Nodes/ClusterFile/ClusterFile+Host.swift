@@ -79,21 +79,31 @@ extension ClusterFile {
   public static func addressesOfThisHost() -> Set<String> { Set(addressesByInterface().map(\.address)) }
 
   public static func addressesByInterface() -> [(interface: String, address: String)] {
+    hostInterfaces().map { ($0.interface, $0.address) }
+  }
+
+  /// `withPrefix` is the address with the length of its prefix, as in 192.0.2.7/24.
+  static func hostInterfaces() -> [(interface: String, address: String, withPrefix: String)] {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard getifaddrs(&first) == 0 else { return [] }
     defer { freeifaddrs(first) }
-    var addresses: [(interface: String, address: String)] = []
+    var addresses: [(interface: String, address: String, withPrefix: String)] = []
     for entry in sequence(first: first, next: { $0?.pointee.ifa_next }) {
-      guard let address = entry?.pointee.ifa_addr, let name = entry?.pointee.ifa_name else { continue }
-      let raw = UnsafeRawPointer(address)
-      let bytes: [UInt8] =
-        switch Int32(address.pointee.sa_family) {
-        case AF_INET: withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in.self).sin_addr) { Array($0) }
-        case AF_INET6: withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in6.self).sin6_addr) { Array($0) }
-        default: []
-        }
-      if let text = AddressForm.text(of: bytes) { addresses.append((String(cString: name), text)) }
+      guard let address = entry?.pointee.ifa_addr, let name = entry?.pointee.ifa_name, let mask = entry?.pointee.ifa_netmask,
+        let text = AddressForm.text(of: bytes(of: address))
+      else { continue }
+      let bits = bytes(of: mask).reduce(0) { $0 + $1.nonzeroBitCount }
+      addresses.append((String(cString: name), text, "\(text)/\(bits)"))
     }
     return addresses
+  }
+
+  private static func bytes(of address: UnsafeMutablePointer<sockaddr>) -> [UInt8] {
+    let raw = UnsafeRawPointer(address)
+    return switch Int32(address.pointee.sa_family) {
+    case AF_INET: withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in.self).sin_addr) { Array($0) }
+    case AF_INET6: withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in6.self).sin6_addr) { Array($0) }
+    default: []
+    }
   }
 }

@@ -27,18 +27,21 @@ struct KnownMembers {
   func checkBeforeStart(hasToken: Bool) throws(StartFailure) {
     let directory = file.dataDirectory(of: node)
     guard NodeRecovery.isEmpty(directory) else { return }
-    if hasToken { throw StartFailure("\(file.path) would begin a new cluster; move it away to join with the token") }
+    if hasToken {
+      throw StartFailure("\(file.path) would begin a new cluster; move it away to join with the token", isFinal: true)
+    }
     guard let secret = try? JoinSecret(path: file.joinSecretPath), let bytes = try? readFile(path, bytesMax: Self.bytesMax)
     else { return }
     let lines = bytes.split(separator: ASCII.newline).map { String(decoding: $0, as: UTF8.self) }
     let addresses = lines.dropFirst().prefix(Self.addressesMax).compactMap { try? SocketAddress(parsing: $0) }
     guard lines.first == heading(secret), let member = addresses.first(where: Self.listens) else { return }
+    // A further attempt could come while no member answers.
     throw StartFailure(
       """
       \(directory) is empty, and a member of cluster \(file.cluster) runs at \(member): this node would begin a second cluster.
       To bring it back, on that member: mesh-node node forget \(node.name), and mesh-node token create; here, move \(file.path) away \
       and join with the token. To begin a new cluster instead, delete \(path)
-      """)
+      """, isFinal: true)
   }
 
   func follow(_ cluster: ClusterRuntime, _ log: NodeLog) async {

@@ -19,7 +19,8 @@ struct ClusterEventLog {
   mutating func tell(_ old: ClusterView, _ new: ClusterView) {
     for (member, _) in new.memberChanges(since: old) where member.name != node {
       let hasLeft = member.state == .left && !new.isStopped(member)
-      log.info(hasLeft ? "\(member.name) has left the cluster" : "\(member.name) is \(new.shownState(of: member))")
+      let text = hasLeft ? "\(member.name) has left the cluster" : "\(member.name) is \(new.shownState(of: member))"
+      if member.state == .dead { log.warning(text) } else { log.info(text) }
     }
     for role in Role.allCases where old.control.roles[role].epoch != new.control.roles[role].epoch {
       let state = new.control.roles[role]

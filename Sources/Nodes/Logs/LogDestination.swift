@@ -25,9 +25,15 @@ final class LogDestination: Sendable {
 
   /// Opens the file at once, so that a mistake fails the start. A FIFO may get its reader later.
   ///
-  /// - Parameter isOwn: the node has chosen the path, so the file is its log whatever it contains.
-  convenience init(path: String, isOwn: Bool = false) throws(StartFailure) {
-    let descriptor = try Self.open(path, isOwn: isOwn, awaitsReader: false)
+  /// - Parameters:
+  ///   - isOwn: the node has chosen the path, so the file is its log whatever it contains.
+  ///   - log: hears of a failure, which then does not fail the start.
+  convenience init(path: String, isOwn: Bool = false, orWarnIn log: NodeLog? = nil) throws(StartFailure) {
+    var descriptor: Int32?
+    do throws(StartFailure) { descriptor = try Self.open(path, isOwn: isOwn, awaitsReader: false) } catch {
+      guard let log else { throw error }
+      log.warning("\(error); its lines are dropped until it can be opened")
+    }
     self.init(name: path, descriptor: descriptor) { try? LogDestination.open(path, isOwn: isOwn, awaitsReader: true) }
   }
 

@@ -13,15 +13,29 @@ public final class NodeLog: Sendable {
 
   let output: LogOutput
   private let node: String
+  private let isJournal: Bool
   /// The latest lines of the node's log, kept for `diagnose`.
   private let recent = Mutex<[UInt8]>([])
 
   /// Appends to `path`, or writes to standard error.
-  init(node: String, path: String?) throws(StartFailure) {
+  ///
+  /// - Parameter isService: the node starts even if it cannot open the file.
+  init(node: String, path: String?, isService: Bool = false) throws(StartFailure) {
     self.node = node
     var destination = LogDestination.standardError
-    if let path { destination = try LogDestination(path: path) }
-    output = LogOutput(destination) { NodeLog.line(.warning, node, "\($0) lines of this log could not be written") }
+    var failure: StartFailure?
+    do throws(StartFailure) {
+      if let path { destination = try LogDestination(path: path) }
+    } catch {
+      guard isService else { throw error }
+      failure = error
+    }
+    let isJournal = destination === LogDestination.standardError && Journal.isStandardError
+    self.isJournal = isJournal
+    output = LogOutput(destination) {
+      NodeLog.line(.warning, node, "\($0) lines of this log could not be written", isJournal: isJournal)
+    }
+    if let failure { warning("\(failure); the node logs here until its next start") }
   }
 
   /// Directs the process's crash reports to this log.
@@ -31,13 +45,15 @@ public final class NodeLog: Sendable {
   func warning(_ text: String) { write(.warning, text) }
   func error(_ text: String) { write(.error, text) }
 
-  private static func line(_ level: Level, _ node: String, _ text: String) -> [UInt8] {
-    Array("\(clock(Date().timeIntervalSince1970)) \(level.rawValue) \(node) \(oneLine(text))\n".utf8)
+  private static func line(_ level: Level, _ node: String, _ text: String, isJournal: Bool) -> [UInt8] {
+    let event = "\(level.rawValue) \(node) \(oneLine(text))"
+    let line = isJournal ? Journal.marked(event, as: level) : "\(clock(Date().timeIntervalSince1970)) \(event)"
+    return Array("\(line)\n".utf8)
   }
 
   private func write(_ level: Level, _ text: String) {
-    let line = Self.line(level, node, text)
-    output.add(events: line)
+    let line = Self.line(level, node, text, isJournal: false)
+    output.add(events: isJournal ? Self.line(level, node, text, isJournal: true) : line)
     recent.withLock { lines in
       lines += line
       guard lines.count > LogLimits.recentBytesMax * 2 else { return }
@@ -60,5 +76,11 @@ public final class NodeLog: Sendable {
 /// The reason why a node could not start, with the remedy.
 public struct StartFailure: Error, CustomStringConvertible {
   public let description: String
-  public init(_ description: String) { self.description = description }
+  /// Only the operator can decide how to go on, so a service must not try again.
+  public let isFinal: Bool
+
+  public init(_ description: String, isFinal: Bool = false) {
+    self.description = description
+    self.isFinal = isFinal
+  }
 }

@@ -4,36 +4,6 @@ import Membership
 import Networking
 import Primitives
 
-/// Chooses a replacement for an address that the host has lost.
-enum AddressChoice {
-  private static let privateBlocks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"]
-  private static let unusableBlocks = ["169.254.0.0/16", "fe80::/10"]
-
-  /// Picks the closest address in the same /24 or /64, or else the source address of the route to the cluster.
-  ///
-  /// Never a public one for a private one: while a VPN is down, the default route is no way to the cluster.
-  ///
-  /// - Parameter sources: the addresses from which the host reaches other nodes, then that of its default route.
-  static func replacement(for lost: IPAddress, among own: [IPAddress], sources: [IPAddress]) -> IPAddress? {
-    let usable = own.filter { address in
-      address.isV6 == lost.isV6 && !address.isLoopback && !isIn(unusableBlocks, address)
-        && (isIn(privateBlocks, address) || !isIn(privateBlocks, lost))
-    }
-    let neighbours = usable.filter { commonBits($0, lost) >= (lost.isV6 ? 64 : 24) }
-    return neighbours.max { commonBits($0, lost) < commonBits($1, lost) } ?? sources.first(where: usable.contains)
-  }
-
-  private static func isIn(_ blocks: [String], _ address: IPAddress) -> Bool {
-    blocks.contains { AddressBlock($0)?.contains(address.bytes) == true }
-  }
-
-  private static func commonBits(_ a: IPAddress, _ b: IPAddress) -> Int {
-    let differences = zip(a.bytes, b.bytes).map(^)
-    guard let first = differences.firstIndex(where: { $0 != 0 }) else { return differences.count * 8 }
-    return first * 8 + differences[first].leadingZeroBitCount
-  }
-}
-
 /// Chooses a node's listening addresses: those in the cluster file while the host has them, or else their replacements.
 struct NodePlacement: Sendable {
   private let file: ClusterFile
@@ -44,13 +14,41 @@ struct NodePlacement: Sendable {
   private static let interval: Duration = .seconds(2)
   /// How many checks must agree before the node moves. A DHCP renewal or a replugged cable removes an address briefly.
   private static let looks = 3
+  /// Enough for an address of each family, with its prefix length.
+  private static let subnetsBytesMax: Int = 128
 
   init(of written: ClusterFile.Node, in file: ClusterFile) {
     self.file = file
     self.written = written
     node = written
-    // At a first start a missing address is a mistake in the file, or the wrong host.
+    update()
+  }
+
+  /// Looks at the host's addresses again. Only for a node that does not listen yet.
+  mutating func update() {
+    // A first start does not move: its address may be a mistake in the file, or belong to another host.
     if fileExists("\(file.dataDirectory(of: written))/node.json") { node = present }
+  }
+
+  /// Says what the node waits for, if it cannot listen at one of its addresses.
+  var lack: String? { waitText(for: node.ipAddresses.filter { !Self.canBind($0, port: file.ports.mesh) }) }
+
+  private func waitText(for missing: [IPAddress]) -> String? {
+    guard !missing.isEmpty else { return nil }
+    return "waiting for the address \(missing.map(\.description).joined(separator: " and ")), which this host does not have; "
+      + "if it has changed for good, correct \(file.path) and restart the node"
+  }
+
+  private var subnetsPath: String { "\(file.dataDirectory(of: written))/subnets" }
+  private var savedSubnets: [UInt8] { (try? readFile(subnetsPath, bytesMax: Self.subnetsBytesMax)) ?? [] }
+
+  /// Once an address is gone, the host no longer tells how large its subnet was. Without the file, the node moves less far.
+  func rememberSubnets() {
+    let held = ClusterFile.hostInterfaces().filter {
+      node.hosts.all.contains($0.address) && !AddressForm.isLoopback($0.address)
+    }
+    let text = held.flatMap { "\($0.withPrefix)\n".utf8 }
+    if held.count >= node.hosts.all.count, text != savedSubnets { try? replaceFile(subnetsPath, with: text, mode: 0o600) }
   }
 
   static func note(of node: ClusterFile.Node, in file: ClusterFile) -> String? {
@@ -60,13 +58,18 @@ struct NodePlacement: Sendable {
   }
 
   /// Waits until the node must move, and returns its new addresses; nil if cancelled or if it will never move.
-  func nextAddresses() async -> [String]? {
+  func nextAddresses(_ log: NodeLog) async -> [String]? {
     guard written.ipAddresses.contains(where: { !$0.isLoopback }) else { return nil }
     var differing = 0
+    var awaited: [IPAddress] = []
     while (try? await Task.sleep(for: Self.interval)) != nil {
-      let hosts = present.hosts
-      differing = hosts == node.hosts ? 0 : differing + 1
-      if differing == Self.looks { return hosts.all }
+      let next = present
+      differing = next.hosts == node.hosts ? 0 : differing + 1
+      if differing == Self.looks { return next.hosts.all }
+      let missing = next.ipAddresses.filter { !Self.canBind($0) }
+      guard differing == 0, missing != awaited else { continue }
+      awaited = missing
+      if let text = waitText(for: missing) { log.warning(text) } else { log.info("this host has the node's address again") }
     }
     return nil
   }
@@ -81,18 +84,19 @@ struct NodePlacement: Sendable {
   private func place(_ wanted: String, now current: String) -> String {
     guard let lost = IPAddress(wanted), !lost.isLoopback else { return wanted }
     let moving = AbsentAddresses.inForce.map(\.description)
-    let own = ClusterFile.interfaceAddresses.filter { $0 == wanted || !moving.contains($0) }
-    if own.contains(wanted) || Self.canBind(lost) { return wanted }
-    if own.contains(current) { return current }
-    let peers = file.nodes.filter { $0.name != written.name }.flatMap(\.ipAddresses)
-    let sources = (peers + IPAddress.beyondDefaultRoute).compactMap(\.sourceOfRoute)
-    return AddressChoice.replacement(for: lost, among: own.compactMap { IPAddress($0) }, sources: sources).map { "\($0)" }
+    let own = ClusterFile.hostInterfaces().filter { $0.address == wanted || !moving.contains($0.address) }
+    if own.contains(where: { $0.address == wanted }) || Self.canBind(lost) { return wanted }
+    if own.contains(where: { $0.address == current }) { return current }
+    let earlier = savedSubnets.split(separator: ASCII.newline).compactMap { AddressBlock(String(decoding: $0, as: UTF8.self)) }
+    return AddressChoice.replacement(for: lost, among: own.compactMap { AddressBlock($0.withPrefix) }, earlier: earlier)
       ?? current
   }
 
   /// Also true for an address of a local route, or for any address if `ip_nonlocal_bind` is set.
-  private static func canBind(_ address: IPAddress) -> Bool {
-    do throws(SystemError) { try Listener.checkAvailable(.ip(address, port: 0)) } catch { return error.code != EADDRNOTAVAIL }
+  private static func canBind(_ address: IPAddress, port: UInt16 = 0) -> Bool {
+    do throws(SystemError) { try Listener.checkAvailable(.ip(address, port: port)) } catch {
+      return error.code != EADDRNOTAVAIL
+    }
     return true
   }
 }

@@ -167,6 +167,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
   case usage = 2
   case departed = 3
   case noVerdict = 4
+  case needsOperator = 78
   /// The exit code when analysis finds problems, as in `istioctl analyze`.
   case found = 79
 
@@ -177,6 +178,7 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
     case .usage: "the command line is wrong"
     case .departed: "start: the node has left the cluster"
     case .noVerdict: "rollout with --detailed-exit-code: the wait has ended without a verdict"
+    case .needsOperator: "start under systemd: the node has failed, and trying again cannot help"
     case .found: "analyze, policy check and cluster harden: a problem was found"
     }
   }

@@ -89,6 +89,7 @@ extension Command {
           .node, "this host is in maintenance", why: "its attached units may be stopped", fix: "mesh-node node maintenance end")
       )
     }
+    results += ServiceChecks.all(of: node, in: file)
     results += ClusterChecks.firstConfiguration(of: file, on: node)
     _ = try? ProcessSettings.raiseDescriptorLimit()
     if let move { results.append(.warning(.ports, move)) }

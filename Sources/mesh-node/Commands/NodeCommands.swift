@@ -42,6 +42,8 @@ extension Command {
 
       Ctrl-C, SIGTERM and mesh-node stop shut it down: it withdraws its workloads, lets running requests finish and tells the
       other nodes. After mesh-node node leave, this command exits with code 3 until you give --rejoin.
+
+      Started by root with the package's data directory, the node runs as the user mesh, as the service does.
       """,
     examples: ["mesh-node start", "mesh-node start --token @token --node n4 --address 10.0.0.4"],
     options: [
@@ -64,9 +66,18 @@ extension Command {
         ]), formats: []
   ) { arguments in
     let predecessor = Predecessor()
+    guard await ServiceStart.pauseAfterFailure({ Signals.pending() }) else { return .done }
     do { return try await runNode(arguments, replacing: predecessor) } catch {
-      await predecessor?.report(failure: (error as? UsageError)?.message ?? "\(error)")
-      throw error
+      let reason = (error as? UsageError)?.message ?? "\(error)"
+      await predecessor?.report(failure: reason)
+      guard predecessor == nil, ServiceStart.isUnderSystemd else { throw error }
+      ServiceStart.show(reason)
+      guard (error as? StartFailure)?.isFinal == true else {
+        ServiceStart.noteFailure(reason)
+        throw error
+      }
+      Terminal.error(reason)
+      return .needsOperator
     }
   }
 
@@ -93,6 +104,9 @@ extension Command {
     // A reload may start an earlier version, which does not know --threads.
     if let threads = arguments.value(threadsOption) { lasting.append("--workers=\(threads)") }
     options.reloadCommand = [ProgramArguments.all[0], "start", "--config", file.path, "--node", node.name.string] + lasting
+    if predecessor == nil, let user = file.userInsteadOfRoot(of: node) {
+      try user.startNode(options.reloadCommand.dropFirst() + (options.rejoins ? ["--rejoin"] : []), token: token)
+    }
     do {
       try await NodeProcess.run(
         file: file, node: node, options: options, replacing: predecessor, askSuccessor: AdminClient(of: node, in: file).follow,
@@ -106,7 +120,7 @@ extension Command {
       ServiceManager.notify("READY=1")
       return .departed
     } catch {
-      guard let advice = file.adviceOnOwner(of: node) else { throw error }
+      guard (error as? StartFailure)?.isFinal != true, let advice = file.adviceOnOwner(of: node) else { throw error }
       throw CommandFailure("\(error)\n\(advice)")
     }
     return .done

@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import Networking
+import Nodes
 import Primitives
 
 /// Standard output and error as a person sees them: colour only on a terminal, and never when NO_COLOR is set.
@@ -29,7 +30,8 @@ enum Terminal {
   /// Writes a line to standard error, escaped as in `line`.
   static func errorLine(_ text: String) { write(clean(text, keeping: layout) + "\n", to: STDERR_FILENO) }
 
-  static func warn(_ text: String) { errorLine(styled("warning: ", .yellow) + text) }
+  static func warn(_ text: String) { errorLine(Journal.marked(styled("warning: ", .yellow) + text, as: .warning)) }
+  static func error(_ text: String) { errorLine(Journal.marked(styled("error: ", .red) + text, as: .error)) }
   private static let layout: [Unicode.Scalar] = ["\n", "\t"]
 
   /// Replaces the previously drawn lines without flicker, cutting off whatever does not fit the window.

@@ -19,18 +19,24 @@ import Testing
 
   @Test(
     arguments: [
-      ("10.0.0.5", ["172.17.0.1", "10.0.0.77"], ["172.17.0.1"], "10.0.0.77"),
-      ("10.0.0.5", ["172.17.0.1", "10.9.0.5"], ["10.9.0.5"], "10.9.0.5"),
-      ("10.0.0.5", ["127.0.0.1", "172.17.0.1", "fd00::5"], ["fd00::5"], nil),
-      ("10.0.0.5", ["203.0.113.5", "169.254.0.5"], ["203.0.113.5", "169.254.0.5"], nil),
-      ("2001:db8::5", ["fe80::5", "2001:db8::8000:0:0:1", "2001:db8::6"], [], "2001:db8::6"),
+      ("10.0.0.5", ["172.17.0.1/16", "10.0.0.77/24"], ["10.0.0.5/24"], "10.0.0.77"),
+      ("10.0.0.5", ["172.17.0.1/16", "10.0.0.77/16"], [], "10.0.0.77"),
+      ("10.0.0.5", ["10.0.9.77/16"], ["10.0.0.5/16"], "10.0.9.77"),
+      ("10.0.0.5", ["10.0.0.6/32"], ["10.0.0.5/32"], "10.0.0.6"),
+      ("100.64.0.10", ["192.168.1.7/24"], ["100.64.0.10/10"], nil),
+      ("10.8.0.10", ["10.1.2.3/8"], ["10.8.0.10/24"], nil),
+      ("10.8.0.10", ["10.1.2.3/8"], [], nil),
+      ("10.0.0.5", ["10.0.0.200/25"], [], nil),
+      ("10.0.0.5", ["127.0.0.1/8", "203.0.113.5/24", "a00:5::1/64"], ["10.0.0.5/24"], nil),
+      ("169.254.0.5", ["169.254.0.6/16"], ["169.254.0.5/16"], nil),
+      ("2001:db8::5", ["fe80::5/64", "2001:db8::8000:0:0:1/64", "2001:db8::6/128"], [], "2001:db8::6"),
     ] as [(String, [String], [String], String?)])
-  func `a lost address is replaced by one that leads to the cluster`(
-    lost: String, own: [String], sources: [String], chosen: String?
-  ) throws {
+  func `a lost address is replaced only within its subnet`(lost: String, own: [String], earlier: [String], chosen: String?)
+    throws
+  {
     let found = AddressChoice.replacement(
-      for: try #require(IPAddress(lost)), among: own.compactMap { IPAddress($0) }, sources: sources.compactMap { IPAddress($0) }
-    )
-    #expect(found?.description == chosen)
+      for: try #require(IPAddress(lost)), among: own.compactMap { AddressBlock($0) },
+      earlier: earlier.compactMap { AddressBlock($0) })
+    #expect(found == chosen)
   }
 }

@@ -25,6 +25,7 @@ class Group:
 GROUPS: tuple[Group, ...] = (
     Group("ansible", ("ansible",), lanes=2),
     Group("ansible-newest", ("ansible",), ("--newest-ansible",), lanes=2),
+    Group("boot", ("boot", "emulator")),
     Group("capture-peers", ("capture_full",), modules=("yaml",), tools=("javac", "go", "musl-gcc")),
     Group("chaos-bootstrap", ("chaos_bootstrap",), ("--seed=1",)),
     Group("clients", ("clients", "shared_limit"), ("--large=500000000", "--calls=1000"), lanes=2, modules=("grpc", "websockets"),

@@ -7,10 +7,12 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <ucontext.h>
 #include <unistd.h>
@@ -35,6 +37,7 @@ static struct sigaction earlier[FATAL_COUNT];
 
 static pid_t process;
 static int log_file = -1, record_file = -1;
+static bool is_journal;
 static int64_t record_offset;
 static char node_name[64];
 static _Atomic uint64_t revision, previous_revision;
@@ -184,8 +187,8 @@ static void report(int kind, siginfo_t *info, ucontext_t *context, bool lacks_me
     add(&record, cause.bytes);
     (void)!pwrite(record_file, record.bytes, sizeof record.bytes, record_offset);
   }
-  add_time(&line);
-  add(&line, " error ");
+  if (!is_journal) add_time(&line);
+  add(&line, is_journal ? "<3>error " : " error ");
   add(&line, node_name);
   add(&line, " crashed at revision ");
   add_number(&line, revision, 1);
@@ -216,8 +219,19 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context) {
   if (info->si_code <= 0 || !comes_again) raise(number);
 }
 
+// The journal stamps each line itself, and reads a priority at its start.
+static bool leads_to_journal(int file) {
+  struct stat status;
+  const char *stream = getenv("JOURNAL_STREAM");
+  if (!stream || fstat(file, &status)) return false;
+  char identity[48];
+  snprintf(identity, sizeof identity, "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+  return strcmp(stream, identity) == 0;
+}
+
 void cl_crash_report(int log, const char *node) {
   log_file = log;
+  is_journal = leads_to_journal(log);
   strncpy(node_name, node, sizeof node_name - 1);
   if (process) return;
   process = getpid();
