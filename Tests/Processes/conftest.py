@@ -17,7 +17,7 @@ def pytest_addoption(parser):
     add("--mesh-node", metavar="PROGRAM", help="the mesh-node to test; BookinfoDemo lies beside it")
     add("--minutes", type=float, help="chaos, explain_properties, guard_properties, twins: draw for so long, instead of a fixed list; without_quorum: the length of an outage")
     add("--seed", type=int, default=int(time.time()), help="chaos, explain_properties, guard_properties, twins: one seed draws the same again")
-    add("--seeds", metavar="1-100,7", help="call_histories, twins: these seeds instead of the fixed ones")
+    add("--seeds", metavar="1-100,7", help="call_histories, power_cut, twins: these seeds instead of the fixed ones")
     add("--nodes", type=int, help="chaos: the size of the cluster")
     add("--events", metavar="NAME,…", help="chaos_bootstrap: these events of chaos_life.py, in this order")
     add("--from", dest="earlier", metavar="SOURCE", help="upgrade, twins: the commit or program of the earlier version")

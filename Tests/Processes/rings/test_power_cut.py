@@ -1,12 +1,16 @@
 """A node starts whatever a power cut has left of the files that it does not sync. Killing a process never shows this."""
 
+import contextlib
+import http.client
 import json
 import pathlib
 import random
 
 import pytest
 from mesh import Mesh, eventually
-from objects import document
+from objects import GATEWAY, GATEWAY_PORT, document, mesh_config, stream
+from power_cuts import PoweredNode
+from violations import seeds_of
 
 OWN_AUDIT_LOG = ".mesh/n1/mesh-audit.log"
 UNSYNCED = (OWN_AUDIT_LOG, "access.log", "node.log", ".mesh/n1/crashes", ".mesh/n1/node.lock", ".mesh/n1/raft.db-shm", ".mesh/n1/local.db-shm")
@@ -53,3 +57,35 @@ def test_a_node_starts_and_its_next_line_is_whole(mesh, damage):
 def test_the_own_audit_log_may_hold_what_was_on_the_disk_before(mesh):
     cut_power(mesh, [OWN_AUDIT_LOG], lambda _: b"SQLite format 3\0" + random.Random(1).randbytes(4000))
     check_audit_of_change(mesh, "after-stale-blocks")
+
+
+def pytest_generate_tests(metafunc):
+    if "seed" in metafunc.fixturenames:
+        metafunc.parametrize("seed", seeds_of(metafunc.config.option.seeds or "1-3"))
+
+
+def work(node, name):
+    """Makes a change and a request, so that every log grows. Returns whether the change was acknowledged."""
+    settings = mesh_config({"accessLogFile": "/var/log/edge.log"} if node.draws.random() < 0.5 else {})
+    objects = stream(document("Namespace", name, version="v1"), settings, GATEWAY)
+    code, said = node.outcome("apply", "--wait", "-f", "-", stdin=objects)
+    print(said)
+    with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(http.client.HTTPConnection(node.address, GATEWAY_PORT, 60)) as client:
+        client.request("GET", "/")
+        client.getresponse()
+    return code == 0
+
+
+def test_a_node_keeps_its_changes_whatever_becomes_of_what_it_has_not_synced(mesh_node, seed):
+    with PoweredNode(mesh_node, seed) as node:
+        acknowledged = set()
+        for turn in range(6):
+            # Every other power cut comes at a sync, while the node starts or works.
+            node.switch_on(last_sync=0 if turn % 2 else node.draws.randint(1, 40))
+            if work(node, f"change-{turn}"):
+                acknowledged.add(f"change-{turn}")
+            node.cut_power()
+        node.switch_on()
+        assert work(node, "last")
+        assert {"change-1", "change-3", "change-5"} <= acknowledged <= set(node.command("get", "namespaces", "--consistent").split())
+        assert {"mesh-audit.log", "node.log", "node.lock", "crashes"} <= node.damaged
