@@ -129,7 +129,7 @@ final class ClusterCore: TurnHandler {
       _ = secrets.follow(identity.secret)
     }
     nodeEntry.secretCheck = secrets.check
-    membership.take(raft.state.gossipKeys.map { ($0.id, $0.bytes) })
+    membership.take(raft.state.gossipKeys.map { ($0.id, $0.bytes) }, areRemembered: true)
     membership.take(raft.state.nodeClasses)
     desiredState = raft.state.desiredState(of: local.name)
     publishNow(.all)

@@ -95,7 +95,12 @@ package final class MembershipDriver: EventHandler, TimerHandler {
   package func forgetDatagrams(of node: NodeName) { seal.forget(node) }
 
   /// The gossip keys of the log, oldest first.
-  package func take(_ keys: [(id: UInt8, bytes: [UInt8])]) { seal.take(keys, at: EventLoop.monotonicNow()) }
+  ///
+  /// - Parameter areRemembered: the keys are from before this start, so they need no time to spread. Waiting would mean sealing
+  ///   with the join secret, which nodes that came with a token do not accept.
+  package func take(_ keys: [(id: UInt8, bytes: [UInt8])], areRemembered: Bool = false) {
+    seal.take(keys, at: areRemembered ? .zero : EventLoop.monotonicNow())
+  }
 
   package func prove(by pairCipher: @escaping (NodeName) -> AEAD?) { seal.pairCipher = pairCipher }
 
