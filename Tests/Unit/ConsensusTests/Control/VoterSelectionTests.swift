@@ -46,6 +46,11 @@ struct VoterSelectionTests {
     #expect(try settled([1, 2, 3], candidates(3, going: [1, 2]), leader: 1).voters == ["n3"])
   }
 
+  @Test func `a dead voter that is forgotten goes before one that drains`() throws {
+    let result = try settled([1, 2, 3], candidates(3, dead: [3], going: [1, 3]), leader: 2)
+    #expect(try result.steps == [.remove(name(3)), .remove(name(1))])
+  }
+
   @Test(arguments: [1, 3, 5, 7])
   func `a cluster that grows to nine nodes and shrinks again has as many voters as are wanted at every size`(target: Int) throws
   {

@@ -81,6 +81,8 @@ public struct VoterSelection: Hashable, Sendable {
     if good.count + lost.count > desired || (good.count >= desired && !(departing + lost).isEmpty) {
       // Remove departing voters first, then dead ones, then the last by name. Within each group the leader goes last.
       let group = [departing, lost, good.reversed()].first { !$0.isEmpty } ?? []
+      // If one that departs is dead, the others may be needed for the majority that removes it.
+      if let dead = departing.first(where: { known[$0]?.isAlive != true }) { return .remove(dead) }
       if let out = group.first(where: { $0 != local }) ?? group.first { return .remove(out) }
     }
     if good.count < desired, let ready {
