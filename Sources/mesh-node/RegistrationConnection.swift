@@ -73,7 +73,7 @@ extension WorkloadEventLine {
   func environment(workloadSocket: String, user: HostUser?) -> [String: String] {
     var environment = currentEnvironment()
     // An inherited proxy setting would bypass the mesh.
-    environment["http_proxy"] = nil
+    for name in ProxyVariables.plain { environment[name] = nil }
     if let path = resolvedPath(workloadSocket) { environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(path)" }
     environment["MESH_NODE"] = node
     environment["MESH_WORKLOAD"] = workload

@@ -152,7 +152,10 @@ final class WorkloadSupervisor {
 
   private func startCommand(_ event: WorkloadEventLine) throws {
     var environment = event.environment(workloadSocket: workloadSocket, user: user)
-    environment["http_proxy"] = Self.outboundProxy(event)
+    if let proxy = Self.outboundProxy(event) {
+      if child == nil, let warning = ProxyVariables.warning(about: environment) { Terminal.warn(warning) }
+      environment.merge(ProxyVariables.leading(to: proxy)) { $1 }
+    }
     environment.merge(xds?.environment(event) ?? [:]) { $1 }
     environment["HOSTNAME"] = "\(event.workload)-\(event.node)"
     child = try ChildProcess(command, environment: environment, diesWithParent: true, user: user)

@@ -72,7 +72,7 @@ final class XDSLauncher {
 
   /// The environment variables to set for the application.
   func environment(_ registration: WorkloadEventLine) -> [String: String] {
-    if let proxy = sidecarProxy(registration) { return ["http_proxy": "http://\(proxy)"] }
+    if let proxy = sidecarProxy(registration) { return ProxyVariables.leading(to: "http://\(proxy)") }
     // An empty `grpc_proxy` keeps gRPC from using `http_proxy`.
     return ["GRPC_XDS_BOOTSTRAP": path(Self.grpcFile), "GRPC_EXPERIMENTAL_XDS_SNI": "true", "grpc_proxy": ""]
   }
