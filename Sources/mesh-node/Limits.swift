@@ -2,6 +2,8 @@ import Primitives
 
 /// Limits on the input of commands.
 enum CommandLineLimits {
+  /// How long a command waits for a node to end: far longer than the usual time for its running requests.
+  static let stopTimeout: Duration = .seconds(120)
   /// The rows of `explain --latest`, which should fit a screen.
   static let failuresShownMax: Int = 20
   /// The most rows with the same caller, workload and outcome, so that a frequent failure leaves room for others.

@@ -14,6 +14,20 @@ struct SystemService {
   /// A member that lags behind the log may refuse a new token for a moment.
   private static let refusalGracePeriod: Duration = .seconds(5)
 
+  static let joinAfterLeaving: String = "sudo mesh-node join TOKEN, since the node has left its cluster"
+
+  /// Also true while the unit starts or stops, and between two starts.
+  static var isActive: Bool {
+    guard Systemctl.isRunning, let state = try? Systemctl.property("ActiveState", of: InstalledNode.unit) else { return false }
+    return !["inactive", "failed"].contains(state)
+  }
+
+  /// Whether the node's last start has ended with the exit code for a node that has left its cluster.
+  static var hasLeft: Bool {
+    guard Systemctl.isRunning else { return false }
+    return (try? Systemctl.property("ExecMainStatus", of: InstalledNode.unit)) == "\(ExitStatus.departed.rawValue)"
+  }
+
   init(_ arguments: Arguments) throws {
     timeout = try arguments.duration("timeout") ?? .seconds(30)
     guard (arguments.value("config") ?? InstalledNode.clusterFile) == InstalledNode.clusterFile else {
@@ -40,7 +54,7 @@ struct SystemService {
 
   /// Starts the node and waits for it. After a failure a new cluster file and restored data are removed, so that the command can be repeated.
   ///
-  /// - Parameter text: nil keeps the file that is there.
+  /// - Parameter text: nil keeps the file that is there. Otherwise the files of a node that has left are moved away.
   func setUp(
     clusterFile text: String?, restoring source: RestoreSource? = nil, isDone: (NodeStatus) -> Bool
   ) async throws -> (status: NodeStatus, restored: NodeRecovery.Restored?) {
@@ -50,6 +64,11 @@ struct SystemService {
     let ports = file.nodes[0].ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
     if let obstacle = ports.first(where: { $0.outcome == .error }) {
       throw CommandFailure("the node could not start: \(obstacle.finding)")
+    }
+    if let departed = DepartedNode() {
+      let isSameCluster =
+        file.hasJoined && file.cluster == departed.file.cluster && file.trustDomain == departed.file.trustDomain
+      try departed.retire(isSameNode: isSameCluster && file.nodes[0].name == departed.file.nodeOfThisHost.name)
     }
     try replaceFile(path, with: Array(text.utf8), mode: 0o644)
     // Set the mode explicitly, regardless of root's umask.
@@ -68,7 +87,7 @@ struct SystemService {
       )
     } catch {
       try? Systemctl.run("stop", InstalledNode.unit)
-      unlink(path)
+      if unlink(path) == 0 { Terminal.errorLine("the node is stopped and \(path) removed, so you can repeat the command") }
       if restored != nil {
         try? file.asOwner { try FileManager.default.removeItem(atPath: file.dataDirectory(of: file.nodes[0])) }
       }

@@ -81,7 +81,7 @@ struct LinkAdmission {
     guard !known.isEmpty, !Self.isAnyKnown(own, known.map(\.certificate)) else { return nil }
     return """
       the cluster knows \(node) with another certificate authority; give it back the pki folder of its data directory, \
-      start it under a new name, or, when the other is gone for good: mesh-node node forget \(node)
+      join under a new name with --node NAME, or, when the other is gone for good: mesh-node node forget \(node)
       """
   }
 

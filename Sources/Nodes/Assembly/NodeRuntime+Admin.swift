@@ -30,11 +30,15 @@ extension NodeRuntime: NodeControl {
     file.newToken(contacts: contacts, decided: decided)
   }
 
-  func leaveForGood() {
-    // Without this mark, a supervisor such as systemd would bring the node back at once.
-    parts.storage.set(StoredFact.departure, [1])
-    askToLeave()
+  /// Without this mark, a supervisor such as systemd would bring the node back at once.
+  func recordDeparture() async throws {
+    let failure: (any Error)? = await withCheckedContinuation { done in
+      parts.storage.set(StoredFact.departure, [1]) { done.resume(returning: $0) }
+    }
+    if let failure { throw AdminFailure(code: .unavailable, message: "the node cannot note that it has left: \(failure)") }
   }
+
+  func leaveForGood() { askToLeave() }
 
   var unrecordedKubernetesUsers: [String] { get async { await kubernetes.unrecordedNames } }
 

@@ -120,7 +120,7 @@ actor NodeRuntime {
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
-    catchingUp = StartupCatchUp(configuration)
+    catchingUp = StartupCatchUp(configuration, cluster: cluster, hasEarlierData: !UnusedMark(in: parts.directory).exists)
     kubernetes = KubernetesEndpoint(
       parts: parts, cluster: cluster, configuration: configuration, snapshots: snapshots,
       movingAddresses: features.movingAddresses, catchingUp: catchingUp)
@@ -256,7 +256,7 @@ actor NodeRuntime {
       newMembers.tell(view, on: node.name, to: parts.audit)
       let isNew = startedAt.duration(to: .now) < .seconds(30)
       let events = ClusterEvents.between(before, view, isNew: isNew, at: parts.clock.milliseconds())
-      if !events.isEmpty { await ownTraffic.note(events) }
+      if !events.isEmpty { await ownTraffic.note(catchingUp.witnessed(among: events)) }
       let hasServedRecords = view.control.auxiliary.mesh.hasOtherServedRecords(than: before.control.auxiliary.mesh)
       before = view
       if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }

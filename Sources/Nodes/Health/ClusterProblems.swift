@@ -37,7 +37,7 @@ struct ClusterProblems: NodeComponent {
   }
 
   private func ofQuorum(_ view: ClusterView) async -> [Problem] {
-    if let waiting = StartupLog.waitForFounders(in: view) {
+    if let waiting = view.waitForFounders {
       return [Problem(.starting, waiting, severity: .info)]
     }
     var problems: [Problem] = []

@@ -30,7 +30,7 @@ struct StartupLog: NodeComponent {
       if reasons.isEmpty, !isReady { log.info("node \(cluster.local.name) is ready") }
       isReady = isReady || reasons.isEmpty
       if isReady, view.quorum.isReachable { return .done }
-      let ofVoters = Self.waitForFounders(in: view) ?? Self.waitForQuorum(in: view)
+      let ofVoters = view.waitForFounders ?? Self.waitForQuorum(in: view)
       if ofVoters != nil { formedAt = .now }
       let other = formedAt.duration(to: .now) < Self.formingTime ? nil : reasons.first.map { "waiting: \($0)" }
       if let wait = ofVoters ?? other, wait != said, start.duration(to: .now) >= Self.gracePeriod {
@@ -39,11 +39,6 @@ struct StartupLog: NodeComponent {
       }
       return .poll(Self.interval)
     }
-  }
-
-  static func waitForFounders(in view: ClusterView) -> String? {
-    guard !view.awaitedFounders.isEmpty else { return nil }
-    return "waiting for \(list(view.awaitedFounders)): a new cluster needs all of its voters once; later a majority is enough"
   }
 
   private static func waitForQuorum(in view: ClusterView) -> String? {

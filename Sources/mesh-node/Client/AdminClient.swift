@@ -82,6 +82,7 @@ struct AdminClient: Sendable {
       while true {
         let lines = try stream.next(within: .seconds(2))
         for line in lines { guard try handle(line) else { return } }
+        Terminal.endIfUnread()
         guard lines.isEmpty else { continue }
         if fallBackIfSilent() { break }
         if stream.hasEnded { throw CommandFailure("node \(node) ended the \(what); is it shutting down?") }
@@ -175,9 +176,11 @@ struct AdminClient: Sendable {
 
   private func advised(_ failure: CommandFailure) -> CommandFailure {
     var failure = failure
-    failure.advice = {
+    failure.advice = { [own = failure.advice] in
       let running = all.filter { $0.node != node && $0.isListening }.map(\.node)
-      return running.isEmpty ? nil : "other nodes on this host: \(running.joined(separator: ", ")); choose one with --node NAME"
+      guard !running.isEmpty else { return own?() }
+      let choice = "other nodes on this host: \(running.joined(separator: ", ")); choose one with --node NAME"
+      return [own?(), choice].compactMap(\.self).joined(separator: "\n")
     }
     return failure
   }

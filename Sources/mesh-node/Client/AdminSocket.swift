@@ -96,11 +96,9 @@ struct AdminSocket: Sendable {
           "node \(node) is not running here: its address \(address) belongs to another host, so run this there")
       }
       let isInstalled = path.hasPrefix("\(InstalledNode.stateDirectory)/")
-      return CommandFailure(
-        """
-        node \(node) is not running here (no one answers at \(path))
-        to start it: \(isInstalled ? Maintenance.startCommand : "mesh-node start --node \(node)")
-        """)
+      var failure = CommandFailure("node \(node) is not running here (no one answers at \(path))")
+      failure.advice = { [node] in "to start it: \(isInstalled ? Maintenance.startCommand : "mesh-node start --node \(node)")" }
+      return failure
     case EAGAIN: return CommandFailure("node \(node) accepts no connection at \(path); its process may be frozen")
     default: return CommandFailure("connecting to \(path): \(errorText(code))")
     }

@@ -183,7 +183,12 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
     }
   }
 
-  func endProcess() -> Never { cl_end_process(rawValue) }
+  func endProcess() -> Never {
+    guard let failure = Terminal.outputFailure else { cl_end_process(rawValue) }
+    let outcome = self == .done ? "; the command has run, but its output is incomplete" : ""
+    Terminal.errorLine(Terminal.styled("error: ", .red) + failure + outcome)
+    cl_end_process(self == .done ? Self.failed.rawValue : rawValue)
+  }
 }
 
 /// The command line was wrong: printed with a pointer to `--help`, exit 2.

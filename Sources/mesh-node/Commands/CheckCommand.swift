@@ -72,7 +72,8 @@ extension Command {
           let why = "its process \(process) runs, so it is starting, overloaded or frozen"
           return results + [.error(.node, finding, why: why, fix: "check again; if it stays so: mesh-node stop, then start it")]
         }
-        let start = file.path == InstalledNode.clusterFile ? "systemctl start mesh-node" : "mesh-node start"
+        let ofService = SystemService.hasLeft ? SystemService.joinAfterLeaving : "systemctl start mesh-node"
+        let start = file.path == InstalledNode.clusterFile ? ofService : "mesh-node start"
         let running = file.path == InstalledNode.clusterFile ? AttachedUnit.running.map(\.unit) : []
         let why =
           running.isEmpty

@@ -1,4 +1,5 @@
 import Admin
+import Cluster
 import Glibc
 import Primitives
 
@@ -42,10 +43,10 @@ private enum Browser {
     else { return }
     let path = "\(folder)/mesh-node-dashboard.html"
     unlink(path)
-    let file = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard file >= 0 else { return }
-    Terminal.write("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url=\(url)\">\n", to: file)
-    close(file)
+    let page = "<!doctype html><meta http-equiv=\"refresh\" content=\"0; url=\(url)\">\n"
+    do { try SharedFile(path).write(Array(page.utf8), modeOfNew: 0o600) } catch {
+      return Terminal.warn("open the URL yourself, since the page for the browser could not be written: \(error)")
+    }
     _ = try? ChildProcess(["xdg-open", path], environment: environment)
   }
 }

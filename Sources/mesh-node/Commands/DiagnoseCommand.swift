@@ -23,13 +23,13 @@ extension Command {
     let path = arguments.operands.first ?? "\(name).tar.gz"
     let folder = try DiagnosisFolder(name)
     defer { folder.remove() }
-    folder.add(from: client, node: nil, parts: ["configuration"])
+    try folder.add(from: client, node: nil, parts: ["configuration"])
     for member in members {
       guard ["alive", "suspect"].contains(member.state) else {
         folder.note("\(member.name): it is \(member.state)")
         continue
       }
-      folder.add(from: client, node: member.name, parts: ["state", "proxy", "log", "metrics"])
+      try folder.add(from: client, node: member.name, parts: ["state", "proxy", "log", "metrics"])
     }
     let written = try await folder.pack(to: path)
     try show(written, as: arguments.format) { written in
@@ -73,17 +73,17 @@ private final class DiagnosisFolder {
   }
 
   /// Fetches the report's parts, showing progress and skipping any that are unavailable.
-  func add(from client: AdminClient, node: String?, parts: [String]) {
+  func add(from client: AdminClient, node: String?, parts: [String]) throws {
     for part in parts {
       Terminal.errorLine("\(node ?? "all nodes"): \(part)")
       let query = "part=\(part)" + (node.map { "&node=\(queryEscaped($0))" } ?? "")
-      do {
-        let answer = try client.call(AdminAPI.diagnosis, query: query, timeout: .seconds(30))
-        try write(answer, to: node.map { "\(name)/\($0)" } ?? name)
-        if let node { nodes.insert(node) }
-      } catch {
+      let answer: DiagnosisAnswer
+      do { answer = try client.call(AdminAPI.diagnosis, query: query, timeout: .seconds(30)) } catch {
         note("\(node ?? "all nodes"), \(part): \(error)")
+        continue
       }
+      try write(answer, to: node.map { "\(name)/\($0)" } ?? name)
+      if let node { nodes.insert(node) }
     }
   }
 

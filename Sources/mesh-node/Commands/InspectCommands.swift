@@ -112,6 +112,7 @@ extension Command {
         last = compare(value)
       }
       guard arguments.flag("watch") else { return .done }
+      Terminal.endIfUnread()
       try await Task.sleep(for: .milliseconds(250))
     }
   }

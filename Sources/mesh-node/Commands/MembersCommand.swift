@@ -1,6 +1,4 @@
 import Admin
-import CLinux
-import Glibc
 import Primitives
 
 extension Command {
@@ -17,8 +15,8 @@ extension Command {
         unseen: it is expected, but has not been seen since this node started; JSON and YAML have it only with --state unseen
         refused, cut-off, lagging, diverged, disk-fault: it runs, and top says what is wrong; JSON and YAML have health.trouble
 
-      A narrow terminal gets fewer columns; -o wide shows all, and adds each node's incarnation. Nodes are sorted by name; for
-      the next page, give the last name to --after.
+      A narrow terminal gets fewer columns; -o wide shows all, and adds each node's incarnation and version. Nodes are sorted
+      by name; for the next page, give the last name to --after.
       """,
     examples: ["mesh-node members", "mesh-node members --watch"],
     options: [
@@ -36,8 +34,14 @@ extension Command {
         guard query.isEmpty, let margin = voterMargin(of: members) else { return memberLines(members, isWide: isWide) }
         // The note goes to standard error, since scripts read the table line by line.
         if !Terminal.isInteractive { Terminal.errorLine("note: \(margin)") }
-        return memberLines(members, isWide: isWide) + (Terminal.isInteractive ? ["", margin] : [])
+        return memberLines(members, isWide: isWide) + (Terminal.isInteractive ? [""] + Terminal.wrapped(margin) : [])
       })
+  }
+}
+
+extension AdminClient {
+  func voterMargin(timeout: Duration = .seconds(10)) throws -> VoterMargin {
+    VoterMargin(try call(AdminAPI.members, query: "unseen=true", timeout: timeout))
   }
 }
 
@@ -56,9 +60,10 @@ private func voterMargin(of members: [MemberInfo]) -> String? {
   if members.count > 2, members.count(where: { $0.shownState != "dead" }) == 1, Terminal.isInteractive {
     return "this node reaches no other node, so it may be the one that is cut off; look from another host"
   }
-  let voters = members.filter { ["leader", "voter"].contains($0.consensus) }
-  let margin = voters.count { $0.shownState == "alive" } - (voters.count / 2 + 1)
-  let couldHaveMore = members.count { $0.allow == nil } >= voters.count + 2
+  let votes = VoterMargin(members)
+  let voters = votes.voters
+  let margin = votes.count
+  let couldHaveMore = votes.spares.count - votes.down.count >= 2
   guard margin >= 0, members.count > 1, Terminal.isInteractive || couldHaveMore else { return nil }
   return
     "\(voters.count) of \(members.count) nodes vote; \(margin == 0 ? "no running voter" : "\(margin) of the running voters") may fail "
@@ -67,7 +72,7 @@ private func voterMargin(of members: [MemberInfo]) -> String? {
 
 func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
   let heads = ["NODE", "ADDRESS", "STATE", "SINCE", "CONSENSUS", "ROLES", "WORKLOADS", "REVISION", "LOCALITY"]
-  var table = Table(columns: heads + (isWide ? ["INCARNATION"] : []), states: [2])
+  var table = Table(columns: heads + (isWide ? ["INCARNATION", "VERSION"] : []), states: [2])
   table.gap = 2
   for member in members {
     func ifSeen(_ text: String) -> String { member.state == MemberInfo.unseen ? "" : text }
@@ -77,16 +82,15 @@ func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
       ifSeen(age(member.since)), member.allow == nil ? member.consensus : "worker", member.roles.joined(separator: ","),
       ifSeen("\(member.workloads)"), member.revision.map { "\($0)" } ?? "-", member.locality,
     ]
-    table.row(cells + (isWide ? [ifSeen("\(member.incarnation)")] : []))
+    table.row(cells + (isWide ? [ifSeen("\(member.incarnation)"), member.version ?? ""] : []))
   }
-  let window = Int(cl_terminal_columns(STDOUT_FILENO))
-  if !isWide, Terminal.isInteractive, window > 0 { table = table.fitted(to: window, columnsMin: 6) }
+  if !isWide, let window = Terminal.width { table = table.fitted(to: window, columnsMin: 6) }
   var grants = Table("WORKER NODE", "MAY RUN")
   for member in members where member.allow != nil { grants.row(member.name, member.allow?.joined(separator: ",") ?? "") }
   let lines = table.lines + (grants.isEmpty ? [] : [""] + grants.lines)
   let draining = members.filter { $0.posture == "draining" }.map(\.name)
   if draining.isEmpty { return lines }
-  return lines + [""] + draining.map { "to put \($0) back into service: mesh-node node undrain \($0)" }
+  return lines + [""] + draining.flatMap { Terminal.wrapped("to put \($0) back into service: mesh-node node undrain \($0)") }
 }
 
 /// The member counts as `status` prints them.

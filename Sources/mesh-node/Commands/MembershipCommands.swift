@@ -174,7 +174,7 @@ extension Command {
     let name = arguments.operands.first ?? client.node
     if arguments.namedNode == nil, !client.isListening, let named = client.localClient(of: name) { client = named }
     try client.awaitAnswer()
-    let answer = try client.call(route, NameRequest(name: name), timeout: .seconds(60))
+    let answer = try client.call(route, NameRequest(name: name), timeout: .seconds(90))
     return try report(answer, arguments)
   }
 }
@@ -261,18 +261,21 @@ struct TokenStart {
     if let taken = token.address(of: name), taken != AddressForm.canonical(address) {
       throw CommandFailure(
         """
-        the cluster has a node \(name) already, at \(taken); choose another name, or, when that one is gone for good, \
+        the cluster has a node \(name) already, at \(taken); choose another name with --node NAME, or, when that one is gone for good, \
         let the cluster forget it and join with a new token: mesh-node node forget \(name)
         """)
     }
   }
 
+  func fits(_ file: ClusterFile) -> Bool { file.cluster == token.cluster && file.trustDomain == token.trustDomain }
+
   /// Checks that the existing file matches: a token is valid only for its cluster, and a folder holds one node's file.
   func check(_ file: ClusterFile, name: String?) throws {
-    guard file.cluster == token.cluster, file.trustDomain == token.trustDomain else {
+    guard fits(file) else {
       let advice =
         file.path == InstalledNode.clusterFile
-        ? "to move this host, run mesh-node node leave, and then move that file and the contents of \(InstalledNode.stateDirectory) away"
+        ? "to move this host, run mesh-node node leave and join again; if that cluster is lost, stop the node, "
+          + "and move that file and the contents of \(InstalledNode.stateDirectory) away"
         : "join in an empty folder, or name another file with --config"
       throw CommandFailure(
         """

@@ -131,9 +131,10 @@ extension Command {
     discussion: """
       The node withdraws its workloads, hands its roles and its vote to other nodes, and stops. It is no longer a member, and
       does not start again unless you run mesh-node start --rejoin. If it will never return, also run mesh-node node forget NODE on
-      another host.
+      another host. Afterwards, mesh-node join can give the host another name or cluster.
 
-      In a terminal, the command asks for confirmation. To shut a node down for a while, use mesh-node stop instead.
+      The command fails, and the node keeps running, if the other nodes would have no quorum. In a terminal, it asks for
+      confirmation. To shut a node down for a while, use mesh-node stop instead.
       """,
     examples: ["sudo mesh-node node leave", "sudo mesh-node node leave --yes"],
     options: [.flag("yes", "do not ask for confirmation")]
@@ -141,13 +142,28 @@ extension Command {
     let client = try AdminClient(arguments)
     if !arguments.flag("yes"), isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 { try confirmLeaving(client) }
     try client.awaitAnswer()
-    var answer = try client.call(AdminAPI.leave, timeout: .seconds(30))
-    if (try? ClusterFile.path(arguments)) == InstalledNode.clusterFile {
+    let file = try ClusterFile.load(arguments)
+    let lock = NodeLock(of: try file.chosenNode(arguments), in: file)
+    let isInstalled = file.path == InstalledNode.clusterFile
+    var answer = try client.call(AdminAPI.leave, timeout: .seconds(120))
+    try await awaitEnd(of: client.node, lock, isInstalled: isInstalled)
+    if isInstalled {
       answer["message"]?.replace(
         "mesh-node start --rejoin --node \(client.node)",
         with: "sudo mesh-node join TOKEN (see 'Bring a node back' in the manual)")
     }
     return try report(answer, arguments)
+  }
+
+  private static func awaitEnd(of node: String, _ lock: NodeLock, isInstalled: Bool) async throws {
+    let deadline = ContinuousClock.now + CommandLineLimits.stopTimeout
+    // systemd starts the node once more, which then ends with the exit code that keeps it stopped.
+    while lock.holder() != nil || (isInstalled && SystemService.isActive) {
+      guard ContinuousClock.now < deadline else {
+        throw CommandFailure("node \(node) has left the cluster, but its process still runs; to end it: mesh-node stop")
+      }
+      try await Task.sleep(for: .milliseconds(100))
+    }
   }
 
   private static func confirmLeaving(_ client: AdminClient) throws {

@@ -9,14 +9,20 @@ struct NodeOptions {
 
   /// Names the options that the file contradicts, and how to get their effect.
   func conflict(with node: ClusterFile.Node, in file: ClusterFile) -> String? {
+    let name = differing("node", from: node.name.string)
     var options = [
-      differing("node", from: node.name.string),
+      name,
       differing("address", from: node.publicAddress ?? node.address, as: AddressForm.canonical),
       differing("listen", from: node.address, as: AddressForm.canonical),
       differing("second-address", from: node.secondAddress, as: AddressForm.canonical),
       differing("locality", from: node.locality),
     ].compactMap(\.self)
-    var advice = options.isEmpty ? [] : ["To change the node, edit its entry in that file and restart it."]
+    // The cluster knows a node by its name, and would refuse one that was renamed in the file.
+    let change =
+      name == nil
+      ? "To change the node, edit its entry in that file and restart it."
+      : "For another name, run mesh-node node leave here and mesh-node node forget \(node.name) on a member, then join again."
+    var advice = options.isEmpty ? [] : [change]
     if arguments.flag("gateway"), !node.gateway {
       options.append("--gateway")
       advice.append("Leave out --gateway. To add a gateway, run: mesh-node gateway add istio-ingressgateway")
@@ -26,6 +32,8 @@ struct NodeOptions {
       "\(options.joined(separator: " ")) cannot take effect, because \(file.path) already describes node \(node.name)"
     return ([finding] + advice).joined(separator: "\n")
   }
+
+  func differ(from file: ClusterFile) -> Bool { conflict(with: file.nodeOfThisHost, in: file) != nil }
 
   func requireAgreement(with file: ClusterFile) throws(CommandFailure) {
     if let conflict = conflict(with: file.nodeOfThisHost, in: file) { throw CommandFailure(conflict) }

@@ -80,16 +80,19 @@ extension Command {
 
   static let history = Command(
     "history", .configure, scope: .cluster, traits: [.fitsEitherCluster], summary: "list recent changes to the configuration",
-    discussion: "You can roll back to any revision in the columns REVISION and BEFORE.",
+    discussion: """
+      You can roll back to any revision in the columns REVISION and BEFORE. TIME is known while a node that has seen the change
+      runs; the audit log keeps it for longer.
+      """,
     examples: ["mesh-node history"]
   ) { arguments in
     let revisions = try AdminClient(arguments).call(AdminAPI.history)
     try show(revisions, as: arguments.format) { list in
       guard !list.isEmpty else { return ["No changes yet."] }
-      var table = Table("REVISION", "BEFORE", "AUTHOR", "CHANGES")
+      var table = Table("REVISION", "BEFORE", "TIME", "AUTHOR", "CHANGES")
       for item in list {
         let changes = item.changes.map { "\($0.action) \($0.kind.lowercased())/\($0.name)" }
-        table.row("\(item.revision)", "\(item.previous)", item.author, changes.listed(atMost: 3))
+        table.row("\(item.revision)", "\(item.previous)", item.time ?? "", item.author, changes.listed(atMost: 3))
       }
       return table.lines
     }

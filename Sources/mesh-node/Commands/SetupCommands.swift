@@ -42,7 +42,7 @@ extension Command {
     let source = try arguments.value("restore").map { try RestoreSource($0, arguments) }
     let text = try bootstrapFile(arguments, restoring: source)
     let service = try SystemService(arguments)
-    guard !fileExists(InstalledNode.clusterFile) else {
+    guard !fileExists(InstalledNode.clusterFile) || DepartedNode() != nil else {
       throw CommandFailure("this host has a node already, see \(InstalledNode.clusterFile) and: mesh-node status")
     }
     let file = try ClusterFile(parsing: Array(text.utf8), path: InstalledNode.clusterFile)
@@ -52,6 +52,9 @@ extension Command {
         the Secrets \(unopened.joined(separator: ", ")) open only with the join secret that the old cluster had at the time of the backup
         specify its file with --former-secret FILE, or continue with --without-secrets and apply them again
         """)
+    }
+    if file.nodes[0].name.string == "localhost", arguments.value("node") == nil {
+      Terminal.warn("the node takes the host's name, localhost; each further host of that name needs: join --node NAME")
     }
     let (status, restored) = try await service.setUp(clusterFile: text, restoring: source) { $0.ready }
     try show(status, as: arguments.format) { status in
@@ -92,7 +95,8 @@ extension Command {
       TOKEN is the output of mesh-node token create on a member. Write @FILE to read it from a file, or - to read it from
       standard input. With a token from mesh-node site invite --guest, the host becomes a guest of that site instead.
 
-      You can repeat the command. It leaves a healthy member as it is, and refuses options that differ from its file.
+      You can repeat the command. It leaves a healthy member as it is, and refuses options that differ from its file. After
+      mesh-node node leave, other options or another cluster take effect, and the files that are in their way are renamed.
       """,
     examples: ["sudo mesh-node join @token", "sudo mesh-node join @token --locality eu/zone-b --gateway"],
     options: [.value("address", "ADDRESS", "this host's address (default: the one that the members see and reach)")]
@@ -106,7 +110,8 @@ extension Command {
     let joining = try TokenStart(token)
     let service = try SystemService(arguments)
     var text: String?
-    if fileExists(InstalledNode.clusterFile) {
+    let startsAfresh = DepartedNode().map { !joining.fits($0.file) || NodeOptions(arguments).differ(from: $0.file) } ?? false
+    if fileExists(InstalledNode.clusterFile), !startsAfresh {
       let file = try ClusterFile(readingFile: InstalledNode.clusterFile)
       try joining.check(file, name: nil)
       try NodeOptions(arguments).requireAgreement(with: file)

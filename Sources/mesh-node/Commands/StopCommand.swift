@@ -45,7 +45,7 @@ private struct StopCommand {
     lock = NodeLock(of: node, in: file)
     isInstalled = file.path == InstalledNode.clusterFile && node == file.nodeOfThisHost && Systemctl.isRunning
     format = try arguments.format
-    timeout = try arguments.duration("timeout") ?? .seconds(120)
+    timeout = try arguments.duration("timeout") ?? CommandLineLimits.stopTimeout
   }
 
   func run() async throws -> ExitStatus {
@@ -53,6 +53,9 @@ private struct StopCommand {
     let own = (try? client.call(AdminAPI.workloads, timeout: .seconds(1)))?.filter { $0.node == client.node } ?? []
     if let warning = CutOffApplications(named: own.map { "\($0.namespace)/\($0.name)" }).warning {
       Terminal.warn(warning)
+    }
+    if let loss = (try? client.voterMargin(timeout: .seconds(1)))?.lossOfQuorum(without: client.node) {
+      Terminal.warn("\(loss); nothing can be changed until it runs again")
     }
     let start: String
     if let unit = try supervisingUnit() {
@@ -104,8 +107,7 @@ private struct StopCommand {
     if let unit = process.flatMap(SystemdUnit.init(withMainProcess:)) { return unit }
     guard isInstalled else { return nil }
     // The package's unit may be between two starts, or in a reload.
-    let state = try Systemctl.property("ActiveState", of: InstalledNode.unit)
-    return ["inactive", "failed"].contains(state) ? nil : SystemdUnit(name: InstalledNode.unit, systemctl: ["systemctl"])
+    return SystemService.isActive ? SystemdUnit(name: InstalledNode.unit, systemctl: ["systemctl"]) : nil
   }
 }
 

@@ -27,6 +27,7 @@ extension Command {
       let lines = wanted.heading(for: all) + topLines(info) + notes(of: client, info)
       // Repeat the fallback note, since redrawing erases what was written to standard error.
       Terminal.redraw((client.fallbackNote.map { ["note: \($0)"] } ?? []) + lines)
+      Terminal.endIfUnread()
       try await Task.sleep(for: .seconds(2))
     }
   }
@@ -148,7 +149,7 @@ private func notes(of client: AdminClient, _ info: TrafficInfo) -> [String] {
     notes.append("mesh-node analyze checks the rest of the configuration")
   }
   notes += open.map(\.text)
-  return (notes.isEmpty ? [] : [""]) + notes.map { "note: \(Terminal.clean($0))" }
+  return (notes.isEmpty ? [] : [""]) + notes.flatMap { Terminal.wrapped("note: \(Terminal.clean($0))") }
 }
 
 private func topLines(_ info: TrafficInfo) -> [String] {
@@ -183,7 +184,8 @@ private func topLines(_ info: TrafficInfo) -> [String] {
   for (index, edge) in edges.enumerated() {
     edges[index].state = state(edge.state, of: "\(edge.destinationNamespace)/\(edge.destination)")
   }
-  return lines + refused + [""] + table.lines + [""] + edgeLines(edges)
+  let services = table.lines(droppingInTurn: ["ATTEMPTS", "4XX", "P50", "P99"])
+  return lines + refused + [""] + services + [""] + edgeLines(edges)
 }
 
 /// A cause with its remedy, and below it the first of its consequences.
@@ -191,8 +193,12 @@ private func problemLines(_ problem: ProblemInfo) -> [String] {
   let remedy = problem.remedy.map { "; \($0)" } ?? ""
   let shown = 3
   let all = problem.consequences ?? []
-  return ["\(Terminal.state(problem.level)): \(Terminal.clean(problem.message + remedy)) (since \(problem.since))"]
-    + all.prefix(shown).map { "  as a result: \(Terminal.clean($0.message))" }
+  var cause = Terminal.wrapped("\(problem.level): \(Terminal.clean(problem.message + remedy)) (since \(problem.since))")
+  cause[0] = Terminal.state(problem.level) + cause[0].dropFirst(problem.level.count)
+  let effects: [String] = all.prefix(shown).flatMap {
+    Terminal.wrapped("  as a result: \(Terminal.clean($0.message))", indent: 4)
+  }
+  return cause + effects
     + (all.count > shown ? ["  and \(all.count - shown) more, which -o json lists"] : [])
 }
 
@@ -213,7 +219,7 @@ private func edgeLines(_ edges: [EdgeTraffic]) -> [String] {
       edge.clientErrorPercent.map(percent) ?? "-", duration(edge.p50Milliseconds), duration(edge.p99Milliseconds),
       edge.mutualTLS ? "yes" : "no")
   }
-  return table.lines
+  return table.lines(droppingInTurn: ["ATTEMPTS", "4XX", "P50", "P99", "MTLS", "REQUESTS"])
 }
 
 private func rate(_ perSecond: Double) -> String { perSecond > 0 && perSecond < 0.1 ? "<0.1/s" : "\(oneDecimal(perSecond))/s" }

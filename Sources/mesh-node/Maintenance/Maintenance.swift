@@ -15,7 +15,10 @@ struct Maintenance {
 
   static var hasBegun: Bool { recordPaths.contains(where: fileExists) }
 
-  static var startCommand: String { hasBegun ? "sudo mesh-node node maintenance end" : "sudo systemctl start mesh-node" }
+  static var startCommand: String {
+    if hasBegun { return "sudo mesh-node node maintenance end" }
+    return SystemService.hasLeft ? SystemService.joinAfterLeaving : "sudo systemctl start mesh-node"
+  }
 
   private var recorded: [AttachedUnit] {
     Set(Self.recordPaths.flatMap { HostFile.lines($0) ?? [] }).sorted().compactMap { try? AttachedUnit(String($0)) }
@@ -81,12 +84,9 @@ struct Maintenance {
       return
         "\(others.joined(separator: ", ")) would run on without the node, as only attached units are stopped: stop these first"
     }
-    let voters = try client.call(AdminAPI.status).consensus.voters
-    let alive = try client.call(AdminAPI.members).filter { $0.state == "alive" }.map(\.name)
-    let down = voters.filter { !alive.contains($0) }
-    guard voters.contains(client.node), !down.isEmpty, voters.count - down.count - 1 <= voters.count / 2 else { return nil }
-    return
-      "\(down.joined(separator: ", ")) \(down.count == 1 ? "is" : "are") down, so without \(client.node) the mesh has no quorum"
+    let margin = try client.voterMargin()
+    guard let loss = margin.lossOfQuorum(without: client.node) else { return nil }
+    return margin.spares.isEmpty ? loss : "\(loss) (mesh-node node drain moves its vote to another node)"
   }
 
   private func ownWorkloads() throws -> [WorkloadInfo] { try client.call(AdminAPI.workloads).filter { $0.node == client.node } }

@@ -12,7 +12,9 @@ enum OutputFormat: String, Sendable, CaseIterable {
 /// Prints one value as a table, as JSON or as YAML.
 func show<Value: Encodable>(_ value: Value, as format: OutputFormat, table: (Value) -> [String]) throws {
   switch format {
-  case .table: for line in table(value) { Terminal.line(line) }
+  case .table:
+    // One write, so that a reader such as `head` cannot leave between two lines and make the command fail.
+    if case let lines = table(value), !lines.isEmpty { Terminal.line(lines.joined(separator: "\n")) }
   case .json: Terminal.line(try json(value))
   case .yaml: Terminal.write(try yaml(value))
   }

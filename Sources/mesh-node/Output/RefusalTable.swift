@@ -9,5 +9,5 @@ func refusalLines(_ refusals: [RefusalInfo]?) -> [String] {
       one.source, one.destination, one.reason, "\(one.lastMinute)", "\(one.count)", String(one.last.dropFirst(11).prefix(8)),
       one.detail)
   }
-  return ["", "Refused by the mesh:"] + table.lines
+  return ["", "Refused by the mesh:"] + table.lines(droppingInTurn: ["15 MINUTES", "LAST AT", "DETAIL", "LAST MINUTE"])
 }

@@ -1,6 +1,6 @@
 /// A left-aligned table with upper-case column heads, as kubectl prints them.
 struct Table {
-  private let heads: [String]
+  private var heads: [String]
   private var rows: [[String]] = []
   /// The columns that show a state and are therefore coloured.
   private let stateColumns: Set<Int>
@@ -36,6 +36,23 @@ struct Table {
     table.gap = gap
     return table
   }
+
+  /// The lines for standard output. In a narrow window, these columns are left out in turn until the others fit.
+  ///
+  /// - Parameter optional: heads to the right of the columns that show a state.
+  func lines(droppingInTurn optional: [String]) -> [String] {
+    guard let window = Terminal.width, width > window else { return lines }
+    var table = self
+    table.gap = 2
+    for head in optional where table.width > window {
+      guard let column = table.heads.firstIndex(of: head) else { continue }
+      table.heads.remove(at: column)
+      for row in table.rows.indices { table.rows[row].remove(at: column) }
+    }
+    return table.lines
+  }
+
+  private var width: Int { widths.reduce(0, +) + gap * (heads.count - 1) }
 
   private var widths: [Int] {
     var widths = heads.map(\.count)

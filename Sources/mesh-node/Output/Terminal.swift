@@ -3,11 +3,26 @@ import Glibc
 import Networking
 import Nodes
 import Primitives
+import Synchronization
 
 /// Standard output and error as a person sees them: colour only on a terminal, and never when NO_COLOR is set.
 enum Terminal {
   static let isInteractive = isatty(STDOUT_FILENO) == 1
   static let hasColour = isInteractive && getenv("NO_COLOR") == nil
+  /// The `errno` of the first write to standard output that has failed, or 0.
+  private static let outputError: Atomic<Int32> = Atomic(0)
+
+  /// The columns of the window; nil unless standard output is one.
+  static var width: Int? {
+    let columns = Int(cl_terminal_columns(STDOUT_FILENO))
+    return isInteractive && columns > 0 ? columns : nil
+  }
+
+  /// Breaks unstyled text between words where it is wider than the window.
+  static func wrapped(_ text: String, indent: Int = 2) -> [String] {
+    guard let width, text.count > width else { return [text] }
+    return WordWrap(width: width)(text.split(separator: " "), after: String(text.prefix { $0 == " " }), indent: indent)
+  }
 
   enum Style: String {
     case bold = "1"
@@ -41,15 +56,41 @@ enum Terminal {
     write("\u{1B}[?7l\u{1B}[H" + shown.map { "\u{1B}[K\(clean($0))\n" }.joined() + "\u{1B}[J\u{1B}[?7h")
   }
 
+  /// A failure on standard output does not interrupt a change that is under way, but the command then ends with an error.
   static func write(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
+    let isOutput = descriptor == STDOUT_FILENO
+    // If the disk had room again, later text would hide the gap.
+    if isOutput, outputFailure != nil { return }
     var bytes = Array(text.utf8)[...]
     if hasColour { bytes.replace(styleMark.utf8, with: [0x1B]) }
     while !bytes.isEmpty {
       let written = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-      if written < 0 && errno == EINTR { continue }
-      if written <= 0 { return }
-      bytes = bytes.dropFirst(written)
+      let code: Int32 = written < 0 ? errno : EIO
+      if written > 0 {
+        bytes = bytes.dropFirst(written)
+      } else if code == EAGAIN {
+        var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+        poll(&entry, 1, -1)
+      } else if code != EINTR {
+        if isOutput { outputError.store(code, ordering: .relaxed) }
+        return
+      }
     }
+  }
+
+  /// Why standard output is incomplete; nil if it is whole.
+  static var outputFailure: String? {
+    let code = outputError.load(ordering: .relaxed)
+    return code == 0 ? nil : "writing to standard output: \(errorText(code))"
+  }
+
+  /// For commands that print without end: ends the process once a write has failed, or the reader of a pipe has gone.
+  static func endIfUnread() {
+    var entry = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+    if outputFailure == nil, poll(&entry, 1, 0) > 0, entry.revents & Int16(POLLERR) != 0 {
+      outputError.store(EPIPE, ordering: .relaxed)
+    }
+    if outputFailure != nil { ExitStatus.failed.endProcess() }
   }
 
   /// Control bytes and escapes from data (names, paths) never reach the terminal as such.

@@ -20,12 +20,14 @@ struct GuestStart {
 
   /// Nil if the cluster file already exists and belongs to this guest.
   private func clusterFile(at path: String, _ arguments: Arguments, isInstalled: Bool) throws -> String? {
-    guard !fileExists(path) else {
+    if fileExists(path) {
       let file = try ClusterFile(readingFile: path)
       if file.cluster == token.invited, file.trustDomain == token.guestDomain { return nil }
-      throw CommandFailure(
-        "the token is for the guest \(token.invited), and \(path) is of cluster '\(file.cluster)'; a guest begins in a folder without one, or takes a token for its own name"
-      )
+      guard isInstalled, DepartedNode() != nil else {
+        throw CommandFailure(
+          "the token is for the guest \(token.invited), and \(path) is of cluster '\(file.cluster)'; a guest begins in a folder without one, or takes a token for its own name"
+        )
+      }
     }
     guard !arguments.flag("gateway"),
       ["second-address", "locality", "join", "listen"].allSatisfy({ arguments.value($0) == nil })

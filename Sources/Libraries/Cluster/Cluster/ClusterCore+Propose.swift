@@ -80,9 +80,10 @@ extension ClusterCore {
     let proposal = PlacedProposal(place: place ?? .zero)
     let left = max(.zero, ContinuousClock.now.duration(to: deadline))
     let timer = loop.schedule(after: left) { [weak self] in
-      let quorum = self?.lostQuorum(since: .now, deadline: .now)
+      let view: ClusterView? = self?.publication.view
+      let cause: String? = view?.quorum.isReachable == false ? view?.noQuorum(adding: "").message : nil
       let text = "a majority of the voters did not answer in time; the change may or may not come into force"
-      proposal.settle(.failure(MeshError(.timeout, quorum?.code == .noQuorum ? "\(text); \(quorum?.message ?? "")" : text)))
+      proposal.settle(.failure(MeshError(.timeout, cause.map { "\(text); \($0)" } ?? text)))
     }
     raft.propose(command, at: place) { [loop] result in
       loop.cancel(timer)

@@ -212,29 +212,8 @@ public actor ClusterRuntime {
 
   public func received(_ event: LinkEvent) { core.received(event) }
 
-  /// Leaves the cluster permanently: marks the workloads as leaving, and hands over this node's roles and vote. Returns once it
-  /// has neither, and throws on timeout.
-  public func depart(within limit: Duration) async throws {
-    core.isDeparting = true
-    let deadline = ContinuousClock.now + limit
-    _ = try await core.propose(.setDesiredState(local.name, .leaving), deadline: deadline)
-    while ContinuousClock.now < deadline {
-      let view = view
-      let votes = view.raft.configuration.voters
-      // If the only voter left before a successor was promoted, the cluster would lose its quorum for good.
-      let hasSuccessor = view.aliveNodes.contains {
-        $0 != local.name && view.isControlNode($0) && view.control.desiredState(of: $0) == .active
-      }
-      if !votes.contains(local.name) || (votes == [local.name] && !hasSuccessor),
-        view.control.roles.roles(heldBy: local.name).isEmpty
-      {
-        return
-      }
-      try await Task.sleep(for: ClusterLimits.leaderPoll)
-    }
-    throw MeshError(
-      .timeout, "\(local.name) still has a role or a vote after \(limit); it stops, and the others treat it as dead")
-  }
+  /// Unless this is set, a running node undoes the desired state `leaving`, which it takes for a leftover of its last run.
+  public func setDeparting(_ isDeparting: Bool) { core.isDeparting = isDeparting }
 
   /// Releases this node's roles and announces its departure. Returns once the peers are notified, or on timeout.
   public func leave() async { await core.leave() }

@@ -40,8 +40,11 @@ extension ClusterView {
     )
   }
 
-  /// The error to report when there is no quorum.
-  public var noQuorum: MeshError {
+  /// The error to report when there is no quorum, and the change has not reached the log.
+  public var noQuorum: MeshError { noQuorum(adding: "Nothing was changed. ") }
+
+  /// - Parameter outcome: a sentence on what became of the change, with a space after it.
+  func noQuorum(adding outcome: String) -> MeshError {
     if let exclusion { return MeshError(.noQuorum, exclusion) }
     if let (cause, remedy) = outage {
       return MeshError(
@@ -49,7 +52,7 @@ extension ClusterView {
     }
     let voters = raft.configuration.voters
     if voters.isEmpty {
-      return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. Nothing was changed.")
+      return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. \(outcome)See its log.")
     }
     let words = missingVoters.map { name in
       "\(name) is \(refusal(of: name).map { "refused (\($0.reason))" } ?? member(name).map(shownState) ?? "not seen yet")"
@@ -59,7 +62,7 @@ extension ClusterView {
         .noQuorum,
         """
         the cluster has not begun: its first leader needs the votes of \(voters.map(\.string).joined(separator: ", ")); \
-        \(words). Nothing was changed. Start what is missing; from then on a majority is enough.
+        \(words). \(outcome)Start what is missing; from then on a majority is enough.
         """)
     }
     let present = voters.filter { !missingVoters.contains($0) }
@@ -68,7 +71,7 @@ extension ClusterView {
       """
       no quorum: \(present.count) of \(voters.count) voters alive \
       (\(present.isEmpty ? "none" : present.map(\.string).joined(separator: ", "))), \(raft.configuration.quorum) needed; \
-      \(words). Nothing was changed. \(isolation.map { "\($0.cause); \($0.remedy). " } ?? "")\
+      \(words). \(outcome)\(isolation.map { "\($0.cause); \($0.remedy). " } ?? "")\
       Routing goes on; start a missing node to write again, or \
       if they are lost for good, run mesh-node cluster recover-quorum.
       """)

@@ -32,6 +32,13 @@ extension ClusterView {
   public var awaitedFounders: [NodeName] {
     raft.leader == nil && raft.last.index == .zero && !control.hasHistory && exclusion == nil ? quorum.missing : []
   }
+
+  /// Nil unless there are `awaitedFounders`.
+  public var waitForFounders: String? {
+    guard !awaitedFounders.isEmpty else { return nil }
+    let names = awaitedFounders.map(\.string).joined(separator: ", ")
+    return "waiting for \(names): a new cluster needs all of its voters once; later a majority is enough"
+  }
 }
 
 extension DesiredNodeState {

@@ -15,4 +15,13 @@ import Testing
     mesh.steps(3) { $0.call(source, 50, lost) }
     #expect(mesh.problems.map(\.code) == [.networkFailing])
   }
+
+  @Test func `the network to a forgotten node is not blamed`() {
+    var mesh = CalledMesh()
+    mesh.steps(2) { $0.call(CalledMesh.source("shop", "db"), 50, CallResult(.request, status: 503, cause: .nodeLost)) }
+    mesh.links.removed = ["n3"]
+    #expect(mesh.problems.map(\.code) == [.networkFailing])
+    mesh.links.removed = ["n2"]
+    #expect(mesh.texts == [])
+  }
 }

@@ -9,6 +9,8 @@ public struct LinkStates: Sendable {
   public private(set) var unreached: [String: [String]] = [:]
   /// When each link recovered, in milliseconds since 1970.
   private var returns: [NodeLink: UInt64] = [:]
+  /// Nodes that have left the cluster or were forgotten. Nothing is to be repaired on the way to them.
+  public var removed: Set<String> = []
 
   public init() {}
 
@@ -22,6 +24,7 @@ public struct LinkStates: Sendable {
   func haveEnded(_ finding: CallFinding, at now: UInt64) -> Bool {
     guard finding.isOfNetwork || finding.milliseconds != nil else { return false }
     return finding.badRows.allSatisfy { row in
+      if removed.contains(row.source.toNode) { return true }
       // A node that was frozen has not seen its own outage.
       guard let link = row.source.link, unreached[link.to]?.contains(link.from) != true,
         let back = [returns[link], returns[NodeLink(from: link.to, to: link.from)]].compactMap(\.self).max()

@@ -99,6 +99,8 @@ extension MeshHealth {
     public var hostProblems: [HostProblem] = []
     /// Whether too few Raft voters are alive to form a quorum.
     public var isQuorumLost = false
+    /// Set while a new cluster waits for voters that have never run.
+    public var waitForFounders: String?
     /// Set while the node that evaluates health has no contact with any other.
     public var isolation: (cause: String, remedy: String)?
     public var links = LinkStates()

@@ -112,6 +112,12 @@ public struct MeshHealth: Sendable {
   private mutating func judgeQuorum(without dead: [Facts.Node]) {
     let voters = facts.nodes.filter(\.isVoter).count + facts.absentVoters.count
     let names = (dead.map(\.name) + facts.absentVoters).sorted()
+    if let wait = facts.waitForFounders {
+      return say(.noQuorum, .failing, "The cluster has not begun, and is \(wait)", "nodes") {
+        $0.remedy = "start \(Self.list(names))"
+        $0.nodes = names
+      }
+    }
     let state =
       (names.count == 1 ? "is " : "are ")
       + (facts.hasRefusedVoters ? "refused or down" : facts.absentVoters.isEmpty ? "dead" : "down")

@@ -7,6 +7,8 @@ public struct RevisionInfo: Codable, Sendable, Hashable {
   public var previous: UInt64
   public var author: String
   public var changes: [Change]
+  /// Nil unless a node that has seen the change still runs.
+  public var time: String?
 
   public struct Change: Codable, Sendable, Hashable {
     /// created, configured or deleted.

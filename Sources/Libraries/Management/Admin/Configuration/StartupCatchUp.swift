@@ -1,3 +1,5 @@
+import Cluster
+import Consensus
 import Controllers
 import MeshActors
 import Primitives
@@ -21,10 +23,27 @@ public actor StartupCatchUp: NodeComponent {
   private static let interval: Duration = .milliseconds(100)
 
   private let configuration: ConfigurationClient
+  private let cluster: ClusterRuntime
+  /// False for a new node, which has shown nothing that it could lack now.
+  nonisolated let hasEarlierData: Bool
   private var state = State.going
+  private var revisionCaughtUp: UInt64?
   private var waiters: [CheckedContinuation<Void, Never>] = []
 
-  public init(_ configuration: ConfigurationClient) { self.configuration = configuration }
+  public init(_ configuration: ConfigurationClient, cluster: ClusterRuntime, hasEarlierData: Bool) {
+    self.configuration = configuration
+    self.cluster = cluster
+    self.hasEarlierData = hasEarlierData
+  }
+
+  /// Drops the events of the revisions that this node has only caught up with, since it does not know when they were made.
+  public func witnessed(among events: [ClusterEvent]) -> [ClusterEvent] {
+    let newestOld: UInt64 = revisionCaughtUp ?? (isFounder ? 0 : .max)
+    return events.filter { event in event.revision.map { $0 > newestOld } ?? true }
+  }
+
+  /// The first leader of a cluster has seen all of its changes.
+  private var isFounder: Bool { !hasEarlierData && cluster.view.raft.leader == cluster.local.name }
 
   /// Retries until a leader has reported what is committed and this node has caught up with it.
   public func run() async {
@@ -35,6 +54,7 @@ public actor StartupCatchUp: NodeComponent {
     var attempts = Self.attempts
     await Reconciler().run {
       do { try await configuration.reachDecided(deadline: .now + attempts.next()) } catch { return .poll(Self.interval) }
+      revisionCaughtUp = isFounder ? 0 : cluster.view.control.revision.number
       become(.done)
       return .done
     }

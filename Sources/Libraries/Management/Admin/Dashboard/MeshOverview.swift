@@ -9,6 +9,7 @@ import Networking
 import Primitives
 import Proxy
 import SnapshotModel
+import Telemetry
 import Trials
 
 /// The whole mesh at a moment, as the dashboard and the terminal show it.
@@ -103,6 +104,14 @@ actor OverviewCache {
     return found
   }
 
+  private func removedNodes(in calls: CallBreakdown, _ view: ClusterView) -> Set<String> {
+    Set(calls.rows.map(\.source.toNode)).filter { text in
+      // The nodes of other sites are shown with a dot, so they are no names.
+      guard let name = try? NodeName(text), view.member(name)?.state.isLive != true else { return false }
+      return !view.isTrusted(name) || view.isDeparting(name)
+    }
+  }
+
   private func facts(_ traffic: MeshTraffic, _ view: ClusterView, _ endpoints: ServiceEndpoints) -> MeshHealth.Facts {
     var facts = MeshHealth.Facts(now: clock.milliseconds())
     let now = EventLoop.monotonicNow()
@@ -121,6 +130,7 @@ actor OverviewCache {
     facts.hasRefusedVoters = view.quorum.missing.contains { view.refusal(of: $0) != nil }
     // If a founding voter was refused, that already explains why a new cluster has no quorum.
     facts.isQuorumLost = view.lacksVoters && (view.hasBegun || !facts.hasRefusedVoters)
+    facts.waitForFounders = view.waitForFounders
     facts.absentVoters = view.quorum.missing.filter { view.member($0)?.state != .dead || view.isInMaintenance($0) }.map(
       \.string)
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }
@@ -129,6 +139,7 @@ actor OverviewCache {
     facts.refusals = traffic.refusals
     facts.isolation = view.isolation
     facts.links = traffic.links
+    facts.links.removed = removedNodes(in: traffic.breakdown, view)
     facts.ejected = traffic.ejected
     facts.breakdown = traffic.breakdown
     ServiceCircumstances(view: view, endpoints: endpoints).add(to: &facts, flapping: traffic.flapping)

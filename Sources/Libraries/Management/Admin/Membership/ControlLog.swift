@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Transport
 
 /// Commits an operator's commands to the Raft log, and waits for their effects.
 struct ControlLog {
@@ -25,6 +26,17 @@ struct ControlLog {
     case .invalid(let reason): throw AdminFailure.invalid(reason.words)
     case .limit(let limit): throw AdminFailure(code: .tooLarge, message: "the cluster has reached its limit on \(limit.words)")
     case .conflict, .staleEpoch: throw AdminFailure(code: .conflict, message: "the cluster changed meanwhile; try again")
+    }
+  }
+
+  /// Runs the later steps of a command. Their failure also says what the earlier ones have changed.
+  func continuing<Value>(after changed: String, _ steps: () async throws -> Value) async throws -> Value {
+    do { return try await steps() } catch {
+      let failure = AdminFailure(error)
+      // The usual words for a missing quorum say that nothing was changed.
+      let hasLostQuorum = failure.code == AdminFailure.Code(.noQuorum)
+      let cause = hasLostQuorum ? "the cluster has lost its quorum; see: mesh-node status" : failure.message
+      throw AdminFailure(code: failure.code, message: "\(cause)\n\(changed)")
     }
   }
 

@@ -29,9 +29,14 @@ struct JoinSecretRotation {
     }
     let problem = node.secretFiles.keep(next, isNew: true)
     let late = await nodesWithout(change.check)
-    let count = try await sealSecretsAnew()
-    // Rotate all gossip keys: the first was derived from the old secret, and one rotation would leave it accepted.
-    try await GossipKeys(node: node).rotateAll()
+    let count = try await ControlLog(node: node).continuing(
+      after: "the cluster has a new join secret, but the former one may still open Secrets and gossip; repeat this command"
+    ) {
+      let count = try await sealSecretsAnew()
+      // Rotate all gossip keys: the first was derived from the old secret, and one rotation would leave it accepted.
+      try await GossipKeys(node: node).rotateAll()
+      return count
+    }
     var lines = [
       "the cluster has a new join secret; each running node writes it to its joinSecretFile, or says in its log why it cannot",
       "keep a copy of \(node.settings.joinSecretPath) with the backups that you make from now on",

@@ -25,34 +25,33 @@ struct NodeMembership {
     let name = try member(request.name)
     if name != node.name { try WorkerNodeRefusal.check("drain another node", on: node) }
     let lost = isDraining ? await ServiceDirectory(node: node).servicesLost(without: name) : []
+    let handover = VoteHandover(node: node, name: name)
+    let margin = isDraining ? await handover.confirmedMargin() : nil
     try await store(isDraining: isDraining, of: name)
     let isWorker = cluster.view.control.rights.isWorker(name)
     guard isDraining else {
       return ["message": "\(name) is in service: it takes traffic\(isWorker ? "" : ", roles and votes")"]
     }
-    do {
-      try await log.eventually("\(name) to give up its roles and its vote") { view in
-        !Self.isBusy(name, view) || view.raft.configuration.voters == [name]
-      }
-    } catch let failure as AdminFailure {
-      // The drain is stored, and resumes once the cluster can make progress.
-      throw AdminFailure(
-        code: failure.code,
-        message: "\(failure.message)\n\(name) drains all the same, and gives them up when others can take them; "
-          + "to put it back into service: mesh-node node undrain \(name)")
+    // The drain is stored, and resumes once the cluster can make progress.
+    let hasMoved = try await log.continuing(
+      after: "\(name) drains all the same, and gives them up when others can take them; "
+        + "to put it back into service: mesh-node node undrain \(name)"
+    ) {
+      try await handover.complete(as: .draining, hadVote: margin != nil) { !Self.hasSuccessor(name, $0) }
     }
     let warning =
       lost.isEmpty
       ? ""
       : "\nwarning: no other node has healthy instances of \(lost.joined(separator: ", ")); calls to their own addresses go on"
-    let moved = isWorker ? "" : ", its roles and vote have moved"
+    let duties = hasMoved ? ", its roles and vote have moved" : "; it stays the only voter, as no other node can take its vote"
+    let moved = isWorker ? "" : duties
     return [
       "message": "\(name) drains: its workloads get no new requests" + moved + warning
         + warningOfOneVoter(without: name, until: "\(name) is undrained")
     ]
   }
 
-  private func warningOfOneVoter(without name: NodeName, until end: String = "a third control node has joined") -> String {
+  func warningOfOneVoter(without name: NodeName, until end: String = "a third control node has joined") -> String {
     let view = cluster.view
     if view.control.rights.isWorker(name) { return "" }
     // A node that leaves may not have applied its own departure yet.
@@ -76,17 +75,8 @@ struct NodeMembership {
     }
   }
 
-  private static func isBusy(_ name: NodeName, _ view: ClusterView) -> Bool {
-    view.raft.configuration.isVoter(name) || !view.control.roles.roles(heldBy: name).isEmpty
-  }
-
-  func depart() async -> [String: String] {
-    var words = "node \(node.name) withdraws its workloads, tells the others and stops"
-    do { try await cluster.depart(within: ControlLog.timeout) } catch {
-      words += "\nits vote and roles could not be moved first: \((error as? MeshError)?.message ?? "\(error)")"
-    }
-    words += "\nit stays out until: mesh-node start --rejoin --node \(node.name)"
-    return ["message": words + warningOfOneVoter(without: node.name)]
+  private static func hasSuccessor(_ name: NodeName, _ view: ClusterView) -> Bool {
+    view.aliveNodes.contains { $0 != name && view.isControlNode($0) && view.control.desiredState(of: $0) == .active }
   }
 
   func forget(_ request: ForgetRequest) async throws -> [String: String] {
@@ -118,26 +108,39 @@ struct NodeMembership {
     }
     forgotten += warningOfOneVoter(without: name)
     guard request.force == true else {
-      try await GossipKeys(node: node).rotateAll()
+      try await log.continuing(
+        after: "\(name) is forgotten, but still knows the gossip key; run twice: mesh-node cluster rotate-gossip-key"
+      ) { try await GossipKeys(node: node).rotateAll() }
       return ["message": forgotten]
     }
-    try await log.eventually("this node to forget \(name)") { view in !view.control.trust.nodes.contains(name) }
-    return ["message": "\(forgotten)\n\(try await revokeKnowledge(of: name))"]
+    let revoked = try await log.continuing(
+      after:
+        "\(name) is forgotten, but may still know keys; revoke the join tokens, and run: mesh-node cluster rotate-join-secret"
+    ) {
+      try await log.eventually("this node to forget \(name)") { view in !view.control.trust.nodes.contains(name) }
+      return try await revokeKnowledge(of: name)
+    }
+    return ["message": "\(forgotten)\n\(revoked)"]
   }
 
   /// Takes a dead node out of the log. Returns the nodes that still have certificates that it signed.
   func remove(_ name: NodeName) async throws -> [NodeName] {
     try await markGone(name, awaiting: "\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     let late = await renewal(within: AdminLimits.renewalBeforeForgetting)
-    try await log.commit(.forgetNode(name))
+    try await log.continuing(after: Self.halfRemoved(name)) { try await log.commit(.forgetNode(name)) }
     return late
   }
 
-  /// Marks the node as gone and waits for the condition. If the wait fails, the node is made active again.
+  private static func halfRemoved(_ name: NodeName) -> String {
+    "\(name) is marked as gone, but its removal is not complete; repeat this command"
+  }
+
+  /// Marks the node as gone and waits for the condition. If the wait fails, the node gets its former state back.
   private func markGone(_ name: NodeName, awaiting what: String, _ condition: (ClusterView) async -> Bool) async throws {
+    let former = cluster.view.control.desiredState(of: name)
     try await log.commit(.setDesiredState(name, .gone))
     do { try await log.eventually(what, condition) } catch {
-      try? await log.commit(.setDesiredState(name, .active))
+      try await log.continuing(after: Self.halfRemoved(name)) { try await log.commit(.setDesiredState(name, former)) }
       throw error
     }
   }
@@ -146,6 +149,10 @@ struct NodeMembership {
   private func shutOut(_ name: NodeName) async throws -> [String: String] {
     // Without a majority among the remaining voters, nothing could be committed after the eviction.
     try await markGone(name, awaiting: "a majority of the voters without \(name)") { $0.isMajority(without: name) }
+    return try await log.continuing(after: Self.halfRemoved(name)) { try await evict(name) }
+  }
+
+  private func evict(_ name: NodeName) async throws -> [String: String] {
     // Revoke its tokens first, so that it cannot rejoin under another name, and again later for any it creates meanwhile.
     let tokens = try await JoinTokens(node: node).revokeTokens(knownTo: name)
     _ = await renewal(within: AdminLimits.renewalBeforeEviction)
@@ -225,7 +232,9 @@ struct NodeMembership {
       throw AdminFailure(code: .conflict, message: "\(name) cannot take a role: it is not alive, or it drains")
     }
     try await log.commit(.transferRole(role, to: name))
-    try await log.eventually("\(name) to hold the role \(role)") { $0.control.roles[role].holder == name }
+    try await log.continuing(after: "the request is stored, so the role may still move; see: mesh-node roles") {
+      try await log.eventually("\(name) to hold the role \(role)") { $0.control.roles[role].holder == name }
+    }
     return ["message": "\(name) holds the role \(role), epoch \(cluster.view.control.roles[role].epoch)"]
   }
 }

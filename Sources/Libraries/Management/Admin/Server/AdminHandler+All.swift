@@ -29,7 +29,7 @@ extension AdminHandler {
     }.afterCatchUp(),
     AdminHandler(raw: AdminAPI.export) { try await ConfigurationReader(node: $0.node).export($0.query) }.afterCatchUp(),
     AdminHandler(streaming: AdminAPI.watch) { try ObjectWatch(node: $0.node).watch($0.query, on: $0.exchange) },
-    AdminHandler(AdminAPI.history) { ConfigurationReader(node: $0.node).history() }.afterCatchUp(),
+    AdminHandler(AdminAPI.history) { await TimedHistory(node: $0.node).revisions() }.afterCatchUp(),
     AdminHandler(AdminAPI.live) { try await AnalysisSource(node: $0.node).live($0.query) }.afterCatchUp(),
     AdminHandler(raw: AdminAPI.backup) { try await BackupReader(node: $0.node).backup($0.query, for: $0.client) },
     AdminHandler(AdminAPI.apply) { try await ConfigurationChanges(node: $0.node, client: $0.client).apply($1) },
@@ -106,7 +106,7 @@ extension AdminHandler {
     AdminHandler(AdminAPI.drain) { try await NodeMembership(node: $0.node).drain($1, isDraining: true) }.audited(as: "drain"),
     AdminHandler(AdminAPI.undrain) { try await NodeMembership(node: $0.node).drain($1, isDraining: false) }
       .audited(as: "undrain"),
-    AdminHandler(AdminAPI.leave) { await NodeMembership(node: $0.node).depart() }.audited(as: "leave")
+    AdminHandler(AdminAPI.leave) { try await Departure(node: $0.node).run() }.audited(as: "leave")
       .followed { await $0.control.leaveForGood() },
     AdminHandler(AdminAPI.forget) { try await NodeMembership(node: $0.node).forget($1) }.audited(as: "forget"),
     AdminHandler(AdminAPI.transferRole) { try await NodeMembership(node: $0.node).transferRole($1) }

@@ -49,7 +49,7 @@ public struct AdminServer: Sendable {
 
   /// Waits until this node shows at least the revision that it showed before its start. Returns a warning if it cannot know that.
   private func warningOfAge(_ query: QueryParameters) async -> String? {
-    guard query["consistent"] != "true", await !node.catchingUp.isDone() else { return nil }
+    guard query["consistent"] != "true", await !node.catchingUp.isDone(), node.catchingUp.hasEarlierData else { return nil }
     return "\(node.name) has heard from no leader since it was started: this is what it remembers, "
       + "and may lack the last changes that it showed before; see: mesh-node status"
   }

@@ -27,7 +27,9 @@ public protocol NodeControl: Sendable {
   func prepareReload(drainSeconds: Double?) async throws -> pid_t
   /// Hands the node over to the process that `prepareReload` started.
   func beginReload() async
-  /// Stops the node, which then starts only with `--rejoin`.
+  /// Notes on the disk that the node starts only with `--rejoin`.
+  func recordDeparture() async throws
+  /// Stops the node.
   func leaveForGood() async
   /// Returns nil while the Kubernetes API is closed.
   func kubernetesAddress(opening: Bool) async throws -> SocketAddress?

@@ -1,0 +1,30 @@
+import Cluster
+import Glibc
+import Nodes
+import Primitives
+
+/// The files of the installed node after `node leave`. They stay in place, so that the node can return, until another node is
+/// set up on the host.
+struct DepartedNode {
+  let file: ClusterFile
+
+  /// Nil unless the host has a node, and that has left its cluster.
+  init?() {
+    guard SystemService.hasLeft, let file = try? ClusterFile(readingFile: InstalledNode.clusterFile),
+      NodeLock(of: file.nodeOfThisHost, in: file).holder() == nil
+    else { return nil }
+    self.file = file
+  }
+
+  /// Renames the files that are in the way of a new cluster file. Nothing is deleted, since it may be the last copy of a cluster.
+  ///
+  /// - Parameter isSameNode: the data stays, because the cluster knows the node by its keys until it is forgotten.
+  func retire(isSameNode: Bool) throws {
+    let suffix = ".left-\(time(nil))"
+    let data = isSameNode ? [] : [file.dataDirectory(of: file.nodeOfThisHost), file.joinSecretPath]
+    for path in data + [file.path] where fileExists(path) {
+      guard rename(path, path + suffix) == 0 else { throw CommandFailure("cannot move \(path) away: \(errorText(errno))") }
+      Terminal.errorLine("moved \(path), of the node that has left, to \(path + suffix)")
+    }
+  }
+}
