@@ -114,6 +114,9 @@ chaos-sites: $(BUILT) ## break two sites and their line under traffic: MINUTES=n
 chaos-bootstrap: $(BUILT) ## an operator's life on hosts with systemd, bootstrap and tokens: MINUTES=n SEED=x (root)
 	$(call rings,chaos_bootstrap -s --minutes=$(or $(MINUTES),10) $(if $(SEED),--seed=$(SEED)))
 
+walk: $(BUILT) ## an operator's commands among mishaps, with the remedies that are printed: SEEDS=1-20 (root)
+	$(call rings,walk -s --seeds=$(or $(SEEDS),1-20))
+
 conformance: libraries debug ## Istio's and the Gateway API's own cases, counted by suite: MESH_CONFORMANCE=FOLDER
 	scripts/test/conformance $(UNOPTIMISED)/mesh-node
 

@@ -73,13 +73,17 @@ class Host(debian.DebianHost):
         self.pid = int(subprocess.check_output(["pgrep", "--parent", str(self.process.pid)]))
         return os.path.exists(f"/proc/{self.pid}/root/run/systemd/private")
 
-    def switch_on(self):
+    def switch_on(self, with_address=True):
         self.__enter__()
         self.is_on, self.boots = True, self.boots + 1
         # The kernel takes its time to remove the interface of the last boot. The hardware address stays, as neighbours remember it.
         self.port = f"{self.name}-{self.boots}"
         machine("ip", "link", "add", self.port, "up", "master", "hosts", "type", "veth",
                 "peer", "eth0", "address", f"02:00:00:00:00:{int(self.address.split('.')[3]):02x}", "netns", str(self.pid))
+        if with_address:
+            self.take_address()
+
+    def take_address(self):
         self.run(f"ip link set eth0 up; ip address add {self.address}/24 dev eth0")
 
     def switch_off(self):
@@ -143,16 +147,21 @@ class Host(debian.DebianHost):
 class ChaosNetwork(contextlib.ExitStack):
     """Two bridges, `hosts` and `apart`, and the package. This process is at the first."""
 
-    def __init__(self, program):
+    def __init__(self, program, package=None):
+        """`package` is a finished one, to install instead of the program's."""
         super().__init__()
+        self.package = package
         self.program, self.hosts, self.names, self.last_address = program, [], 0, 10
 
     def __enter__(self):
         super().__enter__()
         self.directory = self.enter_context(tempfile.TemporaryDirectory(prefix="mesh-chaos-"))
         self.callback(lambda: [self.discard(host) for host in list(self.hosts)])
-        subprocess.run([ROOT / "scripts/package/deb", self.program, self.directory], check=True, stdout=subprocess.DEVNULL,
-                       env={**os.environ, "DPKG_DEB_COMPRESSOR_TYPE": "none"})
+        if self.package:
+            shutil.copy(self.package, f"{self.directory}/mesh-node.deb")
+        else:
+            subprocess.run([ROOT / "scripts/package/deb", self.program, self.directory], check=True, stdout=subprocess.DEVNULL,
+                           env={**os.environ, "DPKG_DEB_COMPRESSOR_TYPE": "none"})
         machine(shutil.which("cc") or "clang", "-shared", "-fPIC", "-O2", "-o", f"{self.directory}/shifted_clock.so", APPS / "shifted_clock.c")
         for bridge in ("hosts", "apart"):
             machine("ip", "link", "add", bridge, "address", "02:00:00:00:00:01", "up", "type", "bridge")

@@ -123,6 +123,7 @@ LONG = [
     shipped("released-pages", "make", "-s", "released-pages", f"PROGRAM={PROGRAM}"),
     ring("first-minutes", "demo", "failover", "stopping", "command_line"),
     ring("machine-faults", "machine_faults", "power_cut", "readiness", "without_quorum"),
+    ring("walk", "walk", "exit_codes"),
     ring("acme"),
     ring("configuration", "configuration", "findings"),
     ring("capture"),
