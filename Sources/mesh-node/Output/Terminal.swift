@@ -60,7 +60,7 @@ enum Terminal {
   static func write(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
     let isOutput = descriptor == STDOUT_FILENO
     // If the disk had room again, later text would hide the gap.
-    if isOutput, outputFailure != nil { return }
+    if isOutput, hasOutputEnded { return }
     var bytes = Array(text.utf8)[...]
     if hasColour { bytes.replace(styleMark.utf8, with: [0x1B]) }
     while !bytes.isEmpty {
@@ -78,19 +78,19 @@ enum Terminal {
     }
   }
 
-  /// Why standard output is incomplete; nil if it is whole.
+  private static var hasOutputEnded: Bool { outputError.load(ordering: .relaxed) != 0 }
+
+  /// Why standard output is incomplete. Nil if it is whole, or if its reader wanted no more, as with `head` and `grep -q`.
   static var outputFailure: String? {
     let code = outputError.load(ordering: .relaxed)
-    return code == 0 ? nil : "writing to standard output: \(errorText(code))"
+    return code == 0 || code == EPIPE ? nil : "writing to standard output: \(errorText(code))"
   }
 
   /// For commands that print without end: ends the process once a write has failed, or the reader of a pipe has gone.
   static func endIfUnread() {
     var entry = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
-    if outputFailure == nil, poll(&entry, 1, 0) > 0, entry.revents & Int16(POLLERR) != 0 {
-      outputError.store(EPIPE, ordering: .relaxed)
-    }
-    if outputFailure != nil { ExitStatus.failed.endProcess() }
+    let hasLostReader = poll(&entry, 1, 0) > 0 && entry.revents & Int16(POLLERR) != 0
+    if hasOutputEnded || hasLostReader { ExitStatus.failed.endProcess() }
   }
 
   /// Control bytes and escapes from data (names, paths) never reach the terminal as such.

@@ -72,6 +72,15 @@ def test_an_endless_command_ends_with_its_reader(mesh: Mesh, line: str) -> None:
     assert process.wait(60) == 1
 
 
+def test_a_reader_that_wants_no_more_fails_no_command_that_ends_by_itself(mesh: Mesh) -> None:
+    """Scripts run `members | grep -q n1` under pipefail."""
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing) as pipe:
+        done = subprocess.run(mesh.command_line("n1", "members"), stdout=pipe, stderr=subprocess.PIPE, text=True, timeout=60)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
 def test_a_pipe_that_does_not_block_gets_all(mesh: Mesh) -> None:
     reading, writing = os.pipe2(os.O_NONBLOCK)
     size = fcntl.fcntl(writing, fcntl.F_SETPIPE_SZ, 4096)
