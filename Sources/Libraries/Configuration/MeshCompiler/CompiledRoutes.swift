@@ -39,7 +39,7 @@ struct CompiledRoutes {
     var missing = MissingForCallers(teams: teams)
     // A gateway has a table of the mesh's routes too, but its requests follow only those of its listeners.
     for client in clients where !client.isGateway { missing.add(caches[client]?.findings ?? [], in: client.namespace) }
-    return conflicts.joined() + missing.findings + gatewayFindings
+    return Array(conflicts.joined()) + missing.findings + gatewayFindings
   }
 
   /// Running totals of the virtual hosts created, and of those compiled eagerly.

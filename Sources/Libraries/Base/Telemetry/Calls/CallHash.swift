@@ -13,7 +13,11 @@ struct CallHash {
   mutating func add(_ bytes: Span<UInt8>) {
     let count = bytes.count
     mix(UInt64(truncatingIfNeeded: count))
-    let raw = unsafe bytes.bytes
+    #if compiler(>=6.3)
+      let raw = unsafe bytes.bytes
+    #else
+      let raw = bytes.bytes
+    #endif
     guard count >= 8 else {
       var word: UInt64 = 0
       for index in bytes.indices { word = word << 8 | UInt64(bytes[index]) }
