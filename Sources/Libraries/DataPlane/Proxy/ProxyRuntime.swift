@@ -296,7 +296,9 @@ public final class ProxyRuntime: Sendable {
   /// Calls `done` once every worker's event loop has run. It uses no task, so a busy thread pool cannot delay it.
   public func afterEachWorkersTurn(_ done: @escaping @Sendable () -> Void) {
     let left = Atomic<Int>(workers.count)
-    for worker in workers { worker.loop.post { if left.subtract(1, ordering: .relaxed).newValue == 0 { done() } } }
+    for worker in workers {
+      worker.loop.post { if left.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 { done() } }
+    }
   }
 
   public func openConnections() async -> Int {

@@ -4,8 +4,9 @@ import Synchronization
 
 // Ejects hosts of a cluster by the results of all workers' attempts (Envoy, "Outlier detection").
 extension CircuitBreakers {
-  var version: UInt64 { changes.load(ordering: .relaxed) }
-  func changed() { changes.wrappingAdd(1, ordering: .relaxed) }
+  /// A worker keeps its list of hosts until this changes, so whoever sees the new number has to see the hosts' new state too.
+  var version: UInt64 { changes.load(ordering: .acquiring) }
+  func changed() { changes.wrappingAdd(1, ordering: .releasing) }
 
   /// Records an attempt's result for its host. Returns the cause if the host was ejected.
   func report(
