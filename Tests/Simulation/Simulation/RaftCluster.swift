@@ -73,6 +73,7 @@ public struct RaftCluster {
     generator = SeededGenerator(seed: seed)
     var settings = RaftSettings()
     settings.appendBytesMax = faults.appendBytesMax
+    settings.inflightBytesMax = min(settings.inflightBytesMax, 256 * faults.appendBytesMax)
     self.settings = settings
     servers = names.map { Server(name: $0) }
     sides = names.map { _ in 0 }

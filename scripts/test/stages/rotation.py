@@ -59,7 +59,7 @@ GROUPS: tuple[Group, ...] = (
     Group("shop", ("shop",)),
     Group("sites", ("sites", "sites_routing", "sites_istio")),
     Group("sites-long", ("sites_long",), ("--seed=1",), lanes=2),
-    Group("slow-lines", ("slow_lines", "deployment")),
+    Group("slow-lines", ("slow_lines", "slow_voter", "deployment")),
     Group("stateful", ("stateful",), lanes=2),
     Group("systems", ("systems", "rpm", "oldest_libraries"), ("--whole",)),
     Group("verdicts", ("release_table", "trial_table"), lanes=2),

@@ -11,6 +11,10 @@ public enum ClusterLimits {
   static let roomBackoff = Backoff(from: .milliseconds(250), upTo: .seconds(4))
   /// The number of applied entries that triggers a snapshot, which keeps the log short and restarts fast.
   static let entriesBetweenSnapshots = 2_000
+  /// A Raft message of this size shows that a member is catching up. A usual change has a few kilobytes.
+  static let catchUpMessageBytes: Int = 32 << 10
+  /// The longest pause between such messages, in which a batch passes a link of 0.5 Mbit/s.
+  static let catchUpPause: Duration = .seconds(5)
   /// The largest snapshot stored inside the Raft database, where writing it blocks appends. Larger ones get their own file.
   static let inlineSnapshotBytesMax = 256 << 10
   /// The most Raft effects queued behind a disk write (minutes of heartbeats). Beyond it, Raft messages are dropped.

@@ -18,14 +18,14 @@ struct ObserverTests {
       recent.append(entry, history: state.history)
     }
 
-    mutating func answer(_ message: CatchUpMessage) -> CatchUpMessage? {
+    mutating func answer(_ message: CatchUpMessage, at now: Instant = .zero) -> CatchUpMessage? {
       switch message {
       case .pull(let after, let through):
         let answer = recent.answer(after: after, through: through)
         guard lies, case .entries(let entries, let index) = answer, let first = entries.first else { return answer }
         return .entries([LogEntry(index: first.index, term: first.term, payload: .noop)] + entries.dropFirst(), after: index)
       case .askHead: return .reached(state.head)
-      case .pullState(let index, let offset): return states.answer(at: index, offset: offset, state: state, now: .zero)
+      case .pullState(let index, let offset): return states.answer(at: index, offset: offset, state: state, now: now)
       default: return nil
       }
     }
@@ -106,6 +106,54 @@ struct ObserverTests {
     try bench.voter.commit(11)
     try bench.announce()
     #expect(bench.state == bench.voter.state)
+  }
+
+  @Test func `a node pulls nothing while Raft brings it the same data`() throws {
+    var bench = try bench(10)
+    bench.observer.isFedByRaft = true
+    try bench.announce()
+    #expect(bench.sent.isEmpty)
+    bench.observer.isFedByRaft = false
+    try bench.feed(.tick)
+    #expect(bench.state == bench.voter.state)
+  }
+
+  /// Each page of 256 KiB takes 3 s, which is longer than the timeout, and all of them longer than a served state's life.
+  @Test(arguments: [false, true]) func `an observer catches up over a slow link`(needsState: Bool) throws {
+    var voter = try bench(needsState ? RaftLimits.recentEntriesMax + 10 : 0).voter
+    for number in 0..<UInt64(25) {
+      let command = change(["large\(number)": String(repeating: "x", count: 100_000)], request: 10_000 + number)
+      let entry = LogEntry(index: voter.state.applied.index.next, term: Term(1), payload: .command(command.encoded()))
+      _ = try voter.state.apply(entry)
+      voter.recent.append(entry, history: voter.state.history)
+    }
+    var observer = Observer(local: name("f"), seed: 1)
+    var inputs: [(due: Instant, input: Observer.Input)] = [(.zero, .received(.head(voter.state.head), from: name("v")))]
+    var sentBytes = 0
+    var hasCaughtUp = false
+    var now = Instant.zero
+    while !hasCaughtUp, now < Instant.zero + .seconds(120) {
+      now = now + .milliseconds(100)
+      if needsState { try voter.commit(now.nanoseconds) }
+      voter.states.expire(at: now)
+      let input: Observer.Input = inputs.first.map { $0.due <= now } == true ? inputs.removeFirst().input : .tick
+      var effects: [Observer.Effect] = []
+      observer.handle(input, state: ControlState(), voters: [name("v")], believesAnyone: false, at: now, into: &effects)
+      for effect in effects {
+        switch effect {
+        case .send(let question, _):
+          guard let answer = voter.answer(question, at: now) else { continue }
+          let bytes: Int = answer.encoded().count
+          sentBytes += bytes
+          let start: Instant = max(now, inputs.last?.due ?? now)
+          inputs.append((start + .milliseconds(bytes / 87), .received(answer, from: name("v"))))
+        case .apply, .install: hasCaughtUp = true
+        case .distrusted: Issue.record("the voter is distrusted")
+        }
+      }
+    }
+    #expect(hasCaughtUp)
+    #expect(sentBytes < 3_750_000)
   }
 
   @Test func `an observer applies entries while the log keeps growing`() throws {

@@ -55,6 +55,7 @@ struct RaftSimulationTests {
       faults.membershipInterval = nil
       var cluster = RaftCluster(voters: seed % 2 == 0 ? 3 : 5, seed: seed, faults: faults)
       cluster.run(for: .seconds(10))
+      _ = cluster.run(atMost: .seconds(60)) { $0.counts.rewinds > 0 }
       cluster.heal()
       let hasConverged = cluster.run(atMost: .seconds(20)) { $0.hasConverged }
       #expect(

@@ -154,6 +154,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   private func feed(_ input: Observer.Input, believingSender: Bool = false) {
     var effects: [Observer.Effect] = []
     observer.gracePeriod = outputs.gracePeriod()
+    observer.isFedByRaft = raft.isCatchingUp(at: EventLoop.monotonicNow())
     observer.handle(
       input, state: raft.state, voters: voters, believesAnyone: believesAnyone || believingSender, at: EventLoop.monotonicNow(),
       into: &effects)

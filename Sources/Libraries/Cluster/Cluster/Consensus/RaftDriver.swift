@@ -41,6 +41,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private var nextEffect = 0
   private var isPersisting = false
   private var isPerforming = false
+  private var catchesUpUntil: Instant = .zero
   let disk: WatchedDisk
   /// Why this server has left Raft. It follows as an observer meanwhile, unless it cannot read the log.
   private(set) var fault: StorageFault? { didSet { if fault != oldValue { outputs.faultChanged(fault) } } }
@@ -194,7 +195,15 @@ final class RaftDriver: TimerHandler, TurnHandler {
     guard effects.count - nextEffect < ClusterLimits.effectsWaitingMax, let message = try? RaftMessage(decoding: bytes) else {
       return
     }
+    if bytes.count >= ClusterLimits.catchUpMessageBytes {
+      catchesUpUntil = EventLoop.monotonicNow() + ClusterLimits.catchUpPause
+    }
     feed(.received(message, from: peer))
+  }
+
+  /// Whether large batches or chunks are arriving, and the disk takes them.
+  func isCatchingUp(at now: Instant) -> Bool {
+    now < catchesUpUntil && fault == nil && !isPersisting && raft.status.configuration.contains(raft.local)
   }
 
   func feed(_ input: RaftInput) {

@@ -51,7 +51,11 @@ public struct Observer: Sendable, Equatable {
   public var linked: [NodeName]?
   /// Extra time added to timeouts under CPU overload, because a response that arrives too late is wasted work.
   public var gracePeriod: Duration = .zero
-  private var timeout: Duration { Self.timeout + gracePeriod }
+  /// Raft is bringing this node up to date, so a pull would send the same data over the same link again.
+  public var isFedByRaft: Bool = false
+  /// Over a slow link a page takes longer than the timeout, and asking again only queues a copy. So each expiry doubles it.
+  private var doublings: Int = 0
+  private var timeout: Duration { Self.timeout * (1 << min(doublings, Self.doublingsMax)) + gracePeriod }
   private var generator: SeededGenerator
   private var peers: [NodeName] = []
   /// The highest log position that a voter has reported, and that voter.
@@ -75,6 +79,8 @@ public struct Observer: Sendable, Equatable {
   private var heardAt = Instant.zero
 
   public static let timeout: Duration = .seconds(2)
+  /// Up to 32 s, in which the largest entry passes a link of 0.6 Mbit/s.
+  private static let doublingsMax: Int = 4
   /// The voters are queried after this much silence: more than two announcement intervals of an idle leader.
   public static let silence: Duration = .seconds(7)
   static let distrustTime: Duration = .seconds(60)
@@ -94,12 +100,17 @@ public struct Observer: Sendable, Equatable {
     into effects: inout [Effect]
   ) {
     var state: ControlState = state
+    if isFedByRaft {
+      pull = nil
+      if transfer?.isForced != true { transfer = nil }
+    }
     switch input {
     case .tick:
       if now - heardAt > Self.silence + gracePeriod { ask(believesAnyone ? nearPeers : voters, at: now, into: &effects) }
     case .peers(let live):
       let before: [NodeName] = exchange(&peers, with: live)
       func isLost(_ peer: NodeName?) -> Bool { peer.map { before.contains($0) && !live.contains($0) } ?? false }
+      if isLost(pull?.peer) || isLost(transfer?.voter) { doublings = 0 }
       if isLost(pull?.peer) { pull = nil }
       if isLost(transfer?.voter) { transfer = nil }
       // Drop a lost voter's target, because its successor will announce the log position.
@@ -165,13 +176,17 @@ public struct Observer: Sendable, Equatable {
       // A timeout is not proof of bad data, but send the next attempt to the voter itself.
       distrusted[pull.peer] = now + Self.timeout
       self.pull = nil
+      doublings += 1
     }
-    if let transfer, now >= transfer.until { self.transfer = nil }
+    if let transfer, now >= transfer.until {
+      self.transfer = nil
+      doublings += 1
+    }
     distrusted = distrusted.filter { $0.value > now }
   }
 
   private mutating func advance(_ state: ControlState, at now: Instant, into effects: inout [Effect]) {
-    guard let target, pull == nil, transfer == nil, !mutated(.neverPull) else { return }
+    guard let target, pull == nil, transfer == nil, !isFedByRaft, !mutated(.neverPull) else { return }
     let gap = target.head.index.distance(from: state.applied.index)
     guard gap > 0, gap <= RaftLimits.recentEntriesMax else { return beginTransfer(at: now, into: &effects) }
     // A node without state pulls from a voter. Its neighbours may also be new, and it needs the log to connect to them.
@@ -218,6 +233,7 @@ public struct Observer: Sendable, Equatable {
       return
     }
     guard pull.trial.history == pull.goal.digest else { return distrust(peer, at: now, into: &effects) }
+    doublings = 0
     // Skip entries that Raft has applied meanwhile, which happens if this node has just become a learner.
     let news = pull.entries.filter { $0.index > state.applied.index }
     guard news.first?.index == state.applied.index.next else { return }
@@ -263,6 +279,7 @@ public struct Observer: Sendable, Equatable {
     let isOfLeader = transfer.isForced || isTargetOfLeader && peer == targetVoter
     self.transfer = nil
     target = nil
+    doublings = 0
     guard let arrived = try? ControlState(restoring: transfer.bytes) else {
       return effects.append(.distrusted(peer))
     }

@@ -5,6 +5,7 @@ public struct StateServer: Sendable, Equatable {
   private var bytes: [UInt8] = []
   private var index: LogIndex?
   private var madeAt = Instant.zero
+  private var askedAt = Instant.zero
   static let life: Duration = .seconds(10)
 
   public init() {}
@@ -14,12 +15,15 @@ public struct StateServer: Sendable, Equatable {
     at asked: LogIndex?, offset: Int, state: ControlState, now: Instant, keepsBytes: Bool = false
   ) -> CatchUpMessage {
     if asked == nil || asked != index || index == nil {
-      if index == nil || (index != state.applied.index && !keepsBytes) || now - madeAt > Self.life {
+      // Whoever asks for a replaced state gets the present bytes. Making new ones would restart the next asker in turn, for ever.
+      let wantsNewest: Bool = asked == nil && !keepsBytes
+      if index == nil || (index != state.applied.index && wantsNewest) || now - madeAt > Self.life {
         bytes = state.snapshot()
         index = state.applied.index
         madeAt = now
       }
     }
+    askedAt = now
     let start = asked == index ? min(offset, bytes.count) : 0
     let end = min(bytes.count, start + RaftLimits.chunkBytesMax)
     return .state(
@@ -29,6 +33,6 @@ public struct StateServer: Sendable, Equatable {
 
   /// Frees the bytes once nobody has asked for a while.
   public mutating func expire(at now: Instant) {
-    if index != nil, now - madeAt > Self.life { self = StateServer() }
+    if index != nil, now - askedAt > Self.life { self = StateServer() }
   }
 }

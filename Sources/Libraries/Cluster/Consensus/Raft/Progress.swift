@@ -16,13 +16,23 @@ struct Progress: Sendable, Equatable {
   var round: UInt64 = 0
 
   enum State: Sendable, Equatable {
-    /// The point where the logs diverge is unknown, so send one append at a time.
+    /// The point where the logs diverge is unknown, so ask with one append at a time.
     case probe(waiting: Bool)
-    /// Appends are pipelined. `inflight` holds the last index of each unacknowledged append, in ascending order.
-    case replicate(inflight: [LogIndex])
-    /// The follower needs compacted entries, so a snapshot is in flight, acknowledged up to `offset`. `quiet` counts heartbeat
-    /// replies since the last chunk reply, to trigger a resend.
-    case snapshot(LogPosition, offset: Int, quiet: Int)
+    /// Appends are pipelined. `inflight` holds the unacknowledged ones, in ascending order.
+    case replicate(inflight: [Append])
+    /// The follower needs compacted entries, so a snapshot is in flight, acknowledged up to `offset`.
+    case snapshot(LogPosition, offset: Int, Questions)
+  }
+
+  struct Append: Sendable, Equatable {
+    let last: LogIndex
+    let bytes: Int
+  }
+
+  /// The empty chunks that have no reply yet. Only the reply to one that was sent after the present chunk shows that it was lost.
+  struct Questions: Sendable, Equatable {
+    var beforeChunk: Int = 0
+    var afterChunk: Int = 0
   }
 
   init(next: LogIndex, at now: Instant) {
@@ -33,6 +43,11 @@ struct Progress: Sendable, Equatable {
   mutating func heard(at now: Instant) {
     isActive = true
     heardAt = now
+  }
+
+  func isWindowFull(_ settings: RaftSettings) -> Bool {
+    guard case .replicate(let inflight) = state else { return false }
+    return inflight.count >= settings.inflightMax || inflight.reduce(0) { $0 + $1.bytes } >= settings.inflightBytesMax
   }
 
   /// Resets the activity flag for the next quorum check.
@@ -48,7 +63,7 @@ struct Progress: Sendable, Equatable {
       state = .replicate(inflight: [])
       next = match.next
     case .replicate(var inflight):
-      inflight.removeAll { $0 <= index }
+      inflight.removeAll { $0.last <= index }
       state = .replicate(inflight: inflight)
     case .snapshot(let position, _, _):
       if match >= position.index { state = .replicate(inflight: []) }
@@ -79,7 +94,7 @@ struct Progress: Sendable, Equatable {
   mutating func lost() {
     isActive = false
     if case .snapshot(let position, _, _) = state {
-      state = .snapshot(position, offset: 0, quiet: 0)
+      state = .snapshot(position, offset: 0, Questions())
     } else {
       state = .probe(waiting: false)
       next = match.next

@@ -18,12 +18,12 @@ extension Raft {
     while true {
       switch progress.state {
       case .snapshot, .probe(waiting: true): return
-      case .replicate(let inflight) where inflight.count >= settings.inflightMax: return
+      case .replicate where progress.isWindowFull(settings): return
       case .probe, .replicate: break
       }
       let previous = progress.next.previous
       guard let previousTerm = log.term(at: previous) else { return startSnapshot(to: peer, &progress, into: &effects) }
-      let entries = log.entries(from: progress.next, bytesMax: settings.appendBytesMax)
+      let entries = batch(for: progress, firstOfTerm: leader.firstIndex)
       guard mayBeEmpty || !entries.isEmpty else { return }
       mayBeEmpty = false
       let position = LogPosition(index: previous, term: previousTerm)
@@ -32,12 +32,18 @@ extension Raft {
     }
   }
 
+  /// A probe may be refused, and is repeated until it is answered. So it carries no more than the small entry that began this term.
+  private func batch(for progress: Progress, firstOfTerm: LogIndex) -> [LogEntry] {
+    guard case .probe = progress.state else { return log.entries(from: progress.next, bytesMax: settings.appendBytesMax) }
+    return progress.next == firstOfTerm ? log.entries(from: firstOfTerm, bytesMax: 0) : []
+  }
+
   private func note(_ entries: [LogEntry], sentTo progress: inout Progress) {
     switch progress.state {
     case .probe: progress.state = .probe(waiting: true)
     case .replicate(var inflight):
       guard let last = entries.last?.index else { return }
-      inflight.append(last)
+      inflight.append(Progress.Append(last: last, bytes: entries.reduce(0) { $0 + $1.cost }))
       progress.next = last.next
       progress.state = .replicate(inflight: inflight)
     case .snapshot: break
@@ -56,9 +62,9 @@ extension Raft {
       let wasWaiting = progress.state == .probe(waiting: true)
       let isNews = progress.matched(index)
       leader.progress[peer] = progress
-      if isNews && indexToCommit(leader) == nil {
+      if isNews || wasWaiting, indexToCommit(leader) == nil {
         // While an append was outstanding, the follower received no commit index updates.
-        sendAppends(to: peer, &leader, emptyAllowed: wasWaiting, into: &effects)
+        sendAppends(to: peer, &leader, emptyAllowed: wasWaiting && isNews, into: &effects)
       }
     case .conflict(let index, let hint):
       let shared = log.lastPosition(atOrBefore: hint.index, termAtMost: hint.term)
@@ -76,18 +82,21 @@ extension Raft {
     guard case .leader(var leader) = state, var progress = leader.progress[peer], round <= leader.round else { return }
     progress.heard(at: now)
     progress.round = max(progress.round, round)
-    let resend = isChunkOverdue(&progress)
+    askAboutChunk(peer, &progress, into: &effects)
     if case .probe = progress.state { progress.state = .probe(waiting: false) }
-    // Free one in-flight slot, so that the next append reveals any lost ones through a conflict.
-    if case .replicate(var inflight) = progress.state, inflight.count >= settings.inflightMax {
-      inflight.removeFirst()
-      progress.state = .replicate(inflight: inflight)
-    }
+    // An empty append behind those in flight reveals a lost one by a conflict, and repeats a lost acknowledgement.
+    if progress.isWindowFull(settings) { askAboutAppends(peer, &progress, into: &effects) }
     leader.progress[peer] = progress
-    if resend { sendChunk(to: peer, &leader, into: &effects) }
     if progress.match < log.last.index { sendAppends(to: peer, &leader, emptyAllowed: true, into: &effects) }
     releaseReads(&leader, into: &effects)
     state = .leader(leader)
+  }
+
+  private mutating func askAboutAppends(_ peer: NodeName, _ progress: inout Progress, into effects: inout [RaftEffect]) {
+    let last: LogIndex = progress.next.previous
+    guard let term = log.term(at: last) else { return startSnapshot(to: peer, &progress, into: &effects) }
+    sendAhead(
+      .append(previous: LogPosition(index: last, term: term), entries: [], commit: commitIndex), to: peer, into: &effects)
   }
 
   // MARK: Follower

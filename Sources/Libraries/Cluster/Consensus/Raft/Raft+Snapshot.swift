@@ -39,37 +39,35 @@ extension Raft {
 
   func startSnapshot(to peer: NodeName, _ progress: inout Progress, into effects: inout [RaftEffect]) {
     guard let snapshot = log.snapshot else { return }
-    progress.state = .snapshot(snapshot.position, offset: 0, quiet: 0)
-    effects.append(chunk(of: snapshot, at: 0, to: peer))
+    progress.state = .snapshot(snapshot.position, offset: 0, Progress.Questions())
+    effects.append(chunk(of: snapshot, at: 0, bytesMax: chunkBytes, to: peer))
   }
 
-  private func chunk(of snapshot: Snapshot, at offset: Int, to peer: NodeName) -> RaftEffect {
-    let end = min(snapshot.state.count, offset + max(1, min(settings.chunkBytes, RaftLimits.chunkBytesMax)))
+  private var chunkBytes: Int { max(1, min(settings.chunkBytes, RaftLimits.chunkBytesMax)) }
+
+  private func chunk(of snapshot: Snapshot, at offset: Int, bytesMax: Int, to peer: NodeName) -> RaftEffect {
+    let end = min(snapshot.state.count, offset + bytesMax)
     let chunk = SnapshotChunk(
       position: snapshot.position, configuration: snapshot.configuration, digest: snapshot.digest,
       total: snapshot.state.count, offset: offset, bytes: Array(snapshot.state[offset..<end]))
     return .send(RaftMessage(cluster: cluster, term: term, body: .snapshotChunk(chunk)), to: peer)
   }
 
-  /// Sends the chunk the follower waits for; starts over when a newer snapshot has taken this one's place.
-  func sendChunk(to peer: NodeName, _ leader: inout Leader, into effects: inout [RaftEffect]) {
-    guard var progress = leader.progress[peer], case .snapshot(let position, let offset, _) = progress.state,
-      let snapshot = log.snapshot
-    else { return }
-    if snapshot.position == position && offset <= snapshot.state.count {
-      progress.state = .snapshot(position, offset: offset, quiet: 0)
-      effects.append(chunk(of: snapshot, at: offset, to: peer))
-    } else {
-      startSnapshot(to: peer, &progress, into: &effects)
+  /// Sends from where the follower waits; starts over when a newer snapshot has taken this one's place.
+  private func sendChunk(bytesMax: Int, to peer: NodeName, _ progress: inout Progress, into effects: inout [RaftEffect]) {
+    guard case .snapshot(let position, let offset, _) = progress.state, let snapshot = log.snapshot else { return }
+    guard snapshot.position == position, offset <= snapshot.state.count else {
+      return startSnapshot(to: peer, &progress, into: &effects)
     }
-    leader.progress[peer] = progress
+    effects.append(chunk(of: snapshot, at: offset, bytesMax: bytesMax, to: peer))
   }
 
-  /// Whether a snapshot chunk or its reply was lost, which is assumed after two heartbeat replies without a chunk reply.
-  func isChunkOverdue(_ progress: inout Progress) -> Bool {
-    guard case .snapshot(let position, let offset, let quiet) = progress.state else { return false }
-    progress.state = .snapshot(position, offset: offset, quiet: quiet + 1)
-    return quiet >= 1
+  /// Heartbeats overtake chunks, so their replies cannot tell a lost chunk from a slow one. An empty chunk travels behind it, and can.
+  func askAboutChunk(_ peer: NodeName, _ progress: inout Progress, into effects: inout [RaftEffect]) {
+    guard case .snapshot(let position, let offset, var questions) = progress.state else { return }
+    questions.afterChunk += 1
+    progress.state = .snapshot(position, offset: offset, questions)
+    sendChunk(bytesMax: 0, to: peer, &progress, into: &effects)
   }
 
   mutating func receiveSnapshotReply(
@@ -77,31 +75,36 @@ extension Raft {
   ) {
     guard case .leader(var leader) = state, var progress = leader.progress[peer] else { return }
     progress.heard(at: now)
-    leader.progress[peer] = progress
-    if case .snapshot(position, let sent, _) = progress.state, offset != sent {
-      progress.state = .snapshot(position, offset: offset, quiet: 0)
-      leader.progress[peer] = progress
-      sendChunk(to: peer, &leader, into: &effects)
+    if case .snapshot(position, let sent, var questions) = progress.state {
+      let isLost: Bool = offset == sent && questions.beforeChunk == 0 && questions.afterChunk > 0
+      if offset != sent || isLost {
+        let unanswered: Int = questions.afterChunk - (isLost ? 1 : 0)
+        progress.state = .snapshot(position, offset: offset, Progress.Questions(beforeChunk: unanswered))
+        sendChunk(bytesMax: chunkBytes, to: peer, &progress, into: &effects)
+      } else {
+        questions.beforeChunk = max(0, questions.beforeChunk - 1)
+        progress.state = .snapshot(position, offset: offset, questions)
+      }
     }
+    leader.progress[peer] = progress
     state = .leader(leader)
   }
 
   // MARK: Follower
 
   mutating func receiveChunk(_ chunk: SnapshotChunk, from peer: NodeName, into effects: inout [RaftEffect]) {
-    guard case .follower(var follower) = state else { return }
+    guard case .follower = state else { return }
     guard chunk.position.index > commitIndex else {
       return send(.appendReply(.matched(commitIndex)), to: peer, into: &effects)
     }
     guard chunk.total <= RaftLimits.snapshotBytesMax, chunk.bytes.count <= RaftLimits.chunkBytesMax else { return }
     var arriving = ArrivingSnapshot(chunk)
-    if let known = follower.arriving, known.accepts(chunk) { arriving = known }
+    if let known = arrivingSnapshot, known.accepts(chunk) { arriving = known }
     if chunk.offset == arriving.state.count, chunk.bytes.count <= arriving.total - arriving.state.count {
       arriving.state += chunk.bytes
     }
     let isComplete = arriving.state.count == arriving.total
-    follower.arriving = isComplete ? nil : arriving
-    state = .follower(follower)
+    arrivingSnapshot = isComplete ? nil : arriving
     if isComplete {
       install(arriving, from: peer, into: &effects)
     } else {

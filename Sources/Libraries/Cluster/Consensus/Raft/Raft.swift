@@ -29,6 +29,8 @@ public struct Raft: Sendable, Equatable {
   public internal(set) var healUntil: LogPosition?
   /// The terms that this server has entered since it last saw a leader commit an entry of its own.
   var termsWithoutCommit: Int = 0
+  /// It outlasts a change of role, because a slow link also delays the heartbeats that keep this server a follower.
+  var arrivingSnapshot: ArrivingSnapshot?
   /// Changes since the last `persist` effect; empty between calls of `handle`.
   var pending = Persistence()
 
@@ -49,7 +51,6 @@ public struct Raft: Sendable, Equatable {
     /// The log matches this leader's up to here, as its appends showed. The leader's record from before this server's restart
     /// proves nothing, as the disk may have been rolled back.
     var agreed = LogIndex.zero
-    var arriving: ArrivingSnapshot?
   }
 
   struct Campaign: Sendable, Equatable {
@@ -230,6 +231,7 @@ public struct Raft: Sendable, Equatable {
     guard end > commitIndex else { return }
     let entries = log.entries(after: commitIndex, through: end)
     commitIndex = end
+    if arrivingSnapshot?.position.index ?? .zero <= end { arrivingSnapshot = nil }
     if log.term(at: end) == term { termsWithoutCommit = 0 }
     admit(decided: log.term(at: end))
     flush(into: &effects)

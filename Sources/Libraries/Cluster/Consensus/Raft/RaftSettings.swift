@@ -11,6 +11,9 @@ public struct RaftSettings: Sendable, Equatable {
   public var appendBytesMax: Int = 256 << 10
   /// Append messages on the way to one follower without an answer.
   public var inflightMax: Int = 64
+  /// No further append is sent while this many bytes have no answer. Heartbeats and leases wait behind them, and a new leader
+  /// sends them again.
+  public var inflightBytesMax: Int = 256 << 10
   /// Bytes of proposals accepted but not committed; beyond it proposals are refused, so a lost majority costs no memory.
   public var uncommittedBytesMax: Int = 16 << 20
   /// Bytes of one snapshot chunk.
