@@ -122,7 +122,7 @@ public distributed actor ConfigActor: MeshActor {
         cluster.view.workloadRecords(in: $0)
       }
     }
-    let decision = admission.decision
+    let decision = admission.decision.warningOfNoReturn(from: base)
     guard decision.reply.isAccepted else { return .answered(decision.reply) }
     // Commit even a no-op change, since only the Raft log proves that no other role holder has changed the objects.
     let entry = ObjectTransaction(

@@ -1,4 +1,7 @@
-"""A change of more objects than the limit is refused, and a cluster in whose log 0.4.0 has left one heals by the upgrade."""
+"""A change of more objects than the limit is refused, and a cluster in whose log 0.4.0 has left one heals by the upgrade.
+
+A change that is too large to be rolled back says so.
+"""
 
 import needs
 from mesh import eventually
@@ -23,6 +26,21 @@ def test_it_is_refused_like_its_dry_run(mesh_node):
             assert LIMIT in mesh.submit("delete", RULES, flags, check=False)
         mesh.delete(*RULES[1:])
         assert [rule["metadata"]["name"] for rule in mesh.json("get", "dr")["items"]] == ["r0"]
+
+
+def test_a_deletion_warns_if_it_cannot_be_rolled_back(mesh_node):
+    maps = [document("ConfigMap", f"m{number}", version="v1") | {"data": {"text": "x" * 100_000}} for number in range(24)]
+    with ReplaceableMesh(mesh_node, nodes=1) as mesh:
+        mesh.start()
+        mesh.apply(*maps[:12])
+        mesh.apply(*maps[12:])
+        whole = str(mesh.json("status")["revision"])
+        assert "cannot undo" not in mesh.delete(*maps[:20])
+        mesh.command("rollback", whole)
+        assert "rollback cannot undo this change" in mesh.submit("delete", maps, ("--dry-run",))
+        assert "rollback cannot undo this change" in mesh.delete(*maps)
+        status, said = mesh.outcome("rollback", whole)
+        assert status != 0 and "apply its objects in parts" in said
 
 
 def test_the_upgrade_heals_a_cluster_that_has_committed_one(mesh_node):

@@ -51,6 +51,29 @@ extension ConfigurationDecision {
     return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
   }
 
+  /// A rollback is one log entry with all that it restores, whereas a deletion names only keys. So a small change can remove more
+  /// than a rollback can bring back. The warning never refuses the change, even a strict one.
+  func warningOfNoReturn(from control: ControlState) -> ConfigurationDecision {
+    let undoBytes: Int = (puts.map(\.key) + deletes).reduce(ControlLimits.noteBytesMax) { sum, key in
+      let keyBytes: Int = [key.group, key.kind, key.namespace, key.name].reduce(0) { $0 + $1.utf8.count }
+      return sum + keyBytes + Self.framingBytes + (control.objects[key]?.bytes.count ?? 0)
+    }
+    guard undoBytes > RaftLimits.commandBytesMax else { return self }
+    var answer: ConfigReply = reply
+    answer.findings.append(
+      Finding(
+        severity: .warning, code: Finding.Code.irreversible,
+        reason:
+          "rollback cannot undo this change: it removes or replaces about \(undoBytes) bytes, "
+          + "and a rollback restores at most \(RaftLimits.commandBytesMax)",
+        hint: "to undo it, apply the former objects in parts, from their files or an export; smaller changes can be rolled back"
+      ))
+    return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
+  }
+
+  /// At most what an entry adds to an object: the lengths of its fields, and the digits of a new generation.
+  private static let framingBytes: Int = 32
+
   /// Rejects a change whose expected revision is not the current one; otherwise returns nil.
   static func outdated(_ change: ConfigChange, _ control: ControlState) -> ConfigurationDecision? {
     // A duplicate of a committed change gets the same reply as the original.

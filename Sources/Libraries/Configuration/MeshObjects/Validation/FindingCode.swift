@@ -71,6 +71,8 @@ extension Finding {
     public static let reachablePort: String = "MESH0005"
     /// Several applications have one identity.
     public static let sharedAccount: String = "MESH0006"
+    /// A change that is too large for `rollback` to undo.
+    package static let irreversible: String = "MESH0007"
     /// A part of an object restricts access, and the mesh does not enforce it.
     public static let unenforcedGuard: String = "MESH0010"
     /// The mesh ignores a network restriction, such as a NetworkPolicy.

@@ -52,7 +52,13 @@ struct ConfigurationChanges {
     let reply: ConfigReply
     do { reply = try await node.configuration.submit(change, deadline: deadline) } catch let error as MeshError {
       guard error.code == .tooLarge else { throw error }
-      throw AdminFailure(code: .tooLarge, message: "\(error.message): split it into several parts")
+      let remedy: String =
+        if case .rollBack = change.operation {
+          "go back one revision at a time; where one is too large, apply its objects in parts, from their files or an export"
+        } else {
+          "split it into several parts"
+        }
+      throw AdminFailure(code: .tooLarge, message: "\(error.message): \(remedy)")
     }
     guard reply.isAccepted else {
       if !change.isDryRun || auditsDenial, let client, let denied = reply.denial(of: .user(uid: client.credentials.user)) {
