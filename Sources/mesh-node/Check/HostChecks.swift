@@ -2,6 +2,7 @@ import CLinux
 import Capture
 import Cluster
 import Glibc
+import Networking
 import Nodes
 
 /// Checks of the host, which need neither a cluster file nor a node.
@@ -51,7 +52,15 @@ enum HostChecks {
   private static var nameServers: CheckResult {
     let entries = (HostFile.lines("/etc/resolv.conf") ?? []).map { $0.split(whereSeparator: \.isWhitespace) }
     let servers = entries.filter { $0.count > 1 && $0[0] == "nameserver" }.map { $0[1] }
-    guard servers.isEmpty else { return .ok(.dns, "names outside the mesh go to \(servers.joined(separator: ", "))") }
+    // The node's addresses have no interface, so it leaves out a link-local server such as fe80::1%eth0.
+    let usable = servers.filter { IPAddress(String($0)) != nil }
+    guard usable.isEmpty else { return .ok(.dns, "names outside the mesh go to \(usable.joined(separator: ", "))") }
+    guard servers.isEmpty else {
+      return .warning(
+        .dns, "/etc/resolv.conf names only servers that the node cannot use: \(servers.joined(separator: ", "))",
+        why: "calls to hosts outside the mesh can fail, although other programs resolve their names",
+        fix: "add a line with an address that is not link-local: nameserver ADDRESS")
+    }
     return .warning(
       .dns, "/etc/resolv.conf has no name server", why: "hosts outside the mesh cannot be called by name",
       fix: "add a line: nameserver ADDRESS")

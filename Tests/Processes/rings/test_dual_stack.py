@@ -1,6 +1,7 @@
 """Two dual-stack nodes beside one with IPv4 only, and the way of that cluster to IPv6."""
 
 import json
+import subprocess
 
 import pytest
 from family_hosts import HEALTH_PORT, METRICS_PORT, OUTSIDE, PATIENCE, Hosts, add_address, get, is_open, need_ipv6, shows, through, v4, v6
@@ -94,3 +95,13 @@ def test_then_the_ipv6_node_joins_and_works_with_ipv4_clients_and_applications(m
     shows(lambda: through(v4(11), "b4"), f'"x-forwarded-for": "{v4(OUTSIDE)}"')
     shows(lambda: mesh.curl("b4", "http://b1:9000/"), f'"at": "{v4(11)}"')
     shows(lambda: mesh.has_gossip("b4"))
+
+
+@pytest.mark.parametrize(("servers", "said"), [
+    (["fe80::1%lo"], "names only servers that the node cannot use: fe80::1%lo"),
+    (["fe80::1%lo", "127.0.0.99"], "names outside the mesh go to 127.0.0.99"),
+], ids=["alone", "beside another"])
+def test_check_names_a_link_local_name_server(mesh_node, own_host, tmp_path, servers, said):
+    (tmp_path / "resolv.conf").write_text("".join(f"nameserver {server}\n" for server in servers))
+    script = 'mount --bind resolv.conf /etc/resolv.conf && exec "$0" check --pre'
+    assert said in subprocess.run(["unshare", "--mount", "sh", "-c", script, mesh_node], cwd=tmp_path, capture_output=True, text=True).stdout
