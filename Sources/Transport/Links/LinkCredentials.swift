@@ -43,10 +43,10 @@ struct LinkSecurity: Sendable {
         "the join secret has \(secret.count) bytes; it needs at least \(LinkLimits.joinSecretBytesMin) random ones")
     }
     guard credentials.authorities.count <= LinkLimits.offeredAuthoritiesMax,
-      credentials.authorities.allSatisfy({ $0.der.count <= LinkLimits.certificateBytesMax })
+      credentials.authorities.reduce(0, { $0 + $1.der.count }) <= LinkLimits.offeredBytesMax
     else {
       throw .configuration(
-        "a node offers at most \(LinkLimits.offeredAuthoritiesMax) authorities of \(LinkLimits.certificateBytesMax) bytes each")
+        "a node offers at most \(LinkLimits.offeredAuthoritiesMax) authorities of \(LinkLimits.offeredBytesMax) bytes together")
     }
     self.credentials = credentials
     if let old, old.credentials.identity.chain == credentials.identity.chain, old.trust.grow(to: credentials.bundle) {

@@ -5,14 +5,16 @@ public enum LinkLimits {
   /// Bytes of a frame's body on the wire: with its header one frame fills one TLS record (RFC 8446 section 5.1, 2^14), so
   /// an urgent frame waits for at most one record of a bulk transfer.
   public static let fragmentBytesMax = 16_384 - FrameHeader.byteCount
-  /// Bytes of one Hello: two certificates of 4 KiB with room for names.
+  /// Bytes of one Hello: the offered certificates, with room for names.
   public static let helloBytesMax = 12_288
   /// Bytes read from a peer before its Hello is accepted: one Hello and its answer.
   public static let handshakeBytesMax = 16_384
   /// Certificate authorities one Hello may offer: the current one and its successor.
   public static let offeredAuthoritiesMax = 2
-  /// Bytes of one offered certificate (DER).
-  public static let certificateBytesMax = 4_096
+  /// Bytes of the offered certificates together.
+  static let offeredBytesMax: Int = 8_192
+  /// Bytes of one certificate (DER), for users of this library.
+  public static let certificateBytesMax: Int = CertificateLimits.bytesMax
   /// The longest CA signature in a Hello, enough for an 8,192-bit RSA key.
   static let signatureBytesMax = 1_024
   /// The most shared keys that one Hello proves: the current key and the 16 earlier ones kept in the Raft log.

@@ -24,7 +24,7 @@ struct SecretValues {
       throw CommandFailure("\(chainPath): \(error); --cert takes certificates in PEM format (BEGIN CERTIFICATE)")
     }
     do { key = try PrivateKey(pem: keyFile) } catch {
-      throw CommandFailure("\(keyPath): \(error); --key takes an RSA or ECDSA key in PEM format, without a passphrase")
+      throw CommandFailure("\(keyPath): \(error); --key takes an RSA or ECDSA key in PEM format")
     }
     guard try chain.first?.publicKey == key.publicKey else {
       throw CommandFailure(

@@ -21,7 +21,11 @@ public struct AuthorityFiles {
   public func path(_ name: String) -> String { "\(directory)/\(name)" }
 
   /// `NAME.crt` and `NAME.key`.
-  public func make(_ name: String, _ subject: String, by authority: String? = nil, isAuthority: Bool = true) throws {
+  ///
+  /// - Parameter padding: the bytes of a comment, which makes the certificate larger.
+  public func make(
+    _ name: String, _ subject: String, by authority: String? = nil, isAuthority: Bool = true, padding: Int = 0
+  ) throws {
     let usage = isAuthority ? "keyUsage=critical,keyCertSign,cRLSign" : "keyUsage=critical,digitalSignature"
     var command = [
       Self.program, "req", "-x509", "-config", path("openssl.cnf"), "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
@@ -29,6 +33,7 @@ public struct AuthorityFiles {
       "-days", "30", "-subj", subject, "-keyout", path("\(name).key"), "-out", path("\(name).crt"),
       "-addext", "basicConstraints=critical,CA:\(isAuthority ? "TRUE" : "FALSE")", "-addext", usage,
     ]
+    if padding > 0 { command += ["-addext", "nsComment=\(String(repeating: "x", count: padding))"] }
     if let authority { command += ["-CA", path("\(authority).crt"), "-CAkey", path("\(authority).key")] }
     let log = path("\(name).log")
     guard try RunningProcess(command, log: log).ended() == 0 else { throw Unexpected("openssl req: \(text(of: log))") }

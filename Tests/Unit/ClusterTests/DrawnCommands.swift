@@ -20,7 +20,7 @@ struct DrawnCommands {
     let allocation = AddressAllocation(host: text(ControlLimits.keyFieldBytesMax), address: address)
     let mark = SecretFingerprint(check: bytes(SecretFingerprint.checkBytes))
     let secret = SecretChange(from: mark.check, check: mark.check, former: bytes(ControlLimits.formerSecretBytesMax))
-    let certificate = bytes(ControlLimits.certificateBytesMax)
+    let certificate = bytes(CertificateLimits.bytesMax)
     let others: [ControlCommand] = [
       .noop,
       .assignRole(RoleGrant(role: .discovery, holder: node, epoch: epoch(), at: 1, reason: note())),

@@ -214,10 +214,11 @@ import Testing
     #expect(
       try tls("MUTUAL", Self.secret)
         == .mutual(
-          serverName: "a.com", subjectAltNames: [], caCertificates: "-----BEGIN CA", clientCertificate: "-----BEGIN CHAIN",
-          privateKey: "-----BEGIN KEY",
+          serverName: "a.com", subjectAltNames: [], caCertificates: "-----BEGIN CA-----\n",
+          clientCertificate: "-----BEGIN CHAIN-----\n",
+          privateKey: "-----BEGIN KEY-----\n",
           insecureSkipVerify: false))
-    #expect(try tls("SIMPLE", Self.secret) == Self.simple("-----BEGIN CA"))
+    #expect(try tls("SIMPLE", Self.secret) == Self.simple("-----BEGIN CA-----\n"))
   }
 
   @Test func `a value of a Secret is never the path of a file`() throws {

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Resolves the `credentialName` of Istio Gateway servers to Secrets in the gateway workload's namespace.
@@ -65,7 +66,7 @@ struct ClientCredentials {
   private var secrets: [String: Texts] = [:]
 
   init(_ objects: [StoredObject] = []) {
-    func text(_ bytes: [UInt8]?) -> String? { bytes.map(PEMForm.inline) }
+    func text(_ bytes: [UInt8]?) -> String? { bytes.map { PEMText($0).inline } }
     for stored in objects {
       guard case .secret(let secret) = stored.object.spec else { continue }
       secrets["\(stored.key.namespace)/\(stored.key.name)"] = Texts(

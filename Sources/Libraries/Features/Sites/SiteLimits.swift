@@ -28,7 +28,6 @@ public enum SiteLimits {
   public static let importedRowsMax: Int = 1_000
   public static let importedBytesMax: Int = 1 << 20
 
-  static let certificateBytesMax: Int = 4096
   static let grantEntriesMax: Int = 1024
 
   public static let pingInterval: Duration = .seconds(1)

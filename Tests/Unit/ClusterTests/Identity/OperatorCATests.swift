@@ -51,6 +51,8 @@ import Testing
       ("indented", { Array($0.split(separator: "\n").map { "    \($0)\n" }.joined().utf8) }),
       ("with text around it", { Array("Bag Attributes\n  friendlyName: Müller\n\n\($0)\nkeep this safe\n".utf8) }),
       ("without an end of line", { Array($0.dropLast().utf8) }),
+      ("in one line", { Array($0.replacing("\n", with: " ").utf8) }),
+      ("joined without ends of line", { Array($0.replacing("-----\n-----", with: "----------").utf8) }),
     ]
     for file in OperatorCA.File.allCases {
       for (form, change) in forms {
@@ -65,6 +67,32 @@ import Testing
     }
   }
 
+  /// The files of an authority under a root, with certificates of these paddings from the root downwards.
+  private func chain(padded paddings: [Int]) throws -> [String: [UInt8]] {
+    let names = paddings.indices.map { "level\($0)" }
+    for (level, padding) in paddings.enumerated() {
+      try made.make(names[level], "/CN=Level \(level)", by: level == 0 ? nil : names[level - 1], padding: padding)
+    }
+    func content(_ name: String) -> [UInt8] { Array(text(of: made.path(name)).utf8) }
+    let last = names[names.count - 1]
+    return [
+      "ca-cert.pem": content("\(last).crt"), "ca-key.pem": content("\(last).key"), "root-cert.pem": content("level0.crt"),
+      "cert-chain.pem": names.flatMap { content("\($0).crt") },
+    ]
+  }
+
+  @Test func `an authority that nodes could not show each other is refused`() throws {
+    for paddings in [[4500], [4500, 0], [0, 4500], [0, 4500, 0]] {
+      #expect(refusal(try chain(padded: paddings)).contains("nodes exchange only those of up to 4096"), "\(paddings)")
+    }
+    #expect(refusal(try chain(padded: [0, 3500, 3500, 3500, 3500])).contains("use a shorter chain"))
+    var fitting = try chain(padded: [3500, 3500, 3500, 3500])
+    #expect(refusal(fitting) == "")
+    try made.make("unrelated", "/CN=Unrelated", padding: 4500)
+    fitting["root-cert.pem", default: []] += text(of: made.path("unrelated.crt")).utf8
+    #expect(refusal(fitting) == "")
+  }
+
   @Test func `what cannot be used is named with its cause`() throws {
     try made.make("other", "/CN=Other")
     try made.make("server", "/CN=server", by: "middle", isAuthority: false)
@@ -76,6 +104,8 @@ import Testing
     #expect(
       refusal(changed(.certificate) { _ in content("server.crt") }).contains("CN=server is not that of an authority")
     )
+    let der = try Certificate.parse(pem: content("ca.crt"))[0].der
+    #expect(refusal(changed(.certificate) { _ in der }).contains("openssl x509 -inform der"))
     #expect(refusal(changed(.key) { _ in [] }).contains("ca-key.pem is missing"))
     #expect(refusal(changed(.chain) { _ in [] }).contains("cert-chain.pem is not complete: the certificate of CN=Middle"))
     #expect(refusal(changed(.root) { _ in content("other.crt") }).contains("cert-chain.pem is not complete"))

@@ -173,7 +173,7 @@ import Testing
   }
 
   @Test func `the value of a Secret is never taken for a path`() {
-    #expect(PEMForm.inline(Array("/srv/bank/key.pem".utf8)) == "-----BEGIN ")
-    #expect(PEMForm.inline(Array("# Root\n-----BEGIN CERTIFICATE-----\n".utf8)) == "-----BEGIN CERTIFICATE-----\n")
+    #expect(PEMText(Array("/srv/bank/key.pem".utf8)).inline == "-----BEGIN ")
+    #expect(PEMText(Array("# Root\n-----BEGIN CERTIFICATE-----\n".utf8)).inline == "-----BEGIN CERTIFICATE-----\n")
   }
 }

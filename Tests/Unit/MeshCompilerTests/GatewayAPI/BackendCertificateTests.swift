@@ -1,3 +1,4 @@
+import Primitives
 import Testing
 
 @testable import MeshCompiler
@@ -107,6 +108,25 @@ import Testing
       ])
     #expect(try Self.called(snapshot, "bare")[Self.secure] == Self.plain)
     #expect(!Fixture.changeSet(text).findings.contains { $0.code == "MESH0001" })
+  }
+
+  @Test func `values that Windows has saved are the same certificates`() throws {
+    func saved(_ label: String, _ body: String) -> String {
+      let text = "Bag Attributes\r\n-----BEGIN \(label)-----\r\n\(body)\r\n-----END \(label)-----"
+      let units: [UInt8] = text.utf8.flatMap { [$0, 0] }
+      return Base64.encode([0xFF, 0xFE] + units)
+    }
+    let secret = """
+      apiVersion: v1
+      kind: Secret
+      metadata: {name: client, namespace: default}
+      data: {tls.crt: "\(saved("CERTIFICATE", "AAAA"))", tls.key: "\(saved("PRIVATE KEY", "BBBB"))"}
+      ---
+
+      """
+    let backends = Self.backends.replacing("\"-----BEGIN", with: "\"\\uFEFF  -----BEGIN")
+    let snapshot = try compile(backends + secret + Self.gateway("edge", tls: Self.reference()))
+    #expect(try Self.called(snapshot, "edge")[Self.secure] == Self.shown)
   }
 
   @Test func `a Secret of another namespace counts where a ReferenceGrant permits it`() throws {

@@ -48,10 +48,10 @@ public struct Certificate: Hashable, Sendable {
   /// Whether it has names of other types: addresses, mail, directory and other names.
   public let hasOtherNames: Bool
 
-  /// Reads one DER certificate of at most `TLSLimits.certificateBytesMax` bytes, with nothing after it.
+  /// Reads one DER certificate of at most `CertificateLimits.bytesMax` bytes, with nothing after it.
   public init(der: [UInt8]) throws(CertificateError) {
-    guard der.count <= TLSLimits.certificateBytesMax else {
-      throw .tooLarge("the certificate", bytesMax: TLSLimits.certificateBytesMax)
+    guard der.count <= CertificateLimits.bytesMax else {
+      throw .tooLarge("the certificate", bytesMax: CertificateLimits.bytesMax)
     }
     self = try RecentCertificates.shared.certificate(der) { () throws(CertificateError) in
       guard let parsed = parseDER(der, { d2i_X509(nil, $0, $1) }) else { throw .malformed("the certificate") }
@@ -69,8 +69,8 @@ public struct Certificate: Hashable, Sendable {
     let count = i2d_X509(pointer, &encoded)
     guard count > 0, let encoded else { throw .malformed("the certificate") }
     defer { CRYPTO_free(encoded, #file, #line) }
-    guard Int(count) <= TLSLimits.certificateBytesMax else {
-      throw .tooLarge("the certificate", bytesMax: TLSLimits.certificateBytesMax)
+    guard Int(count) <= CertificateLimits.bytesMax else {
+      throw .tooLarge("the certificate", bytesMax: CertificateLimits.bytesMax)
     }
     der = Array(UnsafeBufferPointer(start: encoded, count: Int(count)))
     guard let from = Self.unixSeconds({ broken in X509_get0_notBefore(pointer).map { ASN1_TIME_to_tm($0, broken) } }),
@@ -100,7 +100,7 @@ public struct Certificate: Hashable, Sendable {
     }
     var handles: [CertificateHandle] = []
     var ended = false
-    _ = PEMFile.withInput(pem) { bio in
+    _ = try PEMFile.withInput(pem, of: .certificate) { bio in
       while handles.count <= max, let next = PEM_read_bio_X509(bio, nil, { _, _, _, _ in -1 }, nil) {
         handles.append(CertificateHandle(owning: next))
       }

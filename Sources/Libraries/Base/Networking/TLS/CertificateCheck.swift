@@ -9,7 +9,8 @@ extension Certificate {
   ///   - now: seconds since 1970.
   ///   - ahead: seconds for which it has to last.
   public static func problem(ofChain pem: [UInt8], now: Int64, lasting ahead: Int64 = 0) -> String? {
-    guard let certificate = try? parse(pem: pem).first else { return "it holds no certificate" }
+    let certificate: Certificate
+    do { certificate = try parse(pem: pem)[0] } catch { return error.description }
     if certificate.notAfter <= now { return "the certificate has expired" }
     if certificate.notBefore > now { return "the certificate is not valid yet" }
     return certificate.notAfter - now < ahead ? "the certificate ends in \((certificate.notAfter - now) / 3600) hours" : nil

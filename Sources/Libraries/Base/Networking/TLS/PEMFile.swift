@@ -29,23 +29,13 @@ enum PEMFile {
     try syncDirectory(of: path)
   }
 
-  /// Normalises PEM that has byte-order marks, is in UTF-16 or is indented. OpenSSL itself skips surrounding text.
-  private static func plain(_ bytes: [UInt8]) -> [UInt8] {
-    let text = (try? SavedText.utf8(bytes)) ?? bytes
-    var result: [UInt8] = []
-    result.reserveCapacity(text.count)
-    var isLineStart = true
-    for byte in text {
-      if isLineStart, byte == ASCII.space || byte == ASCII.tab { continue }
-      isLineStart = byte == ASCII.newline
-      result.append(byte)
-    }
-    return result
-  }
-
-  /// Lends a read-only BIO over PEM text.
-  static func withInput<Result>(_ bytes: [UInt8], _ body: (OpaquePointer) -> Result) -> Result? {
-    plain(bytes).withUnsafeBytes { raw in
+  /// Lends a read-only BIO over the blocks of one kind.
+  static func withInput<Result>(
+    _ saved: [UInt8], of kind: PEMText.Kind, _ body: (OpaquePointer) -> Result
+  ) throws(CertificateError) -> Result? {
+    let text = PEMText(saved)
+    if let problem = text.problem(wanting: kind) { throw .unreadable(problem) }
+    return text.text(of: kind).withUnsafeBytes { raw in
       guard raw.count <= Int(Int32.max), let bio = BIO_new_mem_buf(raw.baseAddress, Int32(raw.count)) else { return nil }
       defer { BIO_free(bio) }
       return body(bio)

@@ -1,5 +1,6 @@
 import COpenSSL
 import Glibc
+import Primitives
 
 /// Owns an OpenSSL key. Keys are immutable once made, and OpenSSL lets threads share them.
 final class KeyHandle: @unchecked Sendable {
@@ -54,7 +55,7 @@ public struct PrivateKey: Sendable {
       throw .tooLarge("the private key file", bytesMax: TLSLimits.pemBytesMax)
     }
     // Without a callback of our own, OpenSSL would ask the terminal for a passphrase.
-    let key = PEMFile.withInput(pem) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
+    let key = try PEMFile.withInput(pem, of: .privateKey) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
     ERR_clear_error()
     guard let key, let pointer = key else { throw .malformed("the private key") }
     handle = KeyHandle(owning: pointer)
@@ -139,8 +140,8 @@ public struct PublicKey: Hashable, Sendable {
 
   /// Reads a DER key; weak and unknown kinds are refused.
   public init(der: [UInt8]) throws(CertificateError) {
-    guard der.count <= TLSLimits.certificateBytesMax else {
-      throw .tooLarge("the public key", bytesMax: TLSLimits.certificateBytesMax)
+    guard der.count <= CertificateLimits.bytesMax else {
+      throw .tooLarge("the public key", bytesMax: CertificateLimits.bytesMax)
     }
     guard let key = parseDER(der, { d2i_PUBKEY(nil, $0, $1) }) else { throw .malformed("the public key") }
     let handle = KeyHandle(owning: key.value)

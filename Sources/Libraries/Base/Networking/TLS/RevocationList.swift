@@ -1,4 +1,5 @@
 import COpenSSL
+import Primitives
 
 /// Owns an OpenSSL revocation list. Immutable once made, and OpenSSL lets threads share it.
 final class RevocationHandle: @unchecked Sendable {
@@ -19,7 +20,7 @@ public struct RevocationList: Sendable {
     }
     var lists: [RevocationList] = []
     var ended = false
-    _ = PEMFile.withInput(pem) { bio in
+    _ = try PEMFile.withInput(pem, of: .revocationList) { bio in
       while lists.count <= max, let next = PEM_read_bio_X509_CRL(bio, nil, { _, _, _, _ in -1 }, nil) {
         lists.append(RevocationList(handle: RevocationHandle(owning: next)))
       }

@@ -1,9 +1,11 @@
 import COpenSSL
 import Glibc
+import Primitives
 
 /// Why a certificate, a key, a request for one or a chain was refused. Each reason is distinct, for logs and metrics.
 public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible {
   case malformed(String)
+  case unreadable(PEMProblem)
   case tooLarge(String, bytesMax: Int)
   case file(SystemError)
   /// Configuration objects are not allowed to refer to this file.
@@ -44,6 +46,7 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
   public var description: String {
     switch self {
     case .malformed(let what): "\(what) is malformed"
+    case .unreadable(let problem): problem.description
     case .tooLarge(let what, let max): "\(what) has more than \(max) bytes"
     case .file(let error): error.description
     case .forbiddenFile(let path, let reason): "\(path) \(reason)"

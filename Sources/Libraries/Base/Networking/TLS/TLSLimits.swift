@@ -1,7 +1,7 @@
+import Primitives
+
 /// Bounds of certificates and TLS connections.
 public enum TLSLimits {
-  /// Bytes of one DER certificate; ours have about 600, RSA 4096 with long names about 2,500.
-  public static let certificateBytesMax = 16 * 1024
   /// Bytes of one DER certificate request; ours have about 300.
   public static let certificateRequestBytesMax = 8 * 1024
   /// Bytes of one PEM file of a key or of certificates; the bundle of 1,000 nodes has about 800 KiB.
@@ -17,7 +17,7 @@ public enum TLSLimits {
   /// Certificates of a peer's chain, leaf included: leaf, node CA, operator's intermediate, and room for two more.
   public static let chainCertificatesMax = 5
   /// Bytes of the certificate message OpenSSL accepts from a peer.
-  public static let peerChainBytesMax = chainCertificatesMax * certificateBytesMax
+  public static let peerChainBytesMax = chainCertificatesMax * CertificateLimits.bytesMax
   /// Seconds a new certificate is back-dated, for peers whose clock is behind (Istio: 2 minutes).
   public static let certificateBackdateSeconds: Int64 = 120
   /// Seconds for which a TLS session may be resumed: short, so that a change of certificates is seen soon.

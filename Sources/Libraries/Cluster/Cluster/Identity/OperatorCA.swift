@@ -1,4 +1,5 @@
 import Consensus
+import Membership
 import Networking
 import Primitives
 
@@ -11,6 +12,9 @@ public struct OperatorCA: Sendable {
     case root = "root-cert.pem"
     case chain = "cert-chain.pem"
   }
+
+  /// Nodes of 0.5 refuse a peer that shows a larger certificate, and a hello has room for two of this size.
+  private static let exchangedBytesMax: Int = 4096
 
   /// Identifies this CA in the nodes' registry entries. It is never 0.
   public let id: UInt64
@@ -37,11 +41,7 @@ public struct OperatorCA: Sendable {
     }
     func certificates(_ file: File) throws(FileError) -> [Certificate] {
       let bytes = try content(file)
-      do { return try Certificate.parse(pem: bytes) } catch {
-        let isKey = String(decoding: bytes, as: UTF8.self).contains("PRIVATE KEY-----")
-        throw FileError(
-          "\(file.rawValue): \(isKey ? "it holds a private key, where a certificate belongs" : error.description)")
-      }
+      do { return try Certificate.parse(pem: bytes) } catch { throw FileError("\(file.rawValue): \(error)") }
     }
     guard let certificate = try certificates(.certificate).first else {
       throw FileError("\(File.certificate.rawValue) is empty")
@@ -64,6 +64,7 @@ public struct OperatorCA: Sendable {
     let digest = SHA256.hash(certificate.der + roots.flatMap(\.der))
     id = max(1, digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     try tryOut(chain, now)
+    try checkSize()
   }
 
   /// The CA's certificates, re-encoded because the original files may also contain a private key.
@@ -75,17 +76,23 @@ public struct OperatorCA: Sendable {
   }
 
   private static func key(_ pem: [UInt8]) throws(FileError) -> PrivateKey {
-    do { return try PrivateKey(pem: pem) } catch {
-      let text = String(decoding: pem, as: UTF8.self)
-      let words =
-        if text.contains("ENCRYPTED") {
-          "the key is encrypted; write it without a passphrase: openssl pkey -in ca-key.pem -out plain.pem"
-        } else if text.contains("BEGIN CERTIFICATE") {
-          "it holds a certificate, where the private key belongs"
-        } else {
-          error.description
-        }
-      throw FileError("\(File.key.rawValue): \(words)")
+    do { return try PrivateKey(pem: pem) } catch { throw FileError("\(File.key.rawValue): \(error)") }
+  }
+
+  /// Nodes show each other their chains and the root above, in messages of a limited size. Under a CA that does not fit, no node
+  /// could renew its certificate.
+  private func checkSize() throws(FileError) {
+    if let large = above.first(where: { $0.der.count > Self.exchangedBytesMax }) {
+      throw FileError(
+        "the certificate of \(large.subject) has \(large.der.count) bytes, and nodes exchange only those of up to "
+          + "\(Self.exchangedBytesMax); issue it with fewer names or constraints")
+    }
+    // A node's own certificate repeats the name of its issuer.
+    let chainBytes: Int = intermediates.reduce(certificate.subject.utf8.count) { $0 + $1.der.count }
+    guard chainBytes <= RegistryLimits.authorityChainBytesMax else {
+      throw FileError(
+        "\(File.chain.rawValue): the chain takes \(chainBytes) bytes, and a node can show at most "
+          + "\(RegistryLimits.authorityChainBytesMax); use a shorter chain")
     }
   }
 

@@ -99,7 +99,7 @@ extension ControlCommand {
     case 4:
       let node = try reader.dnsLabel()
       return .addTrustAnchor(
-        node: node, certificate: Array(try reader.lengthPrefixed(max: ControlLimits.certificateBytesMax)))
+        node: node, certificate: Array(try reader.lengthPrefixed(max: CertificateLimits.bytesMax)))
     case 5:
       let fingerprint = try Digest(from: &reader)
       return .removeTrustAnchor(fingerprint: fingerprint, epoch: RoleEpoch(try reader.boundedNumber()))

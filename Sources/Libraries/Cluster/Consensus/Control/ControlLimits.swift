@@ -24,8 +24,6 @@ public enum ControlLimits {
   static let trustAnchorsBeforeRaise: Int = firstTrustAnchorsMax / 2
   /// The most CA certificates per node: the current one, plus the next during a rotation.
   public static let trustAnchorsPerNodeMax = 2
-  /// DER bytes of one CA certificate.
-  public static let certificateBytesMax = 16 << 10
   /// Nodes admitted to the cluster.
   public static let nodesMax = 10_000
   /// The most learners being promoted to voters at once, since each must first receive the full state.

@@ -171,7 +171,7 @@ extension ControlState {
     let anchors = try reader.list(max: ControlLimits.trustAnchorsMax) { r throws(ByteError) in
       let node = try r.dnsLabel()
       let added = LogIndex(try r.boundedNumber())
-      let certificate = Array(try r.lengthPrefixed(max: ControlLimits.certificateBytesMax))
+      let certificate = Array(try r.lengthPrefixed(max: CertificateLimits.bytesMax))
       return TrustAnchor(
         node: node, certificate: certificate, fingerprint: Digest(of: certificate), added: added)
     }

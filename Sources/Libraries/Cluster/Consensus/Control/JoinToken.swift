@@ -100,7 +100,7 @@ public struct TokenJoin: Hashable, Sendable {
   init(from reader: inout ByteReader) throws(ByteError) {
     token = JoinTokenID(try reader.uint64())
     node = try AdmittedNode(from: &reader)
-    certificate = Array(try reader.lengthPrefixed(max: ControlLimits.certificateBytesMax))
+    certificate = Array(try reader.lengthPrefixed(max: CertificateLimits.bytesMax))
     at = try reader.uint64()
   }
 }

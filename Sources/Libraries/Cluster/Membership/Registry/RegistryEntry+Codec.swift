@@ -114,7 +114,7 @@ extension NodeRegistryEntry {
     var reader = ByteReader(bytes)
     var certificates: [[UInt8]] = []
     for _ in 0..<(try reader.count(max: RegistryLimits.certificatesMax)) {
-      certificates.append(Array(try reader.lengthPrefixed(max: RegistryLimits.certificateBytesMax)))
+      certificates.append(Array(try reader.lengthPrefixed(max: CertificateLimits.bytesMax)))
     }
     let meshPort = try reader.uint16()
     let protocols = try reader.protocolRange()

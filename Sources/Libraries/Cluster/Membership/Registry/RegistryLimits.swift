@@ -25,8 +25,8 @@ public enum RegistryLimits {
   /// The most issuing CAs that a node reports. The CA role would have to move this often within one certificate lifetime.
   public static let issuersMax = 32
   static let programVersionBytesMax: Int = 32
-  /// Bytes of one certificate in DER.
-  public static let certificateBytesMax = 4096
+  /// Bytes of the CA certificates in a node's entry. The rest of the payload is for its own certificate and its reports.
+  public static let authorityChainBytesMax: Int = payloadBytesMax - 2048
   /// The most entries per node, including tombstones. A host runs hundreds of workloads, not thousands.
   public static let entriesPerOwnerMax = 2048
   /// The most bytes that one node's entries may take.

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 extension GatewayAPI {
@@ -41,7 +42,7 @@ extension GatewayAPI {
             serverName: written.hostname, subjectAltNames: alternatives,
             // Without any CA, nothing can be verified, so every connection fails.
             caCertificates: isUsable
-              ? (authorities.isEmpty ? nil : PEMForm.inline(authorities))
+              ? (authorities.isEmpty ? nil : PEMText(authorities).inline)
               : "authorities of BackendTLSPolicy \(stored.key.namespace)/\(stored.key.name)",
             insecureSkipVerify: false))
         if let problem {
@@ -79,8 +80,8 @@ extension GatewayAPI {
         resolved = Condition("ResolvedRefs", false, error.reason, error.message)
       }
       let nothing = "client certificate of Gateway \(name.namespace)/\(name.name)"
-      chain = secret?.certificateChain.map(PEMForm.inline) ?? nothing
-      key = secret?.privateKey.map(PEMForm.inline) ?? nothing
+      chain = secret?.certificateChain.map { PEMText($0).inline } ?? nothing
+      key = secret?.privateKey.map { PEMText($0).inline } ?? nothing
     }
 
     /// Returns the TLS settings with this client certificate.

@@ -149,9 +149,13 @@ extension GatewayAPI {
         throw ReferenceProblem(reason: reason, message: "the Secret \(name) is not found")
       }
       if secret.isSealed { return secret }
-      guard let chain = secret.certificateChain, let key = secret.privateKey, PEMForm.holds(chain, "CERTIFICATE"),
-        PEMForm.holds(key, "PRIVATE KEY")
-      else { throw ReferenceProblem(reason: reason, message: "the Secret \(name) holds no certificate with its key") }
+      let lack = "the Secret \(name) holds no certificate with its key"
+      guard let chain = secret.certificateChain, let key = secret.privateKey else {
+        throw ReferenceProblem(reason: reason, message: lack)
+      }
+      if let problem = PEMText(chain).problem(wanting: .certificate) ?? PEMText(key).problem(wanting: .privateKey) {
+        throw ReferenceProblem(reason: reason, message: "\(lack): \(problem)")
+      }
       return secret
     }
 
@@ -169,38 +173,14 @@ extension GatewayAPI {
       }
       let name = "\(reference.namespace ?? namespace)/\(reference.name)"
       let found = reference.kind == "Secret" ? secrets[name]?.authorities : configMaps[name]?.authorities
-      guard let found, PEMForm.holds(found, "CERTIFICATE") else {
-        throw ReferenceProblem(
-          reason: "InvalidCACertificateRef", message: "\(reference.kind) \(name) has no certificate under ca.crt")
+      let lack = "\(reference.kind) \(name) has no certificate under ca.crt"
+      guard let found else { throw ReferenceProblem(reason: "InvalidCACertificateRef", message: lack) }
+      let text = PEMText(found)
+      if let problem = text.problem(wanting: .certificate) {
+        throw ReferenceProblem(reason: "InvalidCACertificateRef", message: "\(lack): \(problem)")
       }
-      return found
+      // Callers join several values, which may have been saved in different encodings.
+      return text.text(of: .certificate)
     }
-  }
-}
-
-/// Checks the PEM framing of certificates and keys (RFC 7468) without decoding them.
-package enum PEMForm {
-  static let start = "-----BEGIN "
-
-  /// Formats a Secret or ConfigMap value as inline PEM for `UpstreamTLS`, which treats other text as a file path.
-  package static func inline(_ value: [UInt8]) -> String {
-    let first = value.firstRange(of: Array(start.utf8))?.lowerBound
-    return first.map { String(decoding: value[$0...], as: UTF8.self) } ?? start
-  }
-
-  /// Whether a block whose label ends in `label` begins and ends, with lines of base64 between.
-  static func holds(_ text: [UInt8], _ label: String) -> Bool {
-    let lines = text.split(separator: ASCII.newline).map { $0.last == ASCII.carriageReturn ? $0.dropLast() : $0 }
-    guard let begin = lines.firstIndex(where: { isLine($0, "-----BEGIN ", label) }),
-      let end = lines[begin...].firstIndex(where: { isLine($0, "-----END ", label) }), end > begin + 1
-    else { return false }
-    return lines[(begin + 1)..<end].allSatisfy { line in
-      line.allSatisfy { NameForm.isAlphanumeric($0) || [ASCII.plus, ASCII.slash, ASCII.equals].contains($0) }
-    }
-  }
-
-  private static func isLine(_ line: ArraySlice<UInt8>, _ start: String, _ label: String) -> Bool {
-    let end = Array("\(label)-----".utf8)
-    return line.starts(with: start.utf8) && line.count >= end.count && line.suffix(end.count).elementsEqual(end)
   }
 }

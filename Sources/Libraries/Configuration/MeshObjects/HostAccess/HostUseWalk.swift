@@ -107,7 +107,7 @@ private struct HostUseWalk {
   private func visit(_ tls: inout DestinationRule.ClientTLS?, at path: FieldPath) {
     guard var written = tls, written.mode == .simple || written.mode == .mutual else { return }
     func fileOrPEM(_ text: String?, _ field: String) -> String? {
-      text.map { $0.hasPrefix(PEMForm.start) ? $0 : file($0, at: path / field) }
+      text.map { PEMText.isInline($0) ? $0 : file($0, at: path / field) }
     }
     written.caCertificates = fileOrPEM(written.caCertificates, "caCertificates")
     written.revocations = written.revocations.map { file($0, at: path / "caCrl") }

@@ -197,7 +197,7 @@ struct TLSMaterial: Sendable {
   }
 
   private static func clientIdentity(_ certificate: String, _ key: String) throws -> TLSIdentity {
-    guard certificate.hasPrefix("-----BEGIN ") else {
+    guard PEMText.isInline(certificate) else {
       return try TLSIdentity(
         chain: Certificate.parse(pem: ConfiguredFile.pem(certificate)), key: PrivateKey(pem: ConfiguredFile.pem(key)))
     }
@@ -208,7 +208,7 @@ struct TLSMaterial: Sendable {
     if insecure { return .success(.nobody) }
     guard let authorities else { return .success(.system) }
     // A BackendTLSPolicy supplies its CA certificates as inline PEM.
-    let isPEM = authorities.hasPrefix("-----BEGIN ")
+    let isPEM = PEMText.isInline(authorities)
     return Result {
       .authorities(try Certificate.parse(pem: isPEM ? Array(authorities.utf8) : ConfiguredFile.pem(authorities)))
     }

@@ -85,7 +85,7 @@ public struct SiteAuthority: Sendable, Hashable {
 
   public init(decoding bytes: [UInt8]) throws(ByteError) {
     var reader = ByteReader(bytes)
-    certificate = Array(try reader.lengthPrefixed(max: SiteLimits.certificateBytesMax))
+    certificate = Array(try reader.lengthPrefixed(max: CertificateLimits.bytesMax))
     switch try reader.uint8() {
     case 0: holder = .controlNode
     case 1: holder = .operator

@@ -20,10 +20,9 @@ actor AuthorityClient {
     guard let server = account.server else { throw ACMEProblem("its server is not an https URL") }
     var rules = HTTPClient.Rules(bodyBytesMax: ACMELimits.answer.bytes)
     if let pem = account.authorities {
-      guard let authorities = try? Certificate.parse(pem: pem) else {
-        throw ACMEProblem("its caBundle holds no PEM certificate")
+      do { rules.trust = .authorities(try Certificate.parse(pem: pem)) } catch {
+        throw ACMEProblem("its caBundle cannot be used: \(error)")
       }
-      rules.trust = .authorities(authorities)
     }
     self.node = node
     self.issuer = issuer

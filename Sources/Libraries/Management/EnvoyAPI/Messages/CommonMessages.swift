@@ -95,7 +95,8 @@ extension V3.HeaderValueOption {
 extension V3.DataSource {
   init(inline text: String) { self.init { $0.inlineString = text } }
   init(path: String) { self.init { $0.filename = path } }
-  init(pemOrPath text: String) { self = text.hasPrefix("-----BEGIN ") ? Self(inline: text) : Self(path: text) }
+  init(pem saved: [UInt8]) { self.init(inline: PEMText(saved).inline) }
+  init(pemOrPath text: String) { self = PEMText.isInline(text) ? Self(pem: Array(text.utf8)) : Self(path: text) }
 }
 
 /// A message that names an extension of Envoy and holds its configuration.

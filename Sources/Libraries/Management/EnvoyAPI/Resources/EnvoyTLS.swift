@@ -1,3 +1,4 @@
+import Cluster
 import Primitives
 import SnapshotModel
 
@@ -8,7 +9,14 @@ enum EnvoyTLS {
   private static let authoritiesName = "ROOTCA"
   /// The mesh port's ALPN name for bytes that are not HTTP.
   static let opaqueProtocol = "istio"
-  private static let systemAuthorities = "/etc/ssl/certs/ca-certificates.crt"
+  /// Envoy cannot ask the system for its CAs, and needs the path of their bundle. These are Debian's, Fedora's and SUSE's.
+  private static let systemBundles: [String] = [
+    "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/ca-bundle.pem",
+  ]
+  private static let systemAuthorities: String = systemBundle(where: fileExists)
+
+  /// On a host without any, Envoy's error names the first.
+  static func systemBundle(where exists: (String) -> Bool) -> String { systemBundles.first(where: exists) ?? systemBundles[0] }
 
   static func secrets(_ credentials: WorkloadCredentials) -> [V3.Secret] {
     var authorities = V3.Secret()
@@ -71,7 +79,7 @@ enum EnvoyTLS {
     let own = tls.sources.enumerated().compactMap { index, source -> V3.Secret? in
       switch source {
       case .files(let chain, let key): secret("\(name)/\(index)", .init(path: chain), .init(path: key))
-      case .material(let chain, let key): secret("\(name)/\(index)", .init(inline: chain.decoded), .init(inline: key.decoded))
+      case .material(let chain, let key): secret("\(name)/\(index)", .init(pem: chain), .init(pem: key))
       case .workload, .missing: nil
       }
     }
@@ -104,7 +112,7 @@ enum EnvoyTLS {
   private static func source(_ authorities: ServerTLS.Authorities) -> V3.DataSource {
     switch authorities {
     case .file(let path): V3.DataSource(path: path)
-    case .material(let pem): V3.DataSource(inline: pem.decoded)
+    case .material(let pem): V3.DataSource(pem: pem)
     }
   }
 

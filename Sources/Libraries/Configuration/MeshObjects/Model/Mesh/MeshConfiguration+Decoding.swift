@@ -173,7 +173,9 @@ extension MeshConfiguration: FieldDecodable {
       // `certSigners` names the Kubernetes signers of this CA, which is trusted like any other (Istio, `CertificateData`).
       fields.noteIdle("certSigners")
       if pem != nil && url != nil { fields.error("", "pem and spiffeBundleUrl exclude each other") }
-      if let pem, !pem.hasPrefix("-----BEGIN CERTIFICATE-----") { fields.error("pem", "not a certificate in PEM") }
+      // A damaged block has always been accepted here, and stored objects have to stay readable.
+      guard let text = pem.map({ PEMText(Array($0.utf8)) }), text.text(of: .certificate).isEmpty else { return }
+      fields.error("pem", "not a certificate in PEM", hint: text.problem(wanting: .certificate)?.description)
     }
 
     /// As in Istio, an address without a scheme defaults to https.
