@@ -36,6 +36,7 @@ test: libraries ## lint, the Swift suites and the tour; or some stages: STAGES=t
 
 check: export MESH_INSTALL_NOTHING := 1
 check: ## lint and the quick pure suites; installs nothing
+	@scripts/install/system
 	$(stages) --quick
 
 unit: libraries ## build and run one Swift suite: T=Target [CASE=words]

@@ -96,6 +96,17 @@ package-test: $(BUILT) ## install, join, upgrade, kill, remove and purge on host
 install-test: $(BUILT) ## the oldest libraries, the RPM with firewalld, and the Ansible role over SSH (root)
 	$(call rings,symbols oldest_libraries rpm ansible --whole)
 
+# The cross-build keeps 5 GB in this folder.
+ARM64 := .build/arm64
+
+arm64: ## on Debian for amd64, build the unoptimised programs for arm64; .build/arm64/mesh-node runs them by qemu
+	@scripts/install/system
+	scripts/build/arm64 $(ARM64)
+
+arm64-test: export MESH_ARM64_PROGRAM := $(abspath $(ARM64))/mesh-node
+arm64-test: arm64 $(BUILT) ## an arm64 node leads two amd64 nodes under emulation: PROGRAM=path
+	$(call python,pip pytest) -m pytest -v Tests/Processes/arm64 --mesh-node=$(abspath $(PROGRAM)) $(OPTIONS)
+
 chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
 

@@ -11,7 +11,11 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-latest
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-latest, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     container:
       image: swift:6.3-bookworm
@@ -27,7 +31,12 @@ jobs:
   package:
     if: github.ref_type == 'tag'
     needs: test
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-latest, suffix: "" }
+          - { runner: ubuntu-24.04-arm, suffix: -arm64 }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     # Only a build on Debian 12 runs on the other systems.
     container: swift:6.3-bookworm
@@ -39,7 +48,7 @@ jobs:
       - run: make package
       - uses: actions/upload-artifact@v4
         with:
-          name: mesh-node-${{ github.ref_name }}
+          name: mesh-node-${{ github.ref_name }}${{ matrix.suffix }}
           path: .build/package
           include-hidden-files: true
           if-no-files-found: error

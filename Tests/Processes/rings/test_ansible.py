@@ -97,6 +97,15 @@ def test_a_second_run_changes_nothing(lab):
     assert play(lab, 3, "--limit n2", "mesh")[1] == ["n2"]
 
 
+def test_a_host_takes_the_package_of_its_processor(lab):
+    control, options = lab.hosts[4], "--limit n1 -e mesh_node_packages=/src/mixed"
+    control.write("/src/foreign/DEBIAN/control", "Package: mesh-node\nVersion: 9\nArchitecture: s390x\nMaintainer: nobody\nDescription: none\n")
+    control.run("mkdir /src/mixed; dpkg-deb --build /src/foreign /src/mixed/mesh-node.deb")
+    assert "the package is for another processor" in play(lab, 3, options, "mesh", succeeds=False)[0]
+    control.run("ln -s /src/.build/1 /src/mixed/$(dpkg --print-architecture)")
+    play(lab, 3, options, "mesh")
+
+
 def test_an_inventory_that_contradicts_the_node_fails_the_run(lab):
     other = json.dumps({"mesh_node_name": "n1", "mesh_node_address": "192.0.2.99", "mesh_node_gateway": False})
     said, changed = play(lab, 3, f"--limit n2 -e '{other}'", "mesh", succeeds=False)

@@ -49,7 +49,7 @@ def test_the_libraries_that_are_missing_are_installed_or_named(tree, managers, s
     (tree / "openssl").mkdir()
     for header in ("openssl/ssl.h", "sqlite3.h", "yaml.h"):
         (tree / header).touch()
-    for name in ("bash", "sh", "env", "id", "dirname"):
+    for name in ("bash", "sh", "env", "id", "dirname", "uname"):
         (tree / name).symlink_to(shutil.which(name))
     for name, text in {"sudo": 'exec "$@"', **{manager: f'echo {manager} "$@" >>calls' for manager in managers}}.items():
         (tree / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -59,6 +59,19 @@ def test_the_libraries_that_are_missing_are_installed_or_named(tree, managers, s
                           capture_output=True, text=True)
     assert done.returncode == status, done
     assert said in (tree / "calls").read_text() + done.stderr
+
+
+@pytest.mark.parametrize("goal", ["demo", "build", "test", "check", "unit", "package", "trial-package", "debug", "arm64"])
+def test_on_a_mac_make_names_the_container(tree, goal):
+    for name in ("Makefile", "Tests/long.mk", "Tests/Benchmarks/bench.mk"):
+        (tree / name).parent.mkdir(exist_ok=True)
+        shutil.copy(ROOT / name, tree / name)
+    (tree / "uname").write_text("#!/bin/sh\necho Darwin\n")
+    (tree / "uname").chmod(0o755)
+    done = subprocess.run(["make", "-s", goal], cwd=tree, env={"PATH": f"{tree}:{os.environ['PATH']}"}, capture_output=True, text=True)
+    sentence, *commands = done.stderr.splitlines()[:3]
+    assert done.returncode != 0 and "needs Linux" in sentence, done
+    assert len(commands) == 2 and all(f"\n{command.strip()}\n" in (ROOT / "README.md").read_text() for command in commands)
 
 
 def test_a_download_asks_the_name_server_of_the_machine(own_host, tmp_path):
@@ -74,6 +87,16 @@ def test_a_download_asks_the_name_server_of_the_machine(own_host, tmp_path):
 def git(folder, *arguments):
     identity = ["-c", "user.name=test", "-c", "user.email=test@example.test", "-c", "commit.gpgsign=false"]
     return subprocess.run(["git", *identity, *arguments], cwd=folder, check=True, capture_output=True, text=True).stdout.strip()
+
+
+def test_a_clone_of_git_for_windows_has_the_same_bytes(tree, tmp_path_factory):
+    shutil.copy(ROOT / ".gitattributes", tree)
+    shutil.copytree(ROOT / "Tests/Fuzz/Corpus/chunked", tree / "Tests/Fuzz/Corpus/chunked")
+    git(tree, "init")
+    git(tree, "add", ".")
+    git(tree, "commit", "-m", "first")
+    git(tree, "clone", "--config", "core.autocrlf=true", tree.as_uri(), clone := tmp_path_factory.mktemp("windows"))
+    assert [name for name in git(tree, "ls-files").splitlines() if (tree / name).read_bytes() != (clone / name).read_bytes()] == []
 
 
 def test_an_earlier_version_is_skipped_only_where_history_is_missing(tree, tmp_path_factory):

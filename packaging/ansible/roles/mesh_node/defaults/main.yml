@@ -3,6 +3,7 @@ mesh_node_cluster: mesh
 mesh_node_group: mesh
 
 # The folder on the control machine that has mesh-node.deb and mesh-node.rpm.
+# A host takes its package from the subfolder amd64 or arm64, where that has one.
 mesh_node_packages: "{{ role_path }}/../../../../.build/package"
 mesh_node_format: "{{ 'deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm' }}"
 mesh_node_allow_downgrade: false

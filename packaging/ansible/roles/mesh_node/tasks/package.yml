@@ -1,6 +1,6 @@
 - name: Copy the package
   ansible.builtin.copy:
-    src: "{{ mesh_node_packages }}/mesh-node.{{ mesh_node_format }}"
+    src: "{{ lookup('ansible.builtin.first_found', [mesh_node_package_of_processor, mesh_node_package_of_any]) }}"
     dest: "{{ mesh_node_cached | dirname }}/"
     mode: "644"
     directory_mode: "755"
@@ -14,6 +14,13 @@
       check_mode: false
       register: mesh_node_comparison
       changed_when: ansible_check_mode and mesh_node_comparison.stdout_lines[-1] != 'same'
+
+    - name: Refuse a package for another processor
+      ansible.builtin.fail:
+        msg: >-
+          {{ inventory_hostname }} is {{ mesh_node_processor }}, and the package is for another processor. Build one for it, and put
+          it at {{ mesh_node_package_of_processor }}.
+      when: mesh_node_comparison.stdout_lines[-1] == 'foreign'
 
     - name: Refuse a downgrade
       ansible.builtin.fail:
