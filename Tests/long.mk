@@ -110,6 +110,9 @@ arm64-test: arm64 $(BUILT) ## an arm64 node leads two amd64 nodes under emulatio
 chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
 
+virtual-machines: $(BUILT) ## cut the power of three machines in qemu during changes, joins, renewals and upgrades: CUTS=20 SEED=x (root)
+	$(call python,pip pytest) -m pytest -v -s Tests/Processes/virtual --mesh-node=$(PROGRAM) --cuts=$(or $(CUTS),20) $(if $(SEED),--seed=$(SEED)) $(OPTIONS)
+
 twins: $(BUILT) ## compare the ways of a call on drawn configurations: MINUTES=30, or SEEDS=7 (root)
 	$(call rings,twins -s $(if $(SEEDS),--seeds=$(SEEDS),--minutes=$(or $(MINUTES),30)))
 

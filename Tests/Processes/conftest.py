@@ -38,6 +38,7 @@ def pytest_addoption(parser):
     add("--timed", action="store_true", help="judge rates and times, and measure at full length; for a quiet machine")
     add("--patience", type=float, default=120, metavar="SECONDS", help="diagnosis: how long top may take to name a fault that has had its effect")
     add("--stops", type=int, default=20, help="stopping: the number of stops")
+    add("--cuts", type=int, default=20, help="virtual_machines: the number of power cuts")
     add("--workloads", type=int, default=1000, help="host_limits: the number of workloads")
 
 
