@@ -19,8 +19,9 @@ public final class ActorNode: Sendable {
   /// - Parameters:
   ///   - address: an IP address and a port, such as `10.0.0.1:7001`.
   ///   - peers: `HOST:PORT` of the nodes to link to, by name. The node's own name may be among them.
-  ///   - secret: at least 16 random bytes. Whoever has them may call every listed function.
+  ///   - secret: at least 16 random bytes. Whoever has them may call every function that is open to peers.
   public init(name: String, address: String, peers: [String: String] = [:], secret: String) throws {
+    TLSLibrary.skipCleanupAtExit()
     // SWIM recognises a restart by a higher incarnation.
     let incarnation = UInt64(Date().timeIntervalSince1970 * 1000)
     let local = try LocalNode(
@@ -31,7 +32,7 @@ public final class ActorNode: Sendable {
     events = LinkObserver(addresses)
     network = try LinkNetwork(
       loop: EventLoop(name: "links"), local: local, credentials: Self.credentials(of: local, secret: secret),
-      events: events.note)
+      versions: .libraryLinks, events: events.note)
     system = SocketActorSystem(carrier: network)
     self.address = try network.listen().description
     network.setPeers(addresses)
@@ -53,13 +54,17 @@ public final class ActorNode: Sendable {
   }
 
   /// The actor of a type on a node. Waits for another node and its actor to start, for as long as a call may take.
-  public func find<Act: MeshActor>(_ type: Act.Type, on name: String) async throws -> Act {
+  ///
+  /// The reference stands for whichever actor has the name, so it works again after a restart.
+  public func find<Act: DistributedActor>(_ type: Act.Type, on name: String) async throws -> Act
+  where Act.ActorSystem == SocketActorSystem {
     try await find(type, named: nil, on: name)
   }
 
   /// Finds an actor by the name that `makeActor` gave it.
-  public func find<Act: MeshActor>(_ type: Act.Type, named instance: String?, on node: String) async throws -> Act {
-    let id = try MeshActorID(node: NodeName(node), name: instance.map(Act.name(ofInstance:)) ?? Act.name)
+  public func find<Act: DistributedActor>(_ type: Act.Type, named instance: String?, on node: String) async throws -> Act
+  where Act.ActorSystem == SocketActorSystem {
+    let id = try MeshActorID(node: NodeName(node), name: ActorNames.name(of: type, instance: instance))
     let deadline = RemoteCall.outboundDeadline(now: .now)
     if id.node != system.node {
       try await retry(until: deadline) {

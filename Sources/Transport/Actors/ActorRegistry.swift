@@ -8,24 +8,24 @@ final class ActorRegistry: Sendable {
 
   private struct State {
     var recipients: [String: Recipient] = [:]
-    /// The names of actors whose initialisers are still running.
-    var reserved: Set<String> = []
-    /// The next actor incarnation. It starts at random, so that it differs from those of other processes.
+    /// The lives of actors whose initialisers are still running.
+    var reserved: [String: UInt64] = [:]
+    var types: [ObjectIdentifier: ServedType] = [:]
+    /// It starts at random, so that it differs from those of other processes.
     var nextLife = UInt64.random(in: .min ... .max)
   }
 
-  /// Reserves a name until `insert` or `removeEnded`, and returns false if it is taken.
-  func reserve(_ name: String) -> Bool {
-    withHolder(of: name) { state, isAlive in !isAlive && state.reserved.insert(name).inserted }
-  }
-
-  /// Retains the named actor until the lock is released, because deinitialising an actor takes the lock again.
-  private func withHolder<Value: Sendable>(of name: String, _ body: (inout State, _ isAlive: Bool) -> Value) -> Value {
-    let (value, holder) = state.withLock { state in
+  /// Reserves a name until `insert` or `remove`, and returns the life of its actor; nil if the name is taken.
+  func reserve(_ name: String) -> UInt64? {
+    let life = unusedLife()
+    // Ending an actor takes the lock again, so the holder must be released after it.
+    let (isFree, holder) = state.withLock { state in
       let holder = state.recipients[name]?.actor
-      return (body(&state, holder != nil), holder)
+      let isFree = holder == nil && state.reserved[name] == nil
+      if isFree { state.reserved[name] = life }
+      return (isFree, holder)
     }
-    return withExtendedLifetime(holder) { value }
+    return withExtendedLifetime(holder) { isFree ? life : nil }
   }
 
   func unusedLife() -> UInt64 {
@@ -35,27 +35,50 @@ final class ActorRegistry: Sendable {
     }
   }
 
-  func recipient(_ name: String) -> Recipient? { state.withLock { $0.recipients[name] } }
-
-  /// The incarnation of the actor with this name, if it is alive.
-  func life(of name: String) -> UInt64? {
-    guard let recipient = recipient(name), recipient.actor != nil else { return nil }
-    return recipient.life
+  /// The actor with this name, and with this life if one is given. It may be about to end.
+  func recipient(_ name: String, life: UInt64?) -> Recipient? {
+    let named = state.withLock { $0.recipients[name] } ?? recipient(byProtocol: name)
+    return life == nil || named?.life == life ? named : nil
   }
 
-  /// Registers an actor under the name, and returns the terminated actor that held the name before, if any.
-  func insert(_ recipient: Recipient, as name: String) -> Recipient? {
-    state.withLock { state in
-      state.reserved.remove(name)
-      return state.recipients.updateValue(recipient, forKey: name)
+  private func recipient(byProtocol name: String) -> Recipient? {
+    guard let (protocolName, suffix) = ActorNames.byProtocol(name) else { return nil }
+    let names = types.filter { !$0.hasTable }.map { $0.name + suffix }.sorted()
+    let candidates = state.withLock { state in names.compactMap { state.recipients[$0] } }
+    return candidates.first { $0.type.conforms(to: protocolName) }
+  }
+
+  func insert<Act: DistributedActor>(_ actor: Act, on linkExecutor: LinkExecutor) where Act.ID == MeshActorID {
+    guard let life = actor.id.life else { return }
+    let recipient = Recipient(actor, of: servedType(Act.self), life: life, on: actor is any LinkActor ? linkExecutor : nil)
+    let former = state.withLock { state in
+      state.reserved[actor.id.name] = nil
+      return state.recipients.updateValue(recipient, forKey: actor.id.name)
     }
+    withExtendedLifetime(former) {}
   }
 
-  /// Frees a terminated actor's name and returns its recipient; nil if another actor has already taken the name.
-  func removeEnded(_ name: String) -> Recipient? {
-    withHolder(of: name) { state, isAlive in
-      if state.recipients[name] == nil { state.reserved.remove(name) }
-      return isAlive ? nil : state.recipients.removeValue(forKey: name)
+  /// Frees the name of an ended actor, unless another has taken it already.
+  func remove(_ id: MeshActorID) {
+    let ended = state.withLock { state in
+      if state.reserved[id.name] == id.life { state.reserved[id.name] = nil }
+      return state.recipients[id.name]?.life == id.life ? state.recipients.removeValue(forKey: id.name) : nil
+    }
+    withExtendedLifetime(ended) {}
+  }
+
+  /// The types of all actors that have lived here.
+  var types: [ServedType] { state.withLock { Array($0.types.values) } }
+
+  private func servedType<Act: DistributedActor>(_ type: Act.Type) -> ServedType {
+    let key = ObjectIdentifier(type)
+    if let known = state.withLock({ $0.types[key] }) { return known }
+    let new = ServedType(type)
+    return withExtendedLifetime(new) {
+      state.withLock { state in
+        if state.types[key] == nil { state.types[key] = new }
+        return state.types[key] ?? new
+      }
     }
   }
 }

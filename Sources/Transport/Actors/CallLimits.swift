@@ -8,7 +8,7 @@ public enum CallLimits {
   public static let depthMax = 32
   /// Values in one message; each takes 24 bytes while it is decoded.
   public static let valuesMax = 524_288
-  /// The most `Data` bytes per message sent in 0.4.0's legacy encoding, in which each byte counts against `valuesMax`.
+  /// The most `Data` bytes per message that an older peer gets in 0.4.0's encoding, in which each byte counts against `valuesMax`.
   static let dataAsValuesMax = 500_000
   /// The most distinct map keys in one message.
   public static let keysMax = 65_536
@@ -41,10 +41,13 @@ public enum CallLimits {
   public static let smallMailboxMax = 2_048
   public static let smallMailboxBytesMax = 4 << 20
   public static let smallCallBytesMax = 64 << 10
+  static let smallConcurrentBytesMax: Int = 16 << 20
   /// The number of slots that an empty mailbox keeps allocated.
   public static let mailboxCallsKept = 256
-  /// The most calls to `concurrent` functions that may run in one actor at once.
-  public static let concurrentMax = 256
+  /// The most concurrent calls that may wait or run in one actor. It is more than one link carries, so a flood leaves room for others.
+  public static let concurrentMax = 65_536
+  /// The bytes of their arguments, which they keep while they run.
+  static let concurrentBytesMax: Int = 1 << 30
 
   /// The most watches on this node, counting each pair of watcher and watched actor.
   public static let watchesMax = 16_384

@@ -5,7 +5,7 @@ import Primitives
 /// `remaining u32 ms · route u32 · flags u8 · [trace 24 bytes] · argument count u8`
 struct CallHead: Hashable, Sendable {
   static let traceFlag: UInt8 = 1
-  /// Set by a peer whose call has generic substitutions, which are refused.
+  /// The names of the call's generic arguments follow its arguments, as one more value.
   static let genericsFlag: UInt8 = 2
   static let fixedBytes = 9
   static let traceBytes = 24
@@ -17,6 +17,7 @@ struct CallHead: Hashable, Sendable {
   var arguments: Int
   /// Where the arguments begin.
   var end: Int
+  var values: Int { arguments + (hasGenerics ? 1 : 0) }
 
   init(parsing body: [UInt8]) throws(ByteError) {
     var reader = ByteReader(body)
@@ -48,6 +49,8 @@ struct CallHead: Hashable, Sendable {
     return writer.bytes
   }
 
+  static func markGeneric(_ body: inout [UInt8]) { body[8] |= genericsFlag }
+
   static func fill(_ body: inout [UInt8], remainingMilliseconds: UInt32, route: UInt32, arguments: Int) {
     for offset in 0..<4 {
       let shift = UInt32(24 - 8 * offset)
@@ -63,16 +66,20 @@ struct CallHead: Hashable, Sendable {
 struct CallRoute: Hashable, Sendable {
   var actor: String
   var target: String
+  /// Nil for whichever actor has the name.
+  var life: UInt64?
 
-  init(actor: String, target: String) {
+  init(actor: String, target: String, life: UInt64? = nil) {
     self.actor = actor
     self.target = target
+    self.life = life
   }
 
   init(parsing body: [UInt8]) throws(ByteError) {
     var reader = ByteReader(body)
     actor = try reader.string(max: CallLimits.actorNameBytesMax)
     target = try reader.string(max: CallLimits.targetBytesMax)
+    life = reader.isAtEnd ? nil : try reader.uint64()
     try reader.finish()
   }
 
@@ -80,6 +87,7 @@ struct CallRoute: Hashable, Sendable {
     var writer = ByteWriter()
     writer.string(actor)
     writer.string(target)
+    if let life { writer.uint64(life) }
     return writer.bytes
   }
 }
@@ -95,24 +103,39 @@ enum ReplyStatus: UInt8 {
   case typedError = 3
 }
 
-/// A reply that carries one of an actor's `errorTypes`. A peer cannot make this node decode any other type.
+/// A reply that carries an error of the program's own.
+///
+/// An actor with a table sends only its `errorTypes`, and its callers decode no other type. Any other actor sends every
+/// `Codable` error, under the compiler's name of its type.
 enum TypedErrorReply {
-  /// Returns nil if the error is not listed or cannot be encoded.
-  static func body(of error: any Error, among types: [any (Error & Codable).Type]) -> [UInt8]? {
-    guard types.contains(where: { $0 == type(of: error) }), let value = error as? any Encodable else { return nil }
+  /// Returns nil if the error is not to be sent or cannot be encoded.
+  ///
+  /// - Parameter listed: nil for an actor without a table.
+  static func body(of error: any Error, among listed: [any (Error & Codable).Type]?) -> [UInt8]? {
+    guard let value = error as? any Codable, let name = wireName(of: type(of: error), among: listed) else { return nil }
     let writer = ValueWriter(prefix: [ReplyStatus.typedError.rawValue])
-    guard (try? writer.append(name(of: type(of: error)))) != nil, (try? writer.append(value)) != nil else { return nil }
-    return writer.bytes
+    guard (try? writer.append(name)) != nil, (try? writer.append(value)) != nil else { return nil }
+    return writer.bytes(readsData: RemoteCall.callerReadsData)
   }
 
-  /// Throws the error in a reply, if there is one.
-  static func rethrow(_ body: [UInt8], of actor: any Any.Type, in system: SocketActorSystem) throws {
-    guard body.first == ReplyStatus.typedError.rawValue, let types = (actor as? any MeshActor.Type)?.errorTypes, !types.isEmpty,
-      let tape = try? ValueTape(body, from: 1, count: 2), let sent = try? tape.string(0)
-    else { return }
+  private static func wireName(of type: any Any.Type, among listed: [any (Error & Codable).Type]?) -> String? {
+    if let listed { return listed.contains { $0 == type } ? name(of: type) : nil }
+    // A private type has no name by which a peer could find it.
+    return _mangledTypeName(type).flatMap { _typeByName($0) == type ? $0 : nil }
+  }
+
+  /// The error in a reply, if there is one that this program may decode.
+  static func error(in body: [UInt8], of actor: any Any.Type, in system: SocketActorSystem) -> (any Error)? {
+    guard body.first == ReplyStatus.typedError.rawValue, let tape = try? ValueTape(body, from: 1, count: 2),
+      let sent = try? tape.string(0), let type = errorType(named: sent, of: actor)
+    else { return nil }
     tape.system = system
-    guard let type = types.first(where: { name(of: $0) == sent }), let error = try? tape.decode(type, at: 1) else { return }
-    throw error
+    return try? tape.decode(type, at: 1)
+  }
+
+  private static func errorType(named sent: String, of actor: any Any.Type) -> (any (Error & Codable).Type)? {
+    if let listing = actor as? any MeshActor.Type { return listing.errorTypes.first { name(of: $0) == sent } }
+    return sent.utf8.count <= CallLimits.targetBytesMax ? _typeByName(sent) as? any (Error & Codable).Type : nil
   }
 
   /// Leaves out the module and private contexts, so that two programs may each declare the type.

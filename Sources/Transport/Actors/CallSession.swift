@@ -7,6 +7,8 @@ final class CallSession: Sendable {
   static let spareRoute = UInt32(CallLimits.routesMax)
 
   let peer: LinkPeer
+  /// False until a frame has arrived, since a call may be made before its link is up.
+  let peerReadsData = Atomic<Bool>(false)
   private let spareRouteLock = Mutex(())
   private let carrier: any FrameCarrier
   private let counters: CallCounters
@@ -63,7 +65,8 @@ final class CallSession: Sendable {
       CallHead.fill(
         &$0, remainingMilliseconds: Self.milliseconds(until: deadline), route: number, arguments: invocation.arguments)
     }
-    let request = Frame(kind: .request, lane: .calls, id: call, body: invocation.writer.bytes)
+    let body = invocation.writer.bytes(readsData: peerReadsData.load(ordering: .relaxed))
+    let request = Frame(kind: .request, lane: .calls, id: call, body: body)
     let result = number == Self.spareRoute ? send(request, declaring: route) : carrier.send(request, on: peer.link)
     guard let failure = CallFailure(sending: result, to: peer.node) else { return }
     // Fail the call, unless the closing of the link has already done so.
@@ -145,6 +148,11 @@ final class CallSession: Sendable {
 
   /// Unregisters an inbound call that was rejected after `accept`.
   func abandon(_ call: UInt64) { state.withLock { $0.running[call] = nil } }
+
+  /// Answers a call that was never accepted.
+  func refuse(_ call: UInt64, _ error: MeshError) {
+    _ = carrier.send(Frame(kind: .reply, lane: .calls, id: call, body: error.replyBody), on: peer.link)
+  }
 
   func cancelInbound(_ call: UInt64) { state.withLock { $0.running[call] }?.cancel() }
 

@@ -4,7 +4,7 @@ import Distributed
 public enum Termination: Hashable, Sendable {
   /// The actor has ended. Another may have its name by now, in this process of its node or in a later one.
   case ended
-  /// No actor of that name lived on its node when the watch arrived.
+  /// The actor did not live on its node when the watch arrived.
   case absent
   /// The actor's node is dead or has left the cluster.
   case nodeGone
@@ -28,18 +28,20 @@ extension LifecycleWatch {
   ///
   /// - Throws: `overloaded` when too many are watched, `nodeUnreachable` when no address of its node is known.
   @discardableResult
-  public func watchTermination<Watched: MeshActor>(of actor: Watched) throws(MeshError) -> Watched {
+  public func watchTermination<Watched: DistributedActor>(of actor: Watched) throws(MeshError) -> Watched
+  where Watched.ID == MeshActorID {
     let watched = actor.id
-    try actorSystem.watch(watched, for: .actor(id)) { [weak self] termination in
+    try actorSystem.watch(watched, for: .actor(ActorKey(id))) { [weak self] termination in
       guard let self else { return }
-      Task { await self.whenLocal { await $0.terminated(watched, because: termination) } }
+      // The task that has released the actor may serve a call, whose context must stay with it.
+      Task.detached { await self.whenLocal { await $0.terminated(watched, because: termination) } }
     }
     return actor
   }
 
   /// Cancels the watch. `terminated` is not called for it, unless the notification is already in flight.
-  public func unwatchTermination<Watched: MeshActor>(of actor: Watched) {
-    actorSystem.unwatch(actor.id, for: .actor(id))
+  public func unwatchTermination<Watched: DistributedActor>(of actor: Watched) where Watched.ID == MeshActorID {
+    actorSystem.unwatch(actor.id, for: .actor(ActorKey(id)))
   }
 }
 
@@ -51,6 +53,6 @@ public struct ActorWatch: Hashable, Sendable {
 
 /// The receiver of a termination notice.
 enum Watcher: Hashable, Sendable {
-  case actor(MeshActorID)
+  case actor(ActorKey)
   case closure(UInt64)
 }

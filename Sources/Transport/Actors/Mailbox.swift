@@ -1,208 +1,130 @@
 import Primitives
 import Synchronization
 
-/// One call that is waiting or running here.
-final class InboundCall: Sendable {
-  let caller: NodeName
-  let id: UInt64
-  let order: MeshTarget.Order
-  /// The size of the call's arguments, while it waits.
-  let bytes: Int
-  let isAnswered: Atomic<Bool> = Atomic(false)
-  private let work: @Sendable (InboundCall) async -> Void
-  private let state = Mutex(State())
-
-  private struct State {
-    /// The task that runs the call. A task runs other calls, too, and belongs to this one only while it is set here.
-    var task: Task<Void, Never>?
-    var isCancelled = false
-  }
-
-  init(
-    caller: NodeName, id: UInt64, order: MeshTarget.Order, bytes: Int, work: @escaping @Sendable (InboundCall) async -> Void
-  ) {
-    self.caller = caller
-    self.id = id
-    self.order = order
-    self.bytes = bytes
-    self.work = work
-  }
-
-  var isCancelled: Bool { state.withLock { $0.isCancelled } }
-
-  /// Cancels the call whether it waits or runs; it still gets its one reply.
-  func cancel() {
-    state.withLock { state in
-      state.isCancelled = true
-      // Cancel under the lock, or the runner task could have moved on to another call.
-      state.task?.cancel()
-    }
-  }
-
-  /// Runs the call in a runner's task. Returns false if that task was cancelled with the call, so a new runner is needed.
-  fileprivate func run(in runner: Task<Void, Never>?) async -> Bool {
-    let isEarly = state.withLock { state in
-      if !state.isCancelled { state.task = runner }
-      return state.isCancelled
-    }
-    await work(self)
-    return state.withLock { state in
-      state.task = nil
-      return !state.isCancelled || isEarly
-    }
-  }
-
-  /// Runs the call in a task of its own.
-  fileprivate func start(on executor: LinkExecutor?, then finished: @escaping @Sendable () -> Void) {
-    let task = Task.detached(executorPreference: executor) {
-      await self.work(self)
-      finished()
-    }
-    state.withLock { state in
-      state.task = task
-      if state.isCancelled { task.cancel() }
-    }
-  }
-}
-
 /// The calls waiting for one actor, started in the order in which they came.
 ///
-/// Swift actors are reentrant, so order is kept here: a serial call is started when the one before it has replied. One task,
-/// the runner, takes serial calls one after the other for as long as there are any, so a burst wakes one thread once.
+/// One task, the runner, takes the calls one after the other for as long as there are any, so a burst wakes one thread once.
+/// It waits for the reply of a serial call, and only starts a concurrent one. No limit holds a call back: the surplus is refused.
 final class Mailbox: Sendable {
-  private let state = Mutex(State())
-  private let callsMax: Int
-  private let bytesMax: Int
+  struct Limits {
+    let waitingCalls: Int
+    let waitingBytes: Int
+    let concurrentCalls: Int
+    let concurrentBytes: Int
+    /// A function may ignore that it was cancelled. Its place is then freed all the same, unless the caller is not trusted.
+    let countsCancelledCalls: Bool
+
+    static let shared = Limits(
+      waitingCalls: CallLimits.mailboxMax, waitingBytes: CallLimits.mailboxBytesMax, concurrentCalls: CallLimits.concurrentMax,
+      concurrentBytes: CallLimits.concurrentBytesMax, countsCancelledCalls: false)
+    static let small = Limits(
+      waitingCalls: CallLimits.smallMailboxMax, waitingBytes: CallLimits.smallMailboxBytesMax,
+      concurrentCalls: CallLimits.smallMailboxMax, concurrentBytes: CallLimits.smallConcurrentBytesMax,
+      countsCancelledCalls: true)
+  }
+
+  let limits: Limits
   /// Where the calls run; nil for the thread pool.
   let executor: LinkExecutor?
+  private let state = Mutex(State())
 
-  init(on executor: LinkExecutor?, callsMax: Int = CallLimits.mailboxMax, bytesMax: Int = CallLimits.mailboxBytesMax) {
+  init(on executor: LinkExecutor?, limits: Limits) {
     self.executor = executor
-    self.callsMax = callsMax
-    self.bytesMax = bytesMax
+    self.limits = limits
   }
 
-  private struct State {
-    var waiting: [InboundCall?] = []
-    var head = 0
-    var bytes = 0
-    var perCaller: [NodeName: Share] = [:]
-    /// Whether a runner task is processing calls, or is about to.
-    var isRunning = false
-    var runner: Task<Void, Never>?
-    var concurrentRunning = 0
-
-    var count: Int { waiting.count - head }
-    var first: InboundCall? { head < waiting.count ? waiting[head] : nil }
-
-    mutating func append(_ call: InboundCall) {
-      perCaller[call.caller, default: Share()].calls += 1
-      perCaller[call.caller, default: Share()].bytes += call.bytes
-      bytes += call.bytes
-      waiting.append(call)
-    }
-
-    mutating func removeFirst() {
-      guard let call = first else { return }
-      waiting[head] = nil
-      head += 1
-      if head == waiting.count {
-        waiting.removeAll(keepingCapacity: waiting.capacity <= CallLimits.mailboxCallsKept)
-        head = 0
-      } else if head > 64 && head > waiting.count / 2 {
-        waiting.removeSubrange(..<head)
-        head = 0
-      }
-      bytes -= call.bytes
-      perCaller[call.caller]?.calls -= 1
-      perCaller[call.caller]?.bytes -= call.bytes
-      if perCaller[call.caller]?.calls == 0 { perCaller[call.caller] = nil }
-    }
-  }
-
-  /// The waiting calls of one caller.
   private struct Share {
     var calls = 0
     var bytes = 0
+
+    mutating func add(_ call: InboundCall) {
+      calls += 1
+      bytes += call.bytes
+    }
+
+    mutating func remove(_ call: InboundCall) {
+      calls -= 1
+      bytes -= call.bytes
+    }
+
+    /// A single call is accepted whatever its size.
+    func hasRoom(for call: InboundCall, calls callsMax: Int, bytes bytesMax: Int) -> Bool {
+      calls == 0 || (calls < callsMax && bytes + call.bytes <= bytesMax)
+    }
   }
 
-  private enum Step {
-    case none
-    case start(InboundCall)
-    case run(InboundCall)
+  private struct State {
+    var queue: [InboundCall?] = []
+    var head = 0
+    var waiting = Share()
+    var waitingByCaller: [NodeName: Share] = [:]
+    /// The concurrent calls that wait or run.
+    var concurrent = Share()
+    var runner: Task<Void, Never>?
+
+    mutating func append(_ call: InboundCall) {
+      waiting.add(call)
+      waitingByCaller[call.caller, default: Share()].add(call)
+      if call.order == .concurrent { concurrent.add(call) }
+      queue.append(call)
+    }
+
+    mutating func takeFirst() -> InboundCall? {
+      guard head < queue.count, let call = queue[head].take() else { return nil }
+      head += 1
+      if head == queue.count {
+        queue.removeAll(keepingCapacity: queue.capacity <= CallLimits.mailboxCallsKept)
+        head = 0
+      } else if head > 64 && head > queue.count / 2 {
+        queue.removeSubrange(..<head)
+        head = 0
+      }
+      waiting.remove(call)
+      waitingByCaller[call.caller]?.remove(call)
+      if waitingByCaller[call.caller]?.calls == 0 { waitingByCaller[call.caller] = nil }
+      return call
+    }
   }
 
   /// The number of queued calls, excluding running ones.
-  var count: Int { state.withLock { $0.count } }
+  var count: Int { state.withLock { $0.waiting.calls } }
 
   /// Takes the call, or returns false when the mailbox or the caller's share of it is full.
   func push(_ call: InboundCall) -> Bool {
-    let accepted = state.withLock { state in
-      let own = state.perCaller[call.caller] ?? Share()
-      guard state.count < callsMax, own.calls < CallLimits.mailboxPerCallerMax,
-        state.bytes + call.bytes <= bytesMax || state.count == 0,
-        own.bytes + call.bytes <= CallLimits.mailboxBytesPerCallerMax || own.calls == 0
+    state.withLock { state in
+      let own = state.waitingByCaller[call.caller] ?? Share()
+      guard state.waiting.hasRoom(for: call, calls: limits.waitingCalls, bytes: limits.waitingBytes),
+        own.hasRoom(for: call, calls: CallLimits.mailboxPerCallerMax, bytes: CallLimits.mailboxBytesPerCallerMax),
+        call.order == .serial
+          || state.concurrent.hasRoom(for: call, calls: limits.concurrentCalls, bytes: limits.concurrentBytes)
       else { return false }
       state.append(call)
+      if state.runner == nil { startRunner(&state) }
       return true
     }
-    if accepted { startReady() }
-    return accepted
   }
 
-  /// Starts the calls that are ready: each concurrent call in its own task, a serial call in a runner that then continues.
-  private func startReady() {
-    while true {
-      let step = state.withLock { state -> Step in
-        guard !state.isRunning, let first = state.first else { return .none }
-        if first.order == .concurrent { return takeConcurrent(first, &state) }
-        startRunner(&state)
-        return .none
-      }
-      guard case .start(let call) = step else { return }
-      call.start(on: executor) { [self] in finishedConcurrent() }
-    }
-  }
-
-  private func takeConcurrent(_ call: InboundCall, _ state: inout State) -> Step {
-    guard state.concurrentRunning < CallLimits.concurrentMax else { return .none }
-    state.concurrentRunning += 1
-    state.removeFirst()
-    return .start(call)
-  }
-
-  private func finishedConcurrent() {
-    state.withLock { $0.concurrentRunning -= 1 }
-    startReady()
-  }
+  func freePlace(of call: InboundCall) { state.withLock { $0.concurrent.remove(call) } }
 
   private func startRunner(_ state: inout State) {
-    state.isRunning = true
     state.runner = Task.detached(executorPreference: executor) { await self.run() }
   }
 
   private func run() async {
-    while true {
-      let (step, runner) = state.withLock { state -> (Step, Task<Void, Never>?) in
-        if let first = state.first {
-          if first.order != .concurrent {
-            state.removeFirst()
-            return (.run(first), state.runner)
-          }
-          // A serial call that runs holds back those behind it, concurrent ones too: they may depend on its effect.
-          let step = takeConcurrent(first, &state)
-          if case .start = step { return (step, nil) }
-        }
-        state.isRunning = false
-        state.runner = nil
-        return (.none, nil)
+    while let (call, runner) = next() {
+      switch call.order {
+      case .concurrent: call.start()
+      case .serial: if await !call.run(in: runner) { return state.withLock { startRunner(&$0) } }
       }
-      switch step {
-      case .none: return
-      case .start(let call): call.start(on: executor) { [self] in finishedConcurrent() }
-      case .run(let call):
-        if await !call.run(in: runner) { return state.withLock { startRunner(&$0) } }
-      }
+    }
+  }
+
+  /// Nil ends the runner.
+  private func next() -> (InboundCall, runner: Task<Void, Never>?)? {
+    state.withLock { state in
+      if let call = state.takeFirst() { return (call, state.runner) }
+      state.runner = nil
+      return nil
     }
   }
 }

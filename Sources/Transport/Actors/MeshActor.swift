@@ -11,7 +11,7 @@ public struct MeshTarget: Sendable {
   }
 
   /// Decodes the arguments, runs the target on an actor of its type, and encodes the body of the reply.
-  typealias Run = @Sendable (any MeshActor, inout MeshInvocationDecoder) async throws -> [UInt8]
+  typealias Run = @Sendable (any DistributedActor, inout MeshInvocationDecoder) async throws -> [UInt8]
 
   /// The function with its labels: `submit(_:)`.
   let function: String
@@ -69,7 +69,7 @@ public struct MeshTarget: Sendable {
     return digest
   }
 
-  private static func cast<Act: MeshActor>(_ actor: any MeshActor, to type: Act.Type) throws(MeshError) -> Act {
+  private static func cast<Act: MeshActor>(_ actor: any DistributedActor, to type: Act.Type) throws(MeshError) -> Act {
     guard let actor = actor as? Act else { throw MeshError(.internal, "the targets of \(actor.id) list a function of \(type)") }
     return actor
   }
@@ -81,10 +81,9 @@ public struct MeshTarget: Sendable {
   }
 }
 
-/// A distributed actor that other nodes may call.
+/// A distributed actor with a table of the functions that other nodes may call.
 ///
-/// Swift's runtime finds a function by its name alone and would run another type's method on this actor's memory. So only
-/// the closures in `targets` run for a peer.
+/// Only the closures in `targets` run for a peer, under names that outlast changes to the program.
 public protocol MeshActor: DistributedActor where ActorSystem == SocketActorSystem {
   /// The well-known name under which the first actor of this type is found on its node. `makeActor` names others.
   static var name: String { get }
@@ -105,12 +104,6 @@ extension MeshActor {
 
   public static var wireNames: [String: String] { [:] }
   public static var errorTypes: [any (Error & Codable).Type] { [] }
-
-  static func name(ofInstance instance: String) throws -> String {
-    let full = "\(name)/\(instance)"
-    guard full.utf8.count > CallLimits.actorNameBytesMax else { return full }
-    throw MeshError(.invalid, "an actor's name has at most \(CallLimits.actorNameBytesMax) bytes, including '\(name)/'")
-  }
 
   static func wireName(of target: MeshTarget) -> String { wireNames[target.function] ?? target.function }
 }

@@ -1,6 +1,7 @@
 /// The error sent between nodes: a machine-readable code, a message, and whether a retry may help.
 ///
-/// Whatever else a remote actor throws arrives as `internal` with its type's name only, unless it is among the actor's `errorTypes`.
+/// Whatever else a remote actor throws arrives as `internal` with its type's name only, unless it is among the actor's `errorTypes`,
+/// or is `Codable` and the actor has no table.
 public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
   public enum Code: UInt8, CaseIterable, Sendable, Codable {
     /// An error with no more specific code, or a code from a newer version.
@@ -42,7 +43,11 @@ public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvert
   public var code: Code
   public var message: String
   /// True when the same call may succeed later, or elsewhere, without a change by the caller.
-  public var retryable: Bool
+  public var retryable: Bool { didSet { isOfOwnCall = false } }
+  /// Whether the library has thrown this about a call that this process made.
+  private var isOfOwnCall: Bool = false
+
+  private enum CodingKeys: String, CodingKey { case code, message, retryable }
 
   public init(_ code: Code, _ message: String, retryable: Bool? = nil) {
     self.code = code
@@ -57,6 +62,37 @@ public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvert
     case is CancellationError: self.init(.cancelled, "the call was cancelled")
     default: self.init(.internal, "\(type(of: error))")
     }
+  }
+
+  /// Marks an error that the library throws to a caller.
+  var ofOwnCall: MeshError {
+    var error = self
+    error.isOfOwnCall = true
+    return error
+  }
+
+  /// The error for the caller of a function that has let this one escape.
+  ///
+  /// If a call that the function made has failed, the function itself has run. So its caller must neither repeat it, nor take
+  /// the library's code for the outcome of its own call.
+  func asThrown(by function: String) -> MeshError {
+    guard isOfOwnCall else { return self }
+    switch code {
+    case .nodeUnreachable, .timeout, .cancelled, .overloaded, .unknownActor, .unknownTarget, .badArguments, .unavailable,
+      .tooLarge:
+      return MeshError(.internal, "a call that \(function) made failed with \(code): \(message)")
+    case .internal, .unauthorized, .staleEpoch, .notHolder, .conflict, .invalid, .noQuorum, .notFound:
+      return MeshError(code, message, retryable: false)
+    }
+  }
+
+  public static func == (a: MeshError, b: MeshError) -> Bool {
+    a.code == b.code && a.message == b.message && a.retryable == b.retryable
+  }
+
+  public func hash(into hasher: inout Hasher) {
+    hasher.combine(code)
+    hasher.combine(message)
   }
 
   private static func isRetryable(_ code: Code) -> Bool {

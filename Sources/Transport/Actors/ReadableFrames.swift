@@ -6,10 +6,10 @@ extension Frame {
     switch kind {
     case .request:
       guard let head = try? CallHead(parsing: body),
-        let tape = try? ValueTape(body, from: head.end, count: head.arguments)
+        let tape = try? ValueTape(body, from: head.end, count: head.values)
       else { return false }
       var index = 0
-      for _ in 0..<head.arguments {
+      for _ in 0..<head.values {
         _ = try? tape.decode(Sample.self, at: index)
         index = Int(tape.nodes[index].end)
       }

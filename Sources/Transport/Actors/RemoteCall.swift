@@ -1,5 +1,4 @@
 import Primitives
-import Synchronization
 
 /// The trace a call belongs to (W3C Trace Context: trace-id of 16 bytes, parent-id of 8).
 public struct CallTrace: Hashable, Sendable {
@@ -43,21 +42,22 @@ public enum RemoteCall {
   @TaskLocal public static var trace: CallTrace?
 
   struct Context: Sendable {
-    var call: InboundCall
     var peer: LinkPeer
     var deadline: ContinuousClock.Instant
   }
 
   /// The node whose call is being served, as its certificate proves it; nil for calls from this process.
-  public static var caller: NodeName? { inbound?.peer.node }
+  public static var caller: NodeName? { peer?.node }
 
   /// The node whose call is being served, together with its link.
-  public static var peer: LinkPeer? { inbound?.peer }
+  public static var peer: LinkPeer? { inbound.flatMap { Loopback.carries($0.peer.link) ? nil : $0.peer } }
+
+  static var callerReadsData: Bool { inbound?.peer.readsData == true }
 
   /// When the caller stops waiting for the call being served; nil for calls from this process.
   public static var deadline: ContinuousClock.Instant? { inbound?.deadline }
 
-  /// Runs `body` with a different timeout for its remote calls. Nested calls never outlast the inbound call's deadline.
+  /// Runs `body` with a different timeout for its remote calls.
   nonisolated(nonsending) public static func with<Value>(
     timeout: Duration, _ body: nonisolated(nonsending) () async throws -> Value
   ) async rethrows -> Value {
@@ -65,11 +65,10 @@ public enum RemoteCall {
   }
 
   /// The deadline of a call made now.
+  ///
+  /// The call being served has no say in it, since a task that its function starts would inherit that. When its caller stops
+  /// waiting, the function is cancelled together with the calls that it awaits.
   package static func outboundDeadline(now: ContinuousClock.Instant) -> ContinuousClock.Instant {
-    let asked = max(.zero, min(timeout ?? CallLimits.timeoutDefault, CallLimits.timeoutMax))
-    let own = now.advanced(by: asked)
-    // A task that the function has started inherits the context, and may outlive the call.
-    guard let inbound, !inbound.call.isAnswered.load(ordering: .relaxed) else { return own }
-    return min(own, inbound.deadline)
+    now.advanced(by: max(.zero, min(timeout ?? CallLimits.timeoutDefault, CallLimits.timeoutMax)))
   }
 }

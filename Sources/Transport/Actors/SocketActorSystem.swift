@@ -17,6 +17,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   public let node: NodeName
   public let linkExecutor: LinkExecutor
   private let carrier: any FrameCarrier
+  private let loopback: Loopback
   private let gate: CallGate?
   private let names = TargetNames()
   private let deadlines = DeadlineQueue()
@@ -34,7 +35,7 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   /// Attaches to the carrier, which must not have started.
   ///
-  /// - Parameter gate: without one, every peer may call every target.
+  /// - Parameter gate: without one, every peer may call every target. With one, actors without a table take no remote call.
   public convenience init(carrier: any FrameCarrier, gate: CallGate? = nil) {
     self.init(carrier: carrier, gate: gate, pause: { try await Task.sleep(for: $0) })
   }
@@ -44,8 +45,11 @@ public final class SocketActorSystem: DistributedActorSystem {
     linkExecutor = LinkExecutor(loop: (carrier as? LinkNetwork)?.loop)
     self.carrier = carrier
     self.gate = gate
-    watches = WatchTable(carrier: carrier, life: { [actors] in actors.life(of: $0) }, pause: pause)
-    carrier.onFrame([.request, .reply, .cancel, .route]) { [weak self] peer, frame in self?.receive(frame, from: peer) }
+    loopback = Loopback(node)
+    watches = WatchTable(carrier: carrier, life: { [actors] in actors.recipient($0, life: $1)?.life }, pause: pause)
+    for carrier in [carrier, loopback] {
+      carrier.onFrame([.request, .reply, .cancel, .route]) { [weak self] peer, frame in self?.receive(frame, from: peer) }
+    }
     carrier.onFrame([.watch, .watching, .terminated, .unwatch]) { [weak self] peer, frame in
       self?.receive(watch: frame, from: peer)
     }
@@ -72,48 +76,46 @@ public final class SocketActorSystem: DistributedActorSystem {
   public func resolve<Act: DistributedActor>(id: MeshActorID, as actorType: Act.Type) throws -> Act?
   where Act.ID == MeshActorID {
     guard id.node == node else { return nil }
-    guard let found = actors.recipient(id.name)?.actor else {
-      throw MeshError(.unknownActor, "no actor '\(id.name)' lives on this node (\(node))")
+    guard let found = actors.recipient(id.name, life: id.life)?.actor else {
+      // One ended actor must not fail the whole value that mentions it. Other nodes get a reference whose calls fail, too.
+      if id.wasReceived { return nil }
+      throw MeshError(.unknownActor, "no actor '\(id.name)' lives on this node (\(node))").ofOwnCall
     }
-    guard let actor = found as? Act else {
-      throw MeshError(.unknownActor, "'\(id.name)' on this node (\(node)) is not a \(Act.self)")
-    }
-    return actor
+    if let actor = found as? Act { return actor }
+    if actorType is any _DistributedActorStub.Type { return nil }
+    throw MeshError(.unknownActor, "'\(id.name)' on this node (\(node)) is not a \(Act.self)").ofOwnCall
   }
 
   public func assignID<Act: DistributedActor>(_ actorType: Act.Type) -> MeshActorID where Act.ID == MeshActorID {
     if let reserved = ReservedName.current?.take(for: actorType, on: node) { return reserved }
-    let wellKnown = (actorType as? any MeshActor.Type)?.name
-    if let wellKnown, actors.reserve(wellKnown) { return MeshActorID(node: node, name: wellKnown) }
-    return MeshActorID(node: node, name: "\(wellKnown ?? "\(actorType)")#\(actors.unusedLife())")
+    let wellKnown = ActorNames.wellKnown(actorType)
+    if let life = actors.reserve(wellKnown) { return MeshActorID(node: node, name: wellKnown, life: life) }
+    let life = actors.unusedLife()
+    return MeshActorID(node: node, name: "\(wellKnown)#\(life)", life: life)
   }
 
   /// Creates an actor that other nodes find by an instance name: `makeActor(named: "lobby") { Room(actorSystem: $0) }`.
   ///
   /// - Throws: `conflict` while an actor of this type and name lives on this node.
-  public nonisolated(nonsending) func makeActor<Act: MeshActor>(
+  public nonisolated(nonsending) func makeActor<Act: DistributedActor>(
     named instance: String, _ make: nonisolated(nonsending) (SocketActorSystem) async throws -> Act
-  ) async throws -> Act {
-    let id = MeshActorID(node: node, name: try Act.name(ofInstance: instance))
-    guard actors.reserve(id.name) else { throw MeshError(.conflict, "the actor \(id) exists already") }
-    let reserved = ReservedName(id, for: Act.self)
+  ) async throws -> Act where Act.ActorSystem == SocketActorSystem {
+    let name = try ActorNames.name(of: Act.self, instance: instance)
+    guard let life = actors.reserve(name) else { throw MeshError(.conflict, "the actor \(name)@\(node) exists already") }
+    let reserved = ReservedName(MeshActorID(node: node, name: name, life: life), for: Act.self)
     defer { if let unused = reserved.take(for: Act.self, on: node) { resignID(unused) } }
     return try await ReservedName.$current.withValue(reserved) { try await make(self) }
   }
 
   public func actorReady<Act: DistributedActor>(_ actor: Act) where Act.ID == MeshActorID {
-    // An actor that is no `MeshActor` has no list of targets: other nodes cannot call it.
-    guard let actor = actor as? any MeshActor else { return }
-    let recipient = Recipient(actor, life: actors.unusedLife())
-    if let ended = actors.insert(recipient, as: actor.id.name) { watches.ended(actor.id, life: ended.life) }
+    actors.insert(actor, on: linkExecutor)
   }
 
   public func resignID(_ id: MeshActorID) {
-    let ended = actors.removeEnded(id.name)
-    // If a new actor has already taken the name, leave its watches alone.
-    guard ended != nil || actors.recipient(id.name) == nil else { return }
-    watches.forget(.actor(id))
-    if let ended { watches.ended(id, life: ended.life) }
+    guard let life = id.life else { return }
+    actors.remove(id)
+    watches.forget(.actor(ActorKey(id)))
+    watches.ended(life: life)
   }
 
   /// Throws unless the actor exists. It calls an empty function name, which a node rejects only after finding the actor.
@@ -121,7 +123,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     do {
       _ = try await perform(id, "", makeInvocationEncoder())
     } catch {
-      guard error.code == .unknownTarget else { throw error }
+      guard error.code == .unknownTarget else { throw error.ofOwnCall }
     }
   }
 
@@ -135,18 +137,18 @@ public final class SocketActorSystem: DistributedActorSystem {
       state.nextWatch &+= 1
       return ActorWatch(actor: actor, number: state.nextWatch)
     }
-    try watches.watch(actor, for: .closure(watch.number), told: told)
+    try self.watch(actor, for: .closure(watch.number), told: told)
     return watch
   }
 
   /// Cancels a watch. Its callback is not called, unless the notification is already in flight.
-  public func unwatch(_ watch: ActorWatch) { watches.unwatch(watch.actor, for: .closure(watch.number)) }
+  public func unwatch(_ watch: ActorWatch) { unwatch(watch.actor, for: .closure(watch.number)) }
 
   func watch(_ actor: MeshActorID, for watcher: Watcher, told: @escaping WatchTable.Told) throws(MeshError) {
-    try watches.watch(actor, for: watcher, told: told)
+    do { try watches.watch(ActorKey(actor), for: watcher, told: told) } catch { throw error.ofOwnCall }
   }
 
-  func unwatch(_ actor: MeshActorID, for watcher: Watcher) { watches.unwatch(actor, for: watcher) }
+  func unwatch(_ actor: MeshActorID, for watcher: Watcher) { watches.unwatch(ActorKey(actor), for: watcher) }
 
   /// Sets the nodes that are dead or have left. Watchers of their actors are notified, and pending calls to them fail now instead
   /// of when the link times out.
@@ -181,9 +183,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     on actor: Act, target: RemoteCallTarget, invocation: inout MeshInvocationEncoder, throwing: Failure.Type,
     returning: Success.Type
   ) async throws -> Success where Act.ID == MeshActorID {
-    let target = try names.onWire(target, of: Act.self, types: invocation.types)
-    let body = try await perform(actor.id, target, invocation)
-    try TypedErrorReply.rethrow(body, of: Act.self, in: self)
+    let body = try await call(target, of: Act.self, on: actor.id, invocation)
     let tape: ValueTape
     do {
       guard body.first == ReplyStatus.value.rawValue else { throw ValueError.mismatch(expected: "a result") }
@@ -191,19 +191,32 @@ public final class SocketActorSystem: DistributedActorSystem {
       tape.system = self
       return try tape.decodeChecked(Success.self, at: 0)
     } catch {
-      throw MeshError(.badArguments, "the result of \(actor.id) is not a \(Success.self): \(ValueError.text(error))")
+      throw MeshError(.badArguments, "the result of \(actor.id) is not a \(Success.self): \(ValueError.text(error))").ofOwnCall
     }
   }
 
   public func remoteCallVoid<Act: DistributedActor, Failure: Error>(
     on actor: Act, target: RemoteCallTarget, invocation: inout MeshInvocationEncoder, throwing: Failure.Type
   ) async throws where Act.ID == MeshActorID {
-    let target = try names.onWire(target, of: Act.self, types: invocation.types)
-    let body = try await perform(actor.id, target, invocation)
-    try TypedErrorReply.rethrow(body, of: Act.self, in: self)
+    let body = try await call(target, of: Act.self, on: actor.id, invocation)
     guard body == [ReplyStatus.void.rawValue] else {
-      throw MeshError(.badArguments, "\(actor.id) answered with a result where none belongs")
+      throw MeshError(.badArguments, "\(actor.id) answered with a result where none belongs").ofOwnCall
     }
+  }
+
+  /// Returns the body of the reply, or throws the error in it.
+  private func call(
+    _ target: RemoteCallTarget, of type: any Any.Type, on id: MeshActorID, _ invocation: MeshInvocationEncoder
+  ) async throws -> [UInt8] {
+    let body: [UInt8]
+    do {
+      body = try await perform(id, names.onWire(target, of: type, invocation), invocation)
+    } catch {
+      throw error.ofOwnCall
+    }
+    guard body.first == ReplyStatus.typedError.rawValue else { return body }
+    throw TypedErrorReply.error(in: body, of: type, in: self)
+      ?? MeshError(.badArguments, "\(id) has thrown an error that this program lacks or does not list").ofOwnCall
   }
 
   /// Sends the call and returns the body of its reply, which is not a `MeshError`.
@@ -215,7 +228,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     guard deadline > now else { throw MeshError(.timeout, "the deadline passed before \(id) was called") }
     guard !Task.isCancelled else { throw MeshError(.cancelled, "the caller's task was cancelled") }
     counters.callsSent.add(1, ordering: .relaxed)
-    let route = CallRoute(actor: id.name, target: target)
+    let route = CallRoute(actor: id.name, target: target, life: id.life)
     var result = await exchange(route, invocation, deadline, with: id.node)
     if case .failure(.linkEnded) = result {
       // The link was replaced after it was chosen, so the call was never sent. Retry once.
@@ -236,7 +249,8 @@ public final class SocketActorSystem: DistributedActorSystem {
   private func exchange(
     _ route: CallRoute, _ invocation: MeshInvocationEncoder, _ deadline: ContinuousClock.Instant, with node: NodeName
   ) async -> Result<[UInt8], CallFailure> {
-    guard let link = carrier.link(to: node) else { return .failure(.unreachable("no address is known")) }
+    let link: LinkID? = node == self.node ? Loopback.calling : carrier.link(to: node)
+    guard let link else { return .failure(.unreachable("no address is known")) }
     guard let session = session(for: LinkPeer(node: node, link: link)) else {
       return .failure(.error(.unavailable, "this node is shutting down"))
     }
@@ -261,7 +275,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     state.withLock { state in
       guard !state.isShutDown else { return nil }
       if let known = state.sessions[peer.link] { return known }
-      let new = CallSession(peer: peer, carrier: carrier, counters: counters)
+      let new = CallSession(peer: peer, carrier: Loopback.carries(peer.link) ? loopback : carrier, counters: counters)
       state.sessions[peer.link] = new
       return new
     }
@@ -275,9 +289,13 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   private func receive(_ frame: Frame, from peer: LinkPeer) {
     guard let session = session(for: peer) else {
-      if frame.kind == .request { refuse(frame.id, MeshError(.unavailable, "\(node) is shutting down"), to: peer) }
+      let refusal = MeshError(.unavailable, "\(node) is shutting down").replyBody
+      if frame.kind == .request {
+        _ = carrier.send(Frame(kind: .reply, lane: .calls, id: frame.id, body: refusal), on: peer.link)
+      }
       return
     }
+    session.peerReadsData.store(peer.readsData, ordering: .relaxed)
     switch frame.kind {
     case .request: receive(request: frame, from: peer, on: session)
     case .reply: session.reply(frame.id, body: frame.body)
@@ -297,12 +315,8 @@ public final class SocketActorSystem: DistributedActorSystem {
       counters.callsServed.add(1, ordering: .relaxed)
     } catch {
       counters.callsRefused.add(1, ordering: .relaxed)
-      refuse(frame.id, error, to: session.peer)
+      session.refuse(frame.id, error)
     }
-  }
-
-  private func refuse(_ call: UInt64, _ error: MeshError, to peer: LinkPeer) {
-    _ = carrier.send(Frame(kind: .reply, lane: .calls, id: call, body: error.replyBody), on: peer.link)
   }
 
   /// Checks everything that can be checked without decoding arguments, then puts the call into its actor's mailbox.
@@ -313,67 +327,88 @@ public final class SocketActorSystem: DistributedActorSystem {
     } catch {
       throw MeshError(.badArguments, "the head of the call cannot be read: \(error)")
     }
-    guard !head.hasGenerics else { throw MeshError(.invalid, "calls with generic substitutions are refused") }
     guard let route = session.route(head.route) else {
       throw MeshError(.unknownTarget, "route \(head.route) was not announced on this link")
     }
-    guard let recipient = actors.recipient(route.actor), recipient.actor != nil else {
-      throw MeshError(.unknownActor, "no actor '\(route.actor)' lives on \(node)")
+    // A gate decides by the entry in a table, so it would never see a call of an actor without one.
+    guard let recipient = actors.recipient(route.actor, life: route.life), recipient.type.hasTable || gate == nil else {
+      let fate = route.life == nil ? "no actor '\(route.actor)' lives on \(node)" : "the actor \(route.actor)@\(node) has ended"
+      throw MeshError(.unknownActor, fate)
     }
-    let caller = peer.node
-    let target = try recipient.target(route.target, actor: route.actor)
-    let mailbox = try recipient.mailbox(for: gate?(target, peer) ?? .inSharedMailbox, of: caller, bytes: frame.body.count)
-    guard head.arguments == target.arguments.count else {
-      throw MeshError(
-        .badArguments,
-        "\(target.name) takes \(target.arguments.count) arguments; the call has \(head.arguments)")
-    }
-    let remaining = min(Duration.milliseconds(head.remainingMilliseconds), CallLimits.timeoutMax)
+    let function = try recipient.type.function(route.target)
     let arrived = ContinuousClock.now
-    let deadline = arrived.advanced(by: remaining)
-    let body = frame.body
-    let call = InboundCall(caller: caller, id: frame.id, order: target.order, bytes: body.count) { [weak self] call in
-      let reply = await Self.run(call, of: peer, target, on: recipient, body: body, head: head, deadline: deadline)
-      session.finish(call.id, body: reply)
-      if let trace = head.trace, let self { self.note(trace, call, of: route.actor, since: arrived, reply) }
+    do {
+      let body = frame.body
+      let mailbox = try recipient.mailbox(for: admission(of: head, to: function, from: peer), of: peer.node, bytes: body.count)
+      let deadline = arrived.advanced(by: min(.milliseconds(head.remainingMilliseconds), CallLimits.timeoutMax))
+      let context = RemoteCall.Context(peer: peer, deadline: deadline)
+      let call = InboundCall(caller: peer.node, id: frame.id, order: function.order, bytes: body.count, in: mailbox) { call in
+        let reply = await self.run(call, function, on: recipient, body: body, head: head, context)
+        let result = CallResult(reply: reply)
+        let duration = arrived.duration(to: .now)
+        function.tally.add(result, after: duration)
+        session.finish(call.id, body: reply)
+        guard let trace = head.trace, let report = self.traced.withLock({ $0 }) else { return }
+        report(
+          TracedCall(actor: route.actor, caller: call.caller, trace: trace, duration: duration, failed: result != .success))
+      }
+      try enqueue(call, in: mailbox, of: route.actor, on: session)
+    } catch {
+      function.tally.add(.failure(error.code), after: .zero)
+      throw error
     }
-    guard session.accept(call) else { throw MeshError(.invalid, "call \(frame.id) is already being served on this link") }
+  }
+
+  private func admission(of head: CallHead, to function: ServedFunction, from peer: LinkPeer) -> CallAdmission {
+    guard case .listed(let target) = function.kind else { return .inSharedMailbox }
+    let admission: CallAdmission = gate?(target, peer) ?? .inSharedMailbox
+    if case .refused = admission { return admission }
+    guard !head.hasGenerics else { return .refused(MeshError(.invalid, "\(target.name) takes no generic arguments")) }
+    guard head.arguments == target.arguments.count else {
+      let text = "\(target.name) takes \(target.arguments.count) arguments; the call has \(head.arguments)"
+      return .refused(MeshError(.badArguments, text))
+    }
+    return admission
+  }
+
+  private func enqueue(_ call: InboundCall, in mailbox: Mailbox, of actor: String, on session: CallSession) throws(MeshError) {
+    guard session.accept(call) else { throw MeshError(.invalid, "call \(call.id) is already being served on this link") }
     guard mailbox.push(call) else {
       session.abandon(call.id)
-      throw MeshError(.overloaded, "the mailbox of '\(route.actor)' on \(node) is full")
+      throw MeshError(.overloaded, "the mailbox of '\(actor)' on \(node) is full")
     }
   }
 
-  private func note(
-    _ trace: CallTrace, _ call: InboundCall, of actor: String, since arrived: ContinuousClock.Instant, _ reply: [UInt8]
-  ) {
-    guard let report = traced.withLock({ $0 }) else { return }
-    report(
-      TracedCall(
-        actor: actor, caller: call.caller, trace: trace, duration: arrived.duration(to: .now),
-        failed: reply.first == ReplyStatus.error.rawValue || reply.first == ReplyStatus.typedError.rawValue))
-  }
-
-  private static func run(
-    _ call: InboundCall, of peer: LinkPeer, _ target: MeshTarget, on recipient: Recipient, body: [UInt8], head: CallHead,
-    deadline: ContinuousClock.Instant
+  private func run(
+    _ call: InboundCall, _ function: ServedFunction, on recipient: Recipient, body: [UInt8], head: CallHead,
+    _ context: RemoteCall.Context
   ) async -> [UInt8] {
     guard !call.isCancelled else { return MeshError(.cancelled, "the caller cancelled the call before it ran").replyBody }
-    guard ContinuousClock.now < deadline else {
+    guard ContinuousClock.now < context.deadline else {
       return MeshError(.timeout, "the deadline passed while the call waited; it did not run").replyBody
     }
-    let inbound = RemoteCall.Context(call: call, peer: peer, deadline: deadline)
-    defer { call.isAnswered.store(true, ordering: .relaxed) }
-    return await RemoteCall.$inbound.withValue(inbound) {
-      guard let trace = head.trace else { return await recipient.execute(target, body: body, head: head) }
-      return await RemoteCall.$trace.withValue(trace) { await recipient.execute(target, body: body, head: head) }
+    return await RemoteCall.$inbound.withValue(context) {
+      guard let trace = head.trace else { return await recipient.execute(function, body: body, head: head, in: self) }
+      return await RemoteCall.$trace.withValue(trace) { await recipient.execute(function, body: body, head: head, in: self) }
     }
   }
 
   // MARK: Numbers
 
   /// Sets a callback for each traced call served here, so that a trace can be followed from node to node.
-  public func onTracedCall(_ report: @escaping @Sendable (TracedCall) -> Void) { traced.withLock { $0 = report } }
+  public func onTracedCall(_ report: @escaping @Sendable (TracedCall) -> Void) {
+    let former = traced.withLock { Swift.exchange(&$0, with: report) }
+    withExtendedLifetime(former) {}
+  }
+
+  /// The well-known names of the types of actor that have lived here, sorted.
+  public var actorNames: [String] { actors.types.map(\.name).sorted() }
+
+  /// The remote calls that actors of this node have answered, by type, function and result. Direct calls within the node are not
+  /// among them.
+  public var servedCalls: [ServedCalls] {
+    actors.types.flatMap(\.servedCalls).sorted { ($0.actor, $0.function, $0.result) < ($1.actor, $1.function, $1.result) }
+  }
 
   /// The counters of the system since it was made.
   public var statistics: CallStatistics {

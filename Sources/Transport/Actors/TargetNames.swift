@@ -7,25 +7,36 @@ import Synchronization
 final class TargetNames: Sendable {
   private let known = Mutex<[String: String]>([:])
 
-  func onWire(_ call: RemoteCallTarget, of actor: any Any.Type, types: TypeDigest) throws(MeshError) -> String {
-    if let name = known.withLock({ $0[call.identifier] }) { return name }
+  func onWire(_ call: RemoteCallTarget, of actor: any Any.Type, _ invocation: MeshInvocationEncoder) throws(MeshError) -> String
+  {
+    let isGeneric = !invocation.substitutions.isEmpty
+    if !isGeneric, let name = known.withLock({ $0[call.identifier] }) { return name }
     guard let actor = actor as? any MeshActor.Type else {
-      throw MeshError(.unknownActor, "\(actor) cannot be called from another node; make it a MeshActor")
+      guard call.identifier.utf8.count > CallLimits.targetBytesMax else { return call.identifier }
+      throw MeshError(.invalid, "the compiler's name of \(call) has more than \(CallLimits.targetBytesMax) bytes")
     }
-    // The compiler turns the spaces of a name in backticks into no-break spaces.
-    let function = String(call.description.split(separator: ".").last ?? "").replacing("\u{A0}", with: " ")
+    guard !isGeneric else {
+      let remedy = "call those on an actor that is no MeshActor"
+      throw MeshError(.invalid, "a table lists no generic function, nor one in an extension of a protocol; \(remedy)")
+    }
+    let function = Self.function(call)
     let listed = actor.targets.filter { $0.function == function }
     guard let target = listed.first else {
       let remedy = "add MeshTarget(\"\(function)\") { … } to its targets, which are \(actor.targets.map(\.function))"
       throw MeshError(.unknownTarget, "\(actor) does not allow remote calls of \(function); \(remedy)")
     }
-    guard listed.count == 1, target.types == types else {
+    guard listed.count == 1, target.types == invocation.types else {
       let remedy = "list it once, with the types of the function, and give each overload a name or labels of its own"
       throw MeshError(.unknownTarget, "\(actor).\(function) is listed as \(listed.map(\.signature)); \(remedy)")
     }
     let name = actor.wireName(of: target)
     known.withLock { $0[call.identifier] = name }
     return name
+  }
+
+  /// The function's name with its labels. The compiler turns the spaces of a name in backticks into no-break spaces.
+  static func function(_ call: RemoteCallTarget) -> String {
+    String(call.description.split(separator: ".").last ?? "").replacing("\u{A0}", with: " ")
   }
 }
 

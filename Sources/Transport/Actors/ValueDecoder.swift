@@ -35,6 +35,7 @@ extension ValueTape {
     case is Float.Type: value = try float(index)
     case is Double.Type: value = try double(index)
     case _ where nodes[index].kind == .bytes && type == Data.self: value = Data(try byteArray(index))
+    case _ where nodes[index].kind == .array && type == Data.self: value = Data(try smallNumbers(index))
     default: return try T(from: TapeDecoder(tape: self, index: index))
     }
     guard let typed = value as? T else { throw ValueError.mismatch(expected: "\(type)") }
@@ -131,8 +132,8 @@ private final class KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol 
   func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer {
     try TapeDecoder(tape: tape, index: require(key)).unkeyedContainer()
   }
-  func superDecoder() throws -> any Decoder { throw ValueError.unsupported("a superclass") }
-  func superDecoder(forKey key: Key) throws -> any Decoder { throw ValueError.unsupported("a superclass") }
+  func superDecoder() throws -> any Decoder { throw ValueError.superEncoder }
+  func superDecoder(forKey key: Key) throws -> any Decoder { throw ValueError.superEncoder }
 }
 
 private struct UnkeyedReader: UnkeyedDecodingContainer {
@@ -172,5 +173,5 @@ private struct UnkeyedReader: UnkeyedDecodingContainer {
   mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer {
     try take { try $0.unkeyedContainer() }
   }
-  mutating func superDecoder() throws -> any Decoder { throw ValueError.unsupported("a superclass") }
+  mutating func superDecoder() throws -> any Decoder { throw ValueError.superEncoder }
 }

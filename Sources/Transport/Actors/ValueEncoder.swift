@@ -9,6 +9,8 @@ final class ValueWriter {
   private var open: [Open] = []
   private var serial: UInt64 = 0
   private var dataBytes = 0
+  /// The values of `Data` that an older peer needs in its own form.
+  private var data: [(tag: Int, content: Range<Int>)] = []
 
   private struct Open {
     var serial: UInt64
@@ -23,7 +25,26 @@ final class ValueWriter {
 
   init(prefix: consuming [UInt8] = []) { writer = ByteWriter(appendingTo: prefix) }
 
-  var bytes: [UInt8] { writer.bytes }
+  var bytes: [UInt8] { bytes(readsData: false) }
+
+  /// - Parameter readsData: whether the peer takes bytes for `Data`. 0.4.0 knows it only as an array of numbers.
+  func bytes(readsData: @autoclosure () -> Bool) -> [UInt8] {
+    guard !data.isEmpty, !readsData() else { return writer.bytes }
+    let written = writer.bytes
+    var result: [UInt8] = []
+    var copied = 0
+    for (tag, content) in data {
+      result += written[copied..<tag]
+      result.append(ValueTag.array)
+      for byte in written[content] {
+        // From 128 on, a number is a tag and a varint of two bytes.
+        if byte < 128 { result.append(ValueTag.smallNumber | byte) } else { result += [ValueTag.unsigned, byte, 1] }
+      }
+      result.append(ValueTag.end)
+      copied = content.upperBound
+    }
+    return result + written[copied...]
+  }
 
   /// Changes the written bytes without copying them.
   func edit(_ change: (inout [UInt8]) -> Void) {
@@ -104,9 +125,12 @@ final class ValueWriter {
       writer.string(value)
     } else if Self.isScalar(T.self) {
       try writeScalar(value)
-    } else if T.self == Data.self, let data = value as? Data {
-      dataBytes += data.count
-      if dataBytes > CallLimits.dataAsValuesMax { try write([UInt8](data)) } else { try writeComposite(data) }
+    } else if T.self == Data.self, let value = value as? Data {
+      let tag = writer.bytes.count
+      try write([UInt8](value))
+      dataBytes += value.count
+      let end = writer.bytes.count
+      if dataBytes <= CallLimits.dataAsValuesMax { data.append((tag, (end - value.count)..<end)) }
     } else {
       try writeComposite(value)
     }
@@ -170,21 +194,22 @@ private final class ValueEncoder: Encoder {
   }
 
   func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
-    KeyedEncodingContainer(KeyedWriter(encoder: self, place: try? container(map: true)))
+    KeyedEncodingContainer(KeyedWriter(encoder: self, place: Result { try container(map: true) }))
   }
-  func unkeyedContainer() -> any UnkeyedEncodingContainer { UnkeyedWriter(encoder: self, place: try? container(map: false)) }
+  func unkeyedContainer() -> any UnkeyedEncodingContainer {
+    UnkeyedWriter(encoder: self, place: Result { try container(map: false) })
+  }
   func singleValueContainer() -> any SingleValueEncodingContainer { SingleWriter(writer: writer) }
 }
 
-/// `place` is nil when the container would be nested too deeply; writing to it throws.
+/// Asking for a container cannot throw, so `place` keeps the error until something is written.
 private struct KeyedWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
   let encoder: ValueEncoder
-  let place: ValueWriter.Place?
+  let place: Result<ValueWriter.Place, any Error>
   var codingPath: [any CodingKey] { [] }
 
   private func key(_ key: some CodingKey) throws {
-    guard let place else { throw ValueError.tooDeep }
-    try encoder.writer.key(key.stringValue, in: place)
+    try encoder.writer.key(key.stringValue, in: place.get())
   }
 
   func encodeNil(forKey key: Key) throws {
@@ -197,12 +222,14 @@ private struct KeyedWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
   }
   func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type, forKey key: Key) -> KeyedEncodingContainer<Nested> {
     let nested = ValueEncoder(writer: encoder.writer)
-    guard (try? self.key(key)) != nil else { return KeyedEncodingContainer(KeyedWriter<Nested>(encoder: nested, place: nil)) }
+    do { try self.key(key) } catch {
+      return KeyedEncodingContainer(KeyedWriter<Nested>(encoder: nested, place: .failure(error)))
+    }
     return nested.container(keyedBy: type)
   }
   func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
     let nested = ValueEncoder(writer: encoder.writer)
-    guard (try? self.key(key)) != nil else { return UnkeyedWriter(encoder: nested, place: nil) }
+    do { try self.key(key) } catch { return UnkeyedWriter(encoder: nested, place: .failure(error)) }
     return nested.unkeyedContainer()
   }
   func superEncoder() -> any Encoder { RefusingEncoder() }
@@ -211,13 +238,12 @@ private struct KeyedWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
 
 private struct UnkeyedWriter: UnkeyedEncodingContainer {
   let encoder: ValueEncoder
-  let place: ValueWriter.Place?
+  let place: Result<ValueWriter.Place, any Error>
   var count = 0
   var codingPath: [any CodingKey] { [] }
 
   private mutating func element() throws {
-    guard let place else { throw ValueError.tooDeep }
-    try encoder.writer.resume(place)
+    try encoder.writer.resume(place.get())
     count += 1
   }
 
@@ -231,12 +257,12 @@ private struct UnkeyedWriter: UnkeyedEncodingContainer {
   }
   mutating func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) -> KeyedEncodingContainer<Nested> {
     let nested = ValueEncoder(writer: encoder.writer)
-    guard (try? element()) != nil else { return KeyedEncodingContainer(KeyedWriter<Nested>(encoder: nested, place: nil)) }
+    do { try element() } catch { return KeyedEncodingContainer(KeyedWriter<Nested>(encoder: nested, place: .failure(error))) }
     return nested.container(keyedBy: type)
   }
   mutating func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer {
     let nested = ValueEncoder(writer: encoder.writer)
-    guard (try? element()) != nil else { return UnkeyedWriter(encoder: nested, place: nil) }
+    do { try element() } catch { return UnkeyedWriter(encoder: nested, place: .failure(error)) }
     return nested.unkeyedContainer()
   }
   func superEncoder() -> any Encoder { RefusingEncoder() }
@@ -256,12 +282,12 @@ private struct RefusingEncoder: Encoder, SingleValueEncodingContainer {
   var userInfo: [CodingUserInfoKey: Any] { [:] }
 
   func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
-    KeyedEncodingContainer(KeyedWriter(encoder: ValueEncoder(writer: ValueWriter()), place: nil))
+    KeyedEncodingContainer(KeyedWriter(encoder: ValueEncoder(writer: ValueWriter()), place: .failure(ValueError.superEncoder)))
   }
   func unkeyedContainer() -> any UnkeyedEncodingContainer {
-    UnkeyedWriter(encoder: ValueEncoder(writer: ValueWriter()), place: nil)
+    UnkeyedWriter(encoder: ValueEncoder(writer: ValueWriter()), place: .failure(ValueError.superEncoder))
   }
   func singleValueContainer() -> any SingleValueEncodingContainer { self }
-  func encodeNil() throws { throw ValueError.unsupported("a superclass") }
-  func encode<T: Encodable>(_ value: T) throws { throw ValueError.unsupported("a superclass") }
+  func encodeNil() throws { throw ValueError.superEncoder }
+  func encode<T: Encodable>(_ value: T) throws { throw ValueError.superEncoder }
 }

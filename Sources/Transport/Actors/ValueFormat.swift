@@ -41,6 +41,7 @@ enum ValueError: Error, Hashable, Sendable, CustomStringConvertible {
   case endOfArray
   case numberOutOfRange
   case unsupported(String)
+  case superEncoder
 
   var description: String {
     switch self {
@@ -57,6 +58,7 @@ enum ValueError: Error, Hashable, Sendable, CustomStringConvertible {
     case .endOfArray: "an array has fewer elements than expected"
     case .numberOutOfRange: "a number does not fit its type"
     case .unsupported(let what): "\(what) cannot be encoded"
+    case .superEncoder: "superEncoder and superDecoder are not supported; pass the same encoder or decoder to the superclass"
     }
   }
 }

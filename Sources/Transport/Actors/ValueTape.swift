@@ -149,6 +149,14 @@ final class ValueTape {
     return Array(content(of: node))
   }
 
+  /// Reads `Data` in the form of 0.4.0.
+  func smallNumbers(_ index: Int) throws -> [UInt8] {
+    try nodes[(index + 1)..<Int(nodes[index].end)].map { node in
+      guard node.kind == .unsigned, node.payload <= 255 else { throw ValueError.mismatch(expected: "bytes") }
+      return UInt8(truncatingIfNeeded: node.payload)
+    }
+  }
+
   private func content(of node: Node) -> ArraySlice<UInt8> {
     let start = Int(node.payload)
     return bytes[start..<(start + Int(node.count))]

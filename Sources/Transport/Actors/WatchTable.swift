@@ -2,12 +2,14 @@ import Primitives
 import Synchronization
 
 /// Tracks death watches on actors across nodes, in both directions. A watch is tied to its link and resent on the next.
+///
+/// A callback may be the last owner of an actor, whose end takes the lock again. So none is called or released under the lock.
 final class WatchTable: Sendable {
   typealias Told = @Sendable (Termination) -> Void
 
   private let carrier: any FrameCarrier
-  /// Returns the incarnation of the local actor with a name; nil if there is none.
-  private let life: @Sendable (String) -> UInt64?
+  /// Returns the life of the local actor with a name, and with a life if one is given; nil if there is none.
+  private let life: @Sendable (String, UInt64?) -> UInt64?
   private let pause: @Sendable (Duration) async throws -> Void
   private let state = Mutex(State())
 
@@ -18,7 +20,8 @@ final class WatchTable: Sendable {
     var number: UInt64 = 0
     /// The link on which the watch was sent; nil while it has to be resent.
     var link: LinkID?
-    var life: UInt64 = 0
+    /// Nil until the actor's node has confirmed the watch.
+    var life: UInt64?
   }
 
   /// A watch that a peer has made of an actor here.
@@ -28,15 +31,18 @@ final class WatchTable: Sendable {
   }
 
   private struct State {
-    var watched: [MeshActorID: Watched] = [:]
-    var numbers: [UInt64: MeshActorID] = [:]
-    var byNode: [NodeName: Set<MeshActorID>] = [:]
-    var byWatcher: [Watcher: Set<MeshActorID>] = [:]
+    var watched: [ActorKey: Watched] = [:]
+    var numbers: [UInt64: ActorKey] = [:]
+    var byNode: [NodeName: Set<ActorKey>] = [:]
+    var byWatcher: [Watcher: Set<ActorKey>] = [:]
     var nextNumber: UInt64 = 1
     var watchers = 0
 
-    var served: [LinkID: [UInt64: String]] = [:]
-    var servedOf: [String: Set<Served>] = [:]
+    /// The life of the local actor that each watch of a peer is for, and the reverse.
+    var served: [LinkID: [UInt64: UInt64]] = [:]
+    var servedOf: [UInt64: Set<Served>] = [:]
+    /// The IDs by which each local life is watched from here.
+    var localOf: [UInt64: Set<ActorKey>] = [:]
     var servedCount = 0
     /// Frames that met a full send queue and must be retried.
     var unsent: [NodeName: [(peer: LinkPeer, frame: Frame)]] = [:]
@@ -47,7 +53,7 @@ final class WatchTable: Sendable {
   }
 
   init(
-    carrier: any FrameCarrier, life: @escaping @Sendable (String) -> UInt64?,
+    carrier: any FrameCarrier, life: @escaping @Sendable (String, UInt64?) -> UInt64?,
     pause: @escaping @Sendable (Duration) async throws -> Void
   ) {
     self.carrier = carrier
@@ -57,88 +63,93 @@ final class WatchTable: Sendable {
 
   // MARK: Watching
 
-  func watch(_ actor: MeshActorID, for watcher: Watcher, told: @escaping Told) throws(MeshError) {
-    let isLocal = actor.node == carrier.localNode
-    let result = state.withLock { state -> Result<Termination?, MeshError> in
-      if state.watched[actor]?.watchers[watcher] != nil {
-        // Overwrite any existing callback, since a new watcher may have reused the name.
-        state.watched[actor]?.watchers[watcher] = told
-        return .success(nil)
-      }
-      guard !state.isClosed else { return .failure(MeshError(.unavailable, "this node is shutting down")) }
-      guard state.watchers < CallLimits.watchesMax else {
-        return .failure(MeshError(.overloaded, "\(CallLimits.watchesMax) watches are kept on this node"))
-      }
-      if !isLocal, state.gone.contains(actor.node) { return .success(.nodeGone) }
-      if isLocal, life(actor.name) == nil { return .success(.absent) }
-      if state.watched[actor] == nil, !isLocal {
-        guard carrier.link(to: actor.node) != nil else { return .failure(.unreachable(actor.node, "no address is known")) }
-        guard state.byNode[actor.node, default: []].count < CallLimits.watchesPerPeerMax else {
-          return .failure(
-            MeshError(.overloaded, "\(CallLimits.watchesPerPeerMax) actors of \(actor.node) are watched from this node"))
-        }
-      }
-      let isNew = state.watched[actor] == nil
-      state.watched[actor, default: Watched()].watchers[watcher] = told
-      state.byWatcher[watcher, default: []].insert(actor)
-      state.watchers += 1
-      if isNew, isLocal { state.watched[actor]?.life = life(actor.name) ?? 0 }
-      if isNew, !isLocal {
-        state.byNode[actor.node, default: []].insert(actor)
-        send(actor, &state)
-      }
-      return .success(nil)
-    }
+  func watch(_ actor: ActorKey, for watcher: Watcher, told: @escaping Told) throws(MeshError) {
+    let result = state.withLock { state in Result { () throws(MeshError) in try add(actor, watcher, told, &state) } }
     if let gone = try result.get() { told(gone) }
   }
 
-  func unwatch(_ actor: MeshActorID, for watcher: Watcher) {
-    state.withLock { forget(watcher, actor, &$0) }
+  /// Returns why the actor is gone already, if it is.
+  private func add(_ actor: ActorKey, _ watcher: Watcher, _ told: @escaping Told, _ state: inout State) throws(MeshError)
+    -> Termination?
+  {
+    guard state.watched[actor]?.watchers[watcher] == nil else { return nil }
+    guard !state.isClosed else { throw MeshError(.unavailable, "this node is shutting down") }
+    guard state.watchers < CallLimits.watchesMax else {
+      throw MeshError(.overloaded, "\(CallLimits.watchesMax) watches are kept on this node")
+    }
+    let isLocal = actor.node == carrier.localNode
+    if !isLocal, state.gone.contains(actor.node) { return .nodeGone }
+    if state.watched[actor] == nil, isLocal {
+      guard let life = life(actor.name, actor.life) else { return .absent }
+      state.watched[actor] = Watched(life: life)
+      state.localOf[life, default: []].insert(actor)
+    } else if state.watched[actor] == nil {
+      guard carrier.link(to: actor.node) != nil else { throw .unreachable(actor.node, "no address is known") }
+      guard state.byNode[actor.node, default: []].count < CallLimits.watchesPerPeerMax else {
+        throw MeshError(.overloaded, "\(CallLimits.watchesPerPeerMax) actors of \(actor.node) are watched from this node")
+      }
+      state.watched[actor] = Watched()
+      state.byNode[actor.node, default: []].insert(actor)
+      send(actor, &state)
+    }
+    state.watched[actor]?.watchers[watcher] = told
+    state.byWatcher[watcher, default: []].insert(actor)
+    state.watchers += 1
+    return nil
+  }
+
+  func unwatch(_ actor: ActorKey, for watcher: Watcher) {
+    let callbacks = state.withLock { state -> [Told] in
+      let own: Set<ActorKey> = state.byWatcher[watcher] ?? []
+      // An actor may have been watched by a found reference and be given up by a passed one, or the reverse.
+      let keys: [ActorKey] = own.contains(actor) ? [actor] : own.filter { $0.id == actor.id }
+      return keys.compactMap { forget(watcher, $0, &state) }
+    }
+    withExtendedLifetime(callbacks) {}
   }
 
   /// Cancels all watches of a terminated watcher.
   func forget(_ watcher: Watcher) {
-    state.withLock { state in
-      for actor in state.byWatcher[watcher] ?? [] { forget(watcher, actor, &state) }
-    }
+    let callbacks = state.withLock { state in (state.byWatcher[watcher] ?? []).compactMap { forget(watcher, $0, &state) } }
+    withExtendedLifetime(callbacks) {}
   }
 
-  private func forget(_ watcher: Watcher, _ actor: MeshActorID, _ state: inout State) {
-    guard state.watched[actor]?.watchers.removeValue(forKey: watcher) != nil else { return }
+  private func forget(_ watcher: Watcher, _ actor: ActorKey, _ state: inout State) -> Told? {
+    guard let told = state.watched[actor]?.watchers.removeValue(forKey: watcher) else { return nil }
     state.watchers -= 1
     Self.remove(actor, from: &state.byWatcher, at: watcher)
-    guard let watched = state.watched[actor], watched.watchers.isEmpty else { return }
-    drop(actor, &state)
-    guard let link = watched.link else { return }
+    guard let watched = state.watched[actor], watched.watchers.isEmpty else { return told }
+    _ = drop(actor, &state)
     // If this frame is lost, the peer only keeps a stale entry until the link closes.
-    _ = carrier.send(Frame(kind: .unwatch, lane: .calls, id: watched.number), on: link)
+    if let link = watched.link { _ = carrier.send(Frame(kind: .unwatch, lane: .calls, id: watched.number), on: link) }
+    return told
   }
 
-  private static func remove<Key: Hashable>(_ actor: MeshActorID, from index: inout [Key: Set<MeshActorID>], at key: Key) {
+  private static func remove<Key: Hashable>(_ actor: ActorKey, from index: inout [Key: Set<ActorKey>], at key: Key) {
     index[key]?.remove(actor)
     if index[key]?.isEmpty == true { index[key] = nil }
   }
 
   /// Removes a watched actor with its watchers; the caller tells them, outside of the lock.
-  @discardableResult
-  private func drop(_ actor: MeshActorID, _ state: inout State) -> [Told] {
+  private func drop(_ actor: ActorKey, _ state: inout State) -> [Told] {
     guard let watched = state.watched.removeValue(forKey: actor) else { return [] }
     if watched.number != 0 { state.numbers[watched.number] = nil }
     Self.remove(actor, from: &state.byNode, at: actor.node)
+    if let life = watched.life { Self.remove(actor, from: &state.localOf, at: life) }
     for watcher in watched.watchers.keys { Self.remove(actor, from: &state.byWatcher, at: watcher) }
     state.watchers -= watched.watchers.count
     return Array(watched.watchers.values)
   }
 
   /// Sends the watch on the current link, or schedules a retry.
-  private func send(_ actor: MeshActorID, _ state: inout State) {
+  private func send(_ actor: ActorKey, _ state: inout State) {
     guard var watched = state.watched[actor] else { return }
     if watched.number != 0 { state.numbers[watched.number] = nil }
     watched.number = state.nextNumber
     watched.link = nil
     state.nextNumber &+= 1
     state.numbers[watched.number] = actor
-    let request = WatchRequest(actor: actor.name, life: watched.life)
+    let request = WatchRequest(actor: actor.name, life: watched.life ?? actor.life ?? 0)
     let frame = Frame(kind: .watch, lane: .calls, id: watched.number, body: request.body)
     if let link = carrier.link(to: actor.node), carrier.send(frame, on: link) == .queued { watched.link = link }
     state.watched[actor] = watched
@@ -155,11 +166,15 @@ final class WatchTable: Sendable {
   }
 
   func receivedTerminated(_ number: UInt64, _ termination: Termination, from peer: LinkPeer) {
-    let told = state.withLock { state -> [Told] in
-      guard let actor = state.numbers[number], state.watched[actor]?.link == peer.link else { return [] }
-      return drop(actor, &state)
+    let (told, wasConfirmed) = state.withLock { state -> ([Told], Bool) in
+      guard let actor = state.numbers[number], let watched = state.watched[actor], watched.link == peer.link else {
+        return ([], false)
+      }
+      return (drop(actor, &state), watched.life != nil)
     }
-    for tell in told { tell(termination) }
+    // The peer cannot tell a new watch for an ended life from one that is made again.
+    let reason: Termination = termination == .ended && !wasConfirmed ? .absent : termination
+    for tell in told { tell(reason) }
   }
 
   // MARK: Watched by peers
@@ -172,9 +187,9 @@ final class WatchTable: Sendable {
         || state.servedCount >= CallLimits.watchesServedMax
       {
         answer = Frame(kind: .terminated, lane: .calls, id: number, body: Termination.refused.body)
-      } else if let life = life(request.actor), request.life == 0 || request.life == life {
-        state.served[peer.link, default: [:]][number] = request.actor
-        state.servedOf[request.actor, default: []].insert(Served(peer: peer, number: number))
+      } else if let life = life(request.actor, request.life == 0 ? nil : request.life) {
+        state.served[peer.link, default: [:]][number] = life
+        state.servedOf[life, default: []].insert(Served(peer: peer, number: number))
         state.servedCount += 1
         answer = Frame(kind: .watching, lane: .calls, id: number, body: WatchedLife(life: life).body)
       } else {
@@ -190,10 +205,10 @@ final class WatchTable: Sendable {
   }
 
   private func forget(_ served: Served, _ state: inout State) {
-    guard let name = state.served[served.peer.link]?.removeValue(forKey: served.number) else { return }
+    guard let life = state.served[served.peer.link]?.removeValue(forKey: served.number) else { return }
     if state.served[served.peer.link]?.isEmpty == true { state.served[served.peer.link] = nil }
-    state.servedOf[name]?.remove(served)
-    if state.servedOf[name]?.isEmpty == true { state.servedOf[name] = nil }
+    state.servedOf[life]?.remove(served)
+    if state.servedOf[life]?.isEmpty == true { state.servedOf[life] = nil }
     state.servedCount -= 1
   }
 
@@ -207,13 +222,13 @@ final class WatchTable: Sendable {
   // MARK: Ends
 
   /// A local actor has ended. Called when its name is free already, or taken by another.
-  func ended(_ actor: MeshActorID, life: UInt64) {
+  func ended(life: UInt64) {
     let told = state.withLock { state -> [Told] in
-      for served in state.servedOf[actor.name] ?? [] {
+      for served in state.servedOf[life] ?? [] {
         forget(served, &state)
         send(Frame(kind: .terminated, lane: .calls, id: served.number, body: Termination.ended.body), to: served.peer, &state)
       }
-      return state.watched[actor]?.life == life ? drop(actor, &state) : []
+      return (state.localOf[life] ?? []).flatMap { drop($0, &state) }
     }
     for tell in told { tell(.ended) }
   }
@@ -248,11 +263,8 @@ final class WatchTable: Sendable {
   }
 
   func close() {
-    let retries = state.withLock { state in
-      defer { state = State(isClosed: true) }
-      return state.retries.values
-    }
-    for task in retries { task.cancel() }
+    let former = state.withLock { exchange(&$0, with: State(isClosed: true)) }
+    for task in former.retries.values { task.cancel() }
   }
 
   // MARK: Trying again
@@ -260,7 +272,7 @@ final class WatchTable: Sendable {
   /// Resends the node's pending frames with backoff until the link has accepted them all.
   private func retry(_ node: NodeName, _ state: inout State) {
     guard !state.isClosed, state.retries[node] == nil, !state.gone.contains(node) else { return }
-    state.retries[node] = Task { [weak self, pause] in
+    state.retries[node] = Task.detached { [weak self, pause] in
       var backoff = LinkLimits.redial
       while true {
         do { try await pause(backoff.next()) } catch { return }

@@ -278,7 +278,9 @@ final class LinkDriver: LinkOwner {
         return
       }
       guard let handler = shared.handlers.withLock({ $0.frames[frame.kind] }) else { return }
-      handler(LinkPeer(node: node, link: outbox.id, trust: link.peer?.trust, host: link.address.ip), frame)
+      let readsData: Bool = link.peer?.version == ProtocolRange.libraryLinks.max
+      handler(
+        LinkPeer(node: node, link: outbox.id, trust: link.peer?.trust, host: link.address.ip, readsData: readsData), frame)
     }
     endIfDone(link)
   }

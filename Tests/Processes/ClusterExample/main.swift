@@ -7,12 +7,8 @@ struct RoomIsFull: Error, Codable {
   var guests: Set<String>
 }
 
-distributed actor Room: MeshActor {
-  static let name = "room"
-  static let targets = [
-    MeshTarget("enter(_:)") { (room: Room, guest: String) in try await room.enter(guest) }
-  ]
-  static let errorTypes: [any (Error & Codable).Type] = [RoomIsFull.self]
+distributed actor Room {
+  typealias ActorSystem = SocketActorSystem
   private var guests: Set<String> = []
 
   distributed func enter(_ guest: String) throws {
@@ -37,11 +33,12 @@ let node = try await ClusterNode(name: name, address: words[2], secret: "replace
 let lobby = try await node.system.makeActor(named: "lobby") { Room(actorSystem: $0) }
 try await node.join(words[3])
 
-var known: Set<String> = []
+// A node that has restarted has another life, even if nobody saw it die.
+var visited: [String: UInt64] = [:]
 for await members in await node.memberUpdates() {
   say(members.map { "\($0.name) is \($0.state)" }.joined(separator: ", "))
-  let others = Set(members.filter { $0.name != name && [.alive, .suspect].contains($0.state) }.map(\.name))
-  for other in others.subtracting(known) {
+  let others = members.filter { $0.name != name && [.alive, .suspect].contains($0.state) }
+  for other in others.filter({ visited[$0.name] != $0.life }).map(\.name) {
     do {
       let room = try await node.find(Room.self, named: "lobby", on: other)
       _ = try node.system.watch(room.id) { reason in say("lost \(room.id): \(reason)") }
@@ -53,5 +50,5 @@ for await members in await node.memberUpdates() {
       say("cannot visit \(other): \(error)")
     }
   }
-  known = others
+  visited = Dictionary(uniqueKeysWithValues: others.map { ($0.name, $0.life) })
 }

@@ -26,7 +26,7 @@ import Testing
   private func startThree() throws {
     let names = ["a", "b", "c"]
     for (name, process) in zip(names, try names.map(start)) {
-      for other in names where other != name { try expect("entered room/lobby@\(other)", from: process) }
+      for other in names where other != name { try expect("entered Room/lobby@\(other)", from: process) }
     }
   }
 
@@ -44,7 +44,7 @@ import Testing
     try startThree()
     processes[index].kill()
     for survivor in processes where survivor.isRunning {
-      try expect("lost room/lobby@\(name): nodeGone", from: survivor)
+      try expect("lost Room/lobby@\(name): nodeGone", from: survivor)
       try expect("\(name) is dead", from: survivor)
     }
     try expect("a is alive, b is alive, c is alive", from: start(name))
@@ -53,10 +53,10 @@ import Testing
   @Test func `a frozen node is declared dead, and alive when it continues`() throws {
     try startThree()
     processes[2].signal(SIGSTOP)
-    try expect("lost room/lobby@c: nodeGone", from: processes[1])
+    try expect("lost Room/lobby@c: nodeGone", from: processes[1])
     try expect("c is dead", from: processes[1])
     processes[2].signal(SIGCONT)
-    try eventually("c to return") { processes[1].output.contains(/(?s)c is dead.*c is alive.*entered room\/lobby@c/) }
+    try eventually("c to return") { processes[1].output.contains(/(?s)c is dead.*c is alive.*entered Room\/lobby@c/) }
   }
 
   @Test func `an error of the program crosses processes`() throws {

@@ -1,4 +1,5 @@
 import Dispatch
+import Distributed
 import Membership
 import Networking
 import Primitives
@@ -15,6 +16,8 @@ public actor ClusterNode {
     public let name: String
     public let address: String
     public let state: State
+    /// Differs after each start of the node, even if nobody saw it die. Zero for a node with the library of 0.5.0.
+    public let life: UInt64
   }
 
   /// The delay between join attempts. Each does a DNS lookup, so it is longer than the retry delay of `find`.
@@ -32,6 +35,8 @@ public actor ClusterNode {
   /// The driver's outputs keep this node alive until `stop`.
   private var gossip: MembershipDriver?
   private var seeds: [NodeName: Seed] = [:]
+  /// The incarnation at the other end of each link that is up.
+  private var linked: [NodeName: UInt64] = [:]
   private var subscribers: [Int: AsyncStream<[Member]>.Continuation] = [:]
   private var nextSubscriber = 0
   private var stopping: Task<Void, Never>?
@@ -40,7 +45,7 @@ public actor ClusterNode {
   ///
   /// - Parameters:
   ///   - address: the IP address and port at which the other nodes reach this one by TCP and UDP, such as `10.0.0.1:7001`.
-  ///   - secret: at least 16 random bytes. Whoever has them may join, and call every listed function.
+  ///   - secret: at least 16 random bytes. Whoever has them may join, and call every function that is open to peers.
   public init(name: String, address: String, secret: String) async throws {
     guard try SocketAddress(parsing: address).ip?.isUnspecified == false else {
       throw MeshError(.invalid, "other nodes cannot reach \(address); use an address of this machine")
@@ -78,8 +83,8 @@ public actor ClusterNode {
   }
 
   /// Finds an actor on any member. Waits for another node and its actor to start, for as long as a call may take.
-  public nonisolated func find<Act: MeshActor>(_ type: Act.Type, named name: String? = nil, on member: String) async throws
-    -> Act
+  public nonisolated func find<Act: DistributedActor>(_ type: Act.Type, named name: String? = nil, on member: String)
+    async throws -> Act where Act.ActorSystem == SocketActorSystem
   {
     try await node.find(type, named: name, on: member)
   }
@@ -111,22 +116,38 @@ public actor ClusterNode {
     let local = links.local
     let driver = try MembershipDriver(
       loop: links.loop, bind: [bound],
-      local: MemberRecord(name: local.name, address: advertised, incarnation: local.incarnation),
+      local: MemberRecord(name: local.name, address: advertised, life: local.incarnation),
       seal: GossipSeal(joinSecret: Array(secret.utf8), cluster: local.cluster, life: local.incarnation),
       seed: .random(in: .min ... .max), outputs: outputs)
     try driver.start()
     gossip = driver
-    node.onLinkEvent { [weak self] event in self?.assumeIsolated { $0.gossip?.receive(event) } }
+    node.onLinkEvent { [weak self] event in self?.assumeIsolated { $0.receive(event) } }
     links.onFrame(.membership) { [weak self] peer, body in self?.assumeIsolated { $0.gossip?.receive(body, from: peer) } }
     // Arm the timer with a first tick, or SWIM would mistake the wait for its first peer for a process stall.
     driver.feed(.tick)
     membersChanged()
   }
 
+  private func receive(_ event: LinkEvent) {
+    gossip?.receive(event)
+    switch event {
+    case .up(let node, let incarnation, _, _): linked[node] = incarnation
+    case .down(let node, _, _): linked[node] = nil
+    default: return
+    }
+    updateGone()
+  }
+
+  /// A restarted node can call before gossip has told of it, and the death of its former life must not end a watch of the new one.
+  private func updateGone() {
+    guard let all = gossip?.members else { return }
+    system.update(gone: Set(all.filter { !$0.state.isLive && linked[$0.name, default: 0] <= $0.incarnation }.map(\.name)))
+  }
+
   private func membersChanged() {
     guard let all = gossip?.members else { return }
     links.setPeers(all.filter(\.state.isLive).reduce(into: [:]) { $0[$1.name] = SocketAddress($1.address) })
-    system.update(gone: Set(all.filter { !$0.state.isLive }.map(\.name)))
+    updateGone()
     guard exchange(&members, with: all.map(Member.init)) != members else { return }
     for subscriber in subscribers.values { subscriber.yield(members) }
     // SWIM stops contacting a member that has left. A seed returns knowing nobody, so the others have to look for it.
@@ -170,6 +191,7 @@ extension ClusterNode.Member {
   fileprivate init(_ member: Membership.Member) {
     name = member.name.string
     address = member.address.description
+    life = member.record.life
     switch member.state {
     case .alive: state = .alive
     case .suspect: state = .suspect

@@ -23,10 +23,15 @@ public final class RemoteProposals: Sendable {
 
   public static func forward(using system: SocketActorSystem) -> ClusterRuntime.Forward {
     { command, leader, deadline in
-      try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-        let actor = try ConfigActor.on(leader, using: system)
-        if let person = Asker.current?() { return try await actor.propose(command.checkedBytes(), for: person).decoded }
-        return try await actor.propose(command.checkedBytes()).decoded
+      do {
+        return try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
+          let actor = try ConfigActor.on(leader, using: system)
+          if let person = Asker.current?() { return try await actor.propose(command.checkedBytes(), for: person).decoded }
+          return try await actor.propose(command.checkedBytes()).decoded
+        }
+      } catch let error as MeshError {
+        // Commands are idempotent, so a remote function that proposes may give the leader's answer as its own.
+        throw MeshError(error.code, error.message, retryable: error.retryable)
       }
     }
   }

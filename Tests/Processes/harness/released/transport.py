@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import subprocess
 import tempfile
 
@@ -16,6 +17,11 @@ def declaration(symbol: dict) -> str:
     return " ".join("".join(words).split()).replace(" :", ":")
 
 
+def narrowed(text: str) -> list[str]:
+    """A declaration that takes any distributed actor also takes a `MeshActor`, which is all that 0.5.0 took."""
+    return [text, re.sub(r"(\w+): DistributedActor, \1\.(ActorSystem == SocketActorSystem|ID == MeshActorID)$", r"\1: MeshActor", text)]
+
+
 def api(build: pathlib.Path) -> set[Fact]:
     target = json.loads(subprocess.check_output(["swiftc", "-print-target-info"]))["target"]["triple"]
     maps = [build / "CLinux.build/module.modulemap", *ROOT.glob("Sources/**/COpenSSL/module.modulemap")]
@@ -26,7 +32,7 @@ def api(build: pathlib.Path) -> set[Fact]:
         graphs = [json.loads(path.read_text()) for path in pathlib.Path(folder).glob("*.symbols.json")]
     symbols = {symbol["identifier"]["precise"]: symbol for graph in graphs for symbol in graph["symbols"]}
     names = {identifier: ".".join(symbol["pathComponents"]) for identifier, symbol in symbols.items()}
-    found = {fact for identifier, symbol in symbols.items() for fact in facts("Transport", names[identifier], [declaration(symbol)])}
+    found = {fact for identifier, symbol in symbols.items() for fact in facts("Transport", names[identifier], narrowed(declaration(symbol)))}
     for link in (link for graph in graphs for link in graph["relationships"] if link["kind"] == "conformsTo" and link["source"] in names):
         found |= facts("Transport", names[link["source"]], [names.get(link["target"]) or link["targetFallback"].partition(".")[2]])
     return found

@@ -36,6 +36,10 @@ private struct LinkedNodes {
   }
 }
 
+private final class Counter: Sendable {
+  let value = Atomic(0)
+}
+
 private func outcome(_ body: () async throws -> Void) async -> MeshError.Code? {
   do {
     try await body()
@@ -79,23 +83,29 @@ private func outcome(_ body: () async throws -> Void) async -> MeshError.Code? {
     try await nodes.stop()
   }
 
-  @Test("a caller that floods is refused by name, and what it has under way is answered") func flood() async throws {
-    let (near, far) = try PairedCarrier.pair()
-    let (a, b) = (SocketActorSystem(carrier: near), SocketActorSystem(carrier: far))
-    let gate = Gate()
-    let library = Library(actorSystem: b, gate: gate)
-    let proxy = try Library.on(b.node, using: a)
-    let extra = 100
-    let held = CallLimits.mailboxPerCallerMax
-    let codes = await withTaskGroup(of: MeshError.Code?.self) { group in
-      // As many as run at once, as many as wait, and more.
-      for _ in 0..<(CallLimits.concurrentMax + held + extra) { group.addTask { await outcome { try await proxy.watch() } } }
-      try? await eventually("the calls too many to be refused") { b.statistics.callsRefused >= UInt64(extra) }
-      await gate.open()
-      return await group.reduce(into: [:]) { $0[$1, default: 0] += 1 }
+  @Test("a mailbox refuses concurrent calls beyond its limit, and a cancelled one frees its place", arguments: [false, true])
+  func flood(countsCancelledCalls: Bool) async throws {
+    let limits = Mailbox.Limits(
+      waitingCalls: 100, waitingBytes: 100, concurrentCalls: 3, concurrentBytes: 100, countsCancelledCalls: countsCancelledCalls
+    )
+    let mailbox = Mailbox(on: nil, limits: limits)
+    let (gate, started, caller) = (Gate(), Counter(), try NodeName("a"))
+    func call(_ order: MeshTarget.Order) -> InboundCall {
+      InboundCall(caller: caller, id: 0, order: order, bytes: 1, in: mailbox) { call in
+        started.value.add(1, ordering: .relaxed)
+        if call.order == .concurrent { await gate.wait() }
+      }
     }
-    #expect(codes == [.overloaded: extra, nil: CallLimits.concurrentMax + held])
-    #expect(try await library.noted() == [])
+    let waiters = (0..<3).map { _ in call(.concurrent) }
+    #expect(waiters.allSatisfy(mailbox.push))
+    #expect(!mailbox.push(call(.concurrent)))
+    #expect(mailbox.push(call(.serial)))
+    try await eventually("the serial call to run") { started.value.load(ordering: .relaxed) == 4 }
+    waiters[0].cancel()
+    #expect(mailbox.push(call(.concurrent)) == !countsCancelledCalls)
+    #expect(!mailbox.push(call(.concurrent)))
+    await gate.open()
+    try await eventually("the ended calls to free their places") { mailbox.push(call(.concurrent)) }
   }
 
   @Test("requests that wait are bounded in bytes, for each caller") func bytes() async throws {

@@ -77,8 +77,10 @@ distributed actor Porter: LinkActor {
     #expect(try await onClientLoop { client.network.loop.isOnLoop }.value)
     #expect(try await local.isOnLoop())
     #expect(!server.network.loop.isOnLoop)
-    #expect(Recipient(local, life: 1).mailbox.executor != nil)
-    #expect(Recipient(Library(actorSystem: server.system), life: 1).mailbox.executor == nil)
+    let (registry, library) = (ActorRegistry(), Library(actorSystem: server.system))
+    registry.insert(local, on: server.system.linkExecutor)
+    registry.insert(library, on: server.system.linkExecutor)
+    #expect([local.id, library.id].map { registry.recipient($0.name, life: nil)?.mailbox.executor != nil } == [true, false])
     await stop()
   }
 

@@ -145,4 +145,9 @@ int cl_next_signal(int fd, bool *from_kernel);
 /// Ends this process by a signal, without a core dump.
 void cl_die_of_signal(int number) __attribute__((noreturn));
 
+/// Swift's runtime exports these two without a header. The first returns NULL unless the program has a distributed function with
+/// this identifier. The second returns a text that the caller frees.
+const void *swift_findAccessibleFunction(const char *identifier, size_t length);
+char *swift_demangle(const char *name, size_t length, char *buffer, size_t *buffer_size, uint32_t flags);
+
 #endif
