@@ -87,7 +87,8 @@ extension NodeRuntime {
 
   private nonisolated func metricFamilies() async -> [MetricFamily] {
     await NodeMetrics(
-      parts: parts, cluster: cluster, proxy: proxy, snapshots: snapshots, features: features, ownTraffic: ownTraffic,
+      parts: parts, cluster: cluster, system: system, proxy: proxy, snapshots: snapshots, features: features,
+      ownTraffic: ownTraffic,
       adminState: adminState, components: components, reportedProblems: reportedProblems, isReporter: isReporter,
       isReady: reasonsNotReady.isEmpty
     ).families()

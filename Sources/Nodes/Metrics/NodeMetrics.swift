@@ -8,11 +8,13 @@ import Primitives
 import Problems
 import Proxy
 import Telemetry
+import Transport
 
 /// All metrics of a node: its own, and Istio's standard traffic metrics.
 struct NodeMetrics {
   let parts: NodeParts
   let cluster: ClusterRuntime
+  let system: SocketActorSystem
   let proxy: ProxyRuntime
   let snapshots: SnapshotPublisher
   let features: ServedFeatures
@@ -25,8 +27,10 @@ struct NodeMetrics {
 
   func families() async -> [MetricFamily] {
     let statistics = await proxy.statistics()
-    var families = own() + traffic(statistics) + host(isReady: isReady) + exports(statistics.exports)
+    var families =
+      own(holding: await cluster.confirmedRoles()) + traffic(statistics) + host(isReady: isReady) + exports(statistics.exports)
     families += await [problems(), ownTraffic.refusalMetric(), udpPorts()] + gossip(cluster.gossipRefusals)
+    families += ActorMetrics.families(of: system.servedCalls)
     for component in components { families += await component.metrics() }
     guard statistics.isKnown else { return families }
     let replaced = features.replaced.counters
@@ -44,7 +48,7 @@ struct NodeMetrics {
   }
 
   /// The metrics of the node itself, as opposed to Istio's traffic metrics.
-  private func own() -> [MetricFamily] {
+  private func own(holding roles: [Role]) -> [MetricFamily] {
     let view = cluster.view
     let alive = view.members.filter { $0.state == .alive }.count
     return [
@@ -60,8 +64,8 @@ struct NodeMetrics {
         "mesh_role_epoch", "Epoch of each control role.", ["role"],
         Role.allCases.map { (["\($0)"], Double(view.control.roles[$0].epoch.number)) }),
       .gauge(
-        "mesh_role_held", "1 where this node holds the role.", ["role"],
-        Role.allCases.map { (["\($0)"], view.heldRoles.contains($0) ? 1 : 0) }),
+        "mesh_role_held", "1 where this node holds the role, and a leader confirms that.", ["role"],
+        Role.allCases.map { (["\($0)"], roles.contains($0) ? 1 : 0) }),
       .gauge(
         "mesh_configuration_revision", "Configuration revision known to this node.", [],
         [([], Double(view.control.revision.number))]),

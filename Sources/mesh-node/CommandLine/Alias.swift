@@ -27,6 +27,7 @@ struct Alias: Sendable {
     getting("nodes node no members", by: .members),
     getting("events event ev", by: .history),
     getting("roles role leases lease", by: .roles),
+    getting("actors actor", by: .actors),
     getting("csr", by: .certificates),
   ]
 
@@ -38,5 +39,5 @@ struct Alias: Sendable {
   static func command(listing kind: String) -> Command? { CommandTree.command(spelled: "get \(kind.lowercased())")?.command }
 
   /// Commands that print a list. They accept `list` after their name, since `token list` and `gateway list` make it a habit.
-  static let listing: [Command] = [.members, .sites, .roles, .services, .workloads, .certificates, .history]
+  static let listing: [Command] = [.members, .sites, .roles, .actors, .services, .workloads, .certificates, .history]
 }

@@ -19,7 +19,7 @@ enum CommandTree {
   static let topLevel: [Command] = [
     .demo, .bootstrap, .join, .start, .stop, .check,
     .run, .exec, .adopt, .attach, .detach,
-    .dashboard, .members, .roles, .status, .services, .top, .tap, .explain, .describe, .config,
+    .dashboard, .members, .roles, .actors, .status, .services, .top, .tap, .explain, .describe, .config,
     .apply, .get, .edit, .delete, .analyze, .history, .rollback, .trial,
     .rollout, .gateway, .expose, .site, .policy, .secret, .token, .version, .completion,
   ]

@@ -12,7 +12,8 @@ extension Command {
         discovery: allocates service addresses and watches the registry
 
       A role moves to another node when its holder fails. Every move raises the role's epoch, and the cluster refuses actions
-      from an older epoch.
+      from an older epoch. A holder that no leader confirms is shown as unconfirmed. The latest moves follow, as far as the
+      running nodes remember them.
       """,
     examples: ["mesh-node roles", "mesh-node roles --watch"],
     subcommands: [
@@ -24,7 +25,7 @@ extension Command {
     options: [watchOption]
   ) { arguments in
     guard arguments.operands.isEmpty else { return try transferRole(arguments) }
-    return try await watching(arguments, AdminAPI.roles, table: roleLines)
+    return try await watching(arguments, AdminAPI.roles, query: "moves=true", table: roleLines)
   }
 
   static let services = Command(
@@ -123,7 +124,14 @@ func roleLines(_ roles: [RoleInfo]) -> [String] {
   for role in roles {
     table.row(role.role, role.holder ?? "-", "\(role.epoch)", role.shownHolderState, role.assignedAt ?? "-", role.reason)
   }
-  return table.lines
+  var moves = Table("MOVED AT", "ROLE", "FROM", "TO", "EPOCH", "REASON")
+  for (role, move) in roles.flatMap({ role in (role.moves ?? []).map { (role.role, $0) } }).sorted(by: { $0.1.time > $1.1.time }
+  ) {
+    moves.row(move.time, role, move.from ?? "", move.to ?? "", "\(move.epoch)", move.reason)
+  }
+  let note = "this node knows no leader with a quorum, so these holders are only the last that it knows; see: mesh-node status"
+  let isStale = roles.contains { $0.hasLeader == false }
+  return table.lines + (isStale ? [""] + Terminal.wrapped(note) : []) + (moves.isEmpty ? [] : [""] + moves.lines)
 }
 
 func serviceLines(_ services: [ServiceInfo]) -> [String] {

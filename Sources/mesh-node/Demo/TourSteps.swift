@@ -144,6 +144,7 @@ extension Tour {
     saw(
       "a write right then: revision \(report.revision) on \(report.serving.joined(separator: ", ")) after \(oneDecimal((ContinuousClock.now - writeStarted).inMilliseconds)) ms"
     )
+    if role == "certificate-authority" { try requestCertificate(after: after, without: victim) }
     let settled = killed + .seconds(2)
     pause(max(.zero, ContinuousClock.now.duration(to: settled + .seconds(4))))
     let early = traffic.samples(since: killed).filter { $0.at < settled }
@@ -165,6 +166,29 @@ extension Tour {
     saw(
       "\(victim) came back with its data after \(oneDecimal((ContinuousClock.now - restarted).inSeconds)) s and serves revision \(revision?.servedRevision ?? 0)"
     )
+  }
+
+  /// Registers a workload with a new account on the third node, and waits until the new holder's actor has signed for it.
+  private func requestCertificate(after roles: [RoleInfo], without victim: String) throws {
+    guard let role = roles.first(where: { $0.role == "certificate-authority" }), let holder = role.holder,
+      let asker = demo.plan.nodes.map(\.name.string).first(where: { $0 != victim && $0 != holder }),
+      let client = demo.client(asker)
+    else { throw TourFailure("no third node runs") }
+    let function = "issueWorkloadCertificate(request:row:)"
+    func signed() throws -> UInt64 {
+      let actor = try client.call(AdminAPI.actors, query: "node=\(holder)").actors.first { $0.actor == role.role }
+      return actor?.functions[function].map { $0.calls - $0.failures } ?? 0
+    }
+    let before = try signed()
+    let name = "newcomer-\(role.epoch)"
+    var request = WorkloadRequest(service: name, version: "v1", port: 0, namespace: "default", protocol: "http")
+    request.serviceAccount = name
+    let registration = try client.open(AdminAPI.register, request)
+    defer { withExtendedLifetime(registration) {} }
+    _ = try eventually(within: .seconds(30), "the actor of \(holder) signs a certificate") {
+      try signed() > before ? true : nil
+    }
+    saw("the next certificate: \(asker) called \(function) of the actor \(role.role)@\(holder), which signed it")
   }
 
   /// Waits until the killed node's roles have moved to other nodes with a higher epoch, and returns all roles.

@@ -110,7 +110,7 @@ enum Terminal {
     let text = shown ?? word
     return switch word {
     case "alive", "healthy", "valid", "ready", "leader", "connected": styled(text, .green)
-    case "suspect", "starting", "expiring", "draining", "leaving", "warning", "invited", "joining", "unseen":
+    case "suspect", "starting", "expiring", "draining", "leaving", "warning", "invited", "joining", "unseen", "unconfirmed":
       styled(text, .yellow)
     case "dead", "unhealthy", "unreachable", "expired", "error", "missing", "silent", "refused": styled(text, .red)
     case "stopped", "left", "unknown", "-": styled(text, .dim)

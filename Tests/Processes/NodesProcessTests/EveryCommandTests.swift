@@ -10,7 +10,8 @@ extension ProcessTests {
   @Suite struct EveryCommand {
     /// They ask another node when this host's first one is down. In this order, each succeeds in a healthy cluster.
     private static let ofCluster = [
-      "members", "nodes list", "roles", "roles list", "sites", "site list", "status", "services -A", "services absent",
+      "members", "nodes list", "roles", "roles list", "actors", "actors list", "sites", "site list", "status", "services -A",
+      "services absent",
       "workload list -A", "top", "top edges", "dashboard --no-browser", "cert list", "version", "explain --latest",
       "describe service reviews", "config listeners", "config routes", "config clusters", "proxy-config endpoints",
       "apply -f DIR/rule.yaml", "get dr", "edit dr plain", "cluster export -A", "history", "analyze --failure-threshold error",

@@ -124,6 +124,7 @@ LONG = [
     ring("first-minutes", "demo", "failover", "stopping", "command_line"),
     ring("machine-faults", "machine_faults", "power_cut", "readiness", "without_quorum"),
     ring("walk", "walk", "exit_codes"),
+    ring("actors", "actors"),
     ring("acme"),
     ring("configuration", "configuration", "findings"),
     ring("capture"),

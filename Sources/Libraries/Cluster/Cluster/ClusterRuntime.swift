@@ -89,6 +89,9 @@ public actor ClusterRuntime {
   /// Returns the role's fencing epoch if this node may currently act in the role, and otherwise nil.
   public func epoch(of role: Role) -> RoleEpoch? { core.roles.epoch(of: role) }
 
+  /// The roles that this node may show as its own, because a leader confirms them.
+  public func confirmedRoles() -> [Role] { core.roles.confirmed }
+
   /// Returns the workload of a registry entry that `node` signed, or nil if it is known to be replaced or withdrawn.
   public func verifiedWorkload(_ entry: [UInt8], of node: NodeName) -> WorkloadRegistryEntry? {
     core.verifiedWorkload(entry, of: node)

@@ -111,6 +111,13 @@ public actor TrafficCollection {
     return traffic
   }
 
+  /// The cluster's events. If a node is slow to answer, they are those of the former collection.
+  public func events(within time: Duration) async -> [ClusterEvent] {
+    let (results, collected) = AsyncStream.makeStream(of: [ClusterEvent].self)
+    Task { collected.yield(await traffic().events) }
+    return await result(by: .now + time) { await results.first { _ in true } } ?? last?.traffic.events ?? []
+  }
+
   private func collect() async -> MeshTraffic {
     let tree: RelayTree = tree(asking: liveNodes)
     groups = groups.filter { tree.groups.contains($0.key) }

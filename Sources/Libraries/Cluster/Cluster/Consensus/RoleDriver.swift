@@ -44,6 +44,8 @@ final class RoleDriver: TimerHandler {
   /// Returns the role's fencing epoch if this node may currently act in the role, and otherwise nil.
   func epoch(of role: Role) -> RoleEpoch? { lease.epoch(of: role, at: EventLoop.monotonicNow()) }
 
+  var confirmed: [Role] { Role.allCases.filter { lease.isConfirmed($0, at: EventLoop.monotonicNow()) } }
+
   func feed(_ input: RoleAssignmentInput) {
     var effects: [RoleAssignmentEffect] = []
     assignment.gracePeriod = outputs.gracePeriod()

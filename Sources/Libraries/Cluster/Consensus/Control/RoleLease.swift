@@ -108,6 +108,10 @@ public struct RoleLease: Sendable, Equatable {
     return lease.epoch
   }
 
+  /// Whether a leader has acknowledged this node as the holder within the last lease. A role that the log fences needs no lease to
+  /// act, so a node that is cut off would otherwise go on claiming it.
+  public func isConfirmed(_ role: Role, at now: Instant) -> Bool { leases[slot(role)]?.validUntil.map { now < $0 } ?? false }
+
   public var nextDeadline: Instant {
     leases.reduce(.distantFuture) { earliest, lease in
       guard let lease else { return earliest }

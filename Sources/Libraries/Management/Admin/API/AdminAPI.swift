@@ -12,6 +12,7 @@ public enum AdminAPI {
   public static let status = Route<NoBody, NodeStatus>("GET", "/v1/status", .read)
   public static let members = Route<NoBody, [MemberInfo]>("GET", "/v1/members", .read)
   public static let roles = Route<NoBody, [RoleInfo]>("GET", "/v1/roles", .read)
+  public static let actors: Route<NoBody, ActorsInfo> = Route("GET", "/v1/actors", .read)
   public static let certificates = Route<NoBody, [CertificateInfo]>("GET", "/v1/certificates", .read)
   public static let orderedCertificates = Route<NoBody, [CertificateReport]>("GET", "/v1/certificates/acme", .read)
   public static let certificateFiles: Route<NameRequest, CertificateFiles> = Route(

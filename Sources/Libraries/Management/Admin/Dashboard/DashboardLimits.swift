@@ -4,6 +4,8 @@ public enum DashboardLimits {
   static let gatewayRoutesMax: Int = 100
   /// The most table rows for node links or a service's routes, failing ones first. 100 nodes have 9,900 links.
   static let callRowsMax: Int = 40
+  /// The most nodes whose actors the page of nodes lists, since each is asked at every refresh. `actors` lists all.
+  static let actorNodesMax: Int = 5
   /// The dashboard's port, unless another program on the host uses it.
   static let port: UInt16 = 15022
   /// The largest body that the page may send, which is a query that includes a request's headers.

@@ -9,7 +9,7 @@ import Transport
 /// socket's JSON format, which every version reads.
 public struct NodeInspection: Sendable {
   private enum Subject: String {
-    case explain, reachablePorts, keySets, hardening, isHardened, trustDomain, healthFailures, probe
+    case explain, reachablePorts, keySets, hardening, isHardened, trustDomain, healthFailures, probe, actors
   }
 
   private struct Reply<Answer: Codable>: Codable {
@@ -50,6 +50,10 @@ public struct NodeInspection: Sendable {
 
   func healthFailures(on other: NodeName) async throws -> [String: String] {
     other == node.name ? await HealthFailures(node: node).own() : try await ask(other, .healthFailures, [], within: .seconds(2))
+  }
+
+  func actors(on other: NodeName, within timeout: Duration) async throws -> [ActorInfo] {
+    other == node.name ? await ActorDirectory(node: node).own() : try await ask(other, .actors, [], within: timeout)
   }
 
   /// Detects the version by querying `healthFailures`, which was added in 0.3.0. Remove this with `VersionGate`.
@@ -135,6 +139,7 @@ public struct NodeInspection: Sendable {
       case .hardening: return try Self.encoded(Reply(answer: await NodeFindings(node: node).all()))
       case .isHardened: return try Self.encoded(Reply(answer: await servesHardened))
       case .healthFailures: return try Self.encoded(Reply(answer: await HealthFailures(node: node).own()))
+      case .actors: return try Self.encoded(Reply(answer: await ActorDirectory(node: node).own()))
       case .probe:
         let request: GatewayProbeRequest = try JSONDecoder().decode(GatewayProbeRequest.self, from: Data(question))
         return try Self.encoded(Reply(answer: await GatewayProbe(node: node).here(request)))

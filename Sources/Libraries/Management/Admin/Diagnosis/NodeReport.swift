@@ -36,7 +36,8 @@ public struct NodeReport {
       let cluster = ClusterStatus(node: node)
       return [
         file("status.yaml", await cluster.status()), file("members.yaml", await cluster.members()),
-        file("roles.yaml", cluster.roles()), file("certificates.yaml", await cluster.certificates()),
+        file("roles.yaml", await RoleDirectory(node: node).roles(withMoves: false)),
+        file("actors.yaml", await ActorDirectory(node: node).own()), file("certificates.yaml", await cluster.certificates()),
         file("services.yaml", await ServiceDirectory(node: node).services()), text("host.txt", Self.host),
       ]
     case .proxy:

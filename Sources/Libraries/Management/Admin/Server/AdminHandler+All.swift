@@ -11,7 +11,8 @@ extension AdminHandler {
   private static let status: [AdminHandler] = [
     AdminHandler(AdminAPI.status) { await ClusterStatus(node: $0.node).status() },
     AdminHandler(AdminAPI.members) { try await ClusterStatus(node: $0.node).members(MemberPage($0.query)) },
-    AdminHandler(AdminAPI.roles) { ClusterStatus(node: $0.node).roles() },
+    AdminHandler(AdminAPI.roles) { await RoleDirectory(node: $0.node).roles(withMoves: $0.query["moves"] == "true") },
+    AdminHandler(AdminAPI.actors) { try await ActorDirectory(node: $0.node).actors(of: $0.query["node"]) },
     AdminHandler(AdminAPI.certificates) { await ClusterStatus(node: $0.node).certificates() },
     AdminHandler(AdminAPI.orderedCertificates) { $0.node.certificateReports.all }.afterCatchUp(),
     AdminHandler(AdminAPI.certificateFiles) { try CertificateFiles(of: $1.name, at: $0.node) }.audited(

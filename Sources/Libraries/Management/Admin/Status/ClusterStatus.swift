@@ -89,19 +89,6 @@ struct ClusterStatus {
     return view.raft.configuration.contains(name) ? "learner" : "-"
   }
 
-  func roles() -> [RoleInfo] {
-    let view = view
-    return Role.allCases.map { role in
-      let state = view.control.roles[role]
-      let liveness = state.holder.flatMap { view.member($0)?.state }.map { "\($0)" } ?? "unknown"
-      let posture = state.holder.map { view.control.desiredState(of: $0) } ?? .active
-      return RoleInfo(
-        role: "\(role)", holder: state.holder?.string, epoch: state.epoch.number,
-        holderState: state.holder == nil ? "-" : liveness, holderPosture: posture == .active ? nil : "\(posture)",
-        assignedAt: state.assignedAt == 0 ? nil : UTCTime.text(milliseconds: state.assignedAt), reason: state.reason)
-    }
-  }
-
   func status() async -> NodeStatus {
     let view = view
     let serving = await node.snapshots.serving

@@ -61,9 +61,18 @@ public struct RoleInfo: Codable, Sendable, Hashable {
   public var holderPosture: String?
   public var assignedAt: String?
   public var reason: String
+  /// Whether a leader confirms the holder, as far as the answering node knows. This and `hasLeader` are nil from 0.5.0.
+  public var isConfirmed: Bool?
+  /// False if the answering node knows no leader with a quorum, so that the holder is only the last one that it knows.
+  public var hasLeader: Bool?
+  /// The latest, newest first, if they were asked for.
+  public var moves: [RoleMove]?
 
   /// The holder's state in tables.
-  public var shownHolderState: String { MemberState.shown(holderState, posture: holderPosture) }
+  public var shownHolderState: String {
+    let shown = MemberState.shown(holderState, posture: holderPosture)
+    return isConfirmed == false && shown == "alive" ? "unconfirmed" : shown
+  }
 }
 
 /// `mesh-node status`: this node in one page.

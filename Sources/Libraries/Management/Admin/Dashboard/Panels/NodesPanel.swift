@@ -50,6 +50,8 @@ struct HostsView: Encodable {
   var time: UInt64
   var revision: UInt64
   var members: [Member]
+  /// The actors that serve a role or have been called, on at most `DashboardLimits.actorNodesMax` nodes.
+  var actors: [ActorInfo]
   var links: [Link]
   var linkCount: Int
   var certificates: [Certificate]
@@ -63,6 +65,7 @@ struct NodesPanel {
 
   func hosts() async -> HostsView {
     async let held = node.meshTraffic.certificates()
+    async let actors = busyActors()
     async let breakdown = node.meshTraffic.breakdown(of: [])
     let overview = await node.state.overview.overview()
     let events = overview.traffic.events
@@ -88,9 +91,19 @@ struct NodesPanel {
     spans[node.name] = await node.control.certificates.map(\.span)
     let links = Self.links(await breakdown, overview.health.problems, overview.traffic.links)
     return HostsView(
-      time: now, revision: view.control.revision.number, members: members,
+      time: now, revision: view.control.revision.number, members: members, actors: await actors,
       links: Array(links.prefix(DashboardLimits.callRowsMax)), linkCount: links.count, certificates: Self.certificates(spans),
       events: HostsView.Events(from: story.first?.time ?? now, list: story), sites: await SiteDirectory(node: node).sites())
+  }
+
+  /// The page asks every few seconds, so it gets this node and the holders of roles first, and does not wait long.
+  private func busyActors() async -> [ActorInfo] {
+    let view = node.cluster.view
+    let first = Set(Role.allCases.compactMap { view.control.roles[$0].holder } + [node.name])
+    let alive: [NodeName] = view.members.filter { $0.state == .alive }.map(\.name)
+    let asked = (alive.filter(first.contains) + alive.filter { !first.contains($0) }).prefix(DashboardLimits.actorNodesMax)
+    let info = await ActorDirectory(node: node).actors(of: Array(asked), within: .seconds(1))
+    return info.actors.filter { $0.role != nil || $0.total.calls > 0 }
   }
 
   /// The links between nodes, with failing links first.

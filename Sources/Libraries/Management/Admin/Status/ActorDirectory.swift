@@ -1,0 +1,76 @@
+import Cluster
+import Consensus
+import Membership
+import MeshActors
+import Primitives
+import Transport
+
+/// `mesh-node actors`.
+public struct ActorsInfo: Codable, Sendable, Hashable {
+  public var actors: [ActorInfo]
+  public var missing: [MissingNode]
+}
+
+/// One actor of one node, with the calls that other nodes have made to it since the node's process started.
+public struct ActorInfo: Codable, Sendable, Hashable {
+  public var node: String
+  public var actor: String
+  /// The control role that the actor serves, while a leader confirms it.
+  public var role: String?
+  public var total: ActorCalls
+  /// The functions that have been called, by name.
+  public var functions: [String: ActorCalls]
+}
+
+public struct ActorCalls: Codable, Sendable, Hashable {
+  public var calls: UInt64
+  public var failures: UInt64
+  /// The number of calls by result: `ok`, or the code of the error.
+  public var results: [String: UInt64]
+  /// The time from a call's arrival to its reply. Nil without calls.
+  public var meanMilliseconds: Double?
+
+  init(_ rows: [ServedCalls]) {
+    results = Dictionary(rows.map { ($0.result, $0.count) }, uniquingKeysWith: +)
+    calls = results.values.reduce(0, +)
+    failures = calls - results[ServedCalls.success, default: 0]
+    meanMilliseconds = calls == 0 ? nil : rows.reduce(0) { $0 + $1.seconds } * 1000 / Double(calls)
+  }
+}
+
+/// Lists the actors of the nodes.
+struct ActorDirectory {
+  let node: NodeServices
+
+  private static let roleByActor: [String: Role] = [
+    ConfigActor.name: .configuration, CertificateAuthorityActor.name: .certificateAuthority, DiscoveryActor.name: .discovery,
+  ]
+
+  func own() async -> [ActorInfo] {
+    let confirmed: [Role] = await node.cluster.confirmedRoles()
+    let served = Dictionary(grouping: node.system.servedCalls, by: \.actor)
+    return node.system.actorNames.map { actor in
+      let rows: [ServedCalls] = served[actor] ?? []
+      let role: Role? = Self.roleByActor[actor].flatMap { confirmed.contains($0) ? $0 : nil }
+      return ActorInfo(
+        node: node.name.string, actor: actor, role: role.map { "\($0)" }, total: ActorCalls(rows),
+        functions: Dictionary(grouping: rows, by: \.function).mapValues(ActorCalls.init))
+    }
+  }
+
+  /// - Parameter name: nil for all live nodes.
+  func actors(of name: String?) async throws -> ActorsInfo {
+    let members: [Member] = node.cluster.view.members
+    guard let name else { return await actors(of: members.filter(\.state.isLive).map(\.name), within: .seconds(2)) }
+    guard let member = members.first(where: { $0.name.string == name }) else {
+      throw AdminFailure(code: .notFound, message: "there is no node '\(name)'; see: mesh-node members")
+    }
+    return await actors(of: [member.name], within: .seconds(2))
+  }
+
+  func actors(of nodes: [NodeName], within timeout: Duration) async -> ActorsInfo {
+    let inspection = NodeInspection(node: node)
+    let (answers, missing) = await inspection.gather(from: nodes) { try await inspection.actors(on: $0, within: timeout) }
+    return ActorsInfo(actors: nodes.sorted().flatMap { answers[$0] ?? [] }, missing: RequestSearch.list(missing))
+  }
+}

@@ -1,0 +1,60 @@
+import Cluster
+import Consensus
+import Membership
+import MeshActors
+import Primitives
+
+/// One assignment of a role.
+public struct RoleMove: Codable, Sendable, Hashable {
+  public var time: String
+  public var epoch: UInt64
+  /// Nil if no node remembers the former holder.
+  public var from: String?
+  /// Nil if the role was given back.
+  public var to: String?
+  public var reason: String
+}
+
+/// The roles with their holders, and how they came to them.
+struct RoleDirectory {
+  let node: NodeServices
+
+  /// People ask for the roles during a failover, so a silent node must not delay the answer for long.
+  private static let eventsTimeout: Duration = .milliseconds(300)
+  /// For each role. The dashboard shows the rest.
+  private static let movesMax: Int = 5
+
+  func roles(withMoves: Bool) async -> [RoleInfo] {
+    // A worker node may not read other nodes' events.
+    let asksOthers = withMoves && !node.cluster.isWorker
+    let events: [ClusterEvent] = asksOthers ? await node.meshTraffic.events(within: Self.eventsTimeout) : []
+    let confirmedHere: [Role] = await node.cluster.confirmedRoles()
+    let view = node.cluster.view
+    let story = ClusterEvent.merged([events, ClusterEvents.roles(view.control)])
+    let hasLeader = view.raft.leader != nil && view.quorum.isReachable
+    return Role.allCases.map { role in
+      let state = view.control.roles[role]
+      let liveness: MemberState? = state.holder.flatMap { view.member($0)?.state }
+      let posture = state.holder.map { view.control.desiredState(of: $0) } ?? .active
+      return RoleInfo(
+        role: "\(role)", holder: state.holder?.string, epoch: state.epoch.number,
+        holderState: state.holder == nil ? "-" : liveness.map { "\($0)" } ?? "unknown",
+        holderPosture: posture == .active ? nil : "\(posture)",
+        assignedAt: state.assignedAt == 0 ? nil : UTCTime.text(milliseconds: state.assignedAt), reason: state.reason,
+        isConfirmed: state.holder == node.name ? confirmedHere.contains(role) : hasLeader && liveness?.isLive == true,
+        hasLeader: hasLeader, moves: withMoves ? Self.moves(of: "\(role)", in: story) : nil)
+    }
+  }
+
+  /// Newest first, without the role's very first assignment.
+  private static func moves(of role: String, in story: [ClusterEvent]) -> [RoleMove] {
+    let byEpoch = Dictionary(story.filter { $0.role == role }.map { ($0.epoch ?? 0, $0) }) { first, _ in first }
+    return byEpoch.keys.filter { $0 > 1 }.sorted(by: >).prefix(movesMax).compactMap { epoch in
+      byEpoch[epoch].map { event in
+        RoleMove(
+          time: UTCTime.text(milliseconds: event.time), epoch: epoch, from: byEpoch[epoch - 1]?.holder, to: event.holder,
+          reason: event.reason ?? "")
+      }
+    }
+  }
+}
