@@ -8,10 +8,12 @@ import Primitives
 struct DepartedNode {
   let file: ClusterFile
 
-  /// Nil unless the host has a node, and that has left its cluster.
+  /// Nil unless the host has a node, and that has left its cluster. Its own data decides, since systemd forgets the exit code of a
+  /// disabled unit, and knows nothing of a start by hand.
   init?() {
-    guard SystemService.hasLeft, let file = try? ClusterFile(readingFile: InstalledNode.clusterFile),
-      NodeLock(of: file.nodeOfThisHost, in: file).holder() == nil
+    guard !SystemService.isActive, let file = try? ClusterFile(readingFile: InstalledNode.clusterFile),
+      NodeLock(of: file.nodeOfThisHost, in: file).holder() == nil,
+      (try? file.asOwner { NodeStorage.hasDeparted(from: file.dataDirectory(of: file.nodeOfThisHost)) }) == true
     else { return nil }
     self.file = file
   }

@@ -16,9 +16,22 @@ extension ClusterFile {
     return stat(path, &status) == 0 ? status.st_uid : nil
   }
 
-  /// The service could not use the files that root's node writes. A node whose data belongs to root already goes on as root.
-  func userInsteadOfRoot(of node: Node) -> HostUser? {
-    geteuid() == 0 && Self.owner(of: dataDirectory(of: node)) != 0 ? packageUser : nil
+  /// The service could not use the files that root's node writes.
+  ///
+  /// The node goes on as root if its data belongs to root already, or if the user could not read the cluster file or write the log.
+  func userInsteadOfRoot(of node: Node, logFile: String?) -> HostUser? {
+    guard geteuid() == 0, Self.owner(of: dataDirectory(of: node)) != 0, let user = packageUser else { return nil }
+    if (try? asOwner { Self.mayUse(path, R_OK) && logFile.map(Self.mayWrite) != false }) == true { return user }
+    Terminal.warn(
+      "the node runs as root, since \(user.name) cannot use its cluster file or log; the service cannot use its data")
+    return nil
+  }
+
+  private static func mayUse(_ path: String, _ mode: Int32) -> Bool { faccessat(AT_FDCWD, path, mode, AT_EACCESS) == 0 }
+
+  private static func mayWrite(_ path: String) -> Bool {
+    let folder: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+    return mayUse(fileExists(path) ? path : folder, W_OK)
   }
 
   /// What to do if another user has left files of the node that this one cannot use, as after one start with sudo.
@@ -37,7 +50,7 @@ extension ClusterFile {
     let why = "the service runs as the user \(user.name), and cannot start"
     var results: [CheckResult] = []
     try? asOwner {
-      if path == InstalledNode.clusterFile, faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) != 0 {
+      if path == InstalledNode.clusterFile, !Self.mayUse(path, R_OK) {
         results.append(.error(.rights, "\(user.name) cannot read \(path)", why: why, fix: "sudo chmod a+r \(path)"))
       }
       if let (path, owner, remedy) = foreignFile(of: node) {
@@ -54,7 +67,7 @@ extension ClusterFile {
     let contents = ((try? FileManager.default.subpathsOfDirectory(atPath: data)) ?? []).map { "\(data)/\($0)" }
     for path in [data] + contents + [joinSecretPath, parent] {
       let needed = path == data ? R_OK | W_OK : R_OK
-      guard let id = Self.owner(of: path), id != geteuid(), faccessat(AT_FDCWD, path, needed, AT_EACCESS) != 0 else { continue }
+      guard let id = Self.owner(of: path), id != geteuid(), !Self.mayUse(path, needed) else { continue }
       let isOfPackage = path.hasPrefix("\(InstalledNode.stateDirectory)/")
       let tree = isOfPackage ? InstalledNode.stateDirectory : contents.contains(path) ? data : path
       return (path, (try? HostUser("\(id)").name) ?? "another user", "sudo chown -R \(HostUser.current) \(tree)")
@@ -80,8 +93,13 @@ extension ClusterFile {
 }
 
 extension HostUser {
-  /// Those of the package's unit.
-  private static let nodeCapabilities: String = "-all,+net_admin,+net_bind_service,+net_raw"
+  /// Those of the package's unit, as far as root has them itself. In a container it often lacks some.
+  private static var nodeCapabilities: String {
+    let line = HostFile.lines("/proc/self/status")?.first { $0.hasPrefix("CapPrm:") }
+    let permitted: UInt64 = line?.split(separator: "\t").last.flatMap { UInt64($0, radix: 16) } ?? .max
+    let wanted: [(name: String, bit: UInt64)] = [("net_bind_service", 10), ("net_admin", 12), ("net_raw", 13)]
+    return (["-all"] + wanted.filter { permitted >> $0.bit & 1 == 1 }.map { "+\($0.name)" }).joined(separator: ",")
+  }
 
   /// Replaces this process by one that runs the node as this user.
   func startNode(_ arguments: [String], token: String?) throws -> Never {

@@ -22,7 +22,7 @@ struct SystemService {
     return !["inactive", "failed"].contains(state)
   }
 
-  /// Whether the node's last start has ended with the exit code for a node that has left its cluster.
+  /// For advice only. Whether the service's last start has ended with the exit code for a node that has left its cluster.
   static var hasLeft: Bool {
     guard Systemctl.isRunning else { return false }
     return (try? Systemctl.property("ExecMainStatus", of: InstalledNode.unit)) == "\(ExitStatus.departed.rawValue)"

@@ -104,7 +104,7 @@ extension Command {
     // A reload may start an earlier version, which does not know --threads.
     if let threads = arguments.value(threadsOption) { lasting.append("--workers=\(threads)") }
     options.reloadCommand = [ProgramArguments.all[0], "start", "--config", file.path, "--node", node.name.string] + lasting
-    if predecessor == nil, let user = file.userInsteadOfRoot(of: node) {
+    if predecessor == nil, let user = file.userInsteadOfRoot(of: node, logFile: options.logFile) {
       try user.startNode(options.reloadCommand.dropFirst() + (options.rejoins ? ["--rejoin"] : []), token: token)
     }
     do {

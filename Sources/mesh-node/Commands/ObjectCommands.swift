@@ -89,10 +89,10 @@ extension Command {
     let revisions = try AdminClient(arguments).call(AdminAPI.history)
     try show(revisions, as: arguments.format) { list in
       guard !list.isEmpty else { return ["No changes yet."] }
-      var table = Table("REVISION", "BEFORE", "TIME", "AUTHOR", "CHANGES")
+      var table = Table("REVISION", "BEFORE", "AUTHOR", "TIME", "CHANGES")
       for item in list {
         let changes = item.changes.map { "\($0.action) \($0.kind.lowercased())/\($0.name)" }
-        table.row("\(item.revision)", "\(item.previous)", item.time ?? "", item.author, changes.listed(atMost: 3))
+        table.row("\(item.revision)", "\(item.previous)", item.author, item.time ?? "", changes.listed(atMost: 3))
       }
       return table.lines
     }

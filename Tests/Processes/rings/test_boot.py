@@ -85,6 +85,14 @@ def test_a_start_by_root_leaves_nothing_that_the_service_cannot_use(host):
     await_ready(host)
 
 
+@pytest.mark.parametrize("command", ["setpriv --bounding-set -net_admin mesh-node start", "mesh-node start --log /root/node.log"])
+def test_root_starts_the_node_without_a_capability_and_with_a_log_of_its_own(host, command):
+    host.run(f"systemctl stop mesh-node; systemd-run --collect --unit by-hand {command}")
+    await_ready(host)
+    host.run("systemctl stop by-hand; chown -R mesh: /var/lib/mesh; systemctl start mesh-node")
+    await_ready(host)
+
+
 def test_a_gateway_stays_out_of_the_office_while_the_vpn_is_down(host):
     process = show(host, "MainPID")
     vpn(host, "delete")

@@ -165,6 +165,19 @@ def test_the_only_voter_stays_until_it_is_the_last_node(mesh_node: str) -> None:
             assert mesh.processes[node].wait(60) == 0
 
 
+def test_the_only_voter_leaves_no_node_behind_that_has_just_rejoined(mesh_node: str) -> None:
+    with Mesh(mesh_node, nodes=2, config=[]) as mesh:
+        mesh.start()
+        voter, = mesh.json("status")["consensus"]["voters"]
+        other, = set(mesh.addresses) - {voter}
+        mesh.command("node", "leave", node=other)
+        mesh.processes[other].wait(60)
+        mesh.start_node(other, "--rejoin")
+        eventually(lambda: all(member["state"] == "alive" for member in mesh.json("members", node=voter)), "it is back", 120)
+        mesh.attempt("node", "leave", node=voter)
+        eventually(lambda: mesh.apply(entry("after"), node=other), "the cluster takes a change", 60)
+
+
 def test_a_new_cluster_says_that_it_waits_for_its_founders(mesh_node: str) -> None:
     with Mesh(mesh_node, nodes=3, config=[]) as mesh:
         mesh.command("init")

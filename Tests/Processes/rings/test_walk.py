@@ -7,6 +7,7 @@ import namespaces
 import pytest
 from chaos_cluster import BrokenPromise
 from chaos_hosts import ChaosNetwork
+from mesh import eventually
 from package_hosts import ask
 from violations import seeds_of
 from walk import Walk
@@ -45,7 +46,12 @@ def test_hosts_called_localhost_join_and_one_changes_its_options_after_leaving(s
     assert "join --node NAME" in first.run(f"mesh-node bootstrap shop --address {first.address}").stdout
     assert "--node NAME" in join("").stdout
     assert join("--node n2").returncode == 0
-    second.run("mesh-node node leave")
+    second.run("mesh-node node leave; systemd-run --unit by-hand mesh-node start --rejoin")
+    eventually(lambda: second.run("mesh-node status | grep -w ready", check=False).returncode == 0, "it has rejoined by hand", 120)
+    # systemd still has the exit code of a node that has left.
+    assert second.run("systemctl stop by-hand; mesh-node bootstrap other --node n9", check=False).returncode == 1
+    assert join("").returncode == 0
+    second.run("mesh-node node leave; systemctl disable --now mesh-node")
     # The cluster has not forgotten the node, so it needs its former keys.
     assert (done := join("--node n2 --locality eu/b")).returncode == 0, done.stdout
     assert [member["locality"] for member in ask(second, "members")] == ["", "eu/b"]

@@ -21,6 +21,7 @@ struct PEMTextTests {
       chain, "\u{FEFF}\(Self.first)\u{FEFF}\(Self.second)", chain.replacing("\n", with: "\r\n"),
       chain.replacing("\n", with: "\r"), chain.replacing("\n", with: " \t\n\n    "), chain.replacing("\n", with: " "),
       chain.replacing("\n", with: ""), "\(Self.first.dropLast())\u{FEFF}\(Self.second)",
+      chain.replacing("\n", with: "\u{A0}\n"),
       "subject=CN = Müller\n\(Self.first)--- next ---\n\(Self.key)\(Self.second)keep this safe",
     ]
     var files: [[UInt8]] = texts.map { Array($0.utf8) }

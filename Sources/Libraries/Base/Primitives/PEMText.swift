@@ -30,7 +30,6 @@ public struct PEMText: Sendable {
   private static let dashes: [UInt8] = Array("-----".utf8)
   private static let begin: [UInt8] = Array("-----BEGIN".utf8)
   private static let end: [UInt8] = Array("-----END".utf8)
-  private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
   private static let digitsPerLine: Int = 64
 
   private var blocks: [Block] = []
@@ -73,9 +72,7 @@ public struct PEMText: Sendable {
     var rest: ArraySlice<UInt8> = line
     while !rest.isEmpty {
       rest = rest.drop(while: Self.isBlank)
-      if rest.starts(with: Self.byteOrderMark) {
-        rest = rest.dropFirst(Self.byteOrderMark.count)
-      } else if rest.starts(with: Self.begin) {
+      if rest.starts(with: Self.begin) {
         if let unclosed = open { blocks.append(unclosed) }
         open = Block(label: Self.takeLabel(after: Self.begin, from: &rest))
       } else if open == nil {
@@ -115,7 +112,8 @@ public struct PEMText: Sendable {
     return text
   }
 
-  private static func isBlank(_ byte: UInt8) -> Bool { byte <= ASCII.space }
+  /// Outside ASCII, a byte belongs to a byte-order mark or to a space that was pasted from a page. OpenSSL skips those too.
+  private static func isBlank(_ byte: UInt8) -> Bool { byte <= ASCII.space || byte >= 0x80 }
 
   private static func isDigit(_ byte: UInt8) -> Bool {
     switch byte {

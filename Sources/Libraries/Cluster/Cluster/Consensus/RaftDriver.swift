@@ -41,7 +41,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private var nextEffect = 0
   private var isPersisting = false
   private var isPerforming = false
-  private var catchesUpUntil: Instant = .zero
+  private var catchUp = CatchUpWatch()
   let disk: WatchedDisk
   /// Why this server has left Raft. It follows as an observer meanwhile, unless it cannot read the log.
   private(set) var fault: StorageFault? { didSet { if fault != oldValue { outputs.faultChanged(fault) } } }
@@ -195,15 +195,17 @@ final class RaftDriver: TimerHandler, TurnHandler {
     guard effects.count - nextEffect < ClusterLimits.effectsWaitingMax, let message = try? RaftMessage(decoding: bytes) else {
       return
     }
-    if bytes.count >= ClusterLimits.catchUpMessageBytes {
-      catchesUpUntil = EventLoop.monotonicNow() + ClusterLimits.catchUpPause
-    }
+    guard bytes.count >= ClusterLimits.catchUpMessageBytes else { return feed(.received(message, from: peer)) }
+    let before = (raft.status.last, raft.arrivedSnapshotBytes)
+    let now = EventLoop.monotonicNow()
+    catchUp.noteLargeMessage(in: message.term, at: now)
     feed(.received(message, from: peer))
+    if (raft.status.last, raft.arrivedSnapshotBytes) == before { catchUp.noteRepeat() }
   }
 
-  /// Whether large batches or chunks are arriving, and the disk takes them.
+  /// Whether large batches or chunks bring this node forward, and the disk takes them.
   func isCatchingUp(at now: Instant) -> Bool {
-    now < catchesUpUntil && fault == nil && !isPersisting && raft.status.configuration.contains(raft.local)
+    catchUp.isUnderWay(at: now) && fault == nil && !isPersisting && raft.status.configuration.contains(raft.local)
   }
 
   func feed(_ input: RaftInput) {

@@ -133,6 +133,11 @@ public final class NodeStorage: Sendable {
     }
   }
 
+  /// Whether the stopped node with this data directory has left its cluster.
+  public static func hasDeparted(from directory: String) -> Bool {
+    fileExists("\(directory)/local.db") && (try? LocalStore(directory: directory).value(StoredFact.departure)) != nil
+  }
+
   /// Reads a node-local fact; blocks, so it is for starting up.
   public func value(_ key: String) throws(StorageError) -> [UInt8]? {
     try local.withLock { (store) throws(StorageError) in try store?.value(key) }

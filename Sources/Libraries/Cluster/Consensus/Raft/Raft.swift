@@ -31,6 +31,7 @@ public struct Raft: Sendable, Equatable {
   var termsWithoutCommit: Int = 0
   /// It outlasts a change of role, because a slow link also delays the heartbeats that keep this server a follower.
   var arrivingSnapshot: ArrivingSnapshot?
+  public var arrivedSnapshotBytes: Int { arrivingSnapshot?.state.count ?? 0 }
   /// Changes since the last `persist` effect; empty between calls of `handle`.
   var pending = Persistence()
 

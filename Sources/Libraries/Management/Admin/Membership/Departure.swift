@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Membership
 import Primitives
 
 /// Takes this node out of the cluster for good, or fails and keeps it in service.
@@ -43,8 +44,12 @@ struct Departure {
     return ["message": "node \(node.name) withdraws its workloads, tells the others and stops\n\(rejoining)\(warning)"]
   }
 
+  /// A node that has just rejoined is still marked as leaving.
   private func others(in view: ClusterView) -> [NodeName] {
-    view.control.trust.nodes.filter { $0 != node.name && !view.isDeparting($0) }.sorted()
+    view.control.trust.nodes.filter { other in
+      let hasRejoined = view.control.desiredState(of: other) == .leaving && view.member(other)?.state == .alive
+      return other != node.name && (hasRejoined || !view.isDeparting(other))
+    }.sorted()
   }
 
   /// Why this voter cannot leave, and what to do.
