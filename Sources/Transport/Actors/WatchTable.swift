@@ -272,7 +272,7 @@ final class WatchTable: Sendable {
   /// Resends the node's pending frames with backoff until the link has accepted them all.
   private func retry(_ node: NodeName, _ state: inout State) {
     guard !state.isClosed, state.retries[node] == nil, !state.gone.contains(node) else { return }
-    state.retries[node] = Task.detached { [weak self, pause] in
+    state.retries[node] = Task { [weak self, pause] in
       var backoff = LinkLimits.redial
       while true {
         do { try await pause(backoff.next()) } catch { return }

@@ -93,3 +93,4 @@
 - {pair: release, part: status, values: '\| 400', field: fault.abort, reason: Fault injection closed the paths beside its route.}
 - {pair: release, part: guard's, field: fault.delay, reason: A mirror got the request of before its rewrite.}
 - {pair: release, part: host$, field: authority=Other, reason: Within a node a rewritten authority kept its spelling.}
+- {pair: release, part: received x-forwarded-proto$, field: remove=x-forwarded-proto, reason: It was put back only between nodes.}
