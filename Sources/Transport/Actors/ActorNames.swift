@@ -11,7 +11,9 @@ enum ActorNames {
     if type is any _DistributedActorStub.Type {
       return "$" + String(reflecting: type).prefix { $0 != "<" }.filter { $0 != "$" }
     }
-    return String(decoding: "\(type)".utf8.prefix(typeNameBytesMax), as: UTF8.self)
+    let qualified = FunctionSignature.withoutDecorations(String(reflecting: type)[...])
+    let enclosing = FunctionSignature.splittingGenerics(qualified[...]).outside.split(separator: ".").dropFirst().dropLast()
+    return String(decoding: (enclosing + ["\(type)"]).joined(separator: ".").utf8.prefix(typeNameBytesMax), as: UTF8.self)
   }
 
   static func name(of type: any Any.Type, instance: String?) throws(MeshError) -> String {

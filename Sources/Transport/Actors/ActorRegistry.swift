@@ -70,7 +70,7 @@ final class ActorRegistry: Sendable {
   /// The types of all actors that have lived here.
   var types: [ServedType] { state.withLock { Array($0.types.values) } }
 
-  private func servedType<Act: DistributedActor>(_ type: Act.Type) -> ServedType {
+  func servedType<Act: DistributedActor>(_ type: Act.Type) -> ServedType {
     let key = ObjectIdentifier(type)
     if let known = state.withLock({ $0.types[key] }) { return known }
     let new = ServedType(type)

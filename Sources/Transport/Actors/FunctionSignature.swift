@@ -7,8 +7,10 @@ struct FunctionSignature: Equatable {
   let context: String
   /// The number of the function's own generic parameters.
   let genericParameters: Int
-  /// Whether an argument or the result is an associated type of the first generic parameter.
+  /// Whether an argument or the result mentions an associated type of a generic parameter.
   let hasAssociatedType: Bool
+  /// Whether its extension requires a conformance, as in `where Item: Equatable`.
+  let isInConstrainedExtension: Bool
 
   /// Nil unless this program has such a function, so that the bytes of a peer never reach the demangler.
   init?(identifier: String) {
@@ -27,9 +29,14 @@ struct FunctionSignature: Equatable {
     context = Self.splittingGenerics(path).outside.split(separator: ".", omittingEmptySubsequences: false).dropLast()
       .joined(separator: ".")
     let declaration = plain.prefix { $0 != "(" }
-    let parameters = declaration.hasSuffix(">") ? Self.splittingGenerics(declaration).lists.last : nil
+    var lists = Self.splittingGenerics(declaration).lists
+    let parameters = declaration.hasSuffix(">") ? lists.popLast() : nil
     genericParameters = parameters?.split(separator: " where ").first?.split(separator: ",").count ?? 0
-    hasAssociatedType = ["(A.", " A.", "<A."].contains { arguments.firstRange(of: $0) != nil }
+    isInConstrainedExtension = lists.contains { $0.contains(":") }
+    // The demangler calls generic parameters A, B and so on, and begins every other type with its module.
+    hasAssociatedType = arguments.split { " ,()<>[]".contains($0) }.contains { word in
+      word.first?.isUppercase == true && word.dropFirst().hasPrefix(".")
+    }
   }
 
   /// Drops `(extension in Shop):` and the `(unknown context at $1234).` of a type's name, and turns `(Cart in _1234)` into `Cart`.

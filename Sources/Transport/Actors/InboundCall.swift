@@ -59,18 +59,25 @@ final class InboundCall: Sendable {
     }
   }
 
-  /// Runs the call in a task of its own, and returns once it has reached its actor's queue, so that calls start in order.
-  func start() {
+  /// Runs the call in a task of its own.
+  ///
+  /// - Parameter immediately: the task runs on this thread until it has to wait.
+  func start(immediately: Bool) {
     state.withLock { $0.holdsPlace = true }
-    let task = Task.immediateDetached(executorPreference: mailbox.executor) {
-      await self.work(self)
-      self.giveUpPlace()
-    }
+    let task =
+      immediately
+      ? Task.immediateDetached { await self.runInOwnTask() }
+      : Task.detached(executorPreference: mailbox.executor) { await self.runInOwnTask() }
     let wasCancelled = state.withLock { state in
       state.task = task
       return state.isCancelled
     }
     if wasCancelled { task.cancel() }
+  }
+
+  private func runInOwnTask() async {
+    await work(self)
+    giveUpPlace()
   }
 
   private func giveUpPlace() {

@@ -26,9 +26,12 @@ final class Mailbox: Sendable {
   let limits: Limits
   /// Where the calls run; nil for the thread pool.
   let executor: LinkExecutor?
+  /// Whether a concurrent call runs on the runner's thread until it has joined its actor's queue. Tasks alone keep no order.
+  private let startsImmediately: Bool
   private let state = Mutex(State())
 
-  init(on executor: LinkExecutor?, limits: Limits) {
+  init(on executor: LinkExecutor?, limits: Limits, startsImmediately: Bool = false) {
+    self.startsImmediately = startsImmediately
     self.executor = executor
     self.limits = limits
   }
@@ -113,7 +116,7 @@ final class Mailbox: Sendable {
   private func run() async {
     while let (call, runner) = next() {
       switch call.order {
-      case .concurrent: call.start()
+      case .concurrent: call.start(immediately: startsImmediately)
       case .serial: if await !call.run(in: runner) { return state.withLock { startRunner(&$0) } }
       }
     }

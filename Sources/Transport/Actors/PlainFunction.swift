@@ -22,7 +22,8 @@ struct PlainFunction: Sendable {
 
   init(_ identifier: String, of type: any DistributedActor.Type) throws(MeshError) {
     guard let signature = FunctionSignature(identifier: identifier) else {
-      let rules = "both programs need the same module with the actor, and a protocol's stub cannot use its associated types"
+      let rules =
+        "both programs need the same module with the actor, and a stub can call only its protocol's requirements without associated types"
       throw MeshError(.unknownTarget, "\(type) has no function '\(identifier)'; \(rules)")
     }
     self.identifier = identifier
@@ -31,34 +32,32 @@ struct PlainFunction: Sendable {
     genericParameters = signature.genericParameters
     let (typeName, lists) = FunctionSignature.splittingGenerics(Self.name(of: type)[...])
     let isOfActor = signature.context == typeName
-    guard isOfActor || Self.type(type, conformsTo: signature.context.filter { $0 != "$" }[...]) else {
+    let conformance = isOfActor ? nil : Conformance(of: type, to: signature.context.filter { $0 != "$" }[...])
+    guard isOfActor || conformance != nil else {
       let cause = signature.context.isEmpty ? "declare its actor outside of functions" : "it belongs to \(signature.context)"
       throw MeshError(.unknownTarget, "\(name) cannot be called on a \(type): \(cause)")
     }
     context = isOfActor ? .actor(arguments: lists.joined(separator: ", ")) : .someProtocol
-    // In these two cases, the code that Swift 6.3 generates passes the wrong types and crashes.
-    let hasGenericContext = !isOfActor || !lists.isEmpty
-    if hasGenericContext, genericParameters > 0 {
-      throw MeshError(.invalid, "Swift cannot run \(name) remotely, since it is generic within a generic actor or a protocol")
+    if let reason = Self.obstacle(to: signature, isInGenericContext: !isOfActor || !lists.isEmpty, conformance) {
+      throw MeshError(.invalid, "Swift cannot run \(name) remotely, since \(reason)")
     }
-    if signature.context.contains("$"), signature.hasAssociatedType {
-      throw MeshError(.invalid, "Swift cannot run \(name) remotely, since it uses an associated type of its protocol")
+  }
+
+  /// The code that Swift 6.3 generates fails in these cases, and in most of them it crashes.
+  private static func obstacle(to signature: FunctionSignature, isInGenericContext: Bool, _ conformance: Conformance?)
+    -> String?
+  {
+    if isInGenericContext, signature.genericParameters > 0 { return "it is generic within a generic actor or a protocol" }
+    if signature.isInConstrainedExtension { return "its extension requires a conformance; require that in the actor itself" }
+    if signature.hasAssociatedType { return "it takes or returns an associated type; wrap that in a generic struct" }
+    if signature.context.contains("$"), conformance?.lacksFunctions == true {
+      return "the optimiser has removed functions of its protocol; declare the protocol public"
     }
+    return nil
   }
 
   private static func name(of type: any Any.Type) -> String {
     FunctionSignature.withoutDecorations(String(reflecting: type)[...])
-  }
-
-  /// - Parameter protocolName: with its module. Nested and private protocols are not found.
-  static func type(_ type: any Any.Type, conformsTo protocolName: Substring) -> Bool {
-    let parts = protocolName.split(separator: ".")
-    let isPlain = protocolName.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == ".") }
-    // The compiler's name of `any Module.Greeter.Type`.
-    let mangled = parts.map { "\($0.count)\($0)" }.joined() + "_pXp"
-    guard parts.count == 2, isPlain, let metatype = _typeByName(mangled) else { return false }
-    func isInstance<Metatype>(_: Metatype.Type) -> Bool { type is Metatype }
-    return _openExistential(metatype, do: isInstance)
   }
 
   /// Runs the function, and returns the body of its reply.

@@ -15,8 +15,9 @@ final class Recipient: Sendable {
   init(_ actor: some DistributedActor, of type: ServedType, life: UInt64, on executor: LinkExecutor?) {
     self.type = type
     self.life = life
-    mailbox = Mailbox(on: executor, limits: .shared)
     find = { [weak actor] in actor }
+    // The closure of a table's target may compute before it reaches its actor, and would hold up the calls behind it.
+    mailbox = Mailbox(on: executor, limits: .shared, startsImmediately: !type.hasTable)
   }
 
   var actor: (any DistributedActor)? { find() }

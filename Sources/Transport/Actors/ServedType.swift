@@ -51,7 +51,7 @@ final class ServedType: Sendable {
 
   var hasTable: Bool { table != nil }
 
-  func conforms(to protocolName: Substring) -> Bool { PlainFunction.type(type, conformsTo: protocolName) }
+  func conforms(to protocolName: Substring) -> Bool { Conformance(of: type, to: protocolName) != nil }
 
   func function(_ identifier: String) throws(MeshError) -> ServedFunction {
     if let known = table?[identifier] ?? called.withLock({ $0[identifier] }) { return known }

@@ -88,7 +88,7 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   public func assignID<Act: DistributedActor>(_ actorType: Act.Type) -> MeshActorID where Act.ID == MeshActorID {
     if let reserved = ReservedName.current?.take(for: actorType, on: node) { return reserved }
-    let wellKnown = ActorNames.wellKnown(actorType)
+    let wellKnown = actors.servedType(actorType).name
     if let life = actors.reserve(wellKnown) { return MeshActorID(node: node, name: wellKnown, life: life) }
     let life = actors.unusedLife()
     return MeshActorID(node: node, name: "\(wellKnown)#\(life)", life: life)

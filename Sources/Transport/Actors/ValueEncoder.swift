@@ -43,7 +43,9 @@ final class ValueWriter {
       result.append(ValueTag.end)
       copied = content.upperBound
     }
-    return result + written[copied...]
+    result += written[copied...]
+    // A message that is too large in that form can only gain by the other, which 0.5.0 reads too.
+    return result.count <= CallLimits.bodyBytesMax ? result : written
   }
 
   /// Changes the written bytes without copying them.

@@ -173,7 +173,7 @@ def test_the_only_voter_leaves_no_node_behind_that_has_just_rejoined(mesh_node: 
         mesh.command("node", "leave", node=other)
         mesh.processes[other].wait(60)
         mesh.start_node(other, "--rejoin")
-        eventually(lambda: all(member["state"] == "alive" for member in mesh.json("members", node=voter)), "it is back", 120)
+        eventually(lambda: [member["state"] for member in mesh.json("members", node=voter)] == ["alive"] * 2, "it is back", 120)
         mesh.attempt("node", "leave", node=voter)
         eventually(lambda: mesh.apply(entry("after"), node=other), "the cluster takes a change", 60)
 

@@ -49,7 +49,7 @@ def test_hosts_called_localhost_join_and_one_changes_its_options_after_leaving(s
     second.run("mesh-node node leave; systemd-run --unit by-hand mesh-node start --rejoin")
     eventually(lambda: second.run("mesh-node status | grep -w ready", check=False).returncode == 0, "it has rejoined by hand", 120)
     # systemd still has the exit code of a node that has left.
-    assert second.run("systemctl stop by-hand; mesh-node bootstrap other --node n9", check=False).returncode == 1
+    assert second.run(f"systemctl stop by-hand; mesh-node bootstrap other --node n9 --address {second.address}", check=False).returncode == 1
     assert join("").returncode == 0
     second.run("mesh-node node leave; systemctl disable --now mesh-node")
     # The cluster has not forgotten the node, so it needs its former keys.

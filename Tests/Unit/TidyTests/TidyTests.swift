@@ -25,6 +25,7 @@ import Testing
       exceptions: [
         "Sources/Transport/Actors/DeadlineQueue.swift":
           "the sleeper outlives the call that made it; its owner keeps and cancels it",
+        "Sources/Transport/Actors/InboundCall.swift": "a call from the wire has no task of ours to inherit from",
         "Sources/Transport/Actors/LifecycleWatch.swift": "a notice must not inherit the context of the call that caused it",
         "Sources/Transport/Actors/LinkExecutor.swift": "it stands in for a stopped loop, and ends with the jobs that wait",
         "Sources/Transport/Actors/Mailbox.swift": "a call from the wire has no task of ours to inherit from",

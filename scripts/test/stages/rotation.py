@@ -47,6 +47,7 @@ GROUPS: tuple[Group, ...] = (
     Group("hosts", ("package", "hosts", "host_limits", "replacement"), ("--workloads=200",)),
     Group("http2-peers", ("http2_peers",), lanes=2, tools=("go", "node", "javac", "unpacked-nginx")),
     Group("kubernetes", ("kubernetes",)),
+    Group("library", ("library",)),
     # The histories are those whose loss lasts for 155 s.
     Group("lost-host", ("lost_host", "call_histories"), ("--seeds=726,973,1003,1013",), lanes=2),
     Group("old-versions", ("healing", "upgrade_many"), lanes=2, commits=("e7aae30a",)),

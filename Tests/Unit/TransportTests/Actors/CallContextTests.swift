@@ -1,5 +1,6 @@
 import Distributed
 import FoundationEssentials
+import Glibc
 import Primitives
 import Synchronization
 import TestSupport
@@ -22,6 +23,16 @@ import Testing
       var fields = encoder.container(keyedBy: Key.self)
       try super.encode(to: fields.superEncoder())
     }
+  }
+
+  static let isComputing = Atomic(false)
+
+  /// Keeps its thread until another call ends it, or the time is up.
+  @concurrent static func compute() async -> Bool {
+    isComputing.store(true, ordering: .relaxed)
+    let deadline = ContinuousClock.now + testTimeout
+    while isComputing.load(ordering: .relaxed), .now < deadline {}
+    return .now < deadline
   }
 
   distributed actor Cart: MeshActor {
@@ -48,6 +59,7 @@ import Testing
       MeshTarget("charge(repeatable:)") { (shop: Shop, repeatable: Bool) in try await shop.charge(repeatable: repeatable) },
       MeshTarget("timeForLaterCall()") { (shop: Shop) in try await shop.timeForLaterCall() },
       MeshTarget("size(_:)") { (shop: Shop, data: Data) in try await shop.size(data) },
+      MeshTarget("compute()", order: .concurrent) { (shop: Shop) in try await shop.compute() },
       MeshTarget("pet(_:)") { (shop: Shop, dog: Dog) in try await shop.pet(dog) },
     ]
     private var cart: Cart?
@@ -89,6 +101,7 @@ import Testing
     }
 
     distributed func size(_ data: Data) -> Int { data.count }
+    distributed func compute() async -> Bool { await CallContextTests.compute() }
     distributed func pet(_ dog: Dog) {}
   }
 
@@ -161,6 +174,19 @@ import Testing
     }
   }
 
+  @Test(.enabled(if: sysconf(Int32(_SC_NPROCESSORS_ONLN)) > 1)) func `a call that computes outside its actor blocks no other`()
+    async throws
+  {
+    try await RemoteCall.with(timeout: testTimeout * 2) {
+      let computing = Task { try await shop.compute() }
+      try await eventually("the call to compute") { () async -> Bool in Self.isComputing.load(ordering: .relaxed) }
+      try await shop.wake()
+      Self.isComputing.store(false, ordering: .relaxed)
+      let wasEndedInTime = try await computing.value
+      #expect(wasEndedInTime)
+    }
+  }
+
   @Test func `the failure of an inner call is an error of the callee, unless the function says otherwise`() async throws {
     let escaped = try await #require(throws: MeshError.self) { try await shop.charge(repeatable: false) }
     #expect(escaped.code == .internal && !escaped.retryable)
@@ -179,6 +205,12 @@ import Testing
     let numbers = ValueWriter()
     try numbers.append(data.map(Int.init))
     #expect(Array(try #require(near.sent.last).body.suffix(numbers.bytes.count)) == numbers.bytes)
+  }
+
+  @Test func `data that fits only as bytes travels so to any peer`() throws {
+    let writer = ValueWriter()
+    try writer.append([Data](repeating: Data(repeating: 200, count: 62_500), count: 56))
+    #expect(writer.bytes(readsData: false).count <= CallLimits.bodyBytesMax)
   }
 
   @Test func `the refusal of superEncoder names it`() async throws {

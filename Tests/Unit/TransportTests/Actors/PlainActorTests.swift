@@ -22,6 +22,10 @@ extension Doubling {
   distributed func double(_ number: Int) -> Int { number * 2 }
 }
 
+extension PlainActorTests.Box where Item: Equatable {
+  distributed func same(_ first: Item, _ second: Item) -> Bool { first == second }
+}
+
 private struct Hidden: Error, Codable {}
 
 private distributed actor Recluse {
@@ -44,6 +48,9 @@ private distributed actor Recluse {
     distributed func note(_ number: Int) { notes.append(number) }
     distributed var noted: [Int] { notes }
     distributed func echo(_ data: Data) -> Data { data }
+
+    distributed func start<List: Collection & Codable & Sendable>(_ list: List) -> List.Element?
+    where List.Element: Codable & Sendable { list.first }
 
     distributed func countDown(_ number: Int, with other: English) async throws -> Int {
       number == 0 ? 0 : try await other.countDown(number - 1, with: self) + 1
@@ -158,6 +165,8 @@ private distributed actor Recluse {
       #expect(await code { try await Box<String>.resolve(id: local.id, using: system).swap("") } == .badArguments)
       #expect(await code { try await Box<Int>.resolve(id: local.id, using: system).echo("") } == .invalid)
       #expect(await code { try await $Greeter.resolve(id: remote.id, using: system).first([1]) } == .invalid)
+      #expect(await code { try await Box<Int>.resolve(id: local.id, using: system).same(1, 1) } == .invalid)
+      #expect(await code { try await remote.start([1]) } == .invalid)
       // The compiler registers this function under the name that the stub sends only in some programs.
       let worker = try $Worker<Int>.resolve(id: remote.id, using: system)
       #expect([.invalid, .unknownTarget].contains(await code { try await worker.work(1) }))
@@ -195,7 +204,7 @@ private distributed actor Recluse {
       for number in 0..<3 { try await remote.note(number) }
       for grams in [0, 1, 1] { try? await remote.lift(grams) }
       let rows = server.system.servedCalls.map { "\($0.actor) \($0.function) \($0.result) \($0.count)" }
-      #expect(rows == ["English lift(_:) internal 1", "English lift(_:) thrown 2", "English note(_:) ok 3"])
+      #expect(rows == ["lift(_:) internal 1", "lift(_:) thrown 2", "note(_:) ok 3"].map { "PlainActorTests.English \($0)" })
     }
   }
 

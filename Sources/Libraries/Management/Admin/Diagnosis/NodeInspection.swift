@@ -53,7 +53,12 @@ public struct NodeInspection: Sendable {
   }
 
   func actors(on other: NodeName, within timeout: Duration) async throws -> [ActorInfo] {
-    other == node.name ? await ActorDirectory(node: node).own() : try await ask(other, .actors, [], within: timeout)
+    if other == node.name { return await ActorDirectory(node: node).own() }
+    do { return try await ask(other, .actors, [], within: timeout) } catch let failure as AdminFailure
+      where failure.code == .notFound
+    {
+      throw AdminFailure(code: .notFound, message: "node \(other) is of an earlier version, which counts no calls")
+    }
   }
 
   /// Detects the version by querying `healthFailures`, which was added in 0.3.0. Remove this with `VersionGate`.

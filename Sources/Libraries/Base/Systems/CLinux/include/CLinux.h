@@ -149,5 +149,7 @@ void cl_die_of_signal(int number) __attribute__((noreturn));
 /// this identifier. The second returns a text that the caller frees.
 const void *swift_findAccessibleFunction(const char *identifier, size_t length);
 char *swift_demangle(const char *name, size_t length, char *buffer, size_t *buffer_size, uint32_t flags);
+/// Whether the optimiser has removed an asynchronous function from a witness table of Swift.
+bool cl_has_deleted_witness(const void *const *table);
 
 #endif
