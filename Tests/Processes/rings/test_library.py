@@ -17,7 +17,7 @@ let package = Package(
 
 def test_an_optimised_program_calls_plain_actors(tmp_path):
     (tmp_path / "Package.swift").write_text(MANIFEST % ROOT)
-    shutil.copytree(ROOT / "Tests/Processes/apps/library", tmp_path / "Sources/outside")
+    shutil.copytree(ROOT / "Tests/Processes/LibraryExample", tmp_path / "Sources/outside")
     subprocess.run(["swift", "build", "-c", "release"], cwd=tmp_path, check=True)
     lines = subprocess.check_output([tmp_path / ".build/release/outside"], text=True, timeout=300).splitlines()
     assert lines[:2] == ["open: 1", 'generic: ["a": 3]']

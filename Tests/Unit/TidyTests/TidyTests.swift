@@ -49,6 +49,7 @@ import Testing
         "Tests/Benchmarks/BenchCompile/": "a program of its own, which prints what it measured",
         "Tests/Processes/ClusterExample/": "a program of its own, which prints what it sees",
         "Tests/Processes/CounterExample/": "a program of its own, which prints its result",
+        "Tests/Processes/LibraryExample/": "a program of its own, which prints its results",
         "Tests/Processes/ConformanceTests/": "numbers seen, for the reader of the run",
         "Tests/Unit/TelemetryTests/Metrics/RequestMetricsTests.swift": "times that are measured, for the reader of the run",
         "Tests/Unit/MeshObjectsTests/ConformanceTests.swift": "counts of a corpus, for the reader of the run",
@@ -233,6 +234,7 @@ import Testing
     ("TestSupport", ["Dispatch", "Glibc", "FoundationEssentials", "Synchronization"]),
     ("ClusterExample", ["ActorCluster", "Distributed", "Glibc", "Transport"]),
     ("CounterExample", ["Distributed", "Transport"]),
+    ("LibraryExample", ["Distributed", "Transport"]),
     ("Rolling", ["TestSupport", "Glibc", "Synchronization"]),
   ]
 
