@@ -27,8 +27,11 @@ bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 
 	$(compile) -c release --static-swift-stdlib --product bench-compile
 	$(RELEASE)/bench-compile
 
-bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
-	$(call python) Tests/Benchmarks/nodes/changes_bench.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+bench-changes: build ## the cost of a change as each dimension grows, and the time until 10 nodes serve it: QUICK=1, ONLY=name, CONTROL=program
+	$(if $(filter-out dimensions,$(ONLY)),,scripts/test/with-xds-clients Tests/Benchmarks/nodes/dimensions_bench.py $(RELEASE)/mesh-node \
+	  $(if $(CONTROL),--control $(CONTROL)))
+	$(if $(filter dimensions,$(ONLY)),,$(call python) Tests/Benchmarks/nodes/changes_bench.py $(RELEASE)/mesh-node \
+	  $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY)))
 
 bench-actors: libraries ## remote calls beside Erlang over TLS and gRPC: QUICK=1, ONLY=name, OUTPUT=json, WRITE=file
 	$(compile) -c release --static-swift-stdlib --product bench-actors
