@@ -90,8 +90,20 @@ extension HTTP2Session {
   public func write(_ stream: HTTP2Stream, _ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
     guard canAct(stream), !stream.state.sendEnds else { return true }
     stream.append(bytes.span)
+    return queueBody(of: stream, longerBy: bytes.count)
+  }
+
+  /// As `write`, for bytes that `fill` puts straight into the stream's buffer. It must not use the session.
+  ///
+  /// - Returns: nil, without a call of `fill`, if the stream takes no more bytes.
+  public func write(_ stream: HTTP2Stream, atMost limit: Int, by fill: (UnsafeMutableRawBufferPointer) -> Int) -> Bool? {
+    guard canAct(stream), !stream.state.sendEnds else { return nil }
+    return queueBody(of: stream, longerBy: stream.append(atMost: limit, by: fill))
+  }
+
+  @inline(__always) private func queueBody(of stream: HTTP2Stream, longerBy count: Int) -> Bool {
     guard stream.pending > 0 else { return true }
-    bufferedBytes += bytes.count
+    bufferedBytes += count
     stream.state.hasBody = true
     if stream.pending >= FrameHead.payloadBytesMax, limits.sharesBandwidth, role == .server { stream.state.isBulk = true }
     giveTurn(to: stream)

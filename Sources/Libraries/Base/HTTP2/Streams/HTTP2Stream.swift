@@ -106,13 +106,29 @@ public final class HTTP2Stream {
     if upgrade != nil { upgrade = nil }
   }
 
-  /// A long piece gets room for a frame's head before it, so that it can leave without a copy.
   @inline(__always) func append(_ bytes: Span<UInt8>) {
-    if bytes.count > FrameHead.payloadBytesMax, sendBuffer.isEmpty {
-      sendBuffer += repeatElement(0, count: FrameHead.byteCount)
-      state.sendStart = FrameHead.byteCount
-    }
+    if bytes.count > FrameHead.payloadBytesMax, sendBuffer.isEmpty { leaveRoomForHead() }
     sendBuffer.append(bytes)
+  }
+
+  /// Appends the bytes that `fill` writes, and returns their number.
+  func append(atMost limit: Int, by fill: (UnsafeMutableRawBufferPointer) -> Int) -> Int {
+    let hadRoom = sendBuffer.capacity >= limit
+    if sendBuffer.isEmpty { leaveRoomForHead() }
+    let before = sendBuffer.count
+    sendBuffer.append(atMost: limit) { $0.fill(fill) }
+    let count = sendBuffer.count - before
+    if pending == 0 {
+      sendBuffer.removeAll(keepingCapacity: hadRoom)
+      state.sendStart = 0
+    }
+    return count
+  }
+
+  /// A long piece gets room for a frame's head before it, so that it can leave without a copy.
+  private func leaveRoomForHead() {
+    sendBuffer += repeatElement(0, count: FrameHead.byteCount)
+    state.sendStart = FrameHead.byteCount
   }
 
   /// Moves the first pending bytes into a DATA frame.

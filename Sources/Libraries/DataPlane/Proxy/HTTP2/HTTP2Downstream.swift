@@ -141,6 +141,13 @@ final class HTTP2Downstream: Downstream {
     if lend(ifSet: &stream, to: { session.write($0, body) }) == false { isFull = true }
   }
 
+  /// See `TCPEnd.write(from:)`.
+  func write(from socket: any TCPEnd) -> IOResult? {
+    guard let stream, let (read, mayGoOn) = session.write(stream, from: socket) else { return nil }
+    if !mayGoOn { isFull = true }
+    return read
+  }
+
   func end(trailers: HeaderBlock?) {
     lend(ifSet: &stream) { session.end($0, trailers: trailers) }
   }

@@ -130,6 +130,16 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     if isEstablishedTunnel { connection.tunnelWrote() }
   }
 
+  /// See `TCPEnd.write(from:)`.
+  func write(from socket: any TCPEnd) -> IOResult? {
+    guard let stream, let (read, mayGoOn) = session.write(stream, from: socket) else { return nil }
+    if !mayGoOn { isFull = true }
+    guard case .bytes(let count) = read else { return read }
+    moved(count)
+    if isEstablishedTunnel { connection.tunnelWrote() }
+    return read
+  }
+
   /// Whether a silence may take the request elsewhere: it has no response, and is a tunnel or is safe and without a body.
   var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToSafeHead == true }
 

@@ -213,6 +213,8 @@ final class TunnelEnd: TCPEnd {
     return .bytes(part.count)
   }
 
+  func write(from socket: any TCPEnd) -> IOResult? { (client as? HTTP2Downstream)?.write(from: socket) }
+
   func flush() { client?.flush() }
 
   func endWriting() -> Bool {

@@ -21,6 +21,9 @@ protocol TCPEnd: AnyObject {
   func askForRoom() -> Bool
   /// Writes as many of the bytes as possible.
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult
+  /// Reads from a plain socket straight into this end's buffer, which saves a copy, and returns the result of that read.
+  /// Nil if nothing was read, because this end has no such buffer or has failed.
+  func write(from socket: any TCPEnd) -> IOResult?
   /// Bytes that must be sent to the peer before any relayed bytes.
   var greeting: [UInt8] { get }
   func greetingIsOut()
@@ -57,6 +60,7 @@ extension TCPEnd {
   var greeting: [UInt8] { [] }
   func takeArriving() -> UnsafeRawBufferPointer? { nil }
   func askForRoom() -> Bool { true }
+  func write(from socket: any TCPEnd) -> IOResult? { nil }
   func greetingIsOut() {}
   func startKeepAlive() {}
   func resetOnCrash() {}

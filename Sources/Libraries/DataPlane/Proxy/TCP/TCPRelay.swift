@@ -217,6 +217,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     // In a bulk transfer, the next bytes wait in the kernel rather than in a copy.
     if flow.isBulk, !flow.sink.askForRoom() { return .waits }
     if let bytes = flow.source.takeArriving() { return pass(flow, bytes, &budget) }
+    if flow.isBulk, let progress = copyDirectly(flow, &budget) { return progress }
     let scratch = worker.relayScratch
     var count = 0
     // TLS returns one record for each read, so gather several into one write.
@@ -236,6 +237,20 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
       }
     } while count < scratch.count && flow.source.hasMore
     return pass(flow, UnsafeRawBufferPointer(rebasing: scratch[..<count]), &budget)
+  }
+
+  /// Nil if the bytes have to pass the scratch memory.
+  private func copyDirectly(_ flow: Flow, _ budget: inout Int) -> Progress? {
+    guard !flow.discards, flow.source.plainDescriptor != nil, let read = flow.sink.write(from: flow.source) else { return nil }
+    switch read {
+    case .bytes(let count):
+      budget -= count
+      flow.count(read: count)
+    case .wouldBlock: return .waits
+    case .endOfStream: flow.sourceEnded = true
+    case .failed(let code): return .sourceFailed(code)
+    }
+    return .moved
   }
 
   private func pass(_ flow: Flow, _ bytes: UnsafeRawBufferPointer, _ budget: inout Int) -> Progress {

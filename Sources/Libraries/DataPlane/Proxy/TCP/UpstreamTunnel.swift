@@ -173,6 +173,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
     return .bytes(bytes.count)
   }
 
+  func write(from socket: any TCPEnd) -> IOResult? { failure == 0 ? (upstream as? HTTP2Upstream)?.write(from: socket) : nil }
+
   func flush() { lend(&upstream) { $0?.flush() } }
 
   func endWriting() -> Bool {
