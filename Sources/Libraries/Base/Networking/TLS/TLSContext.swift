@@ -194,7 +194,11 @@ public final class TLSContext: @unchecked Sendable {
   private func setTrust() throws(TLSError) {
     switch trust {
     case .nobody, .members, .reported: break
-    case .system: try check(SSL_CTX_set_default_verify_paths(pointer) == 1)
+    // Revocation lists go into the store, so such a context needs its own.
+    case .system where !options.revocations.isEmpty: try check(SSL_CTX_set_default_verify_paths(pointer) == 1)
+    case .system:
+      guard let shared = SystemAuthorities.current else { throw .configuration(OpenSSLErrors.words()) }
+      withExtendedLifetime(shared) { SSL_CTX_set1_cert_store(pointer, shared.store) }
     case .authorities(let certificates): try add(certificates)
     case .clients(let rules): try add(rules.authorities)
     }
