@@ -20,9 +20,11 @@ extension Exchange {
   func applyResponseChanges(_ headers: inout HeaderBlock) {
     guard routing.facts.changesResponse else { return }
     apply(original.additions?.workloadRoute, toResponse: &headers)
+    // The workload's side comes first, as it does when the response arrives from another node.
+    if let additions = original.additions { add(additions.atWorkload, to: &headers) }
     if let route { applyChanges(of: route, to: &headers) }
     apply(original.additions?.clientRoute, toResponse: &headers)
-    if original.additions != nil { addAuthorizersFields(to: &headers) }
+    if let additions = original.additions { add(additions.atGateway, to: &headers) }
   }
 
   private func applyChanges(of route: Route, to headers: inout HeaderBlock) {
@@ -82,9 +84,8 @@ extension Exchange {
     headers.apply(mutations, values)
   }
 
-  private func addAuthorizersFields(to headers: inout HeaderBlock) {
-    guard let additions = original.additions else { return }
-    for field in additions.atWorkload + additions.atGateway { field.apply(to: &headers) }
+  private func add(_ authorizersFields: [CheckResponse.Field], to headers: inout HeaderBlock) {
+    for field in authorizersFields { field.apply(to: &headers) }
   }
 
   /// Adds the id by which `mesh-node explain` finds a failed request.
