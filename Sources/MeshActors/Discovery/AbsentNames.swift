@@ -1,52 +1,123 @@
 import Primitives
 import SnapshotModel
 
-/// Decides when a service without workloads loses its virtual address. The timers restart when the discovery role moves.
+/// Decides when a name without workloads loses its virtual address. Times are seconds since 1970.
+///
+/// There may be thousands of such names. So a round looks only at the services that have changed, and at all names once a minute.
 struct AbsentNames {
   /// How long a service without workloads keeps its address: longer than repairs and holidays. It must expire, or it would shadow
   /// a DNS name that the site uses later.
-  static let lifetime: Duration = .seconds(30 * 86_400)
+  static let lifetime: Int64 = 30 * 86_400
+  /// The time between two looks at all names. A shorter absence, as in a restart, is not worth a write to the log.
+  static let sweepInterval: Int64 = 60
 
-  private var deadlines: [String: Instant] = [:]
+  private var absentSince: [String: Int64] = [:]
+  /// The names that were already absent when this holder of the role first saw them, so that only a stored time is true.
+  private var foundAbsent: Set<String> = []
+  /// Nil if a sweep is due at once.
+  private var lastSweep: Int64?
+  private var timesToStore: [String: Int64]?
   private var lastServices = ChunkedArray<Service>()
-  /// The hosts from teams' current or former ServiceEntries that still have a virtual address.
+  /// The hosts that teams' ServiceEntries have left, until their addresses are freed.
   private var hostsOfTeams: Set<String> = []
 
-  /// The hosts removed from teams' ServiceEntries. Their addresses must be freed, or a team could exhaust the range.
-  mutating func abandoned(in snapshot: MeshSnapshot, by teams: Set<String>, hasAddress: (String) -> Bool) -> [String] {
-    if teams.isEmpty { return [] }
-    var left = hostsOfTeams.filter(hasAddress)
-    var written: Set<String> = []
-    for service in snapshot.services where service.origin == .serviceEntry && teams.contains(service.namespace) {
-      written.insert(service.host)
+  /// Returns the names whose addresses are to be freed.
+  ///
+  /// - Parameter stored: the times in the log. Each sweep reads them, because a node that has just started may not have them yet.
+  mutating func expired(
+    in snapshot: MeshSnapshot, teams: Set<String>, at now: Int64, stored: () -> [String: Int64], hasAddress: (String) -> Bool
+  ) -> [String] {
+    let replaced: [Service] = lastServices.elements(notAtTheSameIndexIn: snapshot.services)
+    lastServices = snapshot.services
+    for service in replaced { follow(service, in: snapshot.names, at: now) }
+    var candidates: [String] = replaced.flatMap(\.namesInAddressTable)
+    if lastSweep.map({ abs(now - $0) >= Self.sweepInterval }) ?? true {
+      sweep(snapshot, at: now, stored(), hasAddress)
+      candidates += snapshot.names.unclaimed.keys
     }
-    left.subtract(written)
-    if !left.isEmpty { for service in snapshot.services { left.remove(service.host) } }
-    hostsOfTeams = written.union(left)
-    return left.sorted()
+    let over: [String] = candidates.filter { isOver($0, in: snapshot.names, at: now) }
+    let abandoned: [String] = abandoned(after: replaced, in: snapshot, by: teams, hasAddress)
+    return Set(over + abandoned).filter(hasAddress).sorted()
   }
 
-  /// The hosts to forget. Only names from registrations are retained for a while; a deleted object's name goes at once.
-  mutating func expired(in snapshot: MeshSnapshot, at now: Instant) -> [String] {
-    defer { lastServices = snapshot.services }
-    let absent = Set(snapshot.names.unclaimed.keys).subtracting(snapshot.names.instanceHosts)
-    deadlines = deadlines.filter { absent.contains($0.key) }
-    let new = absent.filter { deadlines[$0] == nil }
-    for host in new { deadlines[host] = now + Self.lifetime }
-    if !new.isEmpty {
-      for service in lastServices where service.origin != .registration && new.contains(service.host) {
-        deadlines[service.host] = now
-      }
+  /// The hosts of deleted ServiceEntries. They keep their addresses, which clients may have cached, until the range runs out.
+  static func ofDeletedEntries(among names: some Sequence<String>, in snapshot: MeshSnapshot) -> [String] {
+    let defined = Set(snapshot.services.lazy.map(\.host))
+    let zones: [String] = [".svc.\(snapshot.settings.domain)", ExportedService.suffix]
+    return names.filter { name in !defined.contains(name) && !zones.contains(where: name.hasSuffix) }.sorted()
+  }
+
+  /// Returns the times that should be stored, once after each sweep.
+  mutating func takeTimesToStore() -> [String: Int64]? { timesToStore.take() }
+
+  /// Starts or stops the clock of a service that the last snapshot had in this form.
+  private mutating func follow(_ former: Service, in names: MeshNames, at now: Int64) {
+    let host: String = former.host
+    guard names.unclaimed[host] != nil else {
+      let mayBeStored = absentSince.removeValue(forKey: host).map { now - $0 >= Self.sweepInterval } ?? false
+      if mayBeStored { lastSweep = nil }
+      return
     }
-    for name in absent {
-      guard let host = PortRecord(name: name)?.host else { continue }
-      deadlines[name] = absent.contains(host) || snapshot.names.portRecords[host] == name ? now + Self.lifetime : now
+    guard !former.isAbsent else { return }
+    foundAbsent.remove(host)
+    // Only names from registrations are retained for a while; a deleted object's name goes at once.
+    absentSince[host] = former.origin == .registration ? now : now - Self.lifetime
+  }
+
+  private mutating func sweep(
+    _ snapshot: MeshSnapshot, at now: Int64, _ stored: [String: Int64], _ hasAddress: (String) -> Bool
+  ) {
+    lastSweep = now
+    let present = Set(snapshot.services.lazy.filter { !$0.isAbsent }.map(\.host)).union(snapshot.names.instanceHosts)
+    for name in Set(snapshot.names.unclaimed.keys).union(stored.keys) where absentSince[name] == nil && Companion(name) == nil {
+      absentSince[name] = now
+      foundAbsent.insert(name)
     }
-    // A gateway's marker entry has no timer. It expires with the gateway's name, or when something else takes the name.
-    for mark in absent where mark.hasPrefix(MeshNames.gatewayMark) {
-      let host = String(mark.dropFirst(MeshNames.gatewayMark.count))
-      deadlines[mark] = absent.contains(host) || snapshot.names.gatewayHosts.contains(host) ? now + Self.lifetime : now
+    absentSince = absentSince.filter { hasAddress($0.key) && !present.contains($0.key) }
+    foundAbsent = foundAbsent.filter { absentSince[$0] != nil }
+    for name in foundAbsent { absentSince[name] = stored[name] ?? absentSince[name] }
+    timesToStore = absentSince.filter { now - $0.value >= Self.sweepInterval }
+  }
+
+  private func isOver(_ name: String, in names: MeshNames, at now: Int64) -> Bool {
+    switch Companion(name) {
+    case .ports(let host): names.unclaimed[host] == nil && names.portRecords[host] != name
+    case .gatewayMark(let host): names.unclaimed[host] == nil && !names.gatewayHosts.contains(host)
+    case nil: names.unclaimed[name] != nil && now - (absentSince[name] ?? now) >= Self.lifetime
     }
-    return deadlines.filter { $0.value <= now }.keys.sorted()
+  }
+
+  /// The hosts removed from teams' ServiceEntries. Their addresses must be freed, or a team could exhaust the range.
+  private mutating func abandoned(
+    after replaced: [Service], in snapshot: MeshSnapshot, by teams: Set<String>, _ hasAddress: (String) -> Bool
+  ) -> [String] {
+    for service in replaced where service.origin == .serviceEntry && teams.contains(service.namespace) {
+      hostsOfTeams.insert(service.host)
+    }
+    hostsOfTeams = hostsOfTeams.filter(hasAddress)
+    if !hostsOfTeams.isEmpty { for service in snapshot.services { hostsOfTeams.remove(service.host) } }
+    return Array(hostsOfTeams)
+  }
+}
+
+/// An entry of the address table that describes a host. It has no clock, and goes with the host or when it is outdated.
+private enum Companion {
+  case ports(host: String)
+  case gatewayMark(host: String)
+
+  init?(_ name: String) {
+    if name.hasPrefix(MeshNames.gatewayMark) {
+      self = .gatewayMark(host: String(name.dropFirst(MeshNames.gatewayMark.count)))
+    } else if let record = PortRecord(name: name) {
+      self = .ports(host: record.host)
+    } else {
+      return nil
+    }
+  }
+}
+
+extension Service {
+  fileprivate var namesInAddressTable: [String] {
+    origin == .registration ? [host, PortRecord(of: self).name, MeshNames.gatewayMark + host] : [host]
   }
 }

@@ -46,34 +46,55 @@ public distributed actor DiscoveryActor: MeshActor {
     return digests.filter { $0.value != own }.map(\.key)
   }
 
-  /// Allocates an address to every host that lacks one, and frees the addresses of forgotten names.
-  package nonisolated func settleAddresses() async throws { try await whenLocal { try await $0.settle() } }
+  package struct Settlement: Sendable {
+    /// The hosts for which the range has no address left.
+    package var hostsWithoutAddress: [String] = []
+    /// The times of absence that are to be stored.
+    package var records: AuxiliaryChange?
+  }
 
-  /// Forgets how long names have been absent, since the role's next holder counts from the start.
+  /// Allocates an address to every host that lacks one, and frees the addresses of forgotten names.
+  ///
+  /// - Parameter now: in seconds since 1970.
+  package nonisolated func settleAddresses(at now: Int64) async throws -> Settlement {
+    try await whenLocal { try await $0.settle(at: now) } ?? Settlement()
+  }
+
+  /// Forgets the times of absence, since other holders of the role will change them.
   package nonisolated func resign() async { await whenLocal { $0.absentNames = AbsentNames() } }
 
-  private func settle() async throws {
-    guard let served = await snapshots.serving else { return }
+  private func settle(at now: Int64) async throws -> Settlement {
+    var settlement = Settlement()
+    guard let served = await snapshots.serving else { return settlement }
+    let control = cluster.view.control
     var hosts = served.snapshot.hostsAwaitingAddress
     var expired: [String] = []
     if served.trial == nil {
-      expired = expiredNames(in: served.snapshot)
+      expired = expiredNames(in: served.snapshot, control, at: now)
+      settlement.records = absentNames.takeTimesToStore().flatMap { AbsenceRecords(control).change(to: $0) }
     } else {
       // A change on trial must not allocate or free addresses, which all nodes share.
       let registered = Set(served.snapshot.services.filter { $0.origin == .registration }.map(\.host))
       hosts = hosts.filter { registered.contains(PortRecord(name: $0)?.host ?? $0) }
     }
-    let allocations = cluster.view.control.freeAddresses(for: hosts)
-    guard !allocations.isEmpty || !expired.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
+    if control.addresses.count >= ControlLimits.serviceAddressesMax {
+      settlement.hostsWithoutAddress = hosts.filter { control.addresses[$0] == nil && PortRecord(name: $0) == nil }
+    }
+    if !settlement.hostsWithoutAddress.isEmpty, served.trial == nil {
+      expired += AbsentNames.ofDeletedEntries(among: control.addresses.lazy.map(\.key), in: served.snapshot)
+    }
+    expired = Array(expired.removingRepeats().prefix(ControlLimits.allocationsMax))
+    let allocations = control.freeAddresses(for: hosts)
+    guard !allocations.isEmpty || !expired.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return settlement }
     if !allocations.isEmpty { try await allocate(allocations, epoch) }
     if !expired.isEmpty { _ = try await cluster.propose(.freeAddresses(expired, epoch: epoch)) }
+    return settlement
   }
 
-  private func expiredNames(in snapshot: MeshSnapshot) -> [String] {
-    let control = cluster.view.control
-    let abandoned = absentNames.abandoned(in: snapshot, by: control.rights.teamNames) { control.addresses[$0] != nil }
-    let names = Set(absentNames.expired(in: snapshot, at: EventLoop.monotonicNow()) + abandoned)
-    return Array(names.sorted().filter { control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax))
+  private func expiredNames(in snapshot: MeshSnapshot, _ control: ControlState, at now: Int64) -> [String] {
+    absentNames.expired(
+      in: snapshot, teams: control.rights.teamNames, at: now, stored: { AbsenceRecords(control).times },
+      hasAddress: { control.addresses[$0] != nil })
   }
 
   /// Proposes the addresses and waits until they are applied here, or each new registry entry would propose them again.

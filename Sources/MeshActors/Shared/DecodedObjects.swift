@@ -13,26 +13,26 @@ public struct DecodedObjects: Sendable {
 
   private var decoded: [RecordKey: (version: LogIndex, object: StoredObject)] = [:]
   /// Why objects of the state have no effect: this version cannot read them, or does not act on their kind.
-  private var reasons: [RecordKey: String] = [:]
+  private(set) var reasons: [RecordKey: String] = [:]
   private(set) var revision: LogIndex?
   /// Whether Secrets could be decrypted when they were decoded.
   private var hadKey = false
   private var borrowed: [RecordKey: FetchedSecret]?
 
-  /// Objects of the state that are kept and not in force, each with the reason.
-  public var notEnforced: [String] { reasons.keys.sorted().compactMap { key in reasons[key].map { "\(key): \($0)" } } }
-
   /// Objects of the state that are meant to restrict access and do not.
   var openGuards: [OpenGuard] {
-    reasons.sorted { $0.key < $1.key }.compactMap { key, reason in
-      guard let object = decoded[key]?.object.object else {
-        return Self.guardKinds.contains(key.kind) ? OpenGuard(key, "it is not enforced, as it cannot be read: \(reason)") : nil
-      }
-      guard let first = object.unenforcedGuards.first,
-        !object.isOfAnotherController(among: { decoded[RecordKey($0)]?.object.object })
-      else { return nil }
-      return OpenGuard(key, first.description)
+    let found = reasons.compactMap { key, reason in openGuard(key, reason).map { (key: key, open: $0) } }
+    return found.sorted { $0.key < $1.key }.map(\.open)
+  }
+
+  private func openGuard(_ key: RecordKey, _ reason: String) -> OpenGuard? {
+    guard let object = decoded[key]?.object.object else {
+      return Self.guardKinds.contains(key.kind) ? OpenGuard(key, "it is not enforced, as it cannot be read: \(reason)") : nil
     }
+    guard let first = object.unenforcedGuards.first,
+      !object.isOfAnotherController(among: { decoded[RecordKey($0)]?.object.object })
+    else { return nil }
+    return OpenGuard(key, first.description)
   }
 
   private static let guardKinds = [

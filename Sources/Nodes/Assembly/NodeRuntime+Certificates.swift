@@ -35,7 +35,8 @@ extension NodeRuntime {
         name: authority.subject, kind: .ca, certificate: authority,
         remedy: "\(owner) renews it while it runs; start that node, or, if it is gone for good: mesh-node node forget \(owner)")
     }
-    return own + (await snapshots.serving?.snapshot.gatewayCertificates ?? []) + above + authorities
+    let listeners = await snapshots.serving?.snapshot.gateways ?? []
+    return own + gatewayCertificates.held(by: listeners) + above + authorities
   }
 
   nonisolated var nodeAuthorities: [Certificate] { parts.nodeAuthorities(in: cluster.view.control) }
@@ -70,46 +71,5 @@ extension NodeRuntime {
       faults.append(Problem(.clockSkew, fault, severity: .notReady, scope: .local))
     }
     return faults
-  }
-}
-
-extension MeshSnapshot {
-  /// The certificates that servers of Gateways show, and the CAs by which they verify clients. Files that cannot be read are
-  /// among the proxy's `tlsProblems`.
-  var gatewayCertificates: [HeldCertificate] {
-    gateways.flatMap { listener -> [HeldCertificate] in
-      guard let tls = listener.role.terminated else { return [] }
-      let shown = tls.sources.flatMap { source -> [HeldCertificate] in
-        switch source {
-        case .material(let chain, _): held((try? Certificate.parse(pem: chain)) ?? [], by: listener, Self.newSecret)
-        case .files(let path, _): held(Self.certificates(in: path), by: listener, "replace \(path) before")
-        case .workload, .missing: []
-        }
-      }
-      let judges: ([Certificate], String) =
-        switch tls.authorities {
-        case .material(let pem): ((try? Certificate.parse(pem: pem)) ?? [], Self.newSecret)
-        case .file(let path): (Self.certificates(in: path), "replace \(path) before")
-        case nil: ([], "")
-        }
-      return shown
-        + judges.0.prefix(AdminLimits.clientAuthoritiesShownMax).map {
-          HeldCertificate(name: listener.server, kind: .clientAuthority, certificate: $0, remedy: judges.1)
-        }
-    }
-  }
-
-  private static func certificates(in path: String) -> [Certificate] {
-    (try? Certificate.parse(pem: ConfiguredFile.pem(path))) ?? []
-  }
-
-  private static let newSecret = "clients refuse it then; apply a new Secret"
-
-  /// A chain expires when its earliest certificate does.
-  private func held(_ chain: [Certificate], by listener: GatewayListener, _ remedy: String) -> [HeldCertificate] {
-    guard let leaf = chain.first else { return [] }
-    return ([leaf] + chain.dropFirst().filter { $0.notAfter < leaf.notAfter }).map {
-      HeldCertificate(name: listener.server, kind: .gateway, certificate: $0, remedy: remedy)
-    }
   }
 }

@@ -25,6 +25,7 @@ actor NodeRuntime {
   nonisolated let features: ServedFeatures
   nonisolated let reach: EgressAllowlist
   nonisolated let discoveryWakeup = Wakeup()
+  var gatewayCertificates = GatewayCertificates()
   private nonisolated let xdsWakeup = Wakeup()
   private nonisolated let actors: [any MeshActor]
   nonisolated let ownTraffic: TrafficRecorder

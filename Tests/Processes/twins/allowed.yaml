@@ -31,6 +31,7 @@
 - {pair: explain, values: '\[\]$|413$|403$', field: externalAuth|=CUSTOM, reason: It asks no authorizer.}
 - {pair: explain, part: status|reached, field: 'ExternalProcessor|inline_?[cC]ode', reason: It runs no filter.}
 - {pair: explain, part: reached, call: ' (tcp|tls)://', field: \.wasm, reason: Nor does it know that a filter closes an HTTP port to other connections.}
+- {pair: explain, part: reached, call: listed\.test, field: tls\.mode=ISTIO_MUTUAL, reason: It does not know whether a machine outside the mesh speaks TLS.}
 - {pair: explain, call: carried, reason: It does not look for requests inside a TCP route.}
 - {pair: explain, field: HttpConnectionManager, reason: It does not apply the patches of a workload's listeners.}
 - {pair: explain, call: gateway, field: '[iI]pBlocks and matchLabels.istio', reason: It does not know the address of a gateway's client.}
@@ -53,7 +54,7 @@
 - {pair: envoy, part: status|reached, call: x-envoy-retry-on, reason: Envoy takes no caller for an internal one.}
 - {pair: envoy, part: response (set-cookie|s|x-session|mesh-session-.*)$, field: sessionPersistence, reason: Envoy is not given sessions.}
 - {pair: envoy, part: received (x-mesh-s|version), call: listed\.test|alias, reason: Envoy does not tell the endpoints or services of one port apart.}
-- {pair: envoy, part: status, values: 'open \| closed', field: port.number=8083|=CUSTOM, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
+- {pair: envoy, part: status, values: 'open \| closed', field: port.number=8083|=CUSTOM|hosts=carried, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
 - {pair: envoy, part: reached, call: ' ws://', field: '[mM]irror', reason: Only Envoy mirrors an upgrade.}
 - {pair: envoy, call: alias|listed, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
 - {pair: envoy, part: x-envoy-original-path, values: token=, reason: Envoy removes a token only from the path.}
@@ -75,6 +76,7 @@
 - {pair: envoy, field: x-none, reason: 'Envoy leaves a blank before a header''s value, which HTTP/2 forbids.'}
 - {pair: envoy, part: x-a$, field: route.headers.request and http.headers.request, reason: 'Envoy applies a destination''s header changes before the route''s.'}
 - {pair: envoy, part: reached|status|grpc-status|body, field: 'subset=v9 and [mM]irror|fault.abort', reason: 'Without a destination, only Envoy injects faults and only the node mirrors.'}
+- {pair: envoy, part: response x-, call: got 503|^POST grpc, field: destination.subset and route.headers.response, reason: "Envoy leaves out the header changes of a destination that does not exist."}
 - {pair: envoy, part: x-forwarded-client-cert, field: setCurrentClientCertDetails.(cert|chain), reason: A node tells whole certificates only at gateways.}
 
 # Results of 0.5.0 that were wrong on every way, and additions.
@@ -90,7 +92,10 @@
 - {pair: release, field: 'allowOrigins.prefix=\*', part: access-control|status|reached, reason: It admitted no origin.}
 - {pair: release, part: status|reached|received, call: x-envoy-retry-on, reason: It was ignored at a public address.}
 - {pair: release, part: version|body|grpc-message, field: '=UPGRADE|useClientProtocol', reason: Within a node they changed the protocol of the application.}
+- {pair: release, part: PROXY header, field: proxyProtocol, reason: Within a node it reached an HTTP port too.}
+- {pair: release, part: status|reached|received, call: fail once|hang up, field: defaultInboundHttpRetryPolicy, reason: It had no effect within a node.}
 - {pair: release, part: status, values: '\| 400', field: fault.abort, reason: Fault injection closed the paths beside its route.}
+- {pair: release, part: reached, values: '^\[''guard''\] \| \[\]', field: '[mM]irror and ^(Authorization|RequestAuth|PeerAuth)', reason: Within a node a refused request was not mirrored.}
 - {pair: release, part: guard's, field: fault.delay, reason: A mirror got the request of before its rewrite.}
 - {pair: release, part: host$, field: authority=Other, reason: Within a node a rewritten authority kept its spelling.}
 - {pair: release, part: received x-forwarded-proto$, field: remove=x-forwarded-proto, reason: It was put back only between nodes.}

@@ -59,6 +59,30 @@ import Testing
     #expect(snapshot.routes("s2.default.svc.cluster.local", 80).first?.timeout == .seconds(1))
   }
 
+  @Test(arguments: [false, true]) func `a short job leaves the gateways and the other hosts alone`(usesGatewayAPI: Bool) throws
+  {
+    var compiler = try mesh(services: 20)
+    let ofIstio =
+      Fixture.object(
+        "Gateway", "door",
+        spec: "selector: {istio: ingressgateway}\nservers: [{port: {number: 8080, name: http, protocol: HTTP}, hosts: ['*']}]")
+      + Fixture.object(
+        "VirtualService", "door", spec: "hosts: ['*']\ngateways: [door]\nhttp: [{route: [{destination: {host: s1}}]}]")
+    let head = "---\n{apiVersion: gateway.networking.k8s.io/v1, metadata: {name: door}, kind:"
+    let ofGatewayAPI = """
+      \(head) Gateway, spec: {gatewayClassName: istio, listeners: [{name: http, port: 8080, protocol: HTTP}]}}
+      \(head) HTTPRoute, spec: {parentRefs: [{name: door}], rules: [{backendRefs: [{name: s1, port: 80}]}]}}
+      """
+    let labels = GatewayDefinition.nodeDefault.publishedLabels
+    compiler.put(try Fixture.workload(nil, namespace: "istio-system", labels: labels, isGateway: true))
+    let before = try #require(apply(usesGatewayAPI ? ofGatewayAPI : ofIstio, to: &compiler).gateways.first)
+    compiler.put(try Fixture.workload("a-job"))
+    let after = try #require(compiler.compile(revision: 3, registryVersion: 2).snapshot.gateways.first)
+    #expect(compiler.work.hostsVisited <= 3)
+    #expect(after.table.ports[0].virtualHosts[0].content === before.table.ports[0].virtualHosts[0].content)
+    #expect(after.localWorkload == before.localWorkload + 1)
+  }
+
   private func apply(_ text: String, to compiler: inout SnapshotCompiler) -> MeshSnapshot {
     for object in Fixture.stored(text) { compiler.put(object) }
     return compiler.compile(revision: 3, registryVersion: 1).snapshot

@@ -181,7 +181,9 @@ import Testing
     var objects = drawn
     var compiler = SnapshotCompiler(settings: settings)
     var state = State()
-    for (service, namespace) in [("s0", "default"), ("s0", "other"), ("s1", "third"), ("s2", "default")] {
+    // No drawn object is in these namespaces or names them, so they share a table while the others come to have their own.
+    let sharing = seed % 2 == 0 ? [] : [("s0", "plain"), ("s1", "quiet")]
+    for (service, namespace) in [("s0", "default"), ("s0", "other"), ("s1", "third"), ("s2", "default")] + sharing {
       state.put(try Fixture.workload(service, "here", namespace: namespace), &compiler)
     }
     state.put(
@@ -257,7 +259,7 @@ import Testing
 
   private static var drawnSeeds: [UInt64] {
     ProcessInfo.processInfo.environment["MESH_COMPILE_SEQUENCES"].flatMap { UInt64($0) }.map { Array(1...$0) }
-      ?? sampled(1...UInt64(6))
+      ?? sampled(1...UInt64(6)) + [36]
   }
 
   /// Returns what was changed.

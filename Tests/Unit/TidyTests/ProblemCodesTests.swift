@@ -38,10 +38,10 @@ import Testing
     let ring = try String(contentsOf: Repository.root.appending(path: "Tests/Processes/harness/faults.py"), encoding: .utf8)
     // Every start and stop has the first two, and only another version reports the third.
     let shown = Problem.Code.allCases.filter { $0.entry.severity > .info && ![.starting, .stopping, .other].contains($0) }
-    // These need a host with systemd.
+    // These need a host with systemd, or too much memory to run beside the other faults.
     let onHosts = [
       Problem.Code.strangerOnPort: "stateful", .maintenance: "stateful", .attachedContainer: "engines", .openPort: "unnoticed",
-      .clientAddress: "unnoticed", .captureBlocked: "unnoticed",
+      .clientAddress: "unnoticed", .captureBlocked: "unnoticed", .addressesExhausted: "addresses",
     ]
     for (code, name) in onHosts {
       let file = Repository.root.appending(path: "Tests/Processes/rings/test_\(name).py")

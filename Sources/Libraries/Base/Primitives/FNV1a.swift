@@ -27,10 +27,13 @@ public struct FNV1a: Sendable {
     return hash.value
   }
 
-  /// For tables of names: ignores ASCII case, and folds the well-mixed high bits into the low ones that select a slot.
+  /// The value with its well-mixed high bits folded into the low ones, which select a table's slot.
+  @inlinable @inline(__always) public var slotHash: UInt64 { value ^ (value >> 29) }
+
+  /// For tables of names: ignores ASCII case.
   @inlinable @inline(__always) public static func slotHash(ignoringCase name: Span<UInt8>) -> UInt64 {
     var hash = FNV1a()
     for index in name.indices { hash.add(ASCII.lowercased(name[index])) }
-    return hash.value ^ (hash.value >> 29)
+    return hash.slotHash
   }
 }

@@ -238,6 +238,10 @@ extension Problem.Code {
         .warning, "The node's log or an access log is blocked, or loses lines. Traffic goes on.",
         advice: "Look at the terminal, the reading program or the disk that the message names.",
         remedy: "look at its terminal, its reader or its disk")
+    case .addressesExhausted:
+      Entry(
+        .error, "All virtual addresses are in use, so the names of new services do not resolve.",
+        advice: "Delete ServiceEntries, or names that `mesh-node services absent` lists.")
     case .noEndpoint:
       Entry(
         .error, "A service has no healthy endpoint.",

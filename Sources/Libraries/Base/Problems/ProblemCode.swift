@@ -48,6 +48,7 @@ extension Problem {
     case telemetryExport = "telemetry_export"
     case auditLog = "audit_log"
     case logOutput = "log_output"
+    case addressesExhausted = "addresses_exhausted"
     case noEndpoint = "no_endpoint"
     case replicaUnhealthy = "replica_unhealthy"
     case workloadStopped = "workload_stopped"

@@ -31,6 +31,7 @@ struct CachedPortTable {
   /// The virtual hosts, in unspecified order.
   var virtualHosts: [CachedVirtualHost] { members.values.map(\.virtualHost) }
   var isEmpty: Bool { members.isEmpty }
+  var hasFindings: Bool { !reported.isEmpty }
   var findings: [Finding] { reported.keys.sorted(by: HostName.isMoreSpecific).flatMap { reported[$0] ?? [] } }
 
   /// Replaces the virtual host that has the same name and domains. Returns false if there is none.

@@ -12,22 +12,28 @@ extension ClusterPool {
 
   /// Marks a service's clusters as needed for a client, for every port and subset, even if no route names the service.
   mutating func require(service: Int, client: ClientScope) {
+    for cluster in neededClusters(of: service, for: client) { require(cluster) }
+  }
+
+  mutating func keys(of service: Int, for client: ClientScope) -> [Key] { neededClusters(of: service, for: client).map(\.key) }
+
+  private mutating func neededClusters(of service: Int, for client: ClientScope) -> [DesiredCluster] {
+    let entry = catalog.entries[service]
+    var needed: [DesiredCluster] = []
     if client.isGateway, client.gateway == nil {
-      for gateway in backendTLS.gateways(calling: catalog.entries[service].service.host) {
+      for gateway in backendTLS.gateways(calling: entry.service.host) {
         var own = client
         own.gateway = gateway
-        require(service: service, client: own)
+        needed += neededClusters(of: service, for: own)
       }
     }
     let rule = rule(forService: service, client: client)
     let subsets = [nil] + (rule?.subsets ?? []).map { Optional($0) }
-    for port in catalog.entries[service].service.routedPorts {
-      for subset in subsets { require(desired(service, port: port, subset, rule, client)) }
+    for port in entry.service.routedPorts { needed += subsets.map { desired(service, port: port, $0, rule, client) } }
+    for port in undeclaredPorts(of: entry) {
+      needed += subsets.map { desired(service, port: port, $0, rule, client) }.filter { byKey[$0.key] != nil }
     }
-    for port in undeclaredPorts(of: catalog.entries[service]) {
-      for kept in subsets.map({ desired(service, port: port, $0, rule, client) }) where byKey[kept.key] != nil { require(kept) }
-    }
-    for port in catalog.entries[service].service.udpPorts { require(desired(service, udpPort: port.number, rule, client)) }
+    return needed + entry.service.udpPorts.map { desired(service, udpPort: $0.number, rule, client) }
   }
 
   /// Returns the undeclared ports that routes have used. Their clusters stay, because not all routes record their destinations.

@@ -20,35 +20,33 @@ struct RouteSources {
 struct CompiledRoutes {
   private(set) var tables: [RouteTable] = []
   private(set) var tcp: [TCPRouteTable] = []
-  private(set) var gateways: [GatewayListener] = []
-  private(set) var displacedPorts: [DisplacedPort] = []
+  private(set) var gateways = CompiledGateways()
   /// Clients by the index of their tables.
   private(set) var clients: [ClientScope] = []
-  private var conflicts: [[Finding]] = []
-  private var gatewayFindings: [Finding] = []
-  private var caches: [ClientScope: VirtualHostCache] = [:]
-  private var gatewayCaches: [GatewayClient: VirtualHostCache] = [:]
-
-  private struct GatewayClient: Hashable {
-    let key: String
-    let scope: ClientScope
-  }
+  /// The scope for which each client's tables are compiled; see `TableSharing`.
+  private var scopeOfClient: [ClientScope] = []
+  /// The same without repeats.
+  private(set) var scopes: [ClientScope] = []
+  private var compiled: [ClientScope: ClientTables] = [:]
 
   /// Findings about configuration that has no effect.
   func findings(teams: Set<String>) -> [Finding] {
     var missing = MissingForCallers(teams: teams)
+    let unresolved = compiled.mapValues(\.cache.findings)
     // A gateway has a table of the mesh's routes too, but its requests follow only those of its listeners.
-    for client in clients where !client.isGateway { missing.add(caches[client]?.findings ?? [], in: client.namespace) }
-    return Array(conflicts.joined()) + missing.findings + gatewayFindings
+    for (client, scope) in zip(clients, scopeOfClient) where !client.isGateway {
+      missing.add(unresolved[scope] ?? [], in: client.namespace)
+    }
+    return scopes.flatMap { compiled[$0]?.conflicts ?? [] } + missing.findings + gateways.findings
   }
 
   /// Running totals of the virtual hosts created, and of those compiled eagerly.
   var hostsCompiled: Int { formerly.compiled + allCaches.reduce(0) { $0 + $1.compiled } }
   var hostsWarmed: Int { formerly.warmed + allCaches.reduce(0) { $0 + $1.warmed } }
-  var hostsVisited: Int { allCaches.reduce(0) { $0 + $1.visited } }
-  private var allCaches: [VirtualHostCache] { Array(caches.values) + Array(gatewayCaches.values) }
-  /// The `hostsCompiled` and warmed counts of clients that no longer exist.
-  private var formerly = (compiled: 0, warmed: 0)
+  var hostsVisited: Int { formerly.visited + allCaches.reduce(0) { $0 + $1.visited } }
+  private var allCaches: [VirtualHostCache] { compiled.values.map(\.cache) + Array(gateways.caches.values) }
+  /// The counts of clients that no longer exist.
+  private var formerly = (compiled: 0, warmed: 0, visited: 0)
 
   /// Recompiles whatever these old and new entries affect, and anything else invalidated. The rest is reused.
   mutating func update(
@@ -57,34 +55,25 @@ struct CompiledRoutes {
   ) {
     let before = clients
     assignTables(&local)
-    let isSame = clients == before || reorderTables(of: before)
-    if isSame, edited.isEmpty, invalidation.isNothing { return }
-    let compilers = clients.map { MeshRouteCompiler($0, sources, catalog: pool.catalog) }
-    if !isSame {
-      tables = clients.map { _ in RouteTable(ports: [], fallback: .notFound) }
-      tcp = clients.map { _ in TCPRouteTable() }
-      conflicts = clients.map { _ in [] }
+    if clients == before, edited.isEmpty, invalidation.isNothing { return }
+    let hadClients = !before.isEmpty
+    let turnover = assignScopes(TableSharing(sources, pool), after: before)
+    var invalidation = invalidation
+    for (scope, client) in turnover.heirs {
+      // An edited VirtualService may have applied to this client alone. Its new scope would not see that, so all hosts are visited.
+      let mayHaveLostRoutes = scope != client && !edited.isEmpty
+      invalidation.hostsByClient[scope] = invalidation.hostsByClient[client] ?? (mayHaveLostRoutes ? [] : nil)
     }
-    let moved = reconcileClusters(compilers, isSame ? invalidation : .all, &pool)
+    let compilers = scopes.map { MeshRouteCompiler($0, sources, catalog: pool.catalog) }
+    let departed = turnover.departed.map { MeshRouteCompiler($0, sources, catalog: pool.catalog) }
+    let isAnotherKindOfNode = hadClients == clients.isEmpty || turnover.departed.contains(where: \.isGateway)
+    if isAnotherKindOfNode { invalidation.gateways = true }
+    let moved = reconcileClusters(compilers, departed: departed, isAnotherKindOfNode ? .all : invalidation, &pool)
     let hosts = invalidation.hosts?.union(moved)
-    for (index, compiler) in compilers.enumerated() {
-      let seen = invalidation.hostsByClient[compiler.client]
-      let invalidated = hosts.map { $0.union(seen ?? []) }
-      if isSame, seen == nil, let invalidated,
-        revise(index, compiler, edited, invalidated, invalidation.renamed, sources, &pool)
-      {
-        continue
-      }
-      let peer = peer(of: index) ?? before.first { $0.namespace == compiler.client.namespace }
-      compile(index, compiler, invalidated, peer.flatMap { caches[$0] }, sources, &pool)
-    }
-    if !isSame { forget(caches.filter { !clients.contains($0.key) }) }
-    if invalidation.gateways || invalidation.workloads || !isSame || hosts?.isEmpty != true
-      || edited.contains(where: \.isForGateways)
-    {
-      let delta = invalidation.gateways || !isSame ? nil : hosts.map { GatewayCompiler.Delta(edited: edited, invalidated: $0) }
-      compileGateways(local, hosts, delta, sources, &pool)
-    }
+    updateTables(compilers, departed: turnover.departed, edited, hosts, invalidation, sources, &pool)
+    for scope in turnover.departed { forget(scope) }
+    distributeTables()
+    gateways.update(local, edited, invalidated: hosts, invalidation, sources, &pool)
   }
 
   /// Assigns one route table to each distinct client scope, in workload order.
@@ -103,32 +92,72 @@ struct CompiledRoutes {
     }
   }
 
-  /// Reorders the existing tables if only the order of the clients has changed. Otherwise returns false.
-  private mutating func reorderTables(of before: [ClientScope]) -> Bool {
-    let places = clients.compactMap(before.firstIndex)
-    guard places.count == clients.count, places.count == before.count else { return false }
-    tables = places.map { tables[$0] }
-    tcp = places.map { tcp[$0] }
-    conflicts = places.map { conflicts[$0] }
-    return true
+  /// How the scopes have changed.
+  private struct Turnover {
+    /// The new scopes that have taken over the former tables of a client, with that client.
+    var heirs: [ClientScope: ClientScope] = [:]
+    /// The former scopes of which no client is left.
+    var departed: [ClientScope] = []
   }
 
-  private mutating func forget(_ gone: [ClientScope: VirtualHostCache]) {
-    for (client, old) in gone {
-      caches[client] = nil
-      formerly = (formerly.compiled + old.compiled, formerly.warmed + old.warmed)
+  /// A client that begins or ceases to share a table keeps what was compiled. Only the change that caused this can make its
+  /// tables differ, and that change is applied to them next.
+  private mutating func assignScopes(_ sharing: TableSharing, after before: [ClientScope]) -> Turnover {
+    let formerScopes = scopes
+    let formerScopeOfClient = Dictionary(uniqueKeysWithValues: zip(before, scopeOfClient))
+    scopeOfClient = clients.map(sharing.scope)
+    scopes = scopeOfClient.removingRepeats()
+    var turnover = Turnover()
+    var continued: Set<ClientScope> = []
+    for (client, scope) in zip(clients, scopeOfClient) {
+      guard let former = formerScopeOfClient[client], former != scope else { continue }
+      continued.insert(former)
+      guard compiled[scope] == nil else { continue }
+      compiled[scope] = compiled[former]?.inherited
+      turnover.heirs[scope] = client
+    }
+    let present = Set(scopes)
+    for scope in formerScopes where !present.contains(scope) {
+      if continued.contains(scope) { forget(scope) } else { turnover.departed.append(scope) }
+    }
+    return turnover
+  }
+
+  /// Gives each client the tables of its scope, with the short names of its namespace.
+  private mutating func distributeTables() {
+    tables = []
+    tcp = []
+    for (client, scope) in zip(clients, scopeOfClient) {
+      let own = compiled[scope] ?? ClientTables()
+      var ofRequests = own.http
+      var ofConnections = own.tcp
+      ofRequests.home = HomeNamespace(client.namespace)
+      ofConnections.home = ofRequests.home
+      tables.append(ofRequests)
+      tcp.append(ofConnections)
     }
   }
 
+  private mutating func forget(_ scope: ClientScope) {
+    guard let old = compiled.removeValue(forKey: scope)?.cache else { return }
+    formerly = (formerly.compiled + old.compiled, formerly.warmed + old.warmed, formerly.visited + old.visited)
+  }
+
   /// Reconciles the clusters before destinations are resolved. Returns the hosts whose clusters moved as a result.
-  private func reconcileClusters(_ compilers: [MeshRouteCompiler], _ invalidation: Invalidation, _ pool: inout ClusterPool)
-    -> Set<String>
-  {
-    let hosts = invalidation.hosts.map { invalidation.hostsByClient.values.reduce(into: $0) { $0.formUnion($1) } }
-    if hosts?.isEmpty == true { return [] }
+  private func reconcileClusters(
+    _ compilers: [MeshRouteCompiler], departed: [MeshRouteCompiler], _ invalidation: Invalidation, _ pool: inout ClusterPool
+  ) -> Set<String> {
+    var hosts = invalidation.hosts
+    for seen in invalidation.hostsByClient.values { hosts?.formUnion(seen) }
+    if hosts != nil, let remaining = compilers.first {
+      for compiler in departed { hosts?.formUnion(compiler.hosts(withOtherClustersThan: remaining, &pool)) }
+    }
+    let arrived = Set(compilers.map(\.client).filter { compiled[$0] == nil })
+    if hosts?.isEmpty == true, arrived.isEmpty { return [] }
     pool.beginReconciling(hosts)
     for compiler in compilers {
-      for service in compiler.services(of: hosts) { pool.require(service: service, client: compiler.client) }
+      let services = compiler.services(of: arrived.contains(compiler.client) ? nil : hosts)
+      for service in services { pool.require(service: service, client: compiler.client) }
     }
     if compilers.isEmpty {
       // A node without workloads routes nothing, but commands and the dashboard read endpoints from its clusters.
@@ -140,85 +169,50 @@ struct CompiledRoutes {
     return pool.reconcile()
   }
 
-  /// Rebuilds a client's route table, reusing the parts that are still valid.
-  private mutating func compile(
-    _ index: Int, _ compiler: MeshRouteCompiler, _ invalidated: Set<String>?, _ peer: VirtualHostCache?,
-    _ sources: RouteSources, _ pool: inout ClusterPool
+  /// - Parameter hosts: those that may lead elsewhere than before; nil: all.
+  private mutating func updateTables(
+    _ compilers: [MeshRouteCompiler], departed: [ClientScope], _ edited: [VirtualServiceIndex.Entry], _ hosts: Set<String>?,
+    _ invalidation: Invalidation, _ sources: RouteSources, _ pool: inout ClusterPool
   ) {
-    let opaque = TCPRouteCompiler(compiler, sources)
-    let visible = compiler.named
-    (tables[index], tcp[index]) = caches[compiler.client, default: VirtualHostCache()].sharing(
-      with: peer, invalidated: invalidated
-    ) { cache in
-      (compiler.compile(visible, &cache, pool: &pool), opaque.compile(visible, &cache.tcp, pool: &pool))
-    }
-    conflicts[index] = compiler.virtualServices.findings
-  }
-
-  /// Recompiles only a client's invalidated hosts. Returns false if its tables need a full rebuild.
-  private mutating func revise(
-    _ index: Int, _ compiler: MeshRouteCompiler, _ edited: [VirtualServiceIndex.Entry], _ invalidated: Set<String>,
-    _ renamed: [String: Set<UInt16>], _ sources: RouteSources, _ pool: inout ClusterPool
-  ) -> Bool {
-    if edited.isEmpty && invalidated.isEmpty { return true }
-    guard invalidated.isEmpty || sources.gatewayAPI == nil, renamed.count <= CompilerLimits.renamedHostsMax,
-      caches[compiler.client]?.tcp.hasServerNames(dependingOn: invalidated) == false,
-      let hosts = caches[compiler.client].flatMap({
-        compiler.hosts(decidedBy: edited, invalidated: invalidated, renamed: renamed, $0)
-      })
-    else { return false }
-    let opaque = TCPRouteCompiler(compiler, sources)
-    let peer = peer(of: index).flatMap { caches[$0] }
-    conflicts[index] = compiler.virtualServices.findings
-    return caches[compiler.client, default: VirtualHostCache()].sharing(with: peer, invalidated: invalidated) { cache in
-      compiler.revise(hosts, &tables[index], &cache, pool: &pool) && opaque.revise(hosts, &tcp[index], &cache.tcp, pool: &pool)
-    }
-  }
-
-  /// Returns an earlier client whose caches can be shared, preferably in the same namespace, where names resolve alike.
-  private func peer(of index: Int) -> ClientScope? {
-    let peers = clients[..<index]
-    return peers.first { $0.namespace == clients[index].namespace } ?? peers.first
-  }
-
-  /// - Parameter invalidated: hosts that may lead elsewhere than before; nil: all.
-  private mutating func compileGateways(
-    _ local: [LocalClient], _ invalidated: Set<String>?, _ delta: GatewayCompiler.Delta?, _ sources: RouteSources,
-    _ pool: inout ClusterPool
-  ) {
-    gatewayFindings = []
-    var ports = GatewayPorts(sources.settings)
-    let created = Dictionary(sources.gatewayObjects.map { ($0.key, $0.created) }) { first, _ in first }
-    var known: Set<GatewayClient> = []
-    for (index, gateway) in local.enumerated() where gateway.isGateway {
-      guard let workload = pool.workloads.local[gateway.key] else { continue }
-      let client = GatewayClient(key: gateway.key, scope: gateway.scope)
-      known.insert(client)
-      let compiler = GatewayCompiler(
-        catalog: pool.catalog, virtualServices: sources.virtualServices, settings: sources.settings, compiler: sources.compiler,
-        objects: sources.gatewayObjects,
-        workload: pool.workloads.entries[workload].record, client: gateway.scope, localWorkload: index,
-        delta: gatewayCaches[client]?.knowsAllTables == true ? delta : nil)
-      let servers = compiler.servers()
-      var found = gatewayCaches[client, default: VirtualHostCache()].sharing(with: nil, invalidated: invalidated) { cache in
-        compiler.compile(servers, &cache, pool: &pool, findings: &gatewayFindings)
+    let known = compilers.filter { compiled[$0.client] != nil }
+    let arrived = compilers.filter { compiled[$0.client] == nil }
+    var peers = Peers(departed: departed)
+    for compiler in known + arrived {
+      let scope = compiler.client
+      let seen = invalidation.hostsByClient[scope]
+      let invalidated = hosts.map { $0.union(seen ?? []) }
+      let peer = peers.peer(of: scope).flatMap { compiled[$0]?.cache }
+      let mayRevise = compiled[scope] != nil && seen == nil
+      var own = compiled.removeValue(forKey: scope) ?? ClientTables()
+      var isRevised = false
+      if mayRevise, let invalidated {
+        isRevised = own.revise(
+          compiler, edited: edited, invalidated: invalidated, renamed: invalidation.renamed, peer: peer, sources, &pool)
       }
-      if invalidated != [] { gatewayCaches[client]?.httpRoutes = [:] }
-      if let gatewayAPI = sources.gatewayAPI {
-        let rules = GatewayAPI.HTTPRouteCompiler(
-          gatewayAPI, sources.settings, reusing: gatewayCaches[client]?.httpRoutes ?? [:])
-        let added = compiler.compile(
-          gatewayAPI, owning: sources.owningGateways, beside: servers, rules, pool: &pool, findings: &gatewayFindings)
-        gatewayCaches[client]?.httpRoutes = rules.cache
-        let shared = SharedPorts(addresses: compiler.site.addresses, teams: sources.settings.teams)
-        found = shared.join(found, added)
-      }
-      ports.add(found, of: compiler.workload) { created[$0] ?? sources.gatewayAPI?.created[$0] }
+      if !isRevised { own.compile(compiler, invalidated: invalidated, peer: peer, sources, &pool) }
+      compiled[scope] = own
+      peers.add(scope)
     }
-    ports.settle()
-    gateways = ports.listeners
-    displacedPorts = ports.displaced
-    gatewayFindings += ports.findings
-    gatewayCaches = gatewayCaches.filter { known.contains($0.key) }
+  }
+}
+
+/// Chooses the scope whose compiled virtual hosts another one may take over, so that equal ones are stored once.
+private struct Peers {
+  private let departed: [ClientScope]
+  private var first: ClientScope?
+  private var firstOfNamespace: [String: ClientScope] = [:]
+
+  /// - Parameter departed: the scopes that have just lost their clients, perhaps to a new scope that has the same routes.
+  init(departed: [ClientScope]) { self.departed = departed }
+
+  /// Notes a scope whose tables are up to date.
+  mutating func add(_ scope: ClientScope) {
+    if first == nil { first = scope }
+    if firstOfNamespace[scope.namespace] == nil { firstOfNamespace[scope.namespace] = scope }
+  }
+
+  /// Prefers the same namespace, where names resolve alike.
+  func peer(of scope: ClientScope) -> ClientScope? {
+    firstOfNamespace[scope.namespace] ?? departed.first { $0.namespace == scope.namespace } ?? departed.first ?? first
   }
 }

@@ -2,6 +2,19 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
+/// Secrets by `namespace/name`.
+struct SecretTable {
+  private var secrets: [String: Secret] = [:]
+
+  init(_ objects: [StoredObject]) {
+    for stored in objects {
+      if case .secret(let secret) = stored.object.spec { secrets["\(stored.key.namespace)/\(stored.key.name)"] = secret }
+    }
+  }
+
+  subscript(_ name: String) -> Secret? { secrets[name] }
+}
+
 /// Resolves the `credentialName` of Istio Gateway servers to Secrets in the gateway workload's namespace.
 struct CredentialIndex {
   struct Credential {
@@ -10,31 +23,22 @@ struct CredentialIndex {
     var authorities: [UInt8]?
   }
 
-  private var secrets: [String: Secret] = [:]
+  private let secrets: SecretTable
   private let namespace: String
-  /// Whether names include a namespace, falling back to the Secret of that name in the gateway's namespace.
-  private let fallsBack: Bool
+  /// An Ingress's names include its namespace, and fall back to the Secret of that name in the gateway's.
+  private let isOfIngress: Bool
 
-  init(_ objects: [StoredObject], namespace: String) {
-    for stored in objects where stored.key.namespace == namespace {
-      if case .secret(let secret) = stored.object.spec { secrets[stored.key.name] = secret }
-    }
+  init(_ secrets: SecretTable, namespace: String, isOfIngress: Bool = false) {
+    self.secrets = secrets
     self.namespace = namespace
-    fallsBack = false
+    self.isOfIngress = isOfIngress
   }
 
-  /// Creates an index for Ingresses, which looks for a Secret in the Ingress's namespace and then in the gateway's.
-  init(ofIngressesIn objects: [StoredObject], gateway namespace: String) {
-    for stored in objects {
-      if case .secret(let secret) = stored.object.spec { secrets["\(stored.key.namespace)/\(stored.key.name)"] = secret }
-    }
-    self.namespace = namespace
-    fallsBack = true
-  }
+  private func named(_ name: String) -> Secret? { secrets[isOfIngress ? name : "\(namespace)/\(name)"] }
 
   private func secret(_ name: String) -> Secret? {
-    if let found = secrets[name] { return found }
-    guard fallsBack, let slash = name.firstIndex(of: "/") else { return nil }
+    if let found = named(name) { return found }
+    guard isOfIngress, let slash = name.firstIndex(of: "/") else { return nil }
     return secrets[namespace + name[slash...]]
   }
 
@@ -51,27 +55,31 @@ struct CredentialIndex {
   }
 
   /// The CA certificates from the Secret `<name>-cacert`, or else from the Secret `name`.
-  func authorities(named name: String) -> [UInt8]? { (secrets["\(name)-cacert"] ?? secrets[name])?.authorities }
+  func authorities(named name: String) -> [UInt8]? { (named("\(name)-cacert") ?? named(name))?.authorities }
 }
 
 /// Resolves the `credentialName` of DestinationRules to credentials in the calling workload's namespace.
 struct ClientCredentials {
   /// A credential's PEM strings, shared by all clusters that use it.
-  private struct Texts {
+  private final class Texts: Sendable {
     let authorities: String?
     let certificateChain: String?
     let privateKey: String?
+
+    init(_ secret: Secret) {
+      authorities = secret.authorities.map { PEMText($0).inline }
+      certificateChain = secret.certificateChain.map { PEMText($0).inline }
+      privateKey = secret.privateKey.map { PEMText($0).inline }
+    }
   }
 
-  private var secrets: [String: Texts] = [:]
+  /// Most Secrets are those of servers, so their texts are made only when a rule asks for them.
+  private var secrets: [String: Lazy<Texts>] = [:]
 
   init(_ objects: [StoredObject] = []) {
-    func text(_ bytes: [UInt8]?) -> String? { bytes.map { PEMText($0).inline } }
     for stored in objects {
       guard case .secret(let secret) = stored.object.spec else { continue }
-      secrets["\(stored.key.namespace)/\(stored.key.name)"] = Texts(
-        authorities: text(secret.authorities), certificateChain: text(secret.certificateChain),
-        privateKey: text(secret.privateKey))
+      secrets["\(stored.key.namespace)/\(stored.key.name)"] = Lazy { Texts(secret) }
     }
   }
 
@@ -85,7 +93,8 @@ struct ClientCredentials {
       return nil
     }
     let full = "\(client.namespace)/\(name)"
-    guard let authorities = secrets["\(full)-cacert"]?.authorities ?? secrets[full]?.authorities else { return nil }
+    let own: Texts? = secrets[full]?.value
+    guard let authorities = secrets["\(full)-cacert"]?.value.authorities ?? own?.authorities else { return nil }
     let names = written.subjectAltNames.isEmpty ? entryNames : written.subjectAltNames
     switch written.mode {
     case .simple:
@@ -93,7 +102,7 @@ struct ClientCredentials {
         serverName: written.sni, subjectAltNames: names, caCertificates: authorities,
         insecureSkipVerify: written.insecureSkipVerify)
     case .mutual:
-      guard let chain = secrets[full]?.certificateChain, let key = secrets[full]?.privateKey else { return nil }
+      guard let chain = own?.certificateChain, let key = own?.privateKey else { return nil }
       return .mutual(
         serverName: written.sni, subjectAltNames: names, caCertificates: authorities,
         clientCertificate: chain, privateKey: key,

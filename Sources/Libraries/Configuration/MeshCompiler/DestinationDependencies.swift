@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// The destinations that compiled routes depend on. The routes stay valid while each resolves to the same result.
 struct DestinationDependencies: Sendable {

@@ -17,6 +17,8 @@ struct DestinationRuleIndex: Sendable {
     let findings: [Finding]
 
     var isSpecial: Bool { !clientLabelKeys.isEmpty || !findings.isEmpty || rules.contains(where: \.usesCredentials) }
+
+    func singledOut(in place: Place) -> [String] { [place.namespace] + rules.flatMap(\.exportTo.namedNamespaces) }
   }
 
   @Shared private var settings: MeshSettings
@@ -25,6 +27,8 @@ struct DestinationRuleIndex: Sendable {
   private var byNamespace: [String: HostIndex<[Merged]>] = [:]
   /// The groups that depend on client labels or Secrets, or that have findings.
   private var special: [Place: Group] = [:]
+  /// The namespaces that have rules, which outrank others for their own clients, or that rules are exported to.
+  private(set) var singledOut = CountedSet<String>()
 
   init(settings: MeshSettings) { self.settings = settings }
 
@@ -57,6 +61,8 @@ struct DestinationRuleIndex: Sendable {
     }
     for (place, found) in members {
       let group = found.isEmpty ? nil : group(found.sorted(by: VersionedObject.isOlder), host: place.host)
+      singledOut.remove(groups[place]?.singledOut(in: place) ?? [])
+      singledOut.insert(group?.singledOut(in: place) ?? [])
       groups[place] = group
       special[place] = group.flatMap { $0.isSpecial ? $0 : nil }
       byNamespace[place.namespace, default: HostIndex()][place.host] = group?.rules

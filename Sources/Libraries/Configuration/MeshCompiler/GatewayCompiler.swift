@@ -9,6 +9,7 @@ struct GatewayCompiler {
   @Shared var settings: MeshSettings
   let compiler: RouteCompiler
   let objects: [StoredObject]
+  let secrets: SecretTable
   let workload: WorkloadRecord
   let client: ClientScope
   /// Index into `MeshSnapshot.localWorkloads`.
@@ -30,12 +31,16 @@ struct GatewayCompiler {
     let kind: Kind
     var gateways: [String] = []
     var servers: [Item] = []
+
+    /// The servers of one Gateway come one after the other.
+    mutating func append(_ item: Item) {
+      if servers.last?.gateway != item.gateway { gateways.append("\(item.gateway.namespace)/\(item.gateway.name)") }
+      servers.append(item)
+    }
   }
 
   func credentials(of gateway: ObjectKey) -> CredentialIndex {
-    IngressRules.made(gateway)
-      ? CredentialIndex(ofIngressesIn: objects, gateway: workload.namespace)
-      : CredentialIndex(objects, namespace: workload.namespace)
+    CredentialIndex(secrets, namespace: workload.namespace, isOfIngress: IngressRules.made(gateway))
   }
 
   var site: GatewaySite {
@@ -118,14 +123,10 @@ struct GatewayCompiler {
       return drop("port \(place.port) is not opened: it is \(owner)")
     }
     let kind: Listener.Kind = server.protocol.isPlaintextHTTP ? .http : server.protocol.needsTLS ? .tls : .tcp
-    var listener = listeners[place] ?? Listener(kind: kind)
-    if listener.kind != kind || kind == .tcp && !listener.servers.isEmpty {
-      return drop("port \(place.name) is already open for \(listener.kind.rawValue) by \(listener.gateways[0])")
+    if let open = listeners[place], open.kind != kind || kind == .tcp {
+      return drop("port \(place.name) is already open for \(open.kind.rawValue) by \(open.gateways[0])")
     }
-    let name = "\(key.namespace)/\(key.name)"
-    if !listener.gateways.contains(name) { listener.gateways.append(name) }
-    listener.servers.append((key, server))
-    listeners[place] = listener
+    listeners[place, default: Listener(kind: kind)].append((key, server))
   }
 
   /// Servers with different addresses, or sockets, share nothing (Istio, `bind`). The gateway's own address is opened anyway.
@@ -159,8 +160,9 @@ struct GatewayCompiler {
     var rules: [String: [VirtualServiceIndex.Entry]] = [:]
     let servers = listener.servers.map { ServerHosts($0, among: all, teams: settings.teams) }
     let isDivided = servers.contains { !$0.withheld.isEmpty }
+    let serversByGateway = Dictionary(grouping: servers, by: \.gateway)
     for entry in delta?.edited ?? entries(on: listener.gateways) {
-      let own = hosts(of: entry, on: servers)
+      let own = hosts(of: entry, on: entry.gateways.flatMap { serversByGateway[$0] ?? [] })
       // A host excluded from a team's wildcard needs a virtual host even without routes, or the wildcard would serve it.
       for host in isDivided ? Array(Set(own + withheld(from: entry, within: own, on: servers))) : own {
         rules[host, default: []].append(entry)

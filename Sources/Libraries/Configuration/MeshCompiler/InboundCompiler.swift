@@ -77,7 +77,7 @@ extension Sidecar.Ingress {
     of record: WorkloadRecord, speaks: PortProtocol, cluster: Int, _ settings: MeshSettings
   ) -> WorkloadListener {
     let tls = tls.map {
-      ServerTLS($0, credentials: CredentialIndex([], namespace: ""), defaults: settings.snapshot.tlsDefaults)
+      ServerTLS($0, credentials: CredentialIndex(SecretTable([]), namespace: ""), defaults: settings.snapshot.tlsDefaults)
     }
     return WorkloadListener(
       bind: bind ?? record.address, port: port.number, role: .inbound(speaks: speaks, cluster: cluster, tls: tls))

@@ -10,8 +10,10 @@ struct Invalidation {
   var workloads = false
   /// Whether the gateways' listeners or the set of gateway workloads have changed.
   var gateways = false
+  /// Whether the Gateway API's routes may compile to other rules although they have not changed.
+  var routeRules = false
 
-  static let all = Invalidation(hosts: nil, gateways: true)
+  static let all = Invalidation(hosts: nil, gateways: true, routeRules: true)
   static let nothing = Invalidation()
 
   var isNothing: Bool { hosts?.isEmpty == true && hostsByClient.isEmpty && !workloads && !gateways }

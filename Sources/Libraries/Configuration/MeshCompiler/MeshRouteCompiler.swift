@@ -88,6 +88,15 @@ final class MeshRouteCompiler {
     return seen + routed.filter { !isVisible($0) }.sorted()
   }
 
+  /// The hosts for which this client needs clusters that the other one does not.
+  func hosts(withOtherClustersThan other: MeshRouteCompiler, _ pool: inout ClusterPool) -> Set<String> {
+    let common = Set(other.services(of: nil))
+    let own = services(of: nil).filter { service in
+      !common.contains(service) || pool.keys(of: service, for: client) != pool.keys(of: service, for: other.client)
+    }
+    return catalog.withAliases(Set(own.map { catalog.entries[$0].service.host }))
+  }
+
   /// Recompiles these hosts' routes in place. Returns false if the table needs a full rebuild.
   func revise(_ hosts: [RevisedHost], _ table: inout RouteTable, _ cache: inout VirtualHostCache, pool: inout ClusterPool)
     -> Bool
@@ -192,16 +201,25 @@ final class MeshRouteCompiler {
     of service: Service, client: ClientScope, domain: String, _ catalog: ServiceCatalog
   ) -> [String] {
     let aliases = catalog.aliases(ofHost: service.host, seenFrom: client.namespace)
-    return ([service] + aliases).flatMap { domains(of: $0, client: client, domain: domain) }
+    return ([service] + aliases).flatMap { domains(of: $0, seenFrom: client.namespace, domain: domain) }
   }
 
-  private static func domains(of service: Service, client: ClientScope, domain: String) -> [String] {
+  private static func domains(of service: Service, seenFrom namespace: String, domain: String) -> [String] {
     var names = [service.host]
     let suffix = ".\(service.namespace).svc.\(domain)"
     if service.host.hasSuffix(suffix) {
       let short = String(service.host.dropLast(suffix.utf8.count))
       names += ["\(short).\(service.namespace).svc", "\(short).\(service.namespace)"]
-      if service.namespace == client.namespace { names.append(short) }
+      // Only a ServiceEntry has a short name of several labels or with a wildcard, and its namespace has a table of its own.
+      let isLabel = !short.utf8.contains(ASCII.dot) && !short.hasPrefix("*")
+      if isLabel {
+        names.append(HomeNamespace.storedName(short, in: service.namespace))
+      } else if service.namespace == namespace {
+        names.append(short)
+      }
+    } else if !service.host.utf8.contains(ASCII.dot), !service.host.hasPrefix("*") {
+      // A ServiceEntry's host without a dot competes with the short names of its namespace.
+      names.append(HomeNamespace.storedName(service.host, in: service.namespace))
     }
     return names + service.addresses.flatMap(VirtualAddress.names)
   }

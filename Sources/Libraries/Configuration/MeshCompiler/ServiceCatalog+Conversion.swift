@@ -17,6 +17,7 @@ extension ServiceCatalog {
           return Service.Port(number: $0.port, name: $0.name, protocol: spoken)
         }, addresses: reach == nil ? service.clusterIPs : [])
       compiled.udpPorts = service.ports.filter(\.isUDP).map(Service.UDPPort.init)
+      compiled.allocatesAddress = compiled.addresses.isEmpty
       compiled.isHeadless = service.isHeadless
       compiled.isDualStack = service.wantsIPv6
       compiled.isExternal = service.externalName != nil

@@ -34,6 +34,8 @@ struct ServiceCatalog {
   private(set) var addressless: Set<Int> = []
   /// The routes to manually configured endpoints, keyed by their target.
   private(set) var writtenRoutes: [WrittenRoute.Target: [WrittenRoute]] = [:]
+  /// See `TableSharing`.
+  private(set) var singledOut = CountedSet<String>()
   let teams: Set<String>
 
   init(teams: Set<String> = []) { self.teams = teams }
@@ -75,6 +77,7 @@ struct ServiceCatalog {
     for name in entry.resolvedNames { byResolvedName[name, default: []].append(entry.id) }
     for address in entry.memberAddresses { byMemberAddress[address, default: []].append(entry.id) }
     if entry.service.isAddressless { addressless.insert(index) }
+    singledOut.insert(entry.singledOut)
     for route in entry.writtenRoutes { writtenRoutes[route.target, default: []].append(route) }
   }
 
@@ -87,6 +90,7 @@ struct ServiceCatalog {
     for name in entry.resolvedNames { byResolvedName.remove(entry.id, at: name) }
     for address in entry.memberAddresses { byMemberAddress.remove(entry.id, at: address) }
     if entry.service.isAddressless { addressless.remove(index) }
+    singledOut.remove(entry.singledOut)
     for route in entry.writtenRoutes { writtenRoutes.remove(route, at: route.target) }
   }
 

@@ -38,6 +38,7 @@ extension SnapshotCompiler {
       changedRoutes = []
     }
     var invalidation = Invalidation.nothing
+    let haveDefinitionsChanged = !changedDefinitions.isEmpty
     let patterns = changedDestinationRules.isEmpty ? [] : pool.update(destinationRules: changedDestinationRules, objects)
     let services =
       definitions.hasChanges || sharedServices.hasChanges || !changedDefinitions.isEmpty ? updateCatalog(&invalidation) : []
@@ -70,18 +71,11 @@ extension SnapshotCompiler {
       pool.use(credentials: ClientCredentials(objects.oldestFirst(.secret).map(\.stored)))
       invalidation.add(hosts: pool.catalog.hosts(coveredBy: pool.destinationRules.hostsWithCredentials))
     }
-    let areRoutesAlone = changed.subtracting([.policies, .telemetry]).isEmpty
-    if areRoutesAlone, changedRoutes.isEmpty { return invalidation }
-    let wereOfGateways = changedRoutesAreOfGateways
-    guard updateGatewayAPI() else { return invalidation }
-    invalidation.gateways = true
-    return areRoutesAlone && wereOfGateways && changedRoutesAreOfGateways ? invalidation : .all
-  }
-
-  /// Whether the changed routes affect only gateways, and no mesh route table.
-  private var changedRoutesAreOfGateways: Bool {
-    guard let gatewayAPI else { return false }
-    return !gatewayAPI.meshAttachments.values.joined().contains { changedRoutes.contains(gatewayAPI.routes[$0.route].key) }
+    let areNamedHostsChanged = invalidation.hosts.map { gatewayAPI?.namedHosts.isDisjoint(with: $0) == false } ?? true
+    let areServicesConcerned = haveDefinitionsChanged || changed.contains(.catalog) && areNamedHostsChanged
+    let areObjectsConcerned = !changedRoutes.isEmpty || !changed.isDisjoint(with: [.gateways, .secrets, .gatewayAPI])
+    if areServicesConcerned || areObjectsConcerned { updateGatewayAPI(&invalidation) }
+    return invalidation
   }
 
   /// Invalidates destinations that a Sidecar hides, since they have clusters only while a VirtualService routes to them.
@@ -119,11 +113,11 @@ extension SnapshotCompiler {
     pool.use(sidecars: other)
   }
 
-  /// Rebuilds the Gateway API topology, or returns false if that API is unused. Its routes do not track their dependencies, so
-  /// any change may affect them.
-  private mutating func updateGatewayAPI() -> Bool {
+  /// Rebuilds the Gateway API topology, and invalidates the gateways and whatever else it decides.
+  private mutating func updateGatewayAPI(_ invalidation: inout Invalidation) {
     let isUsed = objects.kinds.contains { $0.group == GatewayAPI.group }
-    if !isUsed && gatewayAPI == nil { return false }
+    if !isUsed && gatewayAPI == nil { return }
+    let former = (topology: gatewayAPI, backendTLS: pool.backendTLS)
     let unread: [ObjectKind] = [.virtualService, .destinationRule, .authorizationPolicy, .securityPolicy, .envoyFilter]
     let relevant = objects.oldestFirst(objects.kinds.subtracting(unread)).map(\.stored)
     gatewayAPI =
@@ -133,7 +127,17 @@ extension SnapshotCompiler {
     pool.use(
       backendTLS: GatewayAPI.BackendTLSTable(
         gatewayAPI?.policies ?? [], gatewayAPI?.backendCertificates ?? [:], domain: settings.domain))
-    return true
+    invalidation.gateways = true
+    let areRoutesAlone = changed.subtracting([.policies, .telemetry]).isEmpty
+    if !areRoutesAlone { invalidation.routeRules = true }
+    invalidation.add(hosts: pool.catalog.withAliases(pool.backendTLS.hosts(differingFrom: former.backendTLS)))
+    for topology in [former.topology, gatewayAPI].compactMap(\.self) {
+      let isConcerned = topology.meshAttachments.values.joined().contains {
+        !areRoutesAlone || changedRoutes.contains(topology.routes[$0.route].key)
+      }
+      // Routes of services do not record their destinations.
+      if isConcerned { invalidation = .all }
+    }
   }
 
   /// Finds the Gateways that have gateway workloads of their own, on any node, running or down. Returns whether they have changed.

@@ -137,7 +137,7 @@ public struct SnapshotCompiler: Sendable {
     work = CompileWork(pool, routes).since(before)
     let workloads = pool.workloads
     var (own, inbound, conflicts) = localWorkloads()
-    var gateways = routes.gateways
+    var gateways = routes.gateways.listeners
     var leaving = access.apply(to: &own, &gateways, workloads, pool.catalog)
     telemetry.apply(to: &own, gateways, workloads, pool.catalog)
     routePatches.apply(to: &own, &gateways, local, objects, &pool)
@@ -219,7 +219,7 @@ public struct SnapshotCompiler: Sendable {
   }
 
   /// The ports that a gateway could not open because another gateway on this node has them, as of the last compilation.
-  public var displacedPorts: [DisplacedPort] { routes.displacedPorts }
+  public var displacedPorts: [DisplacedPort] { routes.gateways.displacedPorts }
   public var movingAddresses: [GatewayVIP] { gatewayAPI?.movingAddresses ?? [] }
 
   /// The services that a namespace sees.

@@ -229,8 +229,3 @@ extension TCPRouteCompiler {
   }
 
 }
-
-extension PortProtocol {
-  /// Whether the port is explicitly declared as HTTP, so that TCP and TLS rules do not apply to it.
-  var isDeclaredHTTP: Bool { isHTTP && self != .auto }
-}

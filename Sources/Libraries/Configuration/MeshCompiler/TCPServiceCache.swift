@@ -93,7 +93,7 @@ struct TCPServiceCache {
     }
     guard tables[port, default: CachedTCPTable(port: port, services: [])].put(service, as: host) else { return false }
     if tables[port]?.isEmpty == true { tables[port] = nil }
-    routes.ports.put(tables[port]?.table, port: port, by: \.port)
+    routes.sharedPorts.put(tables[port]?.table, port: port, by: \.port)
     return true
   }
 

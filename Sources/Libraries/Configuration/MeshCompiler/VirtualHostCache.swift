@@ -34,6 +34,12 @@ struct VirtualHostCache {
   /// Hosts whose destinations may have changed since the virtual hosts were cached. Nil means all hosts.
   private var invalidated: Set<String>? = []
 
+  mutating func resetCounts() {
+    compiled = 0
+    warmed = 0
+    visited = 0
+  }
+
   /// Begins a compilation of all virtual hosts: those that are not used until `end` are forgotten.
   mutating func begin() {
     last = known
@@ -103,7 +109,8 @@ struct VirtualHostCache {
 
   /// The findings of the virtual hosts in tables, by port.
   var findings: [Finding] {
-    tables.keys.sorted { ($0.port, $0.scope) < ($1.port, $1.scope) }.flatMap { tables[$0]?.findings ?? [] }
+    let reporting = tables.filter(\.value.hasFindings)
+    return reporting.sorted { ($0.key.port, $0.key.scope) < ($1.key.port, $1.key.scope) }.flatMap(\.value.findings)
   }
 
   /// Returns a port's cached table, updated for the virtual hosts that have changed.

@@ -24,8 +24,8 @@ extension VirtualServiceIndex {
     let delegates: Set<ObjectKey>
     /// The client label keys that any match tests.
     let clientLabelKeys: Set<String>
-    /// Whether any match has a condition on the source workload.
-    let dependsOnClient: Bool
+    /// The client namespaces that any match tests.
+    let sourceNamespaces: Set<String>
     /// Whether any match applies to mesh traffic on port 80 (`ruledPort`).
     private let matchesRuledPort: Bool
 
@@ -53,19 +53,19 @@ extension VirtualServiceIndex {
       self.findings = findings
       self.delegates = delegates
       var keys: Set<String> = []
-      var asksNamespace = false
+      var namespaces: Set<String> = []
       for rule in http {
         for match in rule.route.match {
           if !match.sourceLabels.isEmpty { keys.formUnion(match.sourceLabels.keys) }
-          if !match.sourceNamespace.isEmpty { asksNamespace = true }
+          if !match.sourceNamespace.isEmpty { namespaces.insert(match.sourceNamespace) }
         }
       }
       for match in service.tcp.flatMap(\.match) + service.tls.flatMap(\.match).map(\.conditions) {
         keys.formUnion(match.sourceLabels.keys)
-        if !match.sourceNamespace.isEmpty { asksNamespace = true }
+        if !match.sourceNamespace.isEmpty { namespaces.insert(match.sourceNamespace) }
       }
       clientLabelKeys = keys
-      dependsOnClient = asksNamespace || !keys.isEmpty
+      sourceNamespaces = namespaces
       matchesRuledPort = http.lazy.flatMap(\.route.match).contains { match in
         match.port == Self.ruledPort && (match.gateways.isEmpty || match.gateways.contains(GatewayName.mesh))
       }
@@ -94,6 +94,8 @@ extension VirtualServiceIndex {
       return found
     }
 
+    /// Whether any match has a condition on the source workload.
+    var dependsOnClient: Bool { !sourceNamespaces.isEmpty || !clientLabelKeys.isEmpty }
     var isForMesh: Bool { gateways.contains(GatewayName.mesh) }
     var isForGateways: Bool { gateways.contains { $0 != GatewayName.mesh } }
     /// Whether the VirtualService has `tcp` or `tls` routes.

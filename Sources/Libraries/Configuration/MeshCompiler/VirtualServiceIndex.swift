@@ -11,8 +11,10 @@ struct VirtualServiceIndex: Sendable {
   private(set) var byGateway: [String: [Entry]] = [:]
   /// The mesh VirtualServices, keyed by the destination hosts of their routes.
   private(set) var byDestination: [String: [Entry]] = [:]
-  /// For each client label key, the number of entries that match on it.
-  private var labelKeys: [String: Int] = [:]
+  /// The keys of the client labels that entries match on.
+  private var labelKeys = CountedSet<String>()
+  /// See `TableSharing`.
+  private(set) var singledOut = CountedSet<String>()
   /// The entries that have validation findings.
   private var reporting: [ObjectKey: Entry] = [:]
   /// Hosts that more than one object names.
@@ -24,7 +26,7 @@ struct VirtualServiceIndex: Sendable {
 
   init(settings: MeshSettings) { self.settings = settings }
 
-  var clientLabelKeys: Set<String> { Set(labelKeys.keys) }
+  var clientLabelKeys: Set<String> { labelKeys.elements }
   var findings: [Finding] { reporting.values.sorted(by: Entry.isOlder).flatMap(\.findings) }
 
   func isCurrent(_ entry: Entry) -> Bool { byKey[entry.key] === entry }
@@ -68,10 +70,8 @@ struct VirtualServiceIndex: Sendable {
     }
     for entry in gone {
       reporting[entry.key] = nil
-      for key in entry.clientLabelKeys {
-        let count = (labelKeys[key] ?? 1) - 1
-        labelKeys[key] = count > 0 ? count : nil
-      }
+      labelKeys.remove(entry.clientLabelKeys)
+      singledOut.remove(entry.singledOut)
       for host in entry.meshDestinations(domain: settings.domain) {
         byDestination[host]?.removeAll { $0 === entry }
         if byDestination[host]?.isEmpty == true { byDestination[host] = nil }
@@ -98,7 +98,8 @@ struct VirtualServiceIndex: Sendable {
     }
     for entry in made {
       if !entry.findings.isEmpty { reporting[entry.key] = entry }
-      for key in entry.clientLabelKeys { labelKeys[key, default: 0] += 1 }
+      labelKeys.insert(entry.clientLabelKeys)
+      singledOut.insert(entry.singledOut)
       for host in entry.meshDestinations(domain: settings.domain) { byDestination[host, default: []].append(entry) }
       if entry.isForMesh {
         for host in Set(entry.hosts) {

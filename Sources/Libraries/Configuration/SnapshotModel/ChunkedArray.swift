@@ -50,7 +50,18 @@ public struct ChunkedArray<Element: Sendable>: RandomAccessCollection, Sendable 
 }
 
 /// Comparison skips the chunks that both arrays share.
-extension ChunkedArray: Equatable where Element: Equatable {}
+extension ChunkedArray: Equatable where Element: Equatable {
+  /// The elements that a later copy has changed, moved or removed.
+  package func elements(notAtTheSameIndexIn later: Self) -> [Element] {
+    var found: [Element] = []
+    for (number, chunk) in chunks.enumerated() {
+      let other: [Element] = number < later.chunks.count ? later.chunks[number] : []
+      if chunk == other { continue }
+      for (index, element) in chunk.enumerated() where index >= other.count || other[index] != element { found.append(element) }
+    }
+    return found
+  }
+}
 
 extension ChunkedArray: ExpressibleByArrayLiteral {
   public init(arrayLiteral elements: Element...) { self.init(elements) }

@@ -15,6 +15,8 @@ public struct NameIndex: Sendable {
   /// The slots, for open addressing with linear probing. Their count is a power of two, and at most half are used.
   private var slots = ChunkedArray(repeatElement(Slot(), count: 8))
   public private(set) var count = 0
+  /// Set in the copy that a table of the mesh hands out. Its short names come before all others.
+  public internal(set) var home: HomeNamespace?
 
   /// Later duplicates of a key are ignored: the first writer owns a name.
   public init(_ pairs: [(key: [UInt8], value: Int)] = []) {
@@ -22,10 +24,21 @@ public struct NameIndex: Sendable {
     for pair in pairs where self[pair.key] == nil { set(pair.key, to: pair.value) }
   }
 
-  /// Keys (lower case) and values in no order.
-  public var pairs: [(key: [UInt8], value: Int)] { slots.filter { $0.value >= 0 }.map { ($0.name, Int($0.value)) } }
+  /// Keys (lower case) and values in no order, as the clients of `home` write them.
+  public var pairs: [(key: [UInt8], value: Int)] {
+    let stored: [(key: [UInt8], value: Int)] = slots.filter { $0.value >= 0 }.map { ($0.name, Int($0.value)) }
+    guard let home else { return stored }
+    let written = Set(stored.compactMap { home.writtenName(of: $0.key) })
+    return written.compactMap { name in self[name].map { (key: name, value: $0) } }
+  }
 
-  public subscript(_ name: Span<UInt8>) -> Int? {
+  public subscript(_ name: Span<UInt8>) -> Int? { value(of: name, from: home) }
+
+  @inline(__always) func value(of name: Span<UInt8>, from home: HomeNamespace?) -> Int? {
+    if let home, let hash = home.hash(completing: name) {
+      if let own = value(ofShortName: name, hash, in: home) { return own }
+      if HomeNamespace.isStoredName(name) { return nil }
+    }
     let value = find(name, Self.hash(name)).value
     return value < 0 ? nil : Int(value)
   }
@@ -79,6 +92,18 @@ public struct NameIndex: Sendable {
     while true {
       let slot = slots[place]
       if slot.value < 0 || slot.hash == hash && Self.equal(slot.name, name) { return (place, slot.value) }
+      place = (place + 1) & mask
+    }
+  }
+
+  /// Looks up the name followed by the suffix of `home`, without joining the two.
+  @inline(__always) private func value(ofShortName name: Span<UInt8>, _ hash: UInt32, in home: HomeNamespace) -> Int? {
+    let mask = slots.count - 1
+    var place = Int(hash) & mask
+    while true {
+      let slot = slots[place]
+      if slot.value < 0 { return nil }
+      if slot.hash == hash, home.isCompletion(slot.name, of: name) { return Int(slot.value) }
       place = (place + 1) & mask
     }
   }

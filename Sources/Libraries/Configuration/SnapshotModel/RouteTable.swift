@@ -2,8 +2,10 @@ import Primitives
 
 /// Virtual hosts by port and host name: what one source workload, or one gateway port, can reach.
 public struct RouteTable: Sendable {
-  /// Sorted by port.
+  /// Sorted by port. Clients of several namespaces may share them; `port(at:)` adds the short names of `home`.
   public var ports: [PortTable]
+  /// The namespace of the clients; nil at a gateway.
+  public package(set) var home: HomeNamespace?
   /// The treatment of a host that no virtual host claims.
   public var fallback: Fallback
 
@@ -50,13 +52,14 @@ public struct RouteTable: Sendable {
   ///
   /// - Parameter index: of the port in `ports`.
   public func virtualHost(for host: Span<UInt8>, onPort index: Int) -> Int? {
-    ports[index].exact[host] ?? ports[index].suffixes.value(for: host)
+    ports[index].exact.value(of: host, from: home) ?? ports[index].suffixes.value(for: host)
   }
 }
 
 public struct VirtualHost: Sendable {
   /// `reviews.default.svc.cluster.local:9080`, Istio's naming.
   public var name: String
+  /// As the table stores them; `PortTable.domains(of:)` gives those that a client writes.
   public var domains: [String]
   /// The routes, compiled when a request first needs them: most hosts of a large mesh are never called from a node.
   public var content: Lazy<HostRoutes>

@@ -2,14 +2,19 @@ import Primitives
 
 /// Destinations of connections that are not read as HTTP, by port and host: what one source workload can reach.
 public struct TCPRouteTable: Sendable {
-  /// Sorted by port.
-  public var ports: [PortTable]
+  /// Sorted by port. Clients of several namespaces may share them.
+  package var sharedPorts: [PortTable]
+  /// The namespace of the clients.
+  package var home: HomeNamespace?
+
+  /// Sorted by port, with the short names of the clients' namespace.
+  public var ports: LazyMapSequence<[PortTable], PortTable> { sharedPorts.lazy.map { [home] in $0.seen(from: home) } }
 
   /// REGISTRY_ONLY: a connection that is not recognized as one to a service is closed.
   public var isRegistryOnly: Bool
 
   public init(ports: [PortTable] = [], isRegistryOnly: Bool = false) {
-    self.ports = ports
+    sharedPorts = ports
     self.isRegistryOnly = isRegistryOnly
   }
 
@@ -96,5 +101,5 @@ public struct TCPRouteTable: Sendable {
     public var hasEntries: Bool { counts.entries > 0 }
   }
 
-  public func port(_ number: UInt16) -> PortTable? { ports.first { $0.port == number } }
+  public func port(_ number: UInt16) -> PortTable? { sharedPorts.first { $0.port == number }?.seen(from: home) }
 }

@@ -37,7 +37,7 @@ public struct WorkloadListener: Sendable, Hashable {
     switch role {
     case .proxy, .http: true
     case .tcp, .tls: false
-    case .inbound(let speaks, _, let tls): tls == nil && speaks.isHTTP && speaks != .auto
+    case .inbound(let speaks, _, let tls): tls == nil && speaks.isDeclaredHTTP
     }
   }
 }

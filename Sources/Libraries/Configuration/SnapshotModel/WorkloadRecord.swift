@@ -86,6 +86,8 @@ public enum PortProtocol: String, Sendable, Hashable, Codable {
   case grpcWeb = "grpc-web"
   /// Whether requests on the port are routed as HTTP.
   public var isHTTP: Bool { self == .http || isHTTP2 || self == .auto }
+  /// Whether the port is explicitly declared as HTTP, so that TCP and TLS rules do not apply to it.
+  public var isDeclaredHTTP: Bool { isHTTP && self != .auto }
   /// Whether applications there speak HTTP/2.
   public var isHTTP2: Bool { self == .http2 || self == .grpc || self == .grpcWeb }
 }

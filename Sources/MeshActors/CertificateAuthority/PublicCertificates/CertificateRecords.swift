@@ -24,9 +24,7 @@ public struct CertificateRecords: Sendable {
   /// - Parameter old: what has not changed since is not read again.
   package init(_ control: ControlState, after old: CertificateRecords?) {
     self.control = control
-    let same = old.flatMap {
-      $0.control.revision == control.revision && $0.control.rights.teams == control.rights.teams ? $0 : nil
-    }
+    let same = old.flatMap { Self.hasSamePlan(control, as: $0.control) ? $0 : nil }
     plan = same?.plan ?? Self.plan(of: control)
     certificateVersions =
       same?.certificateVersions
@@ -42,11 +40,20 @@ public struct CertificateRecords: Sendable {
     self.issuances = issuances
   }
 
+  private static func isRead(_ key: RecordKey) -> Bool {
+    ObjectKind(rawValue: key.kind).map(CertificatePlan.kinds.contains) == true || key == RecordKey(AdoptedClasses.key)
+  }
+
+  private static func hasSamePlan(_ control: ControlState, as old: ControlState) -> Bool {
+    guard control.rights.teams == old.rights.teams else { return false }
+    if control.revision == old.revision { return true }
+    guard let later = control.revisions.later(than: old.revision), later.last?.number == control.revision else { return false }
+    return !later.contains { $0.changes.contains { isRead($0.key) } }
+  }
+
   private static func plan(of control: ControlState) -> CertificatePlan {
     guard control.objects.hasAny(in: CertManager.group) else { return CertificatePlan() }
-    let kinds = Set(CertificatePlan.kinds.map(\.rawValue))
-    let classes = RecordKey(AdoptedClasses.key)
-    let objects = control.objects.inKeyOrder { kinds.contains($0.kind) || $0 == classes }.compactMap { _, stored in
+    let objects = control.objects.inKeyOrder { isRead($0) }.compactMap { _, stored in
       (try? MeshObject.decode(canonical: stored.bytes)).map { StoredObject($0, created: stored.created.number) }
     }
     return CertificatePlan(objects, teams: control.rights.teamNames)

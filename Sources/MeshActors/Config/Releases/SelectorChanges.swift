@@ -30,6 +30,7 @@ struct SelectorChanges {
 
   /// Warns of routes to a subset without endpoints: a Service with a Canary selects only one version.
   mutating func findings(ofRoutes put: ObjectPut, _ records: [ReleaseRecord]) -> [Finding] {
+    guard SubsetRoutes.mayNameSubsets(put.bytes) else { return [] }
     let owner = ObjectKey(kind: .virtualService, namespace: put.key.namespace, name: put.key.name)
     return records.filter { SubsetRoutes.mayName($0.service, in: put.bytes) }.flatMap { record in
       (forecast(of: record.service)?.unselectedSubsets(of: owner, in: record.release) ?? []).map {

@@ -29,8 +29,10 @@ struct SubsetRoutes: Sendable {
 
   /// Whether an object's text may name a subset of the Service. This test spares the decoding of most objects.
   static func mayName(_ service: ObjectKey, in canonical: [UInt8]) -> Bool {
-    ["\"\(service.name)", "\"subset"].allSatisfy { canonical.firstRange(of: $0.utf8) != nil }
+    mayNameSubsets(canonical) && canonical.firstRange(of: "\"\(service.name)".utf8) != nil
   }
+
+  static func mayNameSubsets(_ canonical: [UInt8]) -> Bool { canonical.firstRange(of: "\"subset".utf8) != nil }
 
   private mutating func add(_ canonical: [UInt8]) {
     guard Self.mayName(service, in: canonical), let object = try? MeshObject.decode(canonical: canonical) else { return }

@@ -7,11 +7,18 @@ import Primitives
 struct PublicationDebounce {
   /// The least time between the beginnings of two snapshots. Snapshots that take longer follow each other at once.
   static let interval: Duration = .milliseconds(5)
+  /// While revisions come faster than snapshots, the interval doubles up to this. It bounds how late a burst makes other changes.
+  static let intervalMax: Duration = .milliseconds(40)
 
   private var next: Instant?
+  private var present: Duration = Self.interval
 
   /// How long the next snapshot has to wait.
   func pause(at now: Instant) -> Duration { next.map { max(.zero, $0 - now) } ?? .zero }
 
-  mutating func began(at now: Instant) { next = now + Self.interval }
+  /// - Parameter revisions: how many are new in this snapshot. A client that waits for each of its changes never makes two.
+  mutating func began(at now: Instant, revisions: Int = 1) {
+    present = revisions > 1 ? min(present * 2, Self.intervalMax) : Self.interval
+    next = now + present
+  }
 }

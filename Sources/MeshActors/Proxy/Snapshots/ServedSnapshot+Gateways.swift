@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import Problems
 import SnapshotModel
 

@@ -2,6 +2,7 @@ import Consensus
 import JOSE
 import MeshCompiler
 import MeshObjects
+import Primitives
 import Proxy
 import SnapshotModel
 
@@ -16,7 +17,8 @@ public struct ServedSnapshot: Sendable {
   /// The parts of the configuration that have no effect on this node.
   public let findings: [Finding]
   /// Objects of the log that are not in force, each with the reason.
-  public let notEnforced: [String]
+  public var notEnforced: [String] { reasonsOfUnenforced.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" } }
+  private let reasonsOfUnenforced: [RecordKey: String]
   let openGuards: [OpenGuard]
   /// Ports that could not be opened; they are tried again until they can.
   public let unopened: [UnopenedPort]
@@ -44,7 +46,7 @@ public struct ServedSnapshot: Sendable {
     tokenRules = compiler.tokenRules
     keySets = state.keySets
     findings = round.findings
-    notEnforced = round.stored.notEnforced
+    reasonsOfUnenforced = round.stored.reasons
     openGuards = round.stored.openGuards
     unopened = listeners.compactMap { UnopenedPort($0, state.snapshot) } + compiler.displacedPorts.map { UnopenedPort($0) }
     isHardened = round.rights.isHardened

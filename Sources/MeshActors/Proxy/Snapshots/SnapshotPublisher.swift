@@ -159,7 +159,8 @@ public actor SnapshotPublisher {
       let pause = pace.pause(at: EventLoop.monotonicNow())
       if pause > .zero { try? await Task.sleep(for: pause) }
       isStale = false
-      pace.began(at: EventLoop.monotonicNow())
+      let news = decoded.revision.flatMap { cluster.view.control.revisions.later(than: $0) }
+      pace.began(at: EventLoop.monotonicNow(), revisions: news?.count ?? 0)
       // Callers that arrive during this round wait for the next: this one may have begun before their change.
       let waiting = roundWaiters
       roundWaiters = []

@@ -23,12 +23,59 @@ import Testing
     return compiler.compile(revision: 1, registryVersion: 1).snapshot
   }
 
+  private static let lifetime = AbsentNames.lifetime
+
   @Test func `a name without workloads ends after its lifetime, and that of a ServiceEntry never`() throws {
     var names = AbsentNames()
     let snapshot = try Self.snapshot()
-    #expect(names.expired(in: snapshot, at: .zero).isEmpty)
-    #expect(names.expired(in: snapshot, at: .zero + (AbsentNames.lifetime - .seconds(1))).isEmpty)
-    #expect(names.expired(in: snapshot, at: .zero + AbsentNames.lifetime) == [Self.host])
+    #expect(names.expired(in: snapshot, at: 0).isEmpty)
+    #expect(names.expired(in: snapshot, at: Self.lifetime - AbsentNames.sweepInterval).isEmpty)
+    #expect(names.expired(in: snapshot, at: Self.lifetime) == [Self.host])
+  }
+
+  @Test func `a time counts although a restarted node reads it from the log only after its first round`() throws {
+    var names = AbsentNames()
+    let snapshot = try Self.snapshot()
+    #expect(names.expired(in: snapshot, at: Self.lifetime).isEmpty)
+    #expect(names.expired(in: snapshot, at: Self.lifetime + AbsentNames.sweepInterval, stored: [Self.host: 0]) == [Self.host])
+  }
+
+  /// The judge is a holder that never changes.
+  @Test(arguments: 1...UInt64(20)) func `a name ends when it would have if the role had never moved`(seed: UInt64) throws {
+    var random = SeededGenerator(seed: seed)
+    let snapshots = [try Self.snapshot(), try Self.snapshot(workloads: [try Self.workload()])]
+    var (steady, moving) = (AbsentNames(), AbsentNames())
+    var stored: [String: Int64] = [:]
+    var (now, isRunning, hasEnded) = (Int64(0), false, false)
+    for _ in 0..<400 where !hasEnded {
+      if random.below(isRunning ? 2 : 40) == 0 { isRunning.toggle() }
+      for step in [0, 2 * AbsentNames.sweepInterval] {
+        let expected = steady.expired(in: snapshots[isRunning ? 1 : 0], at: now + step)
+        #expect(moving.expired(in: snapshots[isRunning ? 1 : 0], at: now + step, stored: stored) == expected)
+        stored = moving.takeTimesToStore() ?? stored
+        hasEnded = !expected.isEmpty
+      }
+      if random.below(3) == 0 { moving = AbsentNames() }
+      now += 86_400
+    }
+    #expect(hasEnded)
+  }
+
+  @Test func `the record of a service's earlier ports goes as soon as they change`() throws {
+    var names = AbsentNames()
+    let before = try Self.snapshot(workloads: [try Self.workload(port: 1)])
+    let record = try #require(before.names.portRecords[Self.host])
+    #expect(names.expired(in: before, at: 0).isEmpty)
+    let after = try Self.snapshot(addresses: [Self.host, record], workloads: [try Self.workload(port: 2)])
+    #expect(names.expired(in: after, at: 1) == [record])
+  }
+
+  private static func workload(port: UInt16 = 80) throws -> WorkloadRecord {
+    WorkloadRecord(
+      node: try NodeName("n1"), name: "db", namespace: "default", service: "db", serviceAccount: "db", labels: [:],
+      address: "127.0.0.1", meshAddress: "127.0.0.1", meshPort: 15008,
+      ports: [WorkloadRecord.Port(name: "", servicePort: port, port: port, protocol: .http)], locality: Locality(parsing: ""),
+      health: .healthy, isGateway: false)
   }
 
   @Test func `the mark of a gateway stays while that runs or is remembered`() throws {
@@ -41,9 +88,9 @@ import Testing
       address: "127.0.0.1", meshAddress: "127.0.0.1", meshPort: 15008,
       ports: [WorkloadRecord.Port(name: "", servicePort: 80, port: 80, protocol: .http)], locality: Locality(parsing: ""),
       health: .healthy, isGateway: true)
-    let later = Instant.zero + AbsentNames.lifetime
+    let later = Self.lifetime
     let running = try Self.snapshot(addresses: [Self.host, mark], workloads: [gateway])
-    #expect(names.expired(in: running, at: .zero).isEmpty && names.expired(in: running, at: later).isEmpty)
+    #expect(names.expired(in: running, at: 0).isEmpty && names.expired(in: running, at: later).isEmpty)
     #expect(names.expired(in: try Self.snapshot(addresses: [Self.host, mark]), at: later).isEmpty)
     #expect(names.expired(in: try Self.snapshot(addresses: [mark]), at: later) == [mark])
   }
@@ -57,7 +104,7 @@ import Testing
       var names = AbsentNames()
       let (before, after) = (try Self.snapshot(entry(in: first)), try Self.snapshot(then))
       let found = [(before, true), (after, true), (after, true), (after, false)].map { snapshot, hasAddress in
-        names.abandoned(in: snapshot, by: ["shop"]) { _ in hasAddress }
+        names.expired(in: snapshot, teams: ["shop"], at: 0, stored: { [:] }, hasAddress: { _ in hasAddress })
       }
       #expect(found == [[], expected, expected, []])
     }
@@ -66,7 +113,15 @@ import Testing
   @Test func `the name of a deleted Service ends at once`() throws {
     var names = AbsentNames()
     let defined = try Self.snapshot("{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {ports: [{port: 1}]}}")
-    #expect(names.expired(in: defined, at: .zero).isEmpty)
-    #expect(names.expired(in: try Self.snapshot(), at: .zero) == [Self.host])
+    #expect(names.expired(in: defined, at: 0).isEmpty)
+    #expect(names.expired(in: try Self.snapshot(), at: 0) == [Self.host])
+  }
+}
+
+extension AbsentNames {
+  fileprivate mutating func expired(in snapshot: MeshSnapshot, at now: Int64, stored: [String: Int64] = [:]) -> [String] {
+    expired(
+      in: snapshot, teams: [], at: now, stored: { stored },
+      hasAddress: { !$0.hasPrefix("_") || snapshot.names.unclaimed[$0] != nil })
   }
 }

@@ -145,7 +145,7 @@ import Testing
     }
     own.borrowed = [:]
     #expect(served(state) == "sealed")
-    #expect(!decoded.notEnforced.contains { $0.contains("Secret") })
+    #expect(!decoded.reasons.keys.contains { $0.kind == "Secret" })
     own.borrowed?[key] = catalog.lend(key, isWhole: true, now: 0)
     #expect(served(state) == "one")
     try put([Self.secret("shop/edge", key: "two")])

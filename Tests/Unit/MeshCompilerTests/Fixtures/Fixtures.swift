@@ -59,7 +59,7 @@ extension MeshSnapshot {
 
 extension RouteTable {
   func routes(_ host: String, _ port: UInt16) -> [Route] {
-    guard let table = ports.first(where: { $0.port == port }) else { return [] }
+    guard let table = portsOfClients.first(where: { $0.port == port }) else { return [] }
     let bytes = Array(host.utf8)
     if let index = table.exact[bytes] { return table.virtualHosts[index].routes }
     let wildcard = table.wildcards.first {

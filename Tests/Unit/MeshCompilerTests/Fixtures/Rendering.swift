@@ -112,12 +112,14 @@ struct Rendering {
   }
 
   private static func text(_ table: RouteTable, _ snapshot: MeshSnapshot) -> [String] {
-    table.ports.flatMap { port -> [String] in
+    table.portsOfClients.flatMap { port -> [String] in
       let hosts = port.virtualHosts.sorted { $0.name < $1.name }.flatMap { host -> [String] in
-        let found = host.domains.allSatisfy { domain in
+        let domains = port.domains(of: host)
+        if domains.isEmpty { return [] }
+        let found = domains.allSatisfy { domain in
           domain.hasPrefix("*") || port.exact[Array(domain.utf8)].map { port.virtualHosts[$0].name == host.name } ?? false
         }
-        return ["  \(port.port) \(host.name) \(host.domains) \(found)"]
+        return ["  \(port.port) \(host.name) \(domains) \(found)"]
           + host.routes.map { route in
             var text =
               "    \(route.name) \(route.timeout as Any) \(route.origin.map(\.description) ?? "-") \(route.matches.count) \(route.matches.map { "\($0.path as Any)" })"

@@ -190,7 +190,7 @@ import Testing
     cluster.protocol = .tls
     mesh.clusters?.append(cluster)
     let destination = WeightedDestination(cluster: 1, clusterName: cluster.name, weight: 1)
-    mesh.tcp[0].ports[0].serverNames = [
+    mesh.tcp[0].sharedPorts[0].serverNames = [
       ServerNameRoute(pattern: ServerNamePattern("db.example"), route: TCPRoute(origin: nil, destinations: [destination]))
     ]
     let hellos = ["db.example", "else.example"].map { TCPForwardingTests.hello($0) }

@@ -255,8 +255,8 @@ import Testing
     mesh.clusters?.append(second)
     var service = mesh.tcp[0].ports[0].services[0]
     service.protocol = .tls
-    mesh.tcp[0].ports[0].replaceService(at: 0, with: service)
-    mesh.tcp[0].ports[0].serverNames = [
+    mesh.tcp[0].sharedPorts[0].replaceService(at: 0, with: service)
+    mesh.tcp[0].sharedPorts[0].serverNames = [
       ServerNameRoute(
         pattern: ServerNamePattern("*.example.com"),
         route: TCPRoute(origin: nil, destinations: [WeightedDestination(cluster: 1, clusterName: "named", weight: 1)]))
@@ -284,8 +284,8 @@ import Testing
       var mesh = TestMesh.database([endpoint])
       var service = mesh.tcp[0].ports[0].services[0]
       service.protocol = .tls
-      mesh.tcp[0].ports[0].replaceService(at: 0, with: service)
-      mesh.tcp[0].ports[0].serverNames = [
+      mesh.tcp[0].sharedPorts[0].replaceService(at: 0, with: service)
+      mesh.tcp[0].sharedPorts[0].serverNames = [
         ServerNameRoute(pattern: ServerNamePattern("*.example.com"), route: service.routes[0])
       ]
       let other = mesh.cluster("other", endpoints: [TestMesh.endpoint(closedPort(), key: 3)])

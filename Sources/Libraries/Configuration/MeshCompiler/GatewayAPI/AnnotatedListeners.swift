@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Gives listeners the settings of their Gateways' `proxy.istio.io/config`.

@@ -35,6 +35,13 @@ extension GatewayAPI {
       return tls.map(certificate.shown)
     }
 
+    /// The hosts whose TLS may differ from that by another table.
+    func hosts(differingFrom other: BackendTLSTable) -> Set<String> {
+      let keys = Set(byPort.keys).union(other.byPort.keys)
+      let differing = certificates.isEmpty && other.certificates.isEmpty ? keys.filter { byPort[$0] != other.byPort[$0] } : keys
+      return Set(differing.map { String($0.prefix { $0 != "/" }) })
+    }
+
     /// The Gateways that present their own client certificate when calling this host.
     func gateways(calling host: String) -> [ObjectKey] {
       if certificates.isEmpty || !byPort.keys.contains(where: { $0.hasPrefix("\(host)/") }) { return [] }

@@ -154,13 +154,20 @@ extension GatewayAPI {
       let wildcards = byName.keys.filter { $0.hasPrefix("*") }.sorted(by: HostName.isMoreSpecific)
       var hosts = Set(byName.keys)
       for item in attachments(of: indices) { hosts.formUnion(item.hostnames) }
+      var byHostname: [String: [Int]] = [:]
+      for attachment in indices.filter({ topology.listeners[$0].isServed }).flatMap({ topology.listeners[$0].attachments }) {
+        for name in topology.attachments[attachment].hostnames { byHostname[name, default: []].append(attachment) }
+      }
+      let wildcardsOfRoutes = byHostname.keys.filter { $0.hasPrefix("*") }
       var virtualHosts = VirtualHostTable()
       var ownersByHost: [[Int]] = []
       for host in hosts.sorted(by: HostName.isMoreSpecific) {
         guard let own = byName[host] ?? wildcards.first(where: { HostName.covers($0, host) }).flatMap({ byName[$0] }) else {
           continue
         }
-        let candidates = candidates(own.filter { topology.listeners[$0].isServed }, host)
+        let names = [host] + wildcardsOfRoutes.filter { HostName.covers($0, host) }
+        let covering = names.flatMap { byHostname[$0] ?? [] }.filter { own.contains(topology.attachments[$0].listener) }
+        let candidates = candidates(among: covering, host)
         let routes = compiler.routes(candidates, port: own.first.map { topology.listeners[$0].spec.port } ?? port, destination)
         virtualHosts.add(name: "\(host):\(port)", domains: [host], content: Lazy(HostRoutes(routes)))
         if gateways.count > 1 { ownersByHost.append(routes.map { owner(of: $0, among: candidates, gateways) }) }
@@ -179,10 +186,10 @@ extension GatewayAPI {
       listeners.flatMap { topology.listeners[$0].attachments }.sorted().map { topology.attachments[$0] }
     }
 
-    /// Routes attached to the listeners that take the host, in the order of age.
-    private func candidates(_ listeners: [Int], _ host: String) -> [HTTPRouteCompiler.Candidate] {
+    /// The routes of these attachments that take the host, in the order of age.
+    private func candidates(among attachments: [Int], _ host: String) -> [HTTPRouteCompiler.Candidate] {
       var seen: Set<Int> = []
-      return attachments(of: listeners).compactMap { item in
+      return attachments.sorted().map { topology.attachments[$0] }.compactMap { item in
         let names = item.hostnames.filter { HostName.covers($0, host) }
         guard let best = names.min(by: HostName.isMoreSpecific), seen.insert(item.route).inserted else { return nil }
         return (topology.routes[item.route], best, topology.listeners[item.listener].gateway)

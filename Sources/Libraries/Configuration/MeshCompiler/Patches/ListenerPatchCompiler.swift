@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// The settings that EnvoyFilters give to the listeners of this node's workloads and gateways.

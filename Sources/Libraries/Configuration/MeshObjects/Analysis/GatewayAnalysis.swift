@@ -83,20 +83,31 @@ enum GatewayAnalysis {
     }
   }
 
+  /// A host on a port, as a server claims it.
+  private struct Claim: Hashable {
+    let port: Int
+    let bind: String
+    let host: String
+
+    static func all(of server: DocumentTree) -> [Claim] {
+      server["hosts"].texts.map { Claim(port: server["port"]["number"].number ?? 0, bind: server["bind"].text ?? "", host: $0) }
+    }
+  }
+
   @Sendable private static func conflicts(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let gateways = input.all(.istioGateway)
     let scope = GatewayScope(input)
+    var claimants: [Claim: Set<Int>] = [:]
+    for (index, gateway) in gateways.enumerated() {
+      for claim in gateway.spec["servers"].items.flatMap(Claim.all) { claimants[claim, default: []].insert(index) }
+    }
     for gateway in gateways {
       let own = selector(gateway)
-      let rivals = neighbours(of: gateway, among: gateways, scope).filter { sharesWorkloads(own, selector($0), input) }
       for (index, server) in gateway.spec["servers"].items.enumerated() {
         let port = server["port"]["number"].number ?? 0
-        let names = rivals.filter { rival in
-          rival.spec["servers"].items.contains { other in
-            (other["port"]["number"].number ?? 0) == port && other["bind"].text ?? "" == server["bind"].text ?? ""
-              && !Set(other["hosts"].texts).isDisjoint(with: server["hosts"].texts)
-          }
-        }.map(\.fullName).sorted()
+        let others = Set(Claim.all(of: server).flatMap { claimants[$0] ?? [] }).map { gateways[$0] }
+        let rivals = neighbours(of: gateway, among: others, scope).filter { sharesWorkloads(own, selector($0), input) }
+        let names = rivals.map(\.fullName).sorted()
         guard !names.isEmpty else { continue }
         report.add(
           Code.conflictingGateways, gateway, at: (.spec / "servers")[index],

@@ -105,6 +105,12 @@ extension GatewayAPI {
       return Target(host: host, port: port, isUDP: isUDP)
     }
 
+    /// The hosts that a backend or a parent stands for.
+    func hosts(of reference: ObjectReference, from namespace: String) -> [String] {
+      if let host = reference.host(from: namespace, domain: domain) { return [host] }
+      return reference.isServiceEntry ? entries["\(reference.namespace ?? namespace)/\(reference.name)"] ?? [] : []
+    }
+
     /// Hosts of a mesh parent: a Service, or a ServiceEntry.
     func meshHosts(_ reference: ObjectReference, from namespace: String) -> [String]? {
       let target = reference.namespace ?? namespace

@@ -67,6 +67,8 @@ extension GatewayAPI {
     private(set) var gatewayReferences: [ObjectKey: Condition] = [:]
     /// The client certificates that Gateways present to TLS backends.
     package private(set) var backendCertificates: [ObjectKey: BackendCertificate] = [:]
+    /// The hosts whose ports the routes depend on, whether or not such services exist.
+    package private(set) var namedHosts: Set<String> = []
     package private(set) var policies: [BackendPolicy] = []
     /// `Accepted` of this mesh's GatewayClasses.
     private(set) var classes: [ObjectKey: Condition] = [:]
@@ -277,14 +279,20 @@ extension GatewayAPI {
       }
       guard isAmongThem(own) else { return nil }
       let place = PortPlace(of: own)
-      let rivals = (listenersOnPort[place] ?? []).filter { other in
-        other != index && rivals.contains(other) && isAmongThem(listeners[other])
-      }.map { listeners[$0].spec }
-      if let other = rivals.first(where: { Self.transport($0) != Self.transport(own.spec) }) {
+      func rival(where conflicts: (Int) -> Bool) -> Listener? {
+        let found = listenersOnPort[place]?.first {
+          $0 != index && rivals.contains($0) && conflicts($0) && isAmongThem(listeners[$0])
+        }
+        return found.map { listeners[$0].spec }
+      }
+      let transport = Self.transport(own.spec)
+      if let other = rival(where: {
+        listeners[$0].spec.protocol != own.spec.protocol && Self.transport(listeners[$0].spec) != transport
+      }) {
         return Condition(
           "Conflicted", true, "ProtocolConflict", "port \(own.spec.port) speaks \(other.protocol) for \(other.name)")
       }
-      return rivals.first { $0.hostname == own.spec.hostname }.map { other in
+      return rival { listeners[$0].spec.hostname == own.spec.hostname }.map { other in
         let isMixed =
           other.protocol == "TLS" && own.spec.protocol == "TLS" && other.tls?.isPassthrough != own.spec.tls?.isPassthrough
         return isMixed
@@ -318,6 +326,8 @@ extension GatewayAPI {
 
     private mutating func attach(_ index: Int) {
       let route = routes[index]
+      namedHosts.formUnion(
+        (route.references + route.common.parents).flatMap { references.hosts(of: $0, from: route.key.namespace) })
       for parent in route.common.parents {
         let isGateway = parent.group == GatewayAPI.group && (parent.kind == "Gateway" || parent.kind == "ListenerSet")
         let accepted = isGateway ? attach(index, toListenersOf: parent) : attach(index, toService: parent)

@@ -63,9 +63,13 @@ package struct ChangedHosts {
         oldest.insert(stored.key)
       }
     }
+    // A certificate decides nothing about the servers of Istio's Gateways but their handshakes.
+    let isRenewal = changed.allSatisfy { $0.key.kind == .secret && !$0.key.name.hasSuffix("-cacert") }
+    let keepsServers = !isRenewal || !oldest.isEmpty
     var all = objects
-    let split = all.partition {
-      !oldest.contains($0.key) && $0.key.kind != .gateway && !Self.hosts(of: $0.object, index).contains(where: isConcerned)
+    let split = all.partition { stored in
+      let isNeeded = oldest.contains(stored.key) || keepsServers && stored.key.kind == .gateway
+      return !isNeeded && !Self.hosts(of: stored.object, index).contains(where: isConcerned)
     }
     let kept = all[..<split]
     // Istio's Gateways and Ingresses may take a Secret from any gateway's namespace.

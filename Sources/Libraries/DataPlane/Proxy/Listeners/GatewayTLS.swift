@@ -43,6 +43,9 @@ struct GatewayContexts: Sendable {
     var files: [FileStamp]
     /// The workload's own certificate, if the server presents it. It rotates without any configuration change.
     var own: Own?
+
+    /// Leaves out the certificates. They are long, and comparing them is quick while their storage is the same.
+    func hash(into hasher: inout Hasher) { hasher.combine(server) }
   }
 
   private struct Own: Hashable {

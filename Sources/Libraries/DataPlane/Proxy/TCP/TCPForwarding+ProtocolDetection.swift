@@ -183,7 +183,7 @@ extension TCPForwarding {
   /// response.
   func mayStillSpeakHTTP(_ refusal: Refusal) -> Bool {
     guard pendingRefusal == nil, phase == .connecting, refusal != .denied || server == nil else { return false }
-    let isDeniedAtHTTPPort = refusal == .denied && listensFor?.declared.isHTTP == true
+    let isDeniedAtHTTPPort = refusal == .denied && listensFor?.declared.isDeclaredHTTP == true
     if refusal == .deniedUnlessHTTP || isDeniedAtHTTPPort, isListening || listensFor != nil {
       pendingRefusal = refusal
       timer = worker.loop.schedule(after: state.options.headerTimeout, self)

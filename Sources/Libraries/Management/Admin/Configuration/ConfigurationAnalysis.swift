@@ -1,5 +1,6 @@
 import MeshObjects
 import Networking
+import Primitives
 
 /// Finds the mistakes in files and in the live configuration, for `analyze`, `top` and the dashboard.
 public struct ConfigurationAnalysis {

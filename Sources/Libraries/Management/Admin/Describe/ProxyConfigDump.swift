@@ -44,11 +44,12 @@ struct ProxyConfigDump {
   }
 
   private func rows(_ table: RouteTable, from: String, _ showsValues: Bool) -> [RouteConfigInfo] {
-    table.ports.flatMap { port in
+    table.portsOfClients.flatMap { port in
       port.virtualHosts.flatMap { host in
-        host.routes.map { route in
+        let domains = port.domains(of: host)
+        return (domains.isEmpty ? [] : host.routes).map { route in
           RouteConfigInfo(
-            table: from, port: port.port, virtualHost: host.name, domains: host.domains,
+            table: from, port: port.port, virtualHost: host.name, domains: domains,
             match: RouteText.match(route, showsValues: showsValues),
             destination: RouteText.destination(route), origin: route.origin?.description ?? "default")
         }

@@ -1,6 +1,7 @@
 import Cluster
 import MeshActors
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 // Reads of the snapshot that several features share.

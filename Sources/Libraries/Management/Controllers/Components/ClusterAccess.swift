@@ -34,7 +34,7 @@ extension ClusterAccess {
   }
 
   /// Writes records in one entry, and returns when this node has them. False when a precondition no longer holds.
-  func write(_ records: AuxiliaryChange, author: String, within timeout: Duration) async throws -> Bool {
+  package func write(_ records: AuxiliaryChange, author: String, within timeout: Duration) async throws -> Bool {
     let deadline = ContinuousClock.now + timeout
     var change = ConfigChange(.apply([], isStrict: false), author: author)
     change.auxiliary = records

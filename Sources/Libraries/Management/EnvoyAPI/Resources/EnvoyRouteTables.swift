@@ -18,7 +18,7 @@ struct EnvoyRouteTables {
     let toNode = [tunnel, V3.Route(.everything, to: Self.nodeCluster)]
     var hosts: [V3.VirtualHost] = []
     // Calls to undeclared ports go to the node, like those to unknown hosts.
-    for port in table.ports where port.port != OtherPorts.number {
+    for port in table.portsOfClients where port.port != OtherPorts.number {
       for (host, names) in zip(port.virtualHosts, Self.domains(of: port)) where !names.isEmpty {
         let domains = names.map { "\($0):\(port.port)" } + (port.port == 80 ? names.filter { $0 != "*" } : [])
         let own = host.compiled.routes

@@ -130,7 +130,8 @@ final class SharedResources {
 
 extension RouteTable {
   fileprivate func sharesRoutes(with other: RouteTable) -> Bool {
-    ports.elementsEqual(other.ports) { a, b in
+    guard home == other.home else { return false }
+    return ports.elementsEqual(other.ports) { a, b in
       a.port == b.port && a.virtualHosts.elementsEqual(b.virtualHosts) { $0.content === $1.content && $0.domains == $1.domains }
     }
   }

@@ -77,7 +77,7 @@ final class GuardedPorts {
         let spoken: PortProtocol = ProtocolSelection.select(appProtocol: port.protocol, name: port.name, number: port.number)
         return GuardedPort(
           owner: "the \(key)", number: port.number, servicePort: port.number,
-          traffic: port.protocol == "UDP" ? .datagrams : spoken.isHTTP && spoken != .auto ? .requests : .connections)
+          traffic: port.protocol == "UDP" ? .datagrams : spoken.isDeclaredHTTP ? .requests : .connections)
       }
     default:
       let own: [Workload] = scene.workloads(seenFrom: namespace).filter { $0.namespace == namespace }

@@ -65,18 +65,25 @@ final class ShadowedRoutes {
   }
 
   private func sharesHost(_ rival: StoredObject, with own: StoredObject) -> Bool {
+    let names: [String] = hostnames(of: own)
+    let others: [String] = hostnames(of: rival)
+    let mayOverlap =
+      names.isEmpty || others.isEmpty || names.contains { name in others.contains { HostName.overlap(name, $0) } }
+    guard mayOverlap else { return false }
     let parents: [ObjectKey] = (GatewayAPI.Topology.route(own)?.common.parents ?? []).compactMap {
       $0.key(from: own.key.namespace)
     }
     let topology: GatewayAPI.Topology = scene.topology(of: parents + [rival.key, own.key])
-    func names(_ key: ObjectKey) -> Set<String> {
+    func attached(_ key: ObjectKey) -> Set<String> {
       Set(
         topology.attachments.filter { topology.routes[$0.route].key == key }.flatMap { at in
           at.hostnames.map { "\(at.listener) \($0)" }
         })
     }
-    return !names(rival.key).isDisjoint(with: names(own.key))
+    return !attached(rival.key).isDisjoint(with: attached(own.key))
   }
+
+  private func hostnames(of stored: StoredObject) -> [String] { GatewayAPI.Topology.route(stored)?.common.hostnames ?? [] }
 
   // MARK: Istio, where the older VirtualService comes first, but for its matches of everything
 

@@ -121,6 +121,8 @@ struct ServedRoutes {
 
 extension RouteTable {
   fileprivate func names(of reference: RouteReference) -> RouteNames {
-    RouteNames(self[reference], match: reference.match, in: ports[reference.port].virtualHosts[reference.virtualHost])
+    var host = ports[reference.port].virtualHosts[reference.virtualHost]
+    host.domains = port(at: reference.port).domains(of: host)
+    return RouteNames(self[reference], match: reference.match, in: host)
   }
 }

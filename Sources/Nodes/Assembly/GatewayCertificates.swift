@@ -1,0 +1,56 @@
+import Admin
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+
+/// Lists the certificates of a node's gateways. Every scrape asks for them, so those of Secrets are parsed only once.
+struct GatewayCertificates {
+  private var parsed: [[UInt8]: [Certificate]] = [:]
+
+  /// The certificates that servers of Gateways show, and the CAs by which they verify clients. Files that cannot be read are
+  /// among the proxy's `tlsProblems`.
+  mutating func held(by listeners: [GatewayListener]) -> [HeldCertificate] {
+    var used: [[UInt8]: [Certificate]] = [:]
+    defer { parsed = used }
+    func parse(_ pem: [UInt8]) -> [Certificate] {
+      let certificates = parsed[pem] ?? (try? Certificate.parse(pem: pem)) ?? []
+      used[pem] = certificates
+      return certificates
+    }
+    return listeners.flatMap { listener -> [HeldCertificate] in
+      guard let tls = listener.role.terminated else { return [] }
+      let shown = tls.sources.flatMap { source -> [HeldCertificate] in
+        switch source {
+        case .material(let chain, _): held(parse(chain), by: listener, Self.newSecret)
+        case .files(let path, _): held(Self.certificates(in: path), by: listener, "replace \(path) before")
+        case .workload, .missing: []
+        }
+      }
+      let judges: ([Certificate], String) =
+        switch tls.authorities {
+        case .material(let pem): (parse(pem), Self.newSecret)
+        case .file(let path): (Self.certificates(in: path), "replace \(path) before")
+        case nil: ([], "")
+        }
+      return shown
+        + judges.0.prefix(AdminLimits.clientAuthoritiesShownMax).map {
+          HeldCertificate(name: listener.server, kind: .clientAuthority, certificate: $0, remedy: judges.1)
+        }
+    }
+  }
+
+  private static func certificates(in path: String) -> [Certificate] {
+    (try? Certificate.parse(pem: ConfiguredFile.pem(path))) ?? []
+  }
+
+  private static let newSecret = "clients refuse it then; apply a new Secret"
+
+  /// A chain expires when its earliest certificate does.
+  private func held(_ chain: [Certificate], by listener: GatewayListener, _ remedy: String) -> [HeldCertificate] {
+    guard let leaf = chain.first else { return [] }
+    return ([leaf] + chain.dropFirst().filter { $0.notAfter < leaf.notAfter }).map {
+      HeldCertificate(name: listener.server, kind: .gateway, certificate: $0, remedy: remedy)
+    }
+  }
+}
