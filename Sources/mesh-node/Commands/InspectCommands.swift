@@ -12,20 +12,24 @@ extension Command {
         discovery: allocates service addresses and watches the registry
 
       A role moves to another node when its holder fails. Every move raises the role's epoch, and the cluster refuses actions
-      from an older epoch. A holder that no leader confirms is shown as unconfirmed. The latest moves follow, as far as the
-      running nodes remember them.
+      from an older epoch. A holder that no leader confirms is shown as unconfirmed. In a terminal or with -o wide, the
+      latest moves follow, as far as the running nodes remember them.
       """,
-    examples: ["mesh-node roles", "mesh-node roles --watch"],
+    examples: ["mesh-node roles", "mesh-node roles --watch", "mesh-node roles -o wide"],
     subcommands: [
       Subcommand(
         name: "transfer", scope: .cluster, operands: "ROLE NODE", summary: "move a role to another node",
         discussion: "The current holder stops acting before the new one begins.",
         examples: ["mesh-node roles transfer configuration n2"])
     ],
-    options: [watchOption]
+    options: [watchOption], formats: OutputFormat.names + ["wide"]
   ) { arguments in
     guard arguments.operands.isEmpty else { return try transferRole(arguments) }
-    return try await watching(arguments, AdminAPI.roles, query: "moves=true", table: roleLines)
+    let isWide = arguments.value("output") == "wide"
+    return try await watching(arguments, AdminAPI.roles, query: "moves=true") { roles in
+      // Scripts search this output for a role's line, so only people and `-o wide` get the moves.
+      roleLines(roles, withMoves: isWide || Terminal.isInteractive)
+    }
   }
 
   static let services = Command(
@@ -119,7 +123,7 @@ extension Command {
   }
 }
 
-func roleLines(_ roles: [RoleInfo]) -> [String] {
+func roleLines(_ roles: [RoleInfo], withMoves: Bool) -> [String] {
   var table = Table("ROLE", "HOLDER", "EPOCH", "HOLDER STATE", "SINCE", "REASON", states: [3])
   for role in roles {
     table.row(role.role, role.holder ?? "-", "\(role.epoch)", role.shownHolderState, role.assignedAt ?? "-", role.reason)
@@ -131,7 +135,7 @@ func roleLines(_ roles: [RoleInfo]) -> [String] {
   }
   let note = "this node knows no leader with a quorum, so these holders are only the last that it knows; see: mesh-node status"
   let isStale = roles.contains { $0.hasLeader == false }
-  return table.lines + (isStale ? [""] + Terminal.wrapped(note) : []) + (moves.isEmpty ? [] : [""] + moves.lines)
+  return table.lines + (isStale ? [""] + Terminal.wrapped(note) : []) + (moves.isEmpty || !withMoves ? [] : [""] + moves.lines)
 }
 
 func serviceLines(_ services: [ServiceInfo]) -> [String] {

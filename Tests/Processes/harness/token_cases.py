@@ -85,6 +85,6 @@ LOGIN = [
         outputClaimToHeaders: [{{header: kubeflow-userid, claim: email}}, {{header: kubeflow-groups, claim: groups}}]}}]}}""", "istio-system"),
     document("AuthorizationPolicy", "owner", """{selector: {matchLabels: {app: twin}},
         rules: [{when: [{key: "request.headers[kubeflow-userid]", values: [ann@example.com]}]}]}"""),
-    document("AuthorizationPolicy", "nothing", {}, "auth"),
 ]
+LOGIN_CLOSED = document("AuthorizationPolicy", "nothing", {}, "auth")
 LOGIN_CALLERS = document("AuthorizationPolicy", "callers", '{rules: [{from: [{source: {principals: ["*"]}}]}]}', "auth")

@@ -63,7 +63,7 @@ def test_a_move_is_listed_with_its_reason(mesh):
         return next((move for move in moves if move.get("from") == lost), None)
 
     reason = eventually(move, "the move is listed", 120)["reason"]
-    assert reason and reason in mesh.command("roles", node=survivor).partition("MOVED AT")[2]
+    assert reason and reason in mesh.command("roles", "-o", "wide", node=survivor).partition("MOVED AT")[2]
 
 
 def test_a_holder_that_is_cut_off_shows_no_role_as_held(mesh):

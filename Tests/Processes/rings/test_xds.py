@@ -232,7 +232,8 @@ def test_kubeflows_login_with_an_issuer_in_the_mesh(mesh):
         assert fields["location"] == "http://notebooks.test/notebook?a=1"
         return fields["set-cookie"]
 
-    with login_services(mesh), mesh.applied(*token_cases.LOGIN):
+    # Nodes take a revision one by one. In the same change as the rule for tokens, Dex's policy might come after the first fetch.
+    with login_services(mesh), mesh.applied(token_cases.LOGIN_CLOSED), mesh.applied(*token_cases.LOGIN):
         becomes(lambda: bool(re.search("the key set of http://dex.* with 403", mesh.command("status"))), True, "Dex's policy denies the fetch")
         assert "key set" not in mesh.command("status", node="n2")
         with mesh.applied(token_cases.LOGIN_CALLERS):

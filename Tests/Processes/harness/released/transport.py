@@ -14,7 +14,7 @@ from released.record import Fact, facts
 def declaration(symbol: dict) -> str:
     """Without what no caller sees."""
     words = [part["spelling"] for part in symbol["declarationFragments"] if part["kind"] != "internalParam"]
-    return " ".join("".join(words).split()).replace(" :", ":")
+    return " ".join("".join(words).split()).replace(" :", ":").removesuffix(" { get set }")
 
 
 def narrowed(text: str) -> list[str]:
