@@ -28,6 +28,13 @@ struct HealthTests {
       return situation
     }
 
+    /// Takes the poll's next turn, and returns the times without a commit that it announces.
+    mutating func announcedAges() -> [Duration] {
+      effects = []
+      core.handle(.tick, in: situation, at: bench.now, into: &effects)
+      return effects.compactMap { if case .send(.call(_, let age), _) = $0 { age } else { nil } }
+    }
+
     /// A voter without a report is cut off, and asks the other one.
     mutating func run(seconds: Int, _ reports: [String: MemberReport]) {
       let cutOff = ["n2", "n3"].filter { reports[$0] == nil }.map(name)
@@ -78,6 +85,14 @@ struct HealthTests {
     #expect(leader.health.outage != nil)
     leader.run(seconds: 2, ["n2": leader.report])
     #expect(leader.health.outage == nil)
+  }
+
+  @Test func `a leader that wakes from a pause announces no outage before its voters could answer`() throws {
+    var leader = try Leader()
+    leader.run(seconds: 1, ["n2": leader.report, "n3": leader.report])
+    leader.bench.now = leader.bench.now + .milliseconds(5_900)
+    #expect(leader.announcedAges().isEmpty)
+    #expect(leader.core.nextDeadline == leader.bench.now + HealthLimits.firstCallInterval)
   }
 
   @Test func `a leader whose log has another entry at the index of its state replaces the log`() throws {

@@ -132,7 +132,9 @@ public struct HealthPoll: Sendable {
       effects.append(.takeState(of: local))
     }
     let age = roster.timeWithoutCommit(situation, at: now)
-    if age == nil, now - roster.since < HealthLimits.callInterval {
+    // A leader that is new or was paused has no recent commit yet. Announcing that would raise an outage that is already over.
+    let hasRecentCommit: Bool = age.map { $0 < situation.freshness } ?? false
+    if !hasRecentCommit, now - roster.since < HealthLimits.callInterval {
       nextDeadline = now + HealthLimits.firstCallInterval
       return
     }

@@ -42,8 +42,6 @@ struct Kubeconfigs {
 
   /// Returns when this node has applied the change.
   func commit(_ change: RightsChange, isApplied: (Rights) -> Bool) async throws {
-    let view = node.cluster.view
-    guard view.quorum.isReachable else { throw view.noQuorum }
     let log = ControlLog(node: node)
     try await log.commit(.changeRights(change))
     try await log.eventually("the change to reach this node") { isApplied($0.control.rights) }
