@@ -48,11 +48,13 @@ class Difference:
 
 
 def twins_of(call: Call) -> dict[str, Way]:
-    """The ways that differ from the call's own in one respect."""
+    """The ways that differ from the call's own, by the name of their pair."""
     way, twins = call.way, {}
     twins[NODE] = dataclasses.replace(way, node="n1" if way.node == "n2" else "n2")
     if way.entry != "gateway":
         twins[CAPTURE] = dataclasses.replace(way, entry="captured" if way.entry == "proxy" else "proxy")
+        # This way is no pair. It shows an outcome that the last release had only there.
+        twins["both"] = dataclasses.replace(twins[CAPTURE], node=twins[NODE].node)
     if not call.is_opaque and call.kind != "grpc":
         twins[VERSION] = dataclasses.replace(way, is_http2=not way.is_http2)
     if not call.is_opaque and LASTING & {call.host, call.port}:

@@ -19,7 +19,7 @@ from twin_lab import LabProcess, as_text, make_files
 from twin_play import Twins
 from violations import seeds_of
 
-FIXED = "1-60,70306,70463"
+FIXED = "1-60,70306,70463,80287,90249"
 SHRUNK_MAX = 5
 
 
@@ -90,6 +90,8 @@ def test_a_call_has_one_outcome(twins, pytestconfig):
         played.append(seed)
         for difference in twins.differences(draw_case(seed)):
             counts[difference.kind] += 1
+            if difference.kind not in examples:
+                print(f"seed {seed}: {difference}", flush=True)
             examples.setdefault(difference.kind, (seed, difference))
     print(f"seeds {played[0]} to {played[-1]}: {twins.comparisons} comparisons; {twins.refused} configurations were refused")
     assert twins.refused <= len(played) / 4

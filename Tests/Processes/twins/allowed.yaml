@@ -22,6 +22,7 @@
   reason: A request is mirrored once its body has arrived, and a refusal may come first.
 - {pair: node|version|capture|age|release, part: reached, values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]', field: ^(EnvoyFilter|TrafficExt|Wasm), reason: 'The same, while a filter holds its end.'}
 - {pair: node|envoy, part: received version|response grpc-, call: ^POST grpc, field: ^Service.ports, reason: 'Only the caller''s node knows all that asks for HTTP/2 at a port which a Service declares as HTTP/1.1.'}
+- {pair: node|envoy, call: fail once|hang up, field: set.x-envoy-retry-on and x-forwarded-for, reason: Only another node reads a retry header that a route sets.}
 - pair: node|explain|release
   field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
   reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
@@ -73,9 +74,9 @@
 - {pair: envoy, part: status, values: '^30. \| 403', call: gateway, field: scheme=https|httpsRedirect, reason: Envoy asks for an identity before a redirect to HTTPS.}
 - {pair: envoy, part: PROXY header, reason: Envoy sends none to a workload.}
 - {pair: envoy, call: carried, field: proxyProtocol, reason: So the requests behind it are read.}
-- {pair: envoy, field: x-none, reason: 'Envoy leaves a blank before a header''s value, which HTTP/2 forbids.'}
-- {pair: envoy, part: x-a$, field: route.headers.request and http.headers.request, reason: 'Envoy applies a destination''s header changes before the route''s.'}
-- {pair: envoy, part: reached|status|grpc-status|body, field: 'subset=v9 and [mM]irror|fault.abort', reason: 'Without a destination, only Envoy injects faults and only the node mirrors.'}
+- {pair: envoy|release, field: x-none, reason: 'Envoy leaves a blank before a header''s value, which HTTP/2 forbids. So did 0.5.0.'}
+- {pair: envoy, part: 'x-[ad]$', field: route.headers.request and http.headers.request, reason: 'Envoy applies a destination''s header changes before the route''s.'}
+- {pair: envoy, part: status|grpc-status|body, call: got 503|^POST grpc, field: fault.abort, reason: Only Envoy injects faults without a destination.}
 - {pair: envoy, part: response x-, call: got 503|^POST grpc, field: destination.subset and route.headers.response, reason: "Envoy leaves out the header changes of a destination that does not exist."}
 - {pair: envoy, part: x-forwarded-client-cert, field: setCurrentClientCertDetails.(cert|chain), reason: A node tells whole certificates only at gateways.}
 

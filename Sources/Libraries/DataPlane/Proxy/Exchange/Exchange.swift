@@ -555,7 +555,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Picks the endpoint for this attempt and obtains a connection to it.
   func beginAttempt() {
     if let managed, !managed.mayBeginAttempt() { return }
-    if routing.plan.mirrors != 0, routing.mirrors == .tooEarly, !mirrorWhatHasArrived() { return }
     phase.beginAttempt()
     attempt.isReady = false
     attempt.began = now
@@ -568,6 +567,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if state !== worker.state, lease.cluster != nil { lease.bind(to: cluster, of: state, on: worker) }
     // Read individual properties throughout: copying the whole cluster would retain each of its members.
     if snapshot.clusters[cluster].discovery == .originalDestination {
+      if hasMirrorsToBegin, !mirrorWhatHasArrived() { return }
       armPerTryTimer()
       return connectOriginal(snapshot.clusters[cluster])
     }
@@ -580,6 +580,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     guard lease.acquire(share, within: snapshot.clusters[cluster].connectionPool, at: now) else { return reply(.overflow) }
     lease.beginAttempt(at: chosen)
     peers.destination = chosen.workload
+    if hasMirrorsToBegin, !mirrorWhatHasArrived() { return }
     guard enter(chosen, of: cluster) else { return }
     armPerTryTimer()
     if chosen.isLocal { connectToApplication() } else { connect(to: chosen, in: cluster) }
@@ -1096,6 +1097,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private var requestTrailers: HeaderBlock? {
     if let filters { filters.requestTrailers } else { lend(&client) { $0?.requestTrailers } }
   }
+
+  /// As in Envoy, a request that has no endpoint is not mirrored.
+  private var hasMirrorsToBegin: Bool { routing.plan.mirrors != 0 && routing.mirrors == .tooEarly }
 
   /// A workload of this node may refuse the request at once, which would leave no time for its copies. False if it has ended.
   @inline(never) private func mirrorWhatHasArrived() -> Bool {

@@ -210,7 +210,9 @@ extension Explanation {
     var facts = RouteFacts.none
     var random = SeededGenerator(seed: 0)
     let plan = Router.route(head, in: [listener], at: 0, isHTTPS: isHTTPS, claims, random: &random, facts: &facts)
-    guard verdict.kind != .denied, facts.isGuarded || isPatched, let route = plan.route else { return }
+    // A route's own access control does not run if the route has no destination.
+    let isGuarded: Bool = if case .noCluster = plan.outcome { false } else { facts.isGuarded }
+    guard verdict.kind != .denied, isGuarded || isPatched, let route = plan.route else { return }
     let others = OtherRoutes(of: head, on: route, in: listener.table, isHTTPS: isHTTPS, claims)
     if others.haveStricterRoute || listener.refuses(others, beside: route) { refuseAmbiguousPath() }
   }
