@@ -134,7 +134,7 @@ public struct DecodedObjects: Sendable {
   }
 
   /// Keys of all changes after a revision; nil when the history does not say.
-  private static func keysChanged(since revision: LogIndex, _ control: ControlState) -> Set<RecordKey>? {
+  static func keysChanged(since revision: LogIndex, _ control: ControlState) -> Set<RecordKey>? {
     if control.revision == revision { return [] }
     guard let later = control.revisions.later(than: revision), later.last?.number == control.revision else { return nil }
     return Set(later.flatMap(\.changes).map(\.key))

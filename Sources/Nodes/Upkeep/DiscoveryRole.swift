@@ -44,10 +44,10 @@ actor DiscoveryRole: NodeComponent {
       let settlement = try await discovery.settleAddresses(at: access.clock.seconds)
       hostsWithoutAddress = settlement.hostsWithoutAddress
       if let records = settlement.records {
-        _ = try? await access.write(records, author: "discovery", within: Self.writeTimeout)
+        _ = try await access.write(records, author: "discovery", within: Self.writeTimeout)
       }
     } catch {
-      parts.log.warning("allocating service addresses: \(error)")
+      parts.log.warning("updating service addresses: \(error)")
     }
   }
 

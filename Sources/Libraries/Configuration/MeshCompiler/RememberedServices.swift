@@ -7,8 +7,8 @@ struct RememberedServices {
   var discovered = DiscoveredNamespaces()
   /// The records of each remembered service, by host. A service whose ports have just changed has two.
   private var records: [String: Set<String>] = [:]
-  /// How many objects define each host, in whichever namespace.
-  private var definitions: [String: Int] = [:]
+  /// The hosts that objects define, in whichever namespace.
+  private var definedHosts = CountedSet<String>()
 
   init(domain: String) { self.domain = domain }
 
@@ -24,13 +24,17 @@ struct RememberedServices {
     records[host] = all.isEmpty ? nil : all
   }
 
-  mutating func count(_ change: Int, definitionsOf host: String) {
-    let count = definitions[host, default: 0] + change
-    definitions[host] = count == 0 ? nil : count
+  /// Notes that an object defines other services than before. Returns the remembered services that this may hide or reveal.
+  mutating func replace(definitions old: [ServiceID], with new: [ServiceID]) -> [ServiceID] {
+    let before: [ServiceID] = old.compactMap { id(of: $0.host) }
+    let after: [ServiceID] = new.compactMap { id(of: $0.host) }
+    definedHosts.remove(before.map(\.host))
+    definedHosts.insert(after.map(\.host))
+    return before + after
   }
 
   func entry(_ id: ServiceID, at address: String) -> ServiceCatalog.Entry? {
-    guard definitions[id.host] == nil, discovered.contains(id.namespace),
+    guard !definedHosts.contains(id.host), discovered.contains(id.namespace),
       let (name, namespace) = MeshNames.service(ofHost: id.host, domain: domain), namespace == id.namespace
     else { return nil }
     let ports = (records[id.host]?.min().flatMap { PortRecord(name: $0) } ?? PortRecord(ofAnyPortAt: id.host)).ports

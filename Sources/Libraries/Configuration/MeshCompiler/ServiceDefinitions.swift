@@ -59,12 +59,7 @@ struct ServiceDefinitions {
       groups.formUnion(written.update(key, to: objects[key]))
       let made = objects[key].map { ServiceCatalog.entries(of: $0.stored, settings, release: releases[key]) } ?? []
       replace(byObject[key] ?? [], of: key, with: made)
-      for (ids, change) in [(byObject[key] ?? [], -1), (made.map(\.id), 1)] {
-        for case let own? in ids.map({ remembered.id(of: $0.host) }) {
-          remembered.count(change, definitionsOf: own.host)
-          stale.insert(own)
-        }
-      }
+      stale.formUnion(remembered.replace(definitions: byObject[key] ?? [], with: made.map(\.id)))
       byObject[key] = made.isEmpty ? nil : made.map(\.id)
     }
     stale.formUnion(groups.flatMap(catalog.services(for:)).map { catalog.entries[$0].id })

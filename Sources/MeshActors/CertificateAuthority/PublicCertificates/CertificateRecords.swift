@@ -46,9 +46,7 @@ public struct CertificateRecords: Sendable {
 
   private static func hasSamePlan(_ control: ControlState, as old: ControlState) -> Bool {
     guard control.rights.teams == old.rights.teams else { return false }
-    if control.revision == old.revision { return true }
-    guard let later = control.revisions.later(than: old.revision), later.last?.number == control.revision else { return false }
-    return !later.contains { $0.changes.contains { isRead($0.key) } }
+    return DecodedObjects.keysChanged(since: old.revision, control)?.contains(where: isRead) == false
   }
 
   private static func plan(of control: ControlState) -> CertificatePlan {
