@@ -22,7 +22,7 @@
   reason: A request is mirrored once its body has arrived, and a refusal may come first.
 - {pair: node|version|capture|age|release, part: reached, values: '^\[''guard''\] \| \[\]|^\[\] \| \[''guard''\]', field: ^(EnvoyFilter|TrafficExt|Wasm), reason: 'The same, while a filter holds its end.'}
 - {pair: node|envoy, part: received version|response grpc-, call: ^POST grpc, field: ^Service.ports, reason: 'Only the caller''s node knows all that asks for HTTP/2 at a port which a Service declares as HTTP/1.1.'}
-- {pair: node|envoy, call: fail once|hang up, field: set.x-envoy-retry-on and x-forwarded-for, reason: Only another node reads a retry header that a route sets.}
+- {pair: node|envoy, call: "'fail|hang up", field: set.x-envoy-retry-on, reason: Only Envoy and another node read a retry header that a route sets.}
 - pair: node|explain|release
   field: \.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy
   reason: Only the caller's node can read a request that it encrypts for the application. Other nodes authorize the connection.
@@ -55,7 +55,7 @@
 - {pair: envoy, part: status|reached, call: x-envoy-retry-on, reason: Envoy takes no caller for an internal one.}
 - {pair: envoy, part: response (set-cookie|s|x-session|mesh-session-.*)$, field: sessionPersistence, reason: Envoy is not given sessions.}
 - {pair: envoy, part: received (x-mesh-s|version), call: listed\.test|alias, reason: Envoy does not tell the endpoints or services of one port apart.}
-- {pair: envoy, part: status, values: 'open \| closed', field: port.number=8083|=CUSTOM|hosts=carried, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
+- {pair: envoy, part: status, values: 'open \| closed|closed \| 403', field: port.number=8083|=CUSTOM|hosts=carried, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
 - {pair: envoy, part: reached, call: ' ws://', field: '[mM]irror', reason: Only Envoy mirrors an upgrade.}
 - {pair: envoy, call: alias|listed, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
 - {pair: envoy, part: x-envoy-original-path, values: token=, reason: Envoy removes a token only from the path.}
@@ -77,11 +77,12 @@
 - {pair: envoy|release, field: x-none, reason: 'Envoy leaves a blank before a header''s value, which HTTP/2 forbids. So did 0.5.0.'}
 - {pair: envoy, part: 'x-[ad]$', field: route.headers.request and http.headers.request, reason: 'Envoy applies a destination''s header changes before the route''s.'}
 - {pair: envoy, part: status|grpc-status|body, call: got 503|^POST grpc, field: fault.abort, reason: Only Envoy injects faults without a destination.}
+- {pair: envoy, part: response x-a$, field: route.headers.response and http.headers.response, reason: The same holds for responses.}
 - {pair: envoy, part: response x-, call: got 503|^POST grpc, field: destination.subset and route.headers.response, reason: "Envoy leaves out the header changes of a destination that does not exist."}
 - {pair: envoy, part: x-forwarded-client-cert, field: setCurrentClientCertDetails.(cert|chain), reason: A node tells whole certificates only at gateways.}
 
 # Results of 0.5.0 that were wrong on every way, and additions.
-- {pair: release, part: path$|www-authenticate, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
+- {pair: release, part: path$|x-script$|www-authenticate, values: '//|%|\./', reason: Open connections between nodes kept an earlier pathNormalization.}
 - {pair: release, part: status, values: '403', field: '\.(paths|notPaths)=', reason: The same.}
 - {pair: release, part: x-envoy-original-path, values: None$, reason: It was removed between nodes.}
 - {pair: release, part: guard's x-envoy-(attempt|expected), reason: 'A mirror got the client''s own headers, or none, unless the first attempt had begun.'}
@@ -99,4 +100,4 @@
 - {pair: release, part: reached, values: '^\[''guard''\] \| \[\]', field: '[mM]irror and ^(Authorization|RequestAuth|PeerAuth)', reason: Within a node a refused request was not mirrored.}
 - {pair: release, part: guard's, field: fault.delay, reason: A mirror got the request of before its rewrite.}
 - {pair: release, part: host$, field: authority=Other, reason: Within a node a rewritten authority kept its spelling.}
-- {pair: release, part: received x-forwarded-proto$, field: remove=x-forwarded-proto, reason: It was put back only between nodes.}
+- {pair: release, part: (x-forwarded-proto|x-request-id)$, field: remove=x-(forwarded-proto|request-id), reason: It was put back only between nodes.}

@@ -49,7 +49,10 @@ extension Explanation {
     if let entry { context.host = Array(entry.host.utf8) }
     let table = snapshot.outbound[index]
     self.init(request, context, in: table, snapshot)
-    guard let route = Router.find(request, context, in: table)?.route else { return }
+    var facts = RouteFacts.none
+    var random = SeededGenerator(seed: 0)
+    let plan: RoutePlan = Router.route(request, context, in: table, random: &random, facts: &facts)
+    guard plan.outcome.meetsGuardsOfRoute, let route = plan.route else { return }
     if OtherRoutes(of: request, on: route, in: table, isHTTPS: false).haveStricterRoute { refuseAmbiguousPath() }
   }
 }

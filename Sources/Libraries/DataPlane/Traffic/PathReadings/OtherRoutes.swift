@@ -210,8 +210,7 @@ extension Explanation {
     var facts = RouteFacts.none
     var random = SeededGenerator(seed: 0)
     let plan = Router.route(head, in: [listener], at: 0, isHTTPS: isHTTPS, claims, random: &random, facts: &facts)
-    // A route's own access control does not run if the route has no destination.
-    let isGuarded: Bool = if case .noCluster = plan.outcome { false } else { facts.isGuarded }
+    let isGuarded: Bool = facts.isGuarded && plan.outcome.meetsGuardsOfRoute
     guard verdict.kind != .denied, isGuarded || isPatched, let route = plan.route else { return }
     let others = OtherRoutes(of: head, on: route, in: listener.table, isHTTPS: isHTTPS, claims)
     if others.haveStricterRoute || listener.refuses(others, beside: route) { refuseAmbiguousPath() }
@@ -221,6 +220,16 @@ extension Explanation {
     verdict = Verdict(
       kind: .denied, sentence: "the application may read the path as that of another route, which has its own access control",
       status: 400, flags: "-")
+  }
+}
+
+extension RouteOutcome {
+  /// A route's own access control runs only if the request is sent on or redirected.
+  var meetsGuardsOfRoute: Bool {
+    switch self {
+    case .forward, .redirect: true
+    case .passthrough, .noCluster, .notFound, .blackHole, .redirectToHTTPS, .directResponse, .preflight: false
+    }
   }
 }
 
