@@ -6,6 +6,10 @@ BUILT := $(if $(filter command line,$(origin PROGRAM)),,build)
 # Runs rings of Tests/Processes/rings, or their cases whose names have CASE in them.
 rings = scripts/test/rings $(PROGRAM) $(1) $(if $(CASE),-k "$(CASE)") $(OPTIONS)
 
+scene-records: $(BUILT) ## record the scenes of top and of releases anew, for their replay in make test (root)
+	rm -rf Tests/Support/Scenes
+	$(call rings,diagnosis release_table --record=$(CURDIR)/Tests/Support/Scenes)
+
 rings: $(BUILT) ## tests with real processes: RING=name, CASE=words, PROGRAM=path, OPTIONS="for pytest"
 	$(call rings,$(RING))
 

@@ -9,10 +9,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} does not answer"
           action: mesh-node members
-      # All that `mesh-node top` finds. The other rules cover only what it does not.
+      # All that `mesh-node top` finds, except warnings about a service's calls, which may only mean that its callers have changed.
+      # The other rules cover only what `top` does not.
       # The range bridges short gaps, so a problem has to last about two minutes.
       - alert: MeshProblem
-        expr: max by (cluster, code, level, service, node) (max_over_time(mesh_problems[1m])) > 0
+        expr: >-
+          max by (cluster, code, level, service, node)
+          (max_over_time(mesh_problems{level="error"}[1m]) or max_over_time(mesh_problems{code!~"service_failing|service_slow"}[1m])) > 0
         for: 3m
         labels: {severity: '{{ if eq $labels.level "error" }}critical{{ else }}warning{{ end }}'}
         annotations:

@@ -184,6 +184,10 @@ final class WorkloadSupervisor {
     let isClean = [.status(0), .status(143), .signal(SIGTERM), .signal(SIGINT), .signal(SIGHUP), .signal(SIGPIPE)].contains(
       reason)
     hasCrashed = !isClean && request.announcesEnd == true
+    if !isClean, request.port == 0, let registration, connection.descriptor != nil {
+      let body = ["workload": registration.workload, "namespace": request.namespace, "reason": "crash"]
+      _ = try? client.call(AdminAPI.withdraw, body, timeout: .seconds(2))
+    }
     Terminal.errorLine("\(command[0]) ended (\(reason)); its workload is \(hasCrashed ? "listed as crashed" : "withdrawn")")
     if reason == .status(0), request.port != 0 {
       Terminal.errorLine("if it has gone into the background, keep it in the foreground, as nginx -g 'daemon off;' does")

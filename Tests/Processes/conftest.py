@@ -37,6 +37,7 @@ def pytest_addoption(parser):
     add("--stalled", type=int, default=50, help="error_pages: the number of clients that stall")
     add("--timed", action="store_true", help="judge rates and times, and measure at full length; for a quiet machine")
     add("--patience", type=float, default=120, metavar="SECONDS", help="diagnosis: how long top may take to name a fault that has had its effect")
+    add("--record", metavar="FOLDER", help="diagnosis, release_table: write what the nodes report in each scene, for the replay")
     add("--stops", type=int, default=20, help="stopping: the number of stops")
     add("--cuts", type=int, default=20, help="virtual_machines: the number of power cuts")
     add("--workloads", type=int, default=1000, help="host_limits: the number of workloads")

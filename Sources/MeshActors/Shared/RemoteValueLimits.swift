@@ -49,7 +49,7 @@ extension PastRequestQuestion: CheckedValue {
 }
 
 extension PastRequest {
-  fileprivate var isWithinLimits: Bool {
+  var isWithinLimits: Bool {
     RemoteValueLimits.microseconds.contains(began)
       && ([duration, routing?.timeout ?? 0] + tries.map(\.duration)).allSatisfy(RemoteValueLimits.duration.contains)
   }

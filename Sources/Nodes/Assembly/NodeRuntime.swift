@@ -166,7 +166,7 @@ actor NodeRuntime {
     }
     componentList.withLock { [made = makeComponents()] in $0 = made }
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
-    await ownTraffic.use(flapping: { [workloads] in await workloads.flapping.map { "\($0)" } })
+    await ownTraffic.use(lapses: { [workloads] in await workloads.repeatedLapses })
     await ownTraffic.use(problems: { [weak self] in await self?.reportedProblems ?? [] })
     await logins.use { [weak self] in await self?.dashboardBehindLogin($0) }
     KeptCalls(proxy: proxy, storage: parts.storage).restore(isResuming: parts.isResuming)

@@ -99,6 +99,7 @@ private func judge(_ source: DrawnValue) {
     for packed in report.history ?? [] { _ = try? CallNumbers.history(decoding: packed) }
     if let part = try? CallBreakdown(decoding: report.breakdown ?? []) { facts.breakdown.add(part, of: "n3") }
     if let part = try? CallBreakdown(decoding: breakdown(source)) { facts.breakdown.add(part, of: "n2") }
+    facts.failedRequests += (report.requests ?? []).map { SeenRequest($0, on: "n2") }
     report.recent = recentCalls(source).encode()
     traffic.add(report, of: fixture { try NodeName("n2") }, report.names ?? [])
     facts.changes += ClusterEvent.merged([report.events ?? []]).map { MeshHealth.Facts.Change(revision: 1, time: $0.time) }

@@ -24,9 +24,9 @@ NAME: bytes = os.environ.get("MESH_WORKLOAD", "").encode()
 DELAY_SECONDS: dict[str, float] = {"slow": 1.5, "hanging": 30, "sluggish": 0.3, "crawling": 8}
 # The status of all responses, and the shares of those that fail.
 STATUS: dict[str, int] = {"failing": 500, "missing": 404, "moved": 301, "locked": 401, "strict": 400, "throttled": 429}
-FAILING: dict[str, float] = {"flaky": 0.4, "imperfect": 0.03, "careless": 0.25, "careful": 0.25, "forgetful": 0.08, "uneven": 0.08}
+FAILING: dict[str, float] = {"flaky": 0.4, "imperfect": 0.03, "careless": 0.25, "careful": 0.25, "forgetful": 0.08, "uneven": 0.08, "patchy": 0.3}
 # What these do in place of a 500.
-INSTEAD: dict[str, int] = {"careful": 400, "forgetful": 404, "uneven": 200}
+INSTEAD: dict[str, int] = {"careful": 400, "forgetful": 404, "uneven": 200, "patchy": 200}
 
 
 def serve(kind: str, address: str, port: str, manner: str) -> None:
@@ -46,6 +46,8 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
         status = INSTEAD.get(manner, 500) if is_hit else STATUS.get(manner, 200)
         if manner == "uneven" and is_hit:
             time.sleep(12)
+        if manner == "patchy" and is_hit:
+            time.sleep(0.8)
         if manner == "choosy" and request.headers["from"].startswith("batch"):
             status = 401
         if manner in ("asking", "misasking"):

@@ -8,9 +8,10 @@ import http.client
 import itertools
 import re
 import socket
+import time
 from collections.abc import Callable
 
-from diagnosis_lab import CHECKED, DATABASE_PORT, OUTSIDE, Authority, Scene, Steps, service
+from diagnosis_lab import CHECKED, DATABASE_PORT, OUTSIDE, Authority, Scene, Steps, Workload, service
 from diagnosis_postgresql import PostgreSQL
 from diagnosis_traffic import CLOSED, GAVE_UP, UNTRUSTED, Calls, answers, hangs, outcome, query, share, takes, until
 from fault_lab import TO_APP, route
@@ -31,6 +32,8 @@ class Fault:
     wrong: str
     # Patterns for the first line together with its consequences.
     below: tuple[str, ...]
+    # Patterns for the problems that follow the first one, with no claim that they result from it.
+    then: tuple[str, ...]
     # The service that `top` is asked about. A fault without one has a mesh of its own, with so many nodes.
     entry: str | None
     nodes: int
@@ -38,19 +41,22 @@ class Fault:
     def objections(self, top: str) -> list[str]:
         line, *rest = top.split("\n")
         problem = "\n".join([line, *itertools.takewhile(lambda one: one.startswith("  "), rest)])
+        later = "\n".join(one for one in rest if re.match("error: |warning: ", one))
         return [
             *(f"the first line lacks /{one}/" for one in ("^(error|warning): ", *self.right) if not re.search(one, line)),
             *(f"the first line says '{found[0]}'" for found in re.finditer(self.wrong, line)),
             *(f"the first problem lacks /{one}/" for one in self.below if not re.search(one, problem)),
+            *(f"the later problems lack /{one}/" for one in self.then if not re.search(one, later)),
         ]
 
 
 FAULTS: dict[str, Fault] = {}
 
 
-def fault(*right: str, wrong: str = BLAMES_ABSENCE, below: tuple[str, ...] = (), entry: str | None = None, nodes: int = 3) -> Callable:
+def fault(*right: str, wrong: str = BLAMES_ABSENCE, below: tuple[str, ...] = (), then: tuple[str, ...] = (),
+          entry: str | None = None, nodes: int = 3) -> Callable:
     def add(steps: Callable[[Scene], Steps]) -> None:
-        FAULTS[steps.__name__] = Fault(steps, right, wrong, below, entry, nodes)
+        FAULTS[steps.__name__] = Fault(steps, right, wrong, below, then, entry, nodes)
 
     return add
 
@@ -205,6 +211,25 @@ def outside_certificate_has_expired(scene: Scene) -> Steps:
     calls.expect(20, 503)
 
 
+@fault("^error: rates.test", "has no address", "DNS", wrong=f"{BLAMES_APPLICATION}|o workload|labels", entry="rates.test")
+def name_of_an_outside_server_is_deleted(scene: Scene) -> Steps:
+    scene.outside("rates.test")
+    entry = scene.objects[-1]
+    calls = scene.calls("rates.test")
+    yield
+    scene.lab.apply(entry | {"spec": entry["spec"] | {"resolution": "DNS", "endpoints": [{"address": "deleted.invalid"}]}})
+    calls.expect(20, 503)
+
+
+@fault("^warning: importer on n2 has crashed several times", nodes=2)
+def worker_without_a_port_keeps_crashing(scene: Scene) -> Steps:
+    scene.services.add("importer")
+    worker = Workload(scene.lab, "importer", "n2", ("--service", "importer"))
+    yield
+    for _ in range(2):
+        assert scene.lab.spawn(worker.name, [*worker.line, "--", "sh", "-c", "exit 2"]).wait() != 0
+
+
 # Replicas and versions
 
 
@@ -319,6 +344,83 @@ def slow_end_of_a_chain(scene: Scene) -> Steps:
     calls.expect(20, 200, slower_than=6)
 
 
+@fault("^warning: depot is slow", then=("warning: picker", "warning: checkout"), entry="checkout")
+def slow_end_of_a_chain_without_request_ids(scene: Scene) -> Steps:
+    depot = scene.chain("checkout", "picker", "depot", passes_id=False)
+    calls = scene.calls("checkout", rate=1.5)
+    yield
+    depot.manner = takes(2)
+    calls.expect(20, 200, slower_than=2)
+
+
+def rare_hang(scene: Scene, caller: str, store: str, passes_id: bool) -> Steps:
+    """One call in 25 hangs. Its caller gives up after 2 s, and answers 500."""
+    front = scene.app(caller)
+    front.manner = lambda _: 200 if scene.workloads[caller].get(store, timeout=2) == 200 else 500
+    front.passes_id = passes_id
+    app = scene.app(store, "n3")
+    calls = scene.calls(caller, rate=5)
+    is_due = share(4)
+    yield
+    app.manner = lambda _: None if is_due() else 200
+    calls.expect(7, 500)
+
+
+@fault("^error: store fails", NO_ANSWER, below=("as a result: shop fails",), entry="shop")
+def one_call_in_25_hangs(scene: Scene) -> Steps:
+    return rare_hang(scene, "shop", "store", passes_id=True)
+
+
+@fault("^warning: archive fails", NO_ANSWER, then=("error: library fails",), entry="library")
+def one_call_in_25_hangs_without_request_ids(scene: Scene) -> Steps:
+    return rare_hang(scene, "library", "archive", passes_id=False)
+
+
+@fault("^error: forum fails", "500", wrong=f"{BLAMES_ABSENCE}|badges", then=("badges fails",), entry="forum")
+def own_fault_after_a_harmless_outage(scene: Scene) -> Steps:
+    def serve(_: str) -> int:
+        scene.workloads["forum"].get("badges")
+        return status
+
+    status = 200
+    scene.app("forum").manner = serve
+    badges = scene.app("badges", "n3")
+    calls = scene.calls("forum")
+    yield
+    badges.manner = answers(503)
+    calls.go_on(40)
+    status = 500
+    calls.expect(30, 500)
+
+
+@fault("^warning: mixer is slow", wrong=f"{BLAMES_ABSENCE}|jobs is slow", entry="mixer")
+def own_slowness_beside_an_empty_queue(scene: Scene) -> Steps:
+    def read_queue() -> int:
+        with socket.create_connection((scene.lab.address, port), 300) as connection:
+            while query(connection) == 200:
+                time.sleep(0.5)
+        return CLOSED
+
+    def hand_out(connection: socket.socket) -> None:
+        while connection.recv(1):
+            if has_jobs:
+                connection.sendall(b"!")
+
+    has_jobs = True
+    scene.database("jobs").takes_over = hand_out
+    port = next(scene.lab.forward_ports)
+    app = scene.app("mixer", "n1", "--forward", f"{port}=jobs:{DATABASE_PORT}")
+    calls = scene.calls("mixer")
+    yield
+    for _ in range(4):
+        scene.begin(scene.repeat(read_queue, rate=1 / 1000))
+    calls.go_on(12)
+    has_jobs = False
+    calls.go_on(35)
+    app.manner = takes(2)
+    calls.expect(30, 200, slower_than=2)
+
+
 @fault(r"^\w+: seats is slow", below=("trips",), entry="trips")
 def slow_end_behind_a_timeout(scene: Scene) -> Steps:
     last = scene.chain("trips", "fares", "seats")
@@ -346,7 +448,7 @@ def own_fault_beside_a_flaky_dependency(scene: Scene) -> Steps:
     assert 500 in avatar.served
 
 
-@fault("^error: postgres is slow: .*connections have had no response", below=("booking",), nodes=2)
+@fault(r"^warning: postgres is slow: \d+ connections have had no response", then=("error: booking",), nodes=2)
 def postgresql_holds_a_lock(scene: Scene) -> Steps:
     database = PostgreSQL(scene, "n2")
     scene.app("booking", "n1", *database.forward).manner = lambda _: 200 if database.answers("select count(*) from seats", 2) else 500
@@ -446,6 +548,42 @@ def large_packets_are_lost(scene: Scene) -> Steps:
     calls.expect(20, 503, GAVE_UP, CLOSED)
 
 
+@fault("to n3|reach n3", wrong=f"{BLAMES_APPLICATION}|withdraw")
+def host_has_a_wrong_mtu(scene: Scene) -> Steps:
+    for app in scene.replicas("ledger", 2):
+        app.body = bytes(6_000)
+    scene.route("ledger", timeout="2s")
+    calls = scene.calls("ledger", rate=4)
+    yield
+    scene.lab.drop("n3", "iif eth0 meta length > 1200")
+    for node in ("n1", "n2"):
+        scene.lab.drop(node, f"ip saddr {scene.lab.addresses['n3']} meta length > 1200")
+    calls.expect(10, 503, 504)
+
+
+@fault("n3", wrong=f"{BLAMES_APPLICATION}|^\\w+: front ")
+def host_loses_a_quarter_of_its_packets(scene: Scene) -> Steps:
+    scene.app("front").manner = lambda _: 200 if scene.workloads["front"].get("ledger", timeout=0.6) == 200 else 500
+    scene.replicas("ledger", 2)
+    calls = scene.calls("front", rate=6)
+    yield
+    shell("n3", "nft 'table inet fault { chain out { type filter hook postrouting priority 0; oif eth0 numgen random mod 4 0 drop; }; }'")
+    scene.lab.drop("n3", "iif eth0 numgen random mod 4 0")
+    calls.expect(9, 500)
+
+
+@fault("^error: Node n3 is dead; subset v2 of reviews had no other endpoint", wrong="taken over")
+def only_host_of_a_subset_loses_power(scene: Scene) -> Steps:
+    scene.app("reviews-v1", "n2", of="reviews")
+    scene.app("reviews-v2", "n3", "--version", "v2", of="reviews")
+    scene.add("DestinationRule", "reviews", host="reviews", subsets=[{"name": "v2", "labels": {"version": "v2"}}])
+    scene.route("reviews", route=[{"destination": {"host": "reviews", "subset": "v2"}}])
+    scene.calls("reviews")
+    yield
+    shell(OUTSIDE, "ip link set n3 down")
+    until(lambda: any(member["state"] == "dead" for member in scene.lab.json("members")), "n3 is dead")
+
+
 @fault(LINK, wrong=BLAMES_APPLICATION)
 def link_is_saturated(scene: Scene) -> Steps:
     scene.app("ledger", "n3").body = bytes(100_000)
@@ -511,6 +649,45 @@ def route_hides_that_of_the_api(scene: Scene) -> Steps:
     yield
     scene.lab.apply(route(TO_APP, to_api))
     calls.expect(60, 404)
+
+
+def two_sites(scene: Scene, *rules: dict) -> Callable[..., dict]:
+    """A large site beside a small one with these rules. Returns the function that makes the small site's VirtualService."""
+    def site(name: str, *http: dict) -> dict:
+        return document("VirtualService", name, {"hosts": [f"{name}.test"], "gateways": ["edge"], "http": list(http)})
+
+    scene.app("large")
+    scene.objects += [GATEWAY, site("large", {"route": [{"destination": {"host": "large"}}]}), site("small", *rules)]
+    scene.repeat(lambda: scene.lab.through_gateway("/", {"host": "large.test"}), rate=15, host=OUTSIDE)
+    return lambda *http: site("small", *http)
+
+
+def visit_small_site(scene: Scene, path: str, rate: float) -> Calls:
+    return scene.repeat(lambda: scene.lab.through_gateway(path, {"host": "small.test"}), rate, OUTSIDE)
+
+
+@fault("^error: app fails", "404", "since revision", nodes=2)
+def small_site_loses_the_route_of_its_api(scene: Scene) -> Steps:
+    to_api = {"match": [{"uri": {"prefix": "/api"}}], "route": [{"destination": {"host": "api"}}]}
+    scene.app("app").manner = lambda path: 404 if path == "/api" else 200
+    scene.app("api")
+    small = two_sites(scene, to_api, TO_APP)
+    visit_small_site(scene, "/", 1)
+    calls = visit_small_site(scene, "/api", 1)
+    yield
+    scene.lab.apply(small(TO_APP, to_api))
+    calls.expect(25, 404)
+
+
+@fault("app fails", "GET /checkout", "404", nodes=2)
+def one_page_of_a_site_begins_to_get_404(scene: Scene) -> Steps:
+    app = scene.app("app")
+    two_sites(scene, TO_APP)
+    visit_small_site(scene, "/", 6)
+    calls = visit_small_site(scene, "/checkout", 1)
+    yield
+    app.manner = lambda path: 404 if path == "/checkout" else 200
+    calls.expect(25, 404)
 
 
 @fault("^error: No route matches calls from clients", nodes=2)

@@ -216,6 +216,8 @@ def primary_of_a_database_changes(scene: Scene) -> Steps:
     calls.expect(30 * calls.rate, 200)
     # Writes did fail during the change, so `top` may have had an error until now, and may still warn.
     scene.problems.clear()
+    scene.looks.clear()
+    scene.may_warn = True
     calls.results.clear()
     calls.go_on(20)
     scene.problems = before + [problem for problem in scene.problems if problem["level"] == "error"]

@@ -13,7 +13,7 @@ import threading
 import urllib.parse
 from collections.abc import Callable, Iterator
 
-from diagnosis_traffic import App, Calls, outcome, until
+from diagnosis_traffic import SERVING, App, Calls, outcome, until
 from fault_lab import FaultLab
 from mesh import COMMAND_SECONDS
 from objects import document
@@ -144,7 +144,8 @@ class Workload:
         return url.hostname, url.port
 
     def get(self, host: str, path: str = "/", timeout: float = 60) -> int:
-        return outcome(lambda: self.lab.get(self.proxy, f"http://{host}{path}", timeout=timeout))
+        headers = {"x-request-id": SERVING.id} if getattr(SERVING, "id", None) else {}
+        return outcome(lambda: self.lab.get(self.proxy, f"http://{host}{path}", headers, timeout))
 
 
 class Scene:
@@ -158,6 +159,9 @@ class Scene:
         self.traffic: list[Calls] = []
         # What `top` has said of a healthy scene.
         self.problems: list[dict] = []
+        self.may_warn: bool = False
+        # What the nodes have reported at some looks, if the scene is recorded.
+        self.looks: list[dict] = []
         lab.at_end.callback(self.end)
 
     def workload(self, name: str, node: str, *options: str, of: str = "") -> Workload:
@@ -189,7 +193,7 @@ class Scene:
         """Those with odd numbers run on n2, and the others on n3."""
         return [self.app(f"{name}-{number}", "n2" if number % 2 else "n3", *options, of=name) for number in range(1, count + 1)]
 
-    def chain(self, *names: str) -> App:
+    def chain(self, *names: str, passes_id: bool = True) -> App:
         """Each calls the next, which is on another node, and passes its status on. Returns the last."""
         def relay(caller: Workload, host: str, path: str) -> int:
             status = caller.get(host, path)
@@ -198,9 +202,11 @@ class Scene:
         apps = [self.app(name, node) for name, node in zip(names, itertools.cycle(("n2", "n3")))]
         for app, following in zip(apps, names[1:]):
             app.manner = functools.partial(relay, self.workloads[app.name], following)
+            app.passes_id = passes_id
         return apps[-1]
 
     def outside(self, host: str) -> App:
+        self.services.add(host)
         app = self.server(host, OUTSIDE)
         ports = [{"number": 80, "targetPort": app.port, "name": "http", "protocol": "HTTP"}]
         self.add("ServiceEntry", host, hosts=[host], ports=ports, resolution="STATIC", endpoints=[{"address": OUTSIDE_ADDRESS}])

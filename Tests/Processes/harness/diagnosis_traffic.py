@@ -22,6 +22,8 @@ GAVE_UP, CLOSED, UNTRUSTED = -1, -2, -3
 WAIT_SECONDS: int = 240
 # Gives the status for a path, or None to give no answer.
 Manner = Callable[[str], "int | None"]
+# Has the id of the request that the thread serves, if its application passes that on.
+SERVING: threading.local = threading.local()
 
 
 def share(percent: float) -> Callable[[], bool]:
@@ -50,6 +52,7 @@ class App(FaultyServer):
         self.health: Manner = answers(200)
         self.body: bytes = b"ok"
         self.keeps_alive: bool = True
+        self.passes_id: bool = True
         self.tls: ssl.SSLContext | None = None
         # The statuses that it has given, without those of health checks.
         self.served: list[int | None] = []
@@ -62,8 +65,8 @@ class App(FaultyServer):
                 # A health check that gets no answer tries TLS.
                 if request[0] != "GET":
                     break
-                while lines.readline().strip():
-                    pass
+                fields = dict(line.decode("latin-1").lower().partition(": ")[::2] for line in iter(lambda: lines.readline().strip(), b""))
+                SERVING.id = fields.get("x-request-id") if self.passes_id else None
                 if status := self.status_of(request[1]):
                     closing = "" if self.keeps_alive else "connection: close\r\n"
                     connection.sendall(f"HTTP/1.1 {status} -\r\n{closing}content-length: {len(self.body)}\r\n\r\n".encode() + self.body)

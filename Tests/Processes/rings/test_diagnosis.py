@@ -6,9 +6,12 @@ The scenes of a mesh play at once. Faults of applications share a mesh, healthy 
 from __future__ import annotations
 
 import concurrent.futures
+import dataclasses
+import itertools
 import json
 import re
 
+import evidence
 import namespaces
 import needs
 import pytest
@@ -20,12 +23,18 @@ from mesh import eventually
 LATER_LOOKS: int = 4
 # With all meshes at once, nodes on two busy cores lose their leaders, and `top` rightly says that first.
 MESHES_AT_ONCE: int = 3
+# A healthy scene is recorded at one of so many looks.
+RECORDED_LOOKS: int = 5
 Verdicts = dict[str, concurrent.futures.Future]
 
 
-def diagnose(lab: DiagnosisLab, fault: Fault, patience: float) -> str:
+def diagnose(scene: Scene, fault: Fault, option: object) -> str:
+    def record() -> None:
+        if option.record:
+            scene.looks.append(evidence.read(scene.lab))
+
     def is_right() -> bool:
-        looks.append(lab.look(*filter(None, [fault.entry])))
+        looks.append(scene.lab.look(*filter(None, [fault.entry])))
         return not fault.objections(looks[-1])
 
     def complaint(when: str) -> str:
@@ -33,10 +42,14 @@ def diagnose(lab: DiagnosisLab, fault: Fault, patience: float) -> str:
 
     looks: list[str] = []
     try:
-        eventually(is_right, "top names the fault", patience)
+        eventually(is_right, "top names the fault", option.patience)
     except TimeoutError:
         raise AssertionError(complaint(f"after {len(looks)} looks")) from None
-    if not all(is_right() for _ in range(LATER_LOOKS)):
+    finally:
+        record()
+    has_stayed_right = all(is_right() for _ in range(LATER_LOOKS))
+    record()
+    if not has_stayed_right:
         raise AssertionError(complaint("after it was right"))
     return looks[-1].partition("\n")[0]
 
@@ -49,7 +62,7 @@ def watch(lab: DiagnosisLab, scenes: list[Scene]) -> None:
             scene.problems.append(problem)
 
 
-def play(name: str, scene: Scene, steps: Steps, patience: float) -> str:
+def play(name: str, scene: Scene, steps: Steps, option: object) -> str:
     try:
         scene.pass_calm_time()
         next(steps, None)
@@ -57,7 +70,7 @@ def play(name: str, scene: Scene, steps: Steps, patience: float) -> str:
         raise AssertionError(f"the scene has not played: {error}\nits callers got {[str(one) for one in scene.traffic]}\n{scene.lab.look()}") from error
     else:
         if name in FAULTS:
-            return diagnose(scene.lab, FAULTS[name], patience)
+            return diagnose(scene, FAULTS[name], option)
         if lines := [f"{one['level']}: {one['message']}; {one.get('remedy', 'no remedy')}" for one in scene.problems]:
             raise AssertionError("\n".join([f"top has raised {len(lines)} problems in all its looks:", *dict.fromkeys(lines)]))
         return "no problem"
@@ -65,7 +78,15 @@ def play(name: str, scene: Scene, steps: Steps, patience: float) -> str:
         scene.end()
 
 
-def play_together(program: str, names: list[str], patience: float) -> Verdicts:
+def write_record(folder: str, name: str, scene: Scene, scenes: list[Scene]) -> None:
+    others = {service for other in scenes for service in other.services} - scene.services
+    looks = [evidence.without(others, look) for look in scene.looks]
+    fault = FAULTS.get(name)
+    expected = {"fault": dataclasses.asdict(dataclasses.replace(fault, steps=None))} if fault else {"mayWarn": scene.may_warn}
+    evidence.write(folder, f"top/{name}", expected | {"services": sorted(scene.services), "looks": looks})
+
+
+def play_together(program: str, names: list[str], option: object) -> Verdicts:
     is_healthy = names[0] in SITUATIONS
     with namespaces.own_host(), DiagnosisLab(program, 3 if is_healthy else FAULTS[names[0]].nodes) as lab:
         lab.start()
@@ -75,9 +96,16 @@ def play_together(program: str, names: list[str], patience: float) -> Verdicts:
             next(steps)
         lab.settle(scenes)
         with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
-            verdicts = {name: pool.submit(play, name, scene, steps, patience) for name, scene, steps in zip(names, scenes, plots)}
-            while is_healthy and not all(verdict.done() for verdict in verdicts.values()):
+            verdicts = {name: pool.submit(play, name, scene, steps, option) for name, scene, steps in zip(names, scenes, plots)}
+            for number in itertools.takewhile(lambda _: is_healthy and not all(one.done() for one in verdicts.values()), itertools.count()):
                 watch(lab, scenes)
+                if option.record and number % RECORDED_LOOKS == 0:
+                    look = evidence.read(lab)
+                    for name, scene in zip(names, scenes):
+                        scene.looks += [] if verdicts[name].done() else [look]
+        for name, scene in zip(names, scenes):
+            if scene.looks:
+                write_record(option.record, name, scene, scenes)
         return verdicts
 
 
@@ -97,7 +125,7 @@ def meshes(request, mesh_node):
     # The mesh of the applications costs most, so the smallest ones run beside it.
     order = sorted(groups, key=lambda mesh: FAULTS[mesh].nodes if mesh in FAULTS else {"applications": 0, "healthy": 2}[mesh])
     pool = concurrent.futures.ThreadPoolExecutor(MESHES_AT_ONCE)
-    yield {mesh: pool.submit(play_together, mesh_node, groups[mesh], request.config.option.patience) for mesh in order}
+    yield {mesh: pool.submit(play_together, mesh_node, groups[mesh], request.config.option) for mesh in order}
     pool.shutdown(cancel_futures=True)
 
 

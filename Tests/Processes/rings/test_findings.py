@@ -85,6 +85,19 @@ def test_the_first_gateway_opens_a_port_and_the_last_one_closes_it(mesh, gateway
     assert status((mesh.address, other)) is None
 
 
+def test_explain_says_when_the_clients_address_decides(mesh):
+    def verdict():
+        return mesh.outcome("explain", "--gateway", str(GATEWAY_PORT), "http://office.test/")[1]
+
+    route = document("VirtualService", "office", {"hosts": ["office.test"], "gateways": ["edge"], "http": [{"route": [{"destination": {"host": "web"}}]}]})
+    rules = [{"from": [{"source": {"ipBlocks": ["192.0.2.0/24"]}}]}]
+    policy = document("AuthorizationPolicy", "office", {"selector": {"matchLabels": {"istio": "ingressgateway"}}, "rules": rules}, namespace="istio-system")
+    with mesh.applied(route):
+        assert "depends on the client's address" not in verdict()
+        with mesh.applied(policy):
+            assert "depends on the client's address" in verdict()
+
+
 def test_an_ingress_of_another_controller_keeps_no_port_open(mesh):
     def ingress(name, kind="istio"):
         paths = [{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}]

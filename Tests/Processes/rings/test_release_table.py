@@ -5,6 +5,8 @@ import pytest
 
 needs.xds_packages()
 
+import evidence
+from load import Load
 from mesh import eventually
 from release_mesh import ReleaseMesh
 
@@ -27,13 +29,24 @@ GOOD = {
 HELD = {
     "forgetful": ("good", "forgetful", 98, "got 4xx on v2"), "uneven": ("good", "uneven", 98, "took more than"),
     "choosy": ("good", "choosy", 95, "got 4xx on v2"), "fallback": ("asking", "misasking", 90, "calls to default/stock"),
+    "patchy": ("good", "patchy", 98, "took more than"),
 }
 KINDS = {"slow": ("http", "good", "crawling"), "crashing": ("http", "good", "crashing")} | GOOD | {name: (kind, "good", manner) for name, (kind, manner, _) in BAD.items()}
 KINDS |= {name: ("http", old, new) for name, (old, new, *_) in HELD.items()}
 
 
+def write_records(folder, looks):
+    """The last look at each release has all its steps."""
+    counts = {service.partition("/")[2]: reports for look in looks for service, reports in look["releases"].items()}
+    endings = {name: ("rolledBack", f"requests {words} on v2", 90) for name, (_, _, words) in BAD.items()}
+    endings |= {name: ("promoted", "bodies were not compared", 90) for name in GOOD}
+    endings |= {name: ("held", words, rate) for name, (_, _, rate, words) in HELD.items()} | {"slow": ("held", "took more than", 90)}
+    for name, (ending, words, rate) in endings.items():
+        evidence.write(folder, f"releases/{name}", {"ending": ending, "words": words, "successRate": rate, "reports": counts[name]})
+
+
 @pytest.fixture(scope="module")
-def mesh(mesh_node):
+def mesh(mesh_node, pytestconfig):
     with ReleaseMesh(mesh_node, nodes=3) as mesh:
         mesh.start()
         # No protocol is declared, and no Service written.
@@ -46,7 +59,11 @@ def mesh(mesh_node):
             success_rate = HELD[name][2] if name in HELD else 90
             mesh.command("rollout", "start", name, "--to", "v2", "--interval", "10s", "--step-weight", "30", "--success-rate", str(success_rate))
             mesh.call(name, kind=kind, rate=0.6 if name == "quiet" else 5 if name in HELD else 3)
-        yield mesh
+        folder = pytestconfig.option.record
+        with Load(lambda: folder and evidence.read(mesh), pause=5) as looks:
+            yield mesh
+        if folder:
+            write_records(folder, looks.results)
 
 
 @pytest.mark.parametrize("name", BAD)

@@ -1,5 +1,6 @@
 import Primitives
 import Telemetry
+import Traffic
 
 @testable import Inspection
 
@@ -8,12 +9,32 @@ struct CalledMesh {
   static let ok = CallResult(.request, status: 200)
 
   private var nodes: [String: CallDetails] = [:]
-  private var series = CallSeries<ServiceCall>(step: 100_000)
+  private var series: CallSeries<ServiceCall>
+  var requests: [SeenRequest] = []
   var links = LinkStates()
   var refusals: [RecentRefusal] = []
   var changes: [MeshHealth.Facts.Change] = []
-  var before: [MeshProblem] = []
+  var goneReplicas: Set<String> = []
   var now: UInt64 { series.step * 10_000 }
+
+  init(step: UInt64 = 100_000) { series = CallSeries(step: step) }
+
+  /// Keeps the records of one request, whose calls begin in this order.
+  mutating func follow(_ calls: (source: CallSource, status: UInt16, milliseconds: UInt64)...) {
+    let id = "request-\(requests.count)"
+    for (depth, call) in calls.enumerated() {
+      for (side, node) in [(PastRequest.Side.caller, call.source.fromNode), (.workload, call.source.toNode)] {
+        var request = PastRequest(
+          id: id, side: side, protocol: "http", began: now * 1000 + UInt64(depth), duration: call.milliseconds * 1000,
+          source: call.source.caller.id, revision: 1)
+        request.service = call.source.called.id
+        request.workload = "default/\(call.source.replica)"
+        request.status = call.status
+        request.details = "via_upstream"
+        requests.append(SeenRequest(request, on: node))
+      }
+    }
+  }
 
   static func source(
     _ caller: String, _ called: String, replica: String = "", from: String = "n1", to: String = "n2", version: String = "v1",
@@ -52,23 +73,39 @@ struct CalledMesh {
     }
   }
 
-  var breakdown: CallBreakdown {
-    let services = nodes.values.reduce(into: Suspects()) { $0.add($1.suspects) }.services
-    return nodes.sorted { $0.key < $1.key }.reduce(into: CallBreakdown()) { sum, node in
+  var breakdown: CallBreakdown { breakdown(of: nodes.values.reduce(into: Suspects()) { $0.add($1.suspects) }.services) }
+
+  func breakdown(of services: [String]) -> CallBreakdown {
+    nodes.sorted { $0.key < $1.key }.reduce(into: CallBreakdown()) { sum, node in
       let bytes = node.value.breakdown(of: services, nodeCount: nodes.count, elapsed: 9).encoded
       sum.add((try? CallBreakdown(decoding: bytes)) ?? CallBreakdown(), of: node.key)
     }
   }
 
-  private var health: (graph: MeshGraph, problems: [MeshProblem]) {
+  private var situation: (graph: MeshGraph, calls: MeshCalls, facts: MeshHealth.Facts) {
     var (calls, series, facts) = (MeshCalls(), series, MeshHealth.Facts(now: now + 9_000))
     calls.add(series.recent(elapsed: 9), series.names, at: facts.now)
     facts.breakdown = breakdown
+    facts.failedRequests = requests
     facts.links = links
     facts.refusals = refusals
     facts.changes = changes
-    facts.before = before
-    let graph = MeshGraph([], calls)
+    facts.goneReplicas = goneReplicas
+    return (MeshGraph([], calls), calls, facts)
+  }
+
+  var evidence: HealthEvidence {
+    let (graph, calls, facts) = situation
+    return HealthEvidence(graph, calls, facts)
+  }
+
+  var diagnosis: Diagnosis {
+    let (graph, _, facts) = situation
+    return Diagnosis(facts.breakdown, CallCircumstances(graph, facts))
+  }
+
+  private var health: (graph: MeshGraph, problems: [MeshProblem]) {
+    let (graph, _, facts) = situation
     return (graph, MeshHealth(graph, facts).problems)
   }
 

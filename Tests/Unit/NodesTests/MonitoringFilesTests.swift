@@ -37,6 +37,7 @@ struct MonitoringFilesTests {
             - {series: 'mesh_problems{service="shop/api",node="n3",code="service_failing",level="error"}', values: '1x20'}
             - {series: 'mesh_problems{service="shop/job",code="no_endpoint",level="error"}', values: '_x13 1 1 stale'}
             - {series: 'mesh_problems{code="site_link",level="warning"}', values: '1x20'}
+            - {series: 'mesh_problems{service="shop/search",code="service_slow",level="warning"}', values: '1x20'}
             - {series: 'mesh_node_ready{node="n1"}', values: '1x20'}
             - {series: 'mesh_node_ready{node="n2"}', values: '0x20'}
             - {series: 'mesh_time_seconds{node="n1"}', values: '1+60x20'}

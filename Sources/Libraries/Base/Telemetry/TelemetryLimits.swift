@@ -11,6 +11,8 @@ public enum TelemetryLimits {
   static let ledgerWaysMax: Int = 8_192
   /// The most failing paths counted separately per service. If more fail, the fault is not specific to a path.
   static let failingPathsMax: Int = 8
+  /// The paths that a proxy thread remembers as successful, at 8 bytes each. It keeps up to as many older ones.
+  static let succeededPathsMax: Int = 1_024
   static let failingPathMemory: Duration = .seconds(300)
   /// Values of a flow's labels that depend on the request (Telemetry API, `tagOverrides`), which one worker tells apart; later ones
   /// count as `other`. Methods and codes are few; paths and hosts are chosen by clients.

@@ -376,7 +376,17 @@ public final class ProxyRuntime: Sendable {
 
   /// Queries the retained records of completed requests.
   public func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
-    PastRequestReport(await observe { $0.kept.latest(question) }, limit: question.limit)
+    PastRequestReport(await observe { $0.kept.store.latest(question) }, limit: question.limit)
+  }
+
+  /// The requests to these services that failed or were slow since a moment, in microseconds since 1970.
+  public func sample(of services: Set<String>, since microseconds: UInt64) async -> [SampledRequest] {
+    Array(await observe { $0.kept.store.sample(of: services, since: microseconds) }.joined())
+  }
+
+  /// What this node has kept of the requests with these ids.
+  public func outlines(of ids: Set<String>) async -> [PastRequest] {
+    Array(await observe { $0.kept.store.outlines(of: ids) }.joined().prefix(PastRequestLimits.outlinesMax))
   }
 
   /// The requests seen since the tap was last polled.

@@ -35,7 +35,7 @@ public actor LocalWorkloads {
   private var isFrozen = false
   private var previous = PreviousWorkloads()
   private var crashed = CrashedWorkloads()
-  private var lapses: [WorkloadKey: [ContinuousClock.Instant]] = [:]
+  private var lapses = WorkloadLapses()
   private var crashReview: Task<Void, Never>?
   private var certificates: CertificateManager?
 
@@ -97,15 +97,11 @@ public actor LocalWorkloads {
     entries.filter { $0.value.health == .starting || $0.value.health == .unhealthy }.compactMapValues(\.failedCheck)
   }
 
-  /// The workloads that have crashed or become unhealthy twice within two minutes.
-  public var flapping: [WorkloadKey] { recentLapses.filter { $0.value.count > 1 }.map(\.key) }
+  public var repeatedLapses: RepeatedLapses { lapses.repeated(at: .now) }
 
-  private var recentLapses: [WorkloadKey: [ContinuousClock.Instant]] {
-    lapses.mapValues { $0.suffix(2).filter { $0.duration(to: .now) < .seconds(120) } }.filter { !$0.value.isEmpty }
-  }
-
-  private func noteLapse(of key: WorkloadKey) {
-    lapses = recentLapses.merging([key: [.now]], uniquingKeysWith: +)
+  /// Notes that the program of a workload without a port has crashed. It stays out of the registry, since nobody calls it.
+  public func noteCrash(of key: WorkloadKey) {
+    if let entry = entries[key] { lapses.note(entry.registration, at: .now) }
   }
 
   /// Why workloads are excluded from their additional services.
@@ -256,7 +252,7 @@ public actor LocalWorkloads {
     entries[key] = nil
     version &+= 1
     if entry.endsByCrash, !isClosed {
-      if entry.health != .unhealthy { noteLapse(of: key) }
+      if entry.health != .unhealthy { lapses.note(entry.registration, at: .now) }
       crashed.add(key, of: entry.registration.service, in: cluster.view)
       try? await cluster.publish(workload: entry.row(in: cluster.local.locality).crashed)
       crashReview = crashReview ?? Task { await reviewCrashes() }
@@ -420,7 +416,7 @@ public actor LocalWorkloads {
   private func became(_ health: WorkloadHealth, _ key: WorkloadKey, _ token: UInt64, _ event: WorkloadEvent) async {
     guard let entry = entries[key], entry.token == token, entry.health != .leaving else { return }
     entries[key]?.health = health
-    if entry.health == .healthy, health == .unhealthy { noteLapse(of: key) }
+    if entry.health == .healthy, health == .unhealthy { lapses.note(entry.registration, at: .now) }
     try? await publish(key)
     // Delay the event until this node routes to the workload, since "healthy" promises that local calls reach it.
     await propagation.waitForThisNode(key, within: timing.propagation)

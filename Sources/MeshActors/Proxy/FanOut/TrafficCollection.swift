@@ -5,6 +5,7 @@ import Membership
 import Networking
 import Primitives
 import Problems
+import Traffic
 import Transport
 
 /// The traffic of all nodes at one moment.
@@ -17,16 +18,21 @@ public struct MeshTraffic: Sendable {
   /// The ejected endpoints, each with the nodes that send nothing to it.
   public var ejected: [MeshHealth.Facts.EjectedEndpoint: [String]] = [:]
   public var missingDestinations: Set<MeshHealth.Facts.MissingDestination> = []
+  public var strandedSubsets: Set<MeshHealth.Facts.StrandedSubset> = []
   public var refusals: [RecentRefusal] = []
   public var problems: [NodeName: [Problem]] = [:]
   /// The services whose last workload on each node has stopped lately.
   public var stoppedServices: [NodeName: [String]] = [:]
   /// The workloads that have failed their health checks repeatedly, as `namespace/name@node`.
   public var flapping: Set<String> = []
+  /// The nodes on which a service's workload without a port keeps crashing, by the service's id.
+  public var crashing: [String: [String]] = [:]
   public var links = LinkStates()
   var suspects = Suspects()
   /// The call details of the services in which some node suspects a problem.
   public var breakdown = CallBreakdown()
+  /// What the nodes have kept of a sample of the requests that failed or were slow.
+  public var failedRequests: [SeenRequest] = []
   /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
   public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
@@ -38,6 +44,8 @@ public struct MeshTraffic: Sendable {
     if let recent = report.recent.flatMap({ try? RecentCalls(decoding: $0) }) { calls.add(recent, names, at: time) }
     for endpoint in report.ejected ?? [] { ejected[endpoint, default: []].append(node.string) }
     missingDestinations.formUnion(report.missing ?? [])
+    strandedSubsets.formUnion(report.stranded ?? [])
+    for service in report.crashing ?? [] { crashing[service, default: []].append(node.string) }
     refusals += report.refusals ?? []
     flapping.formUnion((report.flapping ?? []).map { "\($0)@\(node)" })
     links.add(unreached: report.unreached ?? [], returned: report.returned ?? [:], of: node.string, at: time)
@@ -54,6 +62,13 @@ public struct MeshTraffic: Sendable {
     refusals += sum.refusals
     for (node, lead) in sum.clockLeads { clockLeads[node] = (lead + (Int64(sum.time) - Int64(clamping: received))) / 1000 }
   }
+}
+
+/// Two series of 15 minutes, summed over the running nodes.
+public struct CallHistory: Sendable {
+  public let series: [[CallNumbers]]
+  /// A node takes its counts with it when it ends or is reloaded. This is when that last happened, in milliseconds since 1970.
+  public let wholeSince: UInt64
 }
 
 /// Collects the traffic reports of all nodes. Any number of viewers share one query per second.
@@ -84,7 +99,7 @@ public actor TrafficCollection {
   /// Each node's latest breakdown, reused when a response is missing, as its report is.
   private var breakdowns: [NodeName: (at: Instant, part: CallBreakdown)] = [:]
   private var collecting: Task<MeshTraffic, Never>?
-  private var histories: [String: (at: Instant, task: Task<[[CallNumbers]], Never>)] = [:]
+  private var histories: [String: (at: Instant, task: Task<CallHistory, Never>)] = [:]
 
   /// How long a collection is reused. A dashboard page asks every two seconds.
   private static let pause: Duration = .seconds(1)
@@ -151,7 +166,7 @@ public actor TrafficCollection {
       versions.append(known.eventsVersion)
     }
     traffic.refusals = RecentRefusal.merged(traffic.refusals)
-    traffic.breakdown = await breakdown(of: traffic.suspects, from: liveNodes.filter { errors[$0] == nil })
+    await addDetails(to: &traffic, from: liveNodes.filter { errors[$0] == nil })
     traffic.events =
       exchange(&eventsVersions, with: versions) == versions ? last?.traffic.events ?? [] : ClusterEvent.merged(records)
     last = (traffic, EventLoop.monotonicNow())
@@ -222,26 +237,38 @@ public actor TrafficCollection {
 
   private var liveNodes: [NodeName] { cluster.view.members.filter(\.state.isLive).map(\.name) }
 
-  private func breakdown(of suspects: Suspects, from asked: [NodeName]) async -> CallBreakdown {
-    let services = suspects.services
-    let parts = services.isEmpty ? [:] : await breakdownParts(of: services, from: asked)
+  /// Asks for the calls to the suspect services, and then follows some of their bad requests.
+  private func addDetails(to traffic: inout MeshTraffic, from asked: [NodeName]) async {
+    let question = BreakdownQuestion(
+      services: traffic.suspects.services, nodeCount: asked.count, sampled: traffic.suspects.failingServices)
+    let reports: [NodeName: TrafficReport] = question.services.isEmpty ? [:] : await ask(question, of: asked)
     let now = EventLoop.monotonicNow()
     breakdowns = breakdowns.filter { now - $0.value.at <= Self.silence * 2 }
-    for (node, part) in parts { breakdowns[node] = (now, part) }
-    return Self.sum(breakdowns.mapValues(\.part))
+    for (node, part) in Self.breakdowns(in: reports) { breakdowns[node] = (now, part) }
+    traffic.breakdown = Self.sum(breakdowns.mapValues(\.part))
+    let sample: [SampledRequest] = reports.values.flatMap { $0.sample ?? [] }.latest(atMost: question.sampleMax)
+    guard !sample.isEmpty else { return }
+    var following = TrafficQuestion()
+    following.requestIDs = Array(Set(sample.map(\.id)))
+    traffic.failedRequests = await ask(reports.mapValues { _ in following }).flatMap { node, report in
+      (report.requests ?? []).map { SeenRequest($0, on: node.string) }
+    }
   }
 
   /// Full details of the calls to the given services, and per-node totals of all other calls.
   public func breakdown(of services: [String]) async -> CallBreakdown {
-    Self.sum(await breakdownParts(of: services, from: liveNodes))
+    let asked: [NodeName] = liveNodes
+    return Self.sum(Self.breakdowns(in: await ask(BreakdownQuestion(services: services, nodeCount: asked.count), of: asked)))
   }
 
-  private func breakdownParts(of services: [String], from asked: [NodeName]) async -> [NodeName: CallBreakdown] {
+  private func ask(_ breakdown: BreakdownQuestion, of asked: [NodeName]) async -> [NodeName: TrafficReport] {
     var question = TrafficQuestion()
-    question.breakdown = BreakdownQuestion(services: services, nodeCount: asked.count)
-    return await ask(asked.reduce(into: [:]) { $0[$1] = question }).compactMapValues {
-      $0.breakdown.flatMap { try? CallBreakdown(decoding: $0) }
-    }
+    question.breakdown = breakdown
+    return await ask(asked.reduce(into: [:]) { $0[$1] = question })
+  }
+
+  private static func breakdowns(in reports: [NodeName: TrafficReport]) -> [NodeName: CallBreakdown] {
+    reports.compactMapValues { $0.breakdown.flatMap { try? CallBreakdown(decoding: $0) } }
   }
 
   private static func sum(_ parts: [NodeName: CallBreakdown]) -> CallBreakdown {
@@ -249,7 +276,7 @@ public actor TrafficCollection {
   }
 
   /// A service's inbound and outbound calls over 15 minutes, in 10 s steps. An empty id gives gateway calls and all calls.
-  public func history(of id: String) async -> [[CallNumbers]] {
+  public func history(of id: String) async -> CallHistory {
     let now = EventLoop.monotonicNow()
     if let known = histories[id], now - known.at < Self.pause { return await known.task.value }
     histories = histories.filter { now - $0.value.at < Self.pause }
@@ -258,10 +285,16 @@ public actor TrafficCollection {
     return await task.value
   }
 
-  private func collectHistory(of id: String) async -> [[CallNumbers]] {
+  private func collectHistory(of id: String) async -> CallHistory {
     var question = TrafficQuestion()
     question.history = id
-    return Self.histories(of: Array(await ask(all: question).values))
+    let reports = Array(await ask(all: question).values)
+    let now: UInt64 = clock.milliseconds()
+    let departures: [UInt64] = cluster.view.members.filter { !$0.state.isLive }.map { member in
+      now - min(now, UInt64(max(0, (EventLoop.monotonicNow() - member.since).inMilliseconds)))
+    }
+    let wholeSince: UInt64 = (reports.compactMap(\.historyBegan) + departures).max() ?? 0
+    return CallHistory(series: Self.histories(of: reports), wholeSince: min(now, wholeSince))
   }
 
   private static func histories(of reports: [TrafficReport]) -> [[CallNumbers]] {

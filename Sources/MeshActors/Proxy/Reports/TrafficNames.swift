@@ -82,11 +82,8 @@ struct TrafficNames {
 extension MeshSnapshot {
   /// The routes' destinations that do not exist. This compiles every route, so it is read only when requests fail for that.
   var missingDestinations: [MeshHealth.Facts.MissingDestination] {
-    // A gateway's requests follow only the routes of its listeners.
-    let unused = Set(localWorkloads.filter(\.isGateway).map(\.outbound))
-    let tables = outbound.indices.filter { !unused.contains($0) }.map { outbound[$0] } + gateways.map(\.table)
     var found: Set<MeshHealth.Facts.MissingDestination> = []
-    for route in tables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).flatMap(\.routes) {
+    for route in followedTables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).flatMap(\.routes) {
       guard let origin = route.origin, case .forward(let destinations) = route.action else { continue }
       for destination in destinations where destination.cluster == nil {
         let name = ClusterName.parts(of: destination.clusterName)
@@ -101,5 +98,31 @@ extension MeshSnapshot {
       }
     }
     return found.sorted { ($0.service, $0.destination, $0.object) < ($1.service, $1.destination, $1.object) }
+  }
+
+  /// The subsets that this node's requests are routed to, and whose only endpoints are on nodes that cannot be reached.
+  var strandedSubsets: [MeshHealth.Facts.StrandedSubset] {
+    var routed: Set<ClusterIndex> = []
+    for route in followedTables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).filter(\.isInUse).flatMap(\.routes) {
+      guard case .forward(let destinations) = route.action else { continue }
+      routed.formUnion(destinations.filter { destinations.count == 1 || $0.weight > 0 }.compactMap(\.cluster))
+    }
+    return routed.sorted().flatMap { index -> [MeshHealth.Facts.StrandedSubset] in
+      let cluster: Cluster = clusters.peek(index)
+      guard let subset = cluster.subset, let service = cluster.service.map({ services[$0] }),
+        !cluster.endpoints.contains(where: { $0.health == .healthy })
+      else { return [] }
+      let nodes = Set(
+        cluster.endpoints.filter { $0.health == .unreachable }.compactMap(\.workload).map { workloads[$0].shownNode })
+      return nodes.map {
+        MeshHealth.Facts.StrandedSubset(service: "\(service.namespace)/\(service.name)", subset: subset, node: $0)
+      }
+    }
+  }
+
+  /// A gateway's requests follow only the routes of its listeners.
+  private var followedTables: [RouteTable] {
+    let unused = Set(localWorkloads.filter(\.isGateway).map(\.outbound))
+    return outbound.indices.filter { !unused.contains($0) }.map { outbound[$0] } + gateways.map(\.table)
   }
 }

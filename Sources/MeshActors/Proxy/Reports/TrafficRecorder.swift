@@ -6,6 +6,7 @@ import Problems
 import Proxy
 import SnapshotModel
 import Telemetry
+import Traffic
 import Trials
 
 /// Keeps 15 minutes of this node's calls, taken from the proxy threads' existing counters, and the cluster's events.
@@ -34,7 +35,7 @@ public actor TrafficRecorder {
   private var stopped = StoppedServices()
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
   private var problems: @Sendable () async -> [Problem] = { [] }
-  private var flapping: @Sendable () async -> [String] = { [] }
+  private var lapses: @Sendable () async -> RepeatedLapses = { RepeatedLapses() }
   /// The requests that this process has had at its gateways.
   public private(set) var gatewayRequests: UInt64 = 0
 
@@ -67,7 +68,7 @@ public actor TrafficRecorder {
   public func note(_ events: [ClusterEvent]) { record.add(events) }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
   public func use(problems: @escaping @Sendable () async -> [Problem]) { self.problems = problems }
-  public func use(flapping: @escaping @Sendable () async -> [String]) { self.flapping = flapping }
+  public func use(lapses: @escaping @Sendable () async -> RepeatedLapses) { self.lapses = lapses }
   public func use(trialAnswers: @escaping @Sendable (TrialQuestion) async -> TrialAnswer) { self.trialAnswers = trialAnswers }
 
   /// Counts calls that did not pass through this node's proxy threads.
@@ -200,7 +201,9 @@ public actor TrafficRecorder {
     if question.recent || question.history != nil || question.breakdown != nil || wantsReceived { await read() }
     if question.recent {
       report.report(await problems())
-      report.flapping = await flapping()
+      let repeated: RepeatedLapses = await lapses()
+      report.flapping = repeated.workloads
+      report.crashing = repeated.servicesWithoutPort
       report.suspects = details.suspects
       addRecent(to: &report, question)
     }
@@ -212,12 +215,24 @@ public actor TrafficRecorder {
     if let asked = question.breakdown {
       let elapsed = CallSeriesSteps.step(at: clock.milliseconds()).elapsed
       report.breakdown = details.breakdown(of: asked.services, nodeCount: asked.nodeCount, elapsed: elapsed).encoded
+      report.sample = await sample(for: asked)
     }
-    if let id = question.history { report.history = history(of: id) }
+    if let ids = question.requestIDs { report.requests = await proxy.outlines(of: Set(ids)) }
+    if let id = question.history {
+      report.history = history(of: id)
+      report.historyBegan = began
+    }
     if let id = question.rules { report.rules = proxy.snapshot?.rules(of: id) }
     if let asked = question.trial { report.trial = await trialAnswers?(asked) }
     if question.certificates { report.certificates = await certificates() }
     return report
+  }
+
+  private func sample(for question: BreakdownQuestion) async -> [SampledRequest]? {
+    guard let services = question.sampled, !services.isEmpty else { return nil }
+    let now: UInt64 = clock.milliseconds()
+    return await proxy.sample(of: Set(services), since: (now - min(now, SampledRequest.ageMillisecondsMax)) * 1000).latest(
+      atMost: question.sampleMax)
   }
 
   private func addRecent(to report: inout TrafficReport, _ question: TrafficQuestion) {
@@ -233,6 +248,7 @@ public actor TrafficRecorder {
         node: node?.string)
     }
     report.missing = recent.calls.contains { $0.fault?.flags.contains(.noClusterFound) == true } ? missingDestinations() : []
+    if !proxy.peers.unreached.isEmpty { report.stranded = proxy.snapshot?.strandedSubsets }
     let now = EventLoop.monotonicNow()
     report.unreached = proxy.peers.outages(at: now).map(\.string)
     report.returned = proxy.peers.returns.filter { now - $0.value < LinkStates.memory }.reduce(into: [:]) {

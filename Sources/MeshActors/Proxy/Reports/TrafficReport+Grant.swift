@@ -3,6 +3,7 @@ import Inspection
 import Primitives
 import Problems
 import Telemetry
+import Traffic
 
 extension TrafficReport {
   /// The report of a worker node without its claims about the cluster, and about calls between other namespaces.
@@ -14,6 +15,10 @@ extension TrafficReport {
     report.breakdown =
       breakdown.flatMap { try? CallBreakdown(decoding: $0) }?
       .keeping { isOwn($0.caller.namespace, $0.called.namespace) }.encoded
+    func namespace(of id: String) -> String { String(id.prefix { $0 != "/" }) }
+    report.requests = requests?.filter { isOwn(namespace(of: $0.source), namespace(of: $0.service)) }
+    report.stranded = stranded?.filter { isOwn(namespace(of: $0.service), "") }
+    report.crashing = crashing?.filter { isOwn(namespace(of: $0), "") }
     report.events = nil
     // A worker node may not use these codes, or it could hide other nodes' problems as consequences of its own.
     report.codedProblems = codedProblems?.map { problem in

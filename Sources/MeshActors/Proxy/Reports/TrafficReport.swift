@@ -1,6 +1,7 @@
 import Inspection
 import MeshObjects
 import Problems
+import Traffic
 import Transport
 import Trials
 
@@ -24,6 +25,8 @@ public struct TrafficQuestion: Sendable, Codable {
   public var refusals: Bool?
   public var trial: TrialQuestion?
   var breakdown: BreakdownQuestion?
+  /// Asks for the records of the requests with these ids.
+  var requestIDs: [String]?
 
   public init() {}
 }
@@ -39,6 +42,7 @@ public struct TrafficReport: Sendable, Codable {
   public var received: [ReceivedRequests]?
   public var ejected: [MeshHealth.Facts.EjectedEndpoint]?
   public var missing: [MeshHealth.Facts.MissingDestination]?
+  public var stranded: [MeshHealth.Facts.StrandedSubset]?
   public var refusals: [RecentRefusal]?
   public var trial: TrialAnswer?
   public var codedProblems: [Problem]?
@@ -47,6 +51,12 @@ public struct TrafficReport: Sendable, Codable {
   public var suspects: Suspects?
   /// `CallBreakdown`, packed.
   public var breakdown: [UInt8]?
+  /// Some requests that failed or were slow at the services of `BreakdownQuestion.sampled`.
+  public var sample: [SampledRequest]?
+  /// The records for `TrafficQuestion.requestIDs`.
+  public var requests: [PastRequest]?
+  /// The ids of the services whose workloads have no port, and have crashed repeatedly.
+  public var crashing: [String]?
   /// The workloads that have failed their health checks repeatedly, as `namespace/name`.
   public var flapping: [String]?
   /// The running nodes whose proxies the reporting node cannot reach.
@@ -57,6 +67,8 @@ public struct TrafficReport: Sendable, Codable {
   public var time: UInt64?
   /// Two packed series: the calls to a service and from it, or for the whole mesh the gateways' calls and all calls.
   public var history: [[UInt8]]?
+  /// When the process that reports `history` began to count, in milliseconds since 1970.
+  public var historyBegan: UInt64?
   /// The value that the asker sends as `knownEvents` next time.
   public var eventsVersion: UInt64?
   /// The events that the caller does not have yet.
@@ -74,6 +86,11 @@ struct BreakdownQuestion: Sendable, Codable {
   /// The service ids, in order of priority.
   var services: [String]
   var nodeCount: Int
+  /// The services of which a sample of bad requests is wanted too.
+  var sampled: [String]?
+
+  /// The most requests that are followed for one evaluation. All nodes get their ids, so a large cluster follows fewer.
+  var sampleMax: Int { min(512, max(16, 4_096 / max(1, nodeCount))) }
 }
 
 /// Requests that reached a workload in the last seconds.
@@ -119,7 +136,9 @@ public struct ReleaseQuestion: Sendable, Codable {
 extension TrafficReport: CheckedValue {
   package var isWithinLimits: Bool {
     let numbers = (received ?? []).flatMap { one -> [Double] in [one.rate, one.failedShare, one.p99 ?? 0] }
-    return numbers.allSatisfy { $0.isFinite && $0 >= 0 }
+    let records: [PastRequest] = requests ?? []
+    let areRequestsSound: Bool = records.count <= PastRequestLimits.outlinesMax && records.allSatisfy(\.isWithinLimits)
+    return numbers.allSatisfy { $0.isFinite && $0 >= 0 } && areRequestsSound
       && (events ?? []).allSatisfy { RemoteValueLimits.milliseconds.contains(Int(clamping: $0.time)) }
   }
 }

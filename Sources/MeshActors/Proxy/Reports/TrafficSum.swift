@@ -91,7 +91,7 @@ extension TrafficReport {
   fileprivate var troubles: TrafficReport? {
     let counts: [Int?] = [
       ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, suspects?.services.count, flapping?.count,
-      unreached?.count, returned?.count,
+      unreached?.count, returned?.count, stranded?.count, crashing?.count,
     ]
     guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
     var kept = TrafficReport()
@@ -101,6 +101,8 @@ extension TrafficReport {
     kept.stoppedServices = stoppedServices
     kept.suspects = suspects
     kept.flapping = flapping
+    kept.crashing = crashing
+    kept.stranded = stranded
     kept.unreached = unreached
     kept.returned = returned
     return kept

@@ -15,7 +15,7 @@ import Testing
 
   @Test func `four bad steps take back, and three do not`() {
     let bad: (UInt64, UInt64, UInt64, UInt64) = (50, 50, 450, 0)
-    #expect(judge([bad, bad, bad]).verdict(needing: 60, words).decision == .wait)
+    #expect(judge([bad, bad, bad]).verdict(needing: 60, words).decision == .object)
     #expect(
       judge([bad, bad, bad, bad]).verdict(needing: 60, words)
         == Verdict(.takeBack, "200 of 200 requests failed on v2, 0 of 1800 on v1"))
@@ -46,7 +46,7 @@ import Testing
     var reader = ByteReader(writer.bytes)
     #expect(
       try Judge(from: &reader).verdict(needing: 60, words)
-        == Verdict(.wait, "inconclusive: 20 of 100 requests failed on v2, 0 of 900 on v1"))
+        == Verdict(.object, "inconclusive: 20 of 100 requests failed on v2, 0 of 900 on v1"))
   }
 
   struct Cell: Sendable, CustomTestStringConvertible {

@@ -67,6 +67,50 @@ import Testing
     #expect(mesh.errors.map { $0.follows(0, at: ["default/stock"]) } == [true])
   }
 
+  @Test func `a problem ends with the replica that it is about`() {
+    var mesh = CalledMesh()
+    mesh.steps(2) { $0.call(api, 40, failed) }
+    #expect(mesh.problems.count == 1)
+    mesh.goneReplicas = ["default/api@n2"]
+    #expect(mesh.texts == [])
+  }
+
+  @Test func `a rare fault is the cause if the failed requests end there`() {
+    let store = CalledMesh.source("api", "store", from: "n2", to: "n3")
+    var mesh = calm(api, store)
+    mesh.steps(3) {
+      $0.call(api, 36)
+      $0.call(api, 4, failed)
+      $0.call(store, 4_000)
+      $0.call(store, 4, failed)
+      $0.follow((api, 500, 9), (store, 500, 7))
+    }
+    #expect(mesh.problems.map(\.service) == ["default/store"] && mesh.problems.first?.level == .failing)
+  }
+
+  @Test func `a request that two dependencies have failed is blamed on neither`() {
+    let dependencies = ["db", "tracker"].map { CalledMesh.source("api", $0, from: "n2", to: "n3") }
+    var mesh = calm(api, dependencies[0], dependencies[1])
+    mesh.steps(3) {
+      for source in [api] + dependencies { $0.call(source, 40, failed) }
+      $0.follow((api, 500, 9), (dependencies[0], 500, 2), (dependencies[1], 500, 2))
+    }
+    #expect(mesh.problems.map(\.service) == ["default/db", "default/tracker", "default/api"])
+  }
+
+  @Test func `new 4xx that begin with a change need no lost successes`() {
+    let entry = CalledMesh.source("gateway", "api")
+    var mesh = calm(entry)
+    let time = mesh.now + 10_000
+    mesh.steps(3) {
+      $0.call(entry, 40)
+      $0.call(entry, 20, CallResult(.request, status: 404))
+    }
+    #expect(mesh.texts == [])
+    mesh.changes = [MeshHealth.Facts.Change(revision: 3, time: time)]
+    #expect(mesh.problems.map(\.service) == ["default/api"] && mesh.problems.first?.level == .atRisk)
+  }
+
   @Test func `a cold start does not become usual`() {
     var mesh = CalledMesh()
     for (steps, time) in [(1, 3_000.0), (4, 50), (3, 3_000)] { mesh.steps(steps) { $0.call(api, 20, taking: time) } }
@@ -116,9 +160,8 @@ import Testing
     var mesh = calm(api)
     mesh.steps(2) { _ in }
     mesh.steps(1) { $0.call(api, 40, CallResult(.waiting), taking: 15_000) }
-    mesh.before = mesh.problems
-    let since = try #require(mesh.before.first?.since)
-    mesh.steps(3) { $0.call(api, 40, CallResult(.waiting), taking: 45_000) }
+    let since = try #require(mesh.problems.first?.since)
+    for time in [25_000.0, 35_000, 45_000] { mesh.steps(1) { $0.call(api, 40, CallResult(.waiting), taking: time) } }
     #expect(mesh.problems.map(\.since) == [since])
   }
 
@@ -155,6 +198,9 @@ import Testing
     var mesh = calm(chain[0], chain[1], chain[2], each: count)
     for steps in [3, 100] {
       mesh.steps(steps) { for source in chain { $0.call(source, count, taking: 6_000) } }
+      mesh.requests = []
+      #expect(mesh.problems.map(\.service) == ["default/stock", "default/pricing", "default/cart"])
+      mesh.follow((chain[0], 200, 6_002), (chain[1], 200, 6_001), (chain[2], 200, 6_000))
       #expect(mesh.problems.map(\.service) == ["default/stock"] && mesh.problems.first?.consequences.count == 2)
     }
   }
@@ -169,17 +215,18 @@ import Testing
     #expect(mesh.problems.map(\.service) == ["default/site"] && mesh.problems.first?.level == .failing)
   }
 
-  @Test(arguments: [false, true]) func `inner 4xx are an error only if their caller fails by them`(fails: Bool) {
+  @Test(arguments: [false, true]) func `inner 4xx are a warning, which comes before the error of their caller`(fails: Bool) {
     let cache = CalledMesh.source("api", "cache", from: "n2")
     var mesh = calm(api, cache)
     mesh.steps(3) {
       $0.call(api, 40, fails ? failed : CalledMesh.ok)
       $0.call(cache, 40, CallResult(.request, status: 404))
     }
-    #expect(mesh.problems.map(\.service) == ["default/cache"] && mesh.problems.first?.level == (fails ? .failing : .atRisk))
+    #expect(mesh.problems.map(\.service) == ["default/cache"] + (fails ? ["default/api"] : []))
+    #expect(mesh.problems.first?.level == .atRisk)
   }
 
-  @Test(arguments: ["locked", "full", "one-way", "harmless"]) func `a TCP dependency is blamed, named or left alone`(
+  @Test(arguments: ["locked", "full", "one-way", "harmless"]) func `a TCP dependency comes first, is named or is left alone`(
     kind: String
   ) {
     let database = CalledMesh.source("api", "db", from: "n2")
@@ -192,7 +239,8 @@ import Testing
         if isLater, kind != "full" { $0.call(database, 5, CallResult(.roundTrip), taking: 4_000) }
       }
     }
-    #expect(mesh.problems.map(\.service) == (kind == "harmless" ? [] : [kind == "locked" ? "default/db" : "default/api"]))
+    let expected = ["harmless": [], "locked": ["default/db", "default/api"]][kind] ?? ["default/api"]
+    #expect(mesh.problems.map(\.service) == expected)
     #expect(kind != "full" || mesh.problems.first?.unjudged == ["default/db"])
   }
 

@@ -37,7 +37,7 @@ import Testing
         (place.from.isEmpty || place.from.contains($0.fromNode)) && (place.to.isEmpty || place.to.contains($0.toNode))
       }
     }
-    let own = diagnosis.findings.enumerated().filter { $1.cause == nil && !joined.contains($0) }.map { _, finding in
+    let own = diagnosis.findings.enumerated().filter { $1.isOwnFault && !joined.contains($0) }.map { _, finding in
       sources.filter { $0.called == finding.service && finding.place?.contains($0) != false }
     }
     return (shared + own).map(Set.init)
@@ -68,7 +68,7 @@ import Testing
           }
         }
       }
-      let diagnosis = Diagnosis(mesh.breakdown)
+      let diagnosis = mesh.diagnosis
       let places = blamed(diagnosis, among: sources)
       if places != [faulty] { missed.append("\(seed) \(dimension.value(of: chosen)): \(mesh.texts)") }
       #expect(places.allSatisfy { !$0.isDisjoint(with: failing) })

@@ -96,14 +96,13 @@ import Testing
     #expect(mesh.health.problems.isEmpty != isFailing, "\(mesh.health.problems)")
   }
 
-  @Test func `the service that fails is the cause of those that fail with it`() throws {
+  @Test func `without failed requests to follow, a failing service comes before its failing caller`() throws {
     var mesh = Mesh()
     mesh.call("productpage", "reviews", 100, failures: 40)
     mesh.call("reviews", "ratings", 100, failures: 40, fault: CallFault(flags: .faultInjected, status: 500))
     mesh.facts.changes = [MeshHealth.Facts.Change(revision: 13, time: Self.now - 29_000)]
     let problems = mesh.health.problems
-    #expect(
-      problems.map(\.service) == ["default/ratings"] && problems.first?.consequences.map(\.service) == ["default/reviews"])
+    #expect(problems.map(\.service) == ["default/ratings", "default/reviews"] && problems.allSatisfy(\.consequences.isEmpty))
     let first = try #require(problems.first)
     #expect(
       first.text
@@ -257,8 +256,7 @@ import Testing
     mesh.facts.hostProblems = [MeshHealth.Facts.HostProblem(Problem(.auditLog, "full"), at: ["n1"])]
     mesh.call("reviews", "ratings", 100, failures: 100)
     mesh.call("ratings", "reviews", 100, failures: 100)
-    #expect(mesh.health.problems.map(\.code) == [.serviceFailing, .auditLog])
-    #expect(mesh.health.problems.first?.consequences.count == 1)
+    #expect(mesh.health.problems.map(\.code) == [.serviceFailing, .serviceFailing, .auditLog])
   }
 
   @Test func `what a route misses, and what was ejected, names the place`() {

@@ -12,6 +12,8 @@ import Testing
     /// The share of responses that take 2 s instead of some 7 ms, and for how many steps.
     var slow = (share: 0.01, steps: Int.max)
     var bucket = 3
+    /// Where the slow responses lie.
+    var slowBucket = 10
   }
 
   struct Kind: Sendable, CustomTestStringConvertible {
@@ -37,7 +39,7 @@ import Testing
       } else {
         answers.redirects += 1
       }
-      durations[number < side.slow.steps && random.chance(side.slow.share) ? 10 : side.bucket] += 1
+      durations[number < side.slow.steps && random.chance(side.slow.share) ? side.slowBucket : side.bucket] += 1
     }
     answers.durations = DurationCounts(durations)
     counts.answers = answers
@@ -81,8 +83,12 @@ import Testing
     (Kind(testDescription: "a third is 404", new: Side(rejected: 0.33)), "got 4xx"),
     (Kind(testDescription: "404 beside a scanner", old: Side(rejected: 0.8), new: Side(rejected: 0.998)), "got 4xx"),
     (Kind(testDescription: "3xx become 4xx", old: Side(redirected: 0.3), new: Side(rejected: 0.3)), "got 4xx"),
-    (Kind(testDescription: "slow", new: Side(slow: (1, .max))), "took more than 100 ms"),
+    (Kind(testDescription: "slow", new: Side(slow: (1, .max))), "took more than"),
     (Kind(testDescription: "100 ms become 300", old: Side(bucket: 7), new: Side(bucket: 8)), "took more than 250 ms"),
+    (
+      Kind(testDescription: "30 % take 800 ms", old: Side(bucket: 4), new: Side(slow: (0.3, .max), bucket: 4, slowBucket: 9)),
+      "took more than"
+    ),
     (Kind(testDescription: "both fail", old: Side(failing: 1), new: Side(failing: 1)), "most requests fail"),
   ])
   func `no bad release is promoted`(kind: Kind, words: String) throws {
@@ -102,7 +108,33 @@ import Testing
   func `a short release finds harm to one call in 25`(kind: Kind) {
     var random = SeededGenerator(seed: 3)
     let plan = ReleasePlan(weights: [50], interval: .seconds(20))
-    #expect((0..<30).count { _ in release(kind, rate: 10, plan: plan, &random).phase == .succeeded } == 0)
+    let promoted = (0..<30).map { _ in release(kind, rate: 10, plan: plan, &random) }.filter { $0.phase == .succeeded }
+    #expect(promoted.map(\.message) == [])
+  }
+
+  @Test func `a release that an objection holds is rolled back at its deadline`() {
+    var random = SeededGenerator(seed: 4)
+    let ended = release(Kind(testDescription: "slow", new: Side(slow: (1, .max))), rate: 10, &random)
+    #expect(ended.phase == .failed && ended.message.hasPrefix("it could not go on for 600 s: inconclusive"), "\(ended.message)")
+    #expect((600_000...700_000).contains(ended.changed - ended.began))
+  }
+
+  @Test(arguments: [false, true]) func `an objection that no call confirms ends a release only if a node has stopped`(
+    hasStopped: Bool
+  ) {
+    var random = SeededGenerator(seed: 5)
+    var record = Release(canary: "shop", selector: ["version": "v1"])
+    var facts = ReleaseDecision.Facts(now: 1_000_001_000, selector: ["version": "v2"])
+    for number in 0..<90 {
+      record = ReleaseDecision(record, ReleasePlan(weights: [50], interval: .seconds(60)), facts).release
+      let slow = ReleaseStep(
+        number: facts.now / 10_000, canary: step(Side(slow: (1, .max)), requests: 20, number: number, &random),
+        primary: step(Side(), requests: 20, number: number, &random))
+      facts.reports = ["n1": ReleaseReport(steps: number < 2 ? [slow] : []), "n2": ReleaseReport(hasStopped: hasStopped)]
+      facts.now += 10_000
+    }
+    #expect(record.phase == (hasStopped ? .failed : .progressing))
+    #expect(record.message.contains("n2 stopped calling v2") == hasStopped)
   }
 
   @Test func `the verdict names what took the place of 2xx`() {

@@ -48,7 +48,8 @@ import Testing
   @Test func `a failing release is taken back, and does not begin again by itself`() throws {
     var run = Run()
     try run.pass(20, fails: true)
-    #expect(run.entries.map(\.phase) == [.waiting, .progressing, .failed] && run.record.primary["version"] == "v1")
+    #expect(
+      run.entries.map(\.phase) == [.waiting, .progressing, .progressing, .failed] && run.record.primary["version"] == "v1")
     #expect(run.message == "200 of 200 requests failed on v2, 0 of 1800 on v1")
   }
 

@@ -146,6 +146,25 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     #expect(cause(page, seen(from: "page-v1", to: "denylist", status: below, began: 2_000, took: 1_000))?.hop == hop)
   }
 
+  @Test(arguments: [(UInt64(2_000_000), 1), (100_000, 0)])
+  func `an abandoned call is the cause if it took most of the time`(took: UInt64, hop: Int) {
+    let page = seen(.gateway, from: "gateway", to: "page", status: 500, began: 1_000, took: 2_100_000)
+    #expect(cause(page, seen(from: "page-v1", status: 0, flags: "DC", began: 2_000, took: took))?.hop == hop)
+  }
+
+  @Test func `a crawler does not crowd the failures out of a sample`() {
+    var store = PastRequestStore()
+    for number in 0..<100 {
+      var request = seen(status: number < 3 ? 500 : 404, began: UInt64(number)).request
+      request.interest = .failed
+      request.id = "id\(number)"
+      store.add(request, workers: 1)
+    }
+    let sample = store.sample(of: ["default/reviews"], since: 0).latest(atMost: 6)
+    #expect(Set(sample.map(\.id)) == ["id0", "id1", "id2", "id97", "id98", "id99"])
+    #expect(store.outlines(of: ["id1", "id98"]).map(\.status) == [404, 500])
+  }
+
   @Test func `a dependency's 404 hides neither a lost route nor a delay`() {
     var page = seen(.gateway, from: "gateway", to: "page", status: 500, began: 1_000, took: 9_000)
     let lost = seen(from: "page-v1", status: 404, flags: "NR", details: "route_not_found", began: 2_000, took: 100)

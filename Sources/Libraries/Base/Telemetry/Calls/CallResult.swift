@@ -88,3 +88,14 @@ public struct CallResult: Hashable, Sendable {
       cause: CallCause(rawValue: UInt8(truncatingIfNeeded: packed >> 50)))
   }
 }
+
+extension CallResult: Codable {
+  public init(from decoder: any Decoder) throws {
+    guard let result = CallResult(packed: try UInt64(from: decoder)) else {
+      throw DecodingError.dataCorrupted(DecodingError.Context(codingPath: decoder.codingPath, debugDescription: "unknown kind"))
+    }
+    self = result
+  }
+
+  public func encode(to encoder: any Encoder) throws { try packed.encode(to: encoder) }
+}

@@ -16,29 +16,45 @@ public struct FailingPaths: Sendable {
   /// A bit mask of the services with failing paths, which lets most other services skip the lookup.
   private var mask: UInt64 = 0
 
+  /// Hashes of some paths that have succeeded. The older set is dropped when the newer one is full.
+  private var succeeded: (newer: Set<UInt64>, older: Set<UInt64>) = ([], [])
+
   public init() {}
 
   @inlinable public static func mayHaveFailed(_ status: UInt16, _ grpcStatus: UInt8?) -> Bool {
-    status >= 500 || status == 0 || grpcStatus ?? 0 != 0
+    status >= 400 || status == 0 || grpcStatus ?? 0 != 0
   }
 
   public func mayWatch(_ flow: FlowID) -> Bool { mask &>> flow.service & 1 != 0 }
+
+  /// Remembers that a path exists. A 4xx on such a path may be a fault, while a crawler's unknown paths are not tracked.
+  public mutating func noteSuccess(_ bytes: Span<UInt8>, host: Range<Int>, method: Range<Int>, path: Range<Int>) {
+    if succeeded.newer.count >= TelemetryLimits.succeededPathsMax { succeeded = ([], succeeded.newer) }
+    succeeded.newer.insert(Self.key(bytes, host, method, path))
+  }
+
+  /// Whether a 4xx on this path is worth a name. Such paths get only half of a service's names, since many are harmless.
+  public func mayBeLost(_ flow: FlowID, _ bytes: Span<UInt8>, host: Range<Int>, method: Range<Int>, path: Range<Int>) -> Bool {
+    let key: UInt64 = Self.key(bytes, host, method, path)
+    guard succeeded.newer.contains(key) || succeeded.older.contains(key) else { return false }
+    let known: [Path] = byService[flow.service] ?? []
+    let name: UInt64 = Self.key(bytes, 0..<0, method, path)
+    return known.count < TelemetryLimits.failingPathsMax / 2 || known.contains { $0.key == name }
+  }
 
   /// Returns the name under which a request is counted. A path's first failure is not counted under it, since its earlier
   /// successes were not either.
   public mutating func name(
     of flow: FlowID, _ bytes: Span<UInt8>, method: Range<Int>, path: Range<Int>, hasFailed: Bool, at now: Instant
   ) -> (key: UInt64, text: String) {
-    var hash = CallHash(1)
-    hash.add(bytes.extracting(method))
-    Self.visitSegments(of: path, in: bytes) { hash.add(bytes.extracting($0.kept)) }
+    let key: UInt64 = Self.key(bytes, 0..<0, method, path)
     let known = byService[flow.service] ?? []
-    if let index = known.firstIndex(where: { $0.key == hash.value }) {
+    if let index = known.firstIndex(where: { $0.key == key }) {
       if hasFailed { byService[flow.service]?[index].failedAt = now }
-      return (hash.value, known[index].text)
+      return (key, known[index].text)
     }
     if hasFailed, known.count < TelemetryLimits.failingPathsMax {
-      byService[flow.service] = known + [Path(key: hash.value, text: Self.text(bytes, method, path), failedAt: now)]
+      byService[flow.service] = known + [Path(key: key, text: Self.text(bytes, method, path), failedAt: now)]
       mask |= 1 &<< flow.service
     }
     return known.isEmpty ? (0, "") : (1, Self.others)
@@ -48,6 +64,14 @@ public struct FailingPaths: Sendable {
     byService = byService.mapValues { $0.filter { now - $0.failedAt < TelemetryLimits.failingPathMemory } }
       .filter { !$0.value.isEmpty }
     mask = byService.keys.reduce(0) { $0 | 1 &<< $1 }
+  }
+
+  private static func key(_ bytes: Span<UInt8>, _ host: Range<Int>, _ method: Range<Int>, _ path: Range<Int>) -> UInt64 {
+    var hash = CallHash(1)
+    hash.add(bytes.extracting(host))
+    hash.add(bytes.extracting(method))
+    visitSegments(of: path, in: bytes) { hash.add(bytes.extracting($0.kept)) }
+    return hash.value
   }
 
   private static func visitSegments(of path: Range<Int>, in bytes: Span<UInt8>, _ body: (PathSegment) -> Void) {

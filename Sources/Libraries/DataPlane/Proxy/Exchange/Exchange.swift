@@ -573,8 +573,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
     }
     guard lease.cluster != nil else { return reply(.noCluster(isGatewayAPI: false)) }
     guard let chosen = pickEndpoint(in: cluster) else {
-      return waitForEndpoint { retries.attempts -= 1 }
-        ? () : reply(ProxyReply(.noHealthyUpstream, closes: caller.callsWorkload))
+      if waitForEndpoint(leaveAttempt: { retries.attempts -= 1 }) { return }
+      if snapshot.clusters[cluster].hasNoAddress { info.cause = .dns }
+      return reply(ProxyReply(.noHealthyUpstream, closes: caller.callsWorkload))
     }
     let share: EndpointLease.Share = retries.count > 0 ? .retry : .request
     guard lease.acquire(share, within: snapshot.clusters[cluster].connectionPool, at: now) else { return reply(.overflow) }

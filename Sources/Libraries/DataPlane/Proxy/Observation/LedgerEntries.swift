@@ -12,7 +12,7 @@ public struct WorkerCalls: Sendable {
   public let reading: MetricsReading
 
   init(takenFrom worker: Worker) {
-    for exchange in UnansweredRequests.all(at: worker) { RequestEntry(exchange: exchange).countWait() }
+    for exchange in UnansweredRequests.waiting(at: worker) { RequestEntry(exchange: exchange).countWait() }
     for case let tcp as TCPForwarding in worker.clientConnections {
       if tcp.phase == .relaying, !tcp.isFlow, tcp.isAwaitingAnswer { ConnectionEntry(forwarding: tcp).count(.roundTrip) }
     }
@@ -39,14 +39,27 @@ struct RequestEntry {
     let bytes = exchange.head.headers.bytes
     let hasWaited = Double(nanoseconds) / 1_000_000 >= CallOutcome.abandonedAfterMilliseconds
     let mayBeOfPath = result.outcome.failure?.isOfApplication ?? (result.outcome == .abandoned && hasWaited)
+    let isRejected: Bool =
+      result.answer == .rejection && (result.reason == .application || result.flags.contains(.noRouteFound))
+    let mayBeLost: Bool =
+      isRejected
+      && exchange.worker.telemetry.failingPaths.mayBeLost(
+        flow, bytes.span, host: exchange.head.host, method: exchange.head.methodName, path: exchange.head.path)
     let path = exchange.worker.telemetry.failingPaths.name(
       of: flow, bytes.span, method: exchange.head.methodName, path: exchange.head.path,
-      hasFailed: mayBeOfPath,
+      hasFailed: mayBeOfPath || mayBeLost,
       at: exchange.now)
     exchange.worker.telemetry.ledger.count(flow, result, nanoseconds: nanoseconds, at: exchange.now, wayKey: wayKey ^ path.key)
     {
       way(path: path.text)
     }
+  }
+
+  /// Called for a sample of the successful requests.
+  func notePath() {
+    let bytes = exchange.head.headers.bytes
+    exchange.worker.telemetry.failingPaths.noteSuccess(
+      bytes.span, host: exchange.head.host, method: exchange.head.methodName, path: exchange.head.path)
   }
 
   /// Counts an attempt that is followed by another.
@@ -69,8 +82,10 @@ struct RequestEntry {
   fileprivate func countWait() {
     guard !exchange.lease.isWaiting else { return }
     let time = exchange.now.nanoseconds &- exchange.info.began.nanoseconds
+    let hasLeftNode: Bool = exchange.phase.isSending || exchange.phase.isResponding
+    let ofThisNode: CallCause? = hasLeftNode ? nil : .heldByNode
     let result = CallResult(
-      .waiting, flags: exchange.info.flags, cause: exchange.phase.isSending || exchange.phase.isResponding ? nil : .heldByNode)
+      .waiting, flags: exchange.info.flags, cause: exchange.awaitsSilentNode ? .nodeUnreachable : ofThisNode)
     if exchange.peers.sourceLocal != nil {
       count(sourceFlow, result, nanoseconds: time)
     } else if let hop = exchange.peers.inbound?.hop(from: exchange.peers.source, exchange.caller, in: exchange.state) {

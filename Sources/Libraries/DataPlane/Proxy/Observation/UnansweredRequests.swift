@@ -5,12 +5,17 @@ import Telemetry
 enum UnansweredRequests {
   private static let bound: Duration = .seconds(CallOutcome.unansweredAfterSeconds)
 
-  static func all(at worker: Worker) -> [Exchange] {
-    worker.clientConnections.flatMap { $0.requestsUnderWay > 0 ? $0.exchanges { hasWaited(bound, $0) } : [] }
+  /// The overdue requests, and the younger ones whose server's node is silent.
+  static func waiting(at worker: Worker) -> [Exchange] {
+    worker.clientConnections.flatMap {
+      $0.requestsUnderWay > 0 ? $0.exchanges { hasWaited(bound, $0) || $0.awaitsSilentNode } : []
+    }
   }
 
   /// The requests that became overdue in the last 10 s. Calling it every 10 s finds each exactly once.
-  static func newlyUnanswered(at worker: Worker) -> [Exchange] { all(at: worker).filter { !hasWaited(bound * 2, $0) } }
+  static func newlyUnanswered(at worker: Worker) -> [Exchange] {
+    waiting(at: worker).filter { hasWaited(bound, $0) && !hasWaited(bound * 2, $0) }
+  }
 
   /// When the request began waiting for the server to read its body, respond, or continue a body of known length.
   static func waitBegan(of exchange: Exchange) -> Instant? {
@@ -23,4 +28,8 @@ enum UnansweredRequests {
   private static func hasWaited(_ time: Duration, _ exchange: Exchange) -> Bool {
     waitBegan(of: exchange).map { $0 < exchange.now && exchange.now - $0 >= time } ?? false
   }
+}
+
+extension Exchange {
+  var awaitsSilentNode: Bool { phase.awaitsResponse && lease.isActive && lease.isSuspected }
 }

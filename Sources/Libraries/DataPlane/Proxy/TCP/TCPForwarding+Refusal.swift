@@ -39,6 +39,7 @@ extension TCPForwarding {
     case .connectFailed: flags.insert(lastFailure == .outOfFiles ? .overloadManager : .upstreamConnectionFailure)
     }
     cause = refusal.cause ?? cause
+    if cause == .noEndpoint, cluster?.hasNoAddress == true { cause = .dns }
     if let authority = routeInput.authority, client.awaitsAnswer {
       var answer = tunnelRefusal(refusal, of: authority)
       if caller.peer?.isForeign == false { answer.cause = cause }

@@ -174,6 +174,11 @@ extension Endpoint {
   var isAtOtherNode: Bool { mesh != nil && !isLocal }
 }
 
+extension Cluster {
+  /// Whether the endpoints are names, and none of them has an address.
+  var hasNoAddress: Bool { discovery == .dns && !endpoints.contains { IPAddress($0.address) != nil } }
+}
+
 extension HostResult {
   /// - Parameter status: 0 if no response came.
   @inline(__always) init(status: Int) { self = status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)) }

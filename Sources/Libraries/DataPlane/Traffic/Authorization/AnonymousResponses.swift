@@ -18,6 +18,14 @@ extension AuthorizationPolicies {
   }
 }
 
+extension AuthorizationPolicies {
+  /// Whether some condition tests the address of the client.
+  public var testsClientAddress: Bool {
+    let unchanged: AuthorizationPolicies = known(but: { _ in false }, isWide: true)
+    return known(but: { [.sourceAddress, .remoteAddress].contains($0.attribute) }, isWide: true) != unchanged
+  }
+}
+
 extension CallAttribute {
   fileprivate var isChangedByLogins: Bool {
     switch self {

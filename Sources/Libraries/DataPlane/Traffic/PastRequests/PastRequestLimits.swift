@@ -33,6 +33,9 @@ public enum PastRequestLimits {
   public static let textBytesMax = 256
   /// The most records that a node reports for one request. Retries and fan-out produce about ten.
   public static let toldOfOneMax = 200
+  /// The same for each request that `top` follows, and for all of them together, at about 400 bytes each.
+  static let outlinesOfOneMax: Int = 64
+  public static let outlinesMax: Int = 2_000
   /// The most requests in a listing, and the number of recent requests searched to build it.
   public static let listedMax = 100
   static let searchedMax = 2_000

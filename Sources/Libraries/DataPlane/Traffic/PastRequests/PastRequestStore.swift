@@ -17,6 +17,15 @@ public struct PastRequestStore: Sendable {
   public func latest(_ question: PastRequestQuestion) -> [PastRequest] {
     failed.latest(question) + (question.isFailed ? [] : others.latest(question))
   }
+
+  /// The latest requests to these services that failed or were slow.
+  ///
+  /// - Parameter microseconds: since 1970. Requests that ended earlier are left out.
+  public func sample(of services: Set<String>, since microseconds: UInt64) -> [SampledRequest] {
+    failed.sample(of: services, since: microseconds) + others.sample(of: services, since: microseconds)
+  }
+
+  public func outlines(of ids: Set<String>) -> [PastRequest] { failed.outlines(of: ids) + others.outlines(of: ids) }
 }
 
 /// A queue of requests in order of completion, which evicts the oldest.
@@ -58,6 +67,28 @@ private struct PastRequestRing: Sendable {
       guard let request = requests[index]?.value, question.fits(request) else { continue }
       found.append(request)
       if found.count == question.limit { break }
+    }
+    return found
+  }
+
+  func sample(of services: Set<String>, since microseconds: UInt64) -> [SampledRequest] {
+    var found: [SampledRequest.Class: [SampledRequest]] = [:]
+    for kept in requests[first...].suffix(PastRequestLimits.searchedMax).reversed() {
+      guard let request = kept?.value, request.ended >= microseconds else { break }
+      guard services.contains(request.service), let sampled = SampledRequest(request) else { continue }
+      if found[sampled.kind, default: []].count < SampledRequest.eachMax { found[sampled.kind, default: []].append(sampled) }
+    }
+    return Array(found.values.joined())
+  }
+
+  /// The newest first. A client may send one id with all its requests, so the records of each id are limited.
+  func outlines(of ids: Set<String>) -> [PastRequest] {
+    var room: [Int: Int] = Dictionary(ids.map { ($0.hashValue, PastRequestLimits.outlinesOfOneMax) }) { first, _ in first }
+    var found: [PastRequest] = []
+    for index in (first..<requests.count).reversed() {
+      guard let left = room[keys[index].id], left > 0, let request = requests[index]?.value else { continue }
+      room[keys[index].id] = left - 1
+      found.append(request.outline)
     }
     return found
   }

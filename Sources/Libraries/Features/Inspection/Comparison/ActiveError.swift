@@ -5,7 +5,7 @@ public struct ActiveError: Sendable {
   let since: UInt64
   /// The replicas that are blamed, as `namespace/name@node`.
   var workloads: Set<String> = []
-  /// The faulty service, and the services that fail because of it.
+  /// The faulty service, and the services that fail or may fail because of it.
   var failing: Set<String> = []
   /// The faulty service, its failing callers, and all their transitive callers.
   var upstream: Set<String> = []
@@ -33,7 +33,7 @@ extension ActiveError {
       }
       return ActiveError(
         text: problem.text, since: problem.since, workloads: Set(problem.workloads),
-        failing: Set(all.compactMap(\.service)), upstream: Set(reached.map { graph.services[$0].party.id }))
+        failing: problem.mayAffect.union(all.compactMap(\.service)), upstream: Set(reached.map { graph.services[$0].party.id }))
     }
   }
 }

@@ -61,6 +61,11 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
     durations.percentile(0.5) ?? 0 >= 2 * (other.durations.percentile(0.5) ?? .infinity)
   }
 
+  /// - Parameter milliseconds: a bucket bound.
+  func tally(slowerThan milliseconds: Double) -> Tally {
+    Tally(requests: durations.total, failures: durations.count(above: milliseconds))
+  }
+
   /// These counts as they would be if no call had failed.
   var withoutFailures: AnswerCounts {
     AnswerCounts(successes: successes &+ failures, redirects: redirects, rejections: rejections, durations: durations)

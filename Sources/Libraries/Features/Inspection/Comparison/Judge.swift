@@ -35,7 +35,7 @@ public struct Judge: Hashable, Sendable, Codable {
     suspect.add(candidate)
     control.add(baseline)
     guard ceiling > 0, isWorse(suspect, control) else { return acquit() }
-    let allowed = Tally(requests: 1_000_000_000, failures: UInt64(limit * 1e9))
+    let allowed = Tally(share: limit)
     doubt = min(ceiling, suspect.evidence(beside: control), Self.limitWeight * suspect.evidence(beside: allowed))
   }
 
@@ -51,7 +51,7 @@ public struct Judge: Hashable, Sendable, Codable {
     let (own, other) = doubt >= Tally.weakEvidence ? (suspect, control) : (candidate, baseline)
     let counts = "\(own.failedText) requests \(failed) on \(names.candidate), \(other.failedText) on \(names.baseline)"
     if doubt >= Tally.clearEvidence { return Verdict(.takeBack, counts) }
-    if doubt >= Tally.weakEvidence { return Verdict(.wait, "inconclusive: \(counts)") }
+    if doubt >= Tally.weakEvidence { return Verdict(.object, "inconclusive: \(counts)") }
     return candidate.requests < needed ? Verdict(.wait, "\(candidate.requests) of \(needed) requests") : Verdict(.goOn, counts)
   }
 

@@ -17,6 +17,9 @@ public struct Tally: Hashable, Sendable, Codable {
     self.failures = failures
   }
 
+  /// A limit, which has no sampling error.
+  init(share: Double) { self.init(requests: 1_000_000_000, failures: UInt64(share * 1e9)) }
+
   public mutating func add(_ other: Tally) {
     requests &+= other.requests
     failures &+= other.failures
@@ -43,6 +46,9 @@ public struct Tally: Hashable, Sendable, Codable {
   func isFarAbove(_ other: Tally) -> Bool {
     share > Self.factorMin * other.share || 1 - other.share > Self.factorMin * (1 - share)
   }
+
+  /// Whether the difference is large enough to matter, regardless of statistical significance.
+  func exceeds(_ other: Tally, by margin: Double) -> Bool { share - other.share >= margin && isFarAbove(other) }
 
   /// The negative log-likelihood of the counts at their own share.
   private static func surprise(at failures: Double, of size: Double) -> Double {

@@ -1,7 +1,7 @@
 import Telemetry
 
 /// The calls between a caller and a service during their last healthy period.
-struct CallBaseline: Hashable, Sendable {
+struct CallBaseline: Hashable, Sendable, Codable {
   /// Enough calls to estimate the 99th percentile.
   static let enoughCalls: UInt64 = 1_000
 
@@ -16,6 +16,13 @@ struct CallBaseline: Hashable, Sendable {
   /// Whether a TCP server has answered at all. Answered round trips lie in the first bucket.
   var hasAnswered: Bool { answers.durations.buckets[0] > 0 }
   var hasLongPolls: Bool { answers.durations.count(above: Double(CallOutcome.unansweredAfterSeconds * 1000)) > 0 }
+
+  /// The bucket bound above which a call is far slower than nearly all of the baseline.
+  var tailMilliseconds: Double? {
+    let wanted: Double = max(LatencyGap.longMilliseconds, 5 * (answers.durations.percentile(0.99) ?? 0))
+    let bounds: [Double] = RequestMetrics.durationScale.shownBounds
+    return bounds.first { $0 >= wanted } ?? bounds.last
+  }
 
   /// Merges two nodes' baselines. One that saw a fault begin wins, since a node that started later treats it as normal.
   func adding(_ other: CallBaseline) -> CallBaseline {
@@ -66,6 +73,7 @@ struct BaselineEstimator: Sendable {
     Regression.ofPairs.contains { regression in
       let (now, before) = regression.tallies(pending, good)
       return now.share - before.share >= Regression.tolerance && now.evidence(beside: before) >= Tally.weakEvidence / 2
+        && regression.isLarge(pending, beside: good)
     }
   }
 
@@ -88,7 +96,7 @@ struct BaselineEstimator: Sendable {
     guard pending.total > 0 else { return }
     let isWorse = Regression.ofPairs.contains { regression in
       let (now, before) = regression.tallies(pending, good)
-      return regression.isClear(now, after: before)
+      return regression.isClear(now, after: before) && regression.isLarge(pending, beside: good)
     }
     if isWorse {
       let since = worseSince ?? milliseconds - min(milliseconds, CallSeriesSteps.milliseconds)
@@ -106,8 +114,7 @@ struct BaselineEstimator: Sendable {
   /// Whether the first calls were worse than later ones, as after a cold start. Never true with long polls.
   private var hadBadStart: Bool {
     guard !usual.hasLongPolls, pending.successes > 0 else { return false }
-    let (first, since) = Regression.slowTail.tallies(good, pending)
-    return good.successes == 0 || goodSteps <= CallSeriesSteps.minute && first.evidence(beside: since) >= Tally.notableEvidence
+    return good.successes == 0 || (goodSteps <= CallSeriesSteps.minute && Regression.slowness.isLikely(good, beside: pending))
   }
 
   private mutating func learn(anew: Bool) {
@@ -131,7 +138,7 @@ struct BaselineEstimator: Sendable {
 
 extension Regression {
   /// The regressions checked when the calls between a caller and a service are compared with their own baseline.
-  static let ofPairs: [Regression] = [.lostSuccesses, .slowTail, .slowness]
+  static let ofPairs: [Regression] = [.lostSuccesses, .slowness]
 
   /// Requires a larger difference, since two periods naturally differ more than two versions serving side by side.
   func isClear(_ now: Tally, after before: Tally) -> Bool {

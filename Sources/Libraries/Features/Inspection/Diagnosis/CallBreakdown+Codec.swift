@@ -20,6 +20,11 @@ extension CallBreakdown {
       writer.varint(known.successesAnHour)
       writer.varint(known.worseSince ?? 0)
     }
+    writer.count(waitingSince.count)
+    for (pair, since) in waitingSince {
+      for party in [pair.caller, pair.called] { party.encode(to: &writer) }
+      writer.varint(since)
+    }
     return writer.bytes
   }
 
@@ -47,6 +52,11 @@ extension CallBreakdown {
       let since = try reader.varint()
       known.worseSince = since == 0 ? nil : min(since, 1 << 56)
       usual[pair] = known
+    }
+    guard reader.remaining > 0 else { return }
+    for _ in 0..<(try reader.count(max: InspectionLimits.breakdownRowsMax)) {
+      let pair = CallPair(caller: try CallParty(from: &reader), called: try CallParty(from: &reader))
+      waitingSince[pair] = min(try reader.varint(), 1 << 56)
     }
   }
 }

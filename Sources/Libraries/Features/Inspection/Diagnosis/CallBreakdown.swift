@@ -1,9 +1,9 @@
 import Telemetry
 
 /// The recent calls to some services, with every fact that the proxies have kept.
-public struct CallBreakdown: Hashable, Sendable {
+public struct CallBreakdown: Hashable, Sendable, Codable {
   /// The calls with one source and one result.
-  public struct Row: Hashable, Sendable {
+  public struct Row: Hashable, Sendable, Codable {
     /// The current time step and those before it, which cover about a minute.
     static let minute: Int = CallSeriesSteps.minute + 1
     /// The two periods that count as the present, since the current one may have only just begun.
@@ -21,6 +21,8 @@ public struct CallBreakdown: Hashable, Sendable {
 
   public internal(set) var rows: [Row] = []
   var usual: [CallPair: CallBaseline] = [:]
+  /// Since when some call of a pair has always been waiting long for an answer, in milliseconds since 1970.
+  var waitingSince: [CallPair: UInt64] = [:]
   /// The nodes whose rows are here.
   var nodes: Set<String> = []
   /// The time that the last minute's periods cover.
@@ -32,6 +34,7 @@ public struct CallBreakdown: Hashable, Sendable {
     // Accept a node's rows only for calls that passed through it.
     rows += other.rows.filter { $0.source.link.map { $0.from == node || $0.to == node } ?? true }
     usual.merge(other.usual) { $0.adding($1) }
+    waitingSince.merge(other.waitingSince, uniquingKeysWith: min)
     nodes.insert(node)
     seconds = other.seconds
   }
@@ -40,7 +43,14 @@ public struct CallBreakdown: Hashable, Sendable {
     var kept = self
     kept.rows = rows.filter { isKept($0.source.pair) }
     kept.usual = usual.filter { isKept($0.key) }
+    kept.waitingSince = waitingSince.filter { isKept($0.key) }
     return kept
+  }
+
+  /// The requests that wait for a node that has gone silent.
+  func requests(awaiting node: String) -> UInt64 {
+    let waiting: [Row] = rows.filter { $0.result.kind == .waiting && $0.result.cause == .nodeUnreachable }
+    return waiting.filter { $0.source.toNode == node }.reduce(0) { $0 &+ $1.periods[0].total }
   }
 
   /// The last minute as the callers' nodes saw it.

@@ -21,6 +21,8 @@ public struct CallDetails: Sendable {
   /// Oldest first.
   private var counts: [Name: [Counted]] = [:]
   private var waiting: [Name: DurationCounts] = [:]
+  /// Since when each pair has had a long wait at every reading.
+  private var waitingSince: [CallPair: UInt64] = [:]
   private var learners: [CallPair: BaselineEstimator] = [:]
   /// The last time step in which each service had a failure, and the last in which it had any other anomaly.
   private var failed: [CallParty: UInt64] = [:]
@@ -35,7 +37,8 @@ public struct CallDetails: Sendable {
   public mutating func add(_ source: CallSource, _ result: CallResult, _ durations: DurationCounts, start: UInt64) {
     if source.caller.kind == .gateway, result.kind == .request, !source.isAtGateway, !source.isReceived {
       // Count the request in the gateway's total. A failure counts as a success here, as it is reported at its service.
-      let entrance = CallSource(ServiceCall(source.caller, to: source.caller))
+      var entrance = CallSource(ServiceCall(source.caller, to: source.caller))
+      if result.flags.contains(.noRouteFound) { entrance.path = source.path }
       add(
         entrance, result.answer == .failure ? CallResult(.request, status: 200) : result, DurationCounts([durations.total]),
         start: start)
@@ -47,7 +50,10 @@ public struct CallDetails: Sendable {
     if !source.isReceived { learn(source.pair, result, durations, start: start) }
     var name = Name(source: source, result: result)
     if result.answer == .success, result.status != 0 { name.result.status = 200 }
-    guard !result.isWaiting else { return waiting[name, default: DurationCounts()].add(durations) }
+    guard !result.isWaiting else {
+      if Self.isLongWait(name, durations) { waitingSince[source.pair] = min(start, waitingSince[source.pair] ?? start) }
+      return waiting[name, default: DurationCounts()].add(durations)
+    }
     if counts.count >= InspectionLimits.factRowsMax, counts[name] == nil {
       name.source = source.withoutWay
       guard counts.count < 2 * InspectionLimits.factRowsMax || counts[name] != nil else { return }
@@ -71,7 +77,15 @@ public struct CallDetails: Sendable {
   public func isDoubtful(_ pair: CallPair) -> Bool { learners[pair]?.isDoubtful ?? true }
 
   /// Clears the counts of waiting requests, which the workers report afresh each time.
-  public mutating func forgetWaiting() { waiting = [:] }
+  public mutating func forgetWaiting() {
+    let stillWaiting = Set(waiting.filter { Self.isLongWait($0.key, $0.value) }.keys.map(\.source.pair))
+    waitingSince = waitingSince.filter { stillWaiting.contains($0.key) }
+    waiting = [:]
+  }
+
+  private static func isLongWait(_ name: Name, _ durations: DurationCounts) -> Bool {
+    !name.source.isReceived && durations.count(above: LatencyGap.longMilliseconds) > 0
+  }
 
   /// Advances to a time step of `CallSeries`. Steps go backwards only after a large backward clock jump.
   public mutating func advance(to number: UInt64) {
@@ -134,6 +148,7 @@ public struct CallDetails: Sendable {
     }
     for row in breakdown.rows where !row.source.isReceived {
       breakdown.usual[row.source.pair] = learners[row.source.pair]?.usual
+      breakdown.waitingSince[row.source.pair] = waitingSince[row.source.pair]
     }
     return breakdown
   }
@@ -163,6 +178,8 @@ public struct Suspects: Hashable, Sendable, Codable {
     failing += other.failing
     odd += other.odd
   }
+
+  public var failingServices: [String] { Array(Set(failing).sorted().prefix(InspectionLimits.suspectsMax)) }
 
   /// All suspect services, with the failing ones first.
   public var services: [String] {

@@ -4,7 +4,7 @@ import Telemetry
 /// A group of failed or slow calls to one service, with the scope, such as a replica or route, that contains them.
 struct CallFinding: Sendable {
   enum Impact: Sendable {
-    /// The calls may be harmless, so they are reported only as another finding's cause.
+    /// The calls may be harmless, so they are reported only as another finding's cause or suspect.
     case unproven
     case degraded
     /// Inner callers get 3xx or 4xx instead of successes. If they cannot cope with that, they have an error of their own.
@@ -31,8 +31,14 @@ struct CallFinding: Sendable {
   var usual: Tally?
   /// The calls are lost or delayed between their nodes.
   var isOfNetwork: Bool
+  /// The servers' nodes have seen quick responses to the calls that their callers saw as slow.
+  var isAnsweredInTime: Bool = false
   /// The index of the finding from which this one follows.
   var cause: Int?
+  /// The indices of the findings of dependencies that may be its cause, where no failed request shows that.
+  var suspects: [Int] = []
+  /// Its only caller has a problem too, but worked for a while beside this one.
+  var wasHarmless: Bool = false
   var impact: Impact = .loss
 
   /// Returns nil if too few calls show the symptom, or if it has stopped.
@@ -41,8 +47,7 @@ struct CallFinding: Sendable {
     let periods = rows.present
     tally = rows.tally(periods)
     badRows = rows.filter { $0.tally(periods).failures > 0 }
-    guard tally.failures >= HealthRules.failuresMin, tally.share >= HealthRules.failedShareMin,
-      rows.tally(0..<CallBreakdown.Row.minute).failures > 0
+    guard tally.failures >= HealthRules.failuresMin, rows.tally(0..<CallBreakdown.Row.minute).failures > 0
     else { return nil }
     let results = Dictionary(grouping: badRows, by: \.result).mapValues { $0.tally(periods).failures }
     result = results.max { ($0.value, $0.key.packed) < ($1.value, $1.key.packed) }?.key ?? badRows[0].result
@@ -61,6 +66,9 @@ struct CallFinding: Sendable {
   func badCalls(in periods: Range<Int>? = nil, where isMeant: (JudgedRow) -> Bool) -> UInt64 {
     rows.filter(isMeant).tally(periods ?? self.periods).failures
   }
+
+  /// Whether no other service is known or suspected to cause this.
+  var isOwnFault: Bool { cause == nil && suspects.isEmpty }
 
   /// The other parties that have made the bad calls.
   var callers: Set<CallParty> { Set(badRows.map(\.source.caller)).subtracting([service]) }

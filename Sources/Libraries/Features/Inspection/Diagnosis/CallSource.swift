@@ -1,19 +1,21 @@
 import Telemetry
 
 /// A caller and the service that it calls.
-public struct CallPair: Hashable, Sendable {
+public struct CallPair: Hashable, Sendable, Codable {
   public var caller: CallParty
   public var called: CallParty
 }
 
 /// The network path from one node to another.
-public struct NodeLink: Hashable, Sendable {
+public struct NodeLink: Hashable, Sendable, Codable {
   public var from: String
   public var to: String
+
+  var reversed: NodeLink { NodeLink(from: to, to: from) }
 }
 
 /// The dimensions by which calls are grouped, besides their result. An empty string means unknown.
-public struct CallSource: Hashable, Sendable {
+public struct CallSource: Hashable, Sendable, Codable {
   public var caller: CallParty
   /// The called service; `nowhere` in a row that aggregates all other calls between two nodes.
   public var called: CallParty

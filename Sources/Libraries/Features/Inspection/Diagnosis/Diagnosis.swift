@@ -18,58 +18,32 @@ struct Diagnosis: Sendable {
   private(set) var findings: [CallFinding] = []
   private(set) var shared: [Shared] = []
 
-  /// - Parameter inner: the services that have callers, and so may pass the requests of strangers on.
-  init(_ breakdown: CallBreakdown, inner: Set<CallParty> = []) {
+  init(_ breakdown: CallBreakdown, _ circumstances: CallCircumstances) {
     let services = Dictionary(grouping: breakdown.rows, by: \.source.called).filter { $0.key != .nowhere }
-    findings = services.sorted { $0.key < $1.key }.flatMap { ServiceDiagnosis($1, of: breakdown, inner: inner).findings }
-    followChains()
-    let reported = Set(
-      findings.indices.filter { findings[$0].impact != .unproven }.flatMap {
-        sequence(first: $0) { [findings] in findings[$0].cause }
-      })
-    findings = reported.sorted().map { findings[$0] }
-    followChains()
+    let all = services.sorted { $0.key < $1.key }.flatMap { ServiceDiagnosis($1, of: breakdown, circumstances).findings }
+    findings = CallChains(Self.reported(among: CallChains(all, circumstances).findings), circumstances).findings
     joinLinks()
     joinNodes(breakdown.rows.filter { !$0.source.isReceived })
     foldWithinServices()
   }
 
-  // MARK: Chains
-
-  private mutating func followChains() {
-    var byCaller: [CallParty: [Int]] = [:]
-    for index in findings.indices {
-      findings[index].cause = nil
-      for caller in findings[index].callers { byCaller[caller, default: []].append(index) }
+  /// The findings that do harm, and the unproven ones that these lead to.
+  private static func reported(among findings: [CallFinding]) -> [CallFinding] {
+    var open: [Int] = findings.indices.filter { findings[$0].impact != .unproven }
+    var reached = Set(open)
+    while let index = open.popLast() {
+      let deeper: [Int] = findings[index].cause.map { [$0] } ?? findings[index].suspects
+      open += deeper.filter { reached.insert($0).inserted }
     }
-    for (index, finding) in findings.enumerated() where finding.mayBeInherited {
-      let shares = (byCaller[finding.service] ?? []).filter { root(of: $0) != index }
-        .map { (index: $0, share: share(of: finding, explainedBy: findings[$0])) }
-      findings[index].cause = shares.filter { $0.share >= HealthRules.majority }.max { $0.share < $1.share }?.index
-    }
+    return reached.sorted().map { findings[$0] }
   }
-
-  private func share(of finding: CallFinding, explainedBy cause: CallFinding) -> Double {
-    // A slow call cannot be the cause of a quick failure.
-    if cause.symptom.isSlowness, !finding.mostlyLasts(longerThan: HealthRules.quickMilliseconds) { return 0 }
-    // Any number of requests may queue for a few stuck connections.
-    if cause.symptom == .silence, cause.result.isOpaque { return HealthRules.majority }
-    let nodes = Set(finding.badRows.map(\.source.toNode))
-    let count = cause.badCalls(in: finding.periods) { row in
-      row.source.caller == finding.service && row.result.kind != .retriedAttempt
-        && (nodes.contains("") || row.source.fromNode.isEmpty || nodes.contains(row.source.fromNode))
-    }
-    return Double(count) / Double(finding.tally.failures)
-  }
-
-  private func root(of index: Int) -> Int { findings[index].cause.map(root) ?? index }
 
   /// Merges a service's findings, since one fault often causes hangs, cancellations and circuit breaker overflow at once.
   private mutating func foldWithinServices() {
     let joined = Set(shared.flatMap(\.findings))
     func rank(_ index: Int) -> (Int, Int, HealthLevel, UInt64) {
       let finding = findings[index]
-      let isExplained = joined.contains(index) || finding.cause != nil
+      let isExplained = joined.contains(index) || !finding.isOwnFault
       return (finding.result.reason == .overflow ? 0 : 1, isExplained ? 1 : 0, finding.level, finding.tally.failures)
     }
     let told = findings.indices.filter { findings[$0].symptom != .refusal }
@@ -81,7 +55,7 @@ struct Diagnosis: Sendable {
           let isOfTime =
             finding.milliseconds != nil || finding.result.reason == .overflow && findings[other].milliseconds != nil
           return findings[other].symptom != finding.symptom && isTogether && isOfTime && rank(other) >= rank(index)
-            && root(of: other) != index
+            && findings.root(of: other) != index
         }
         findings[index].cause = causes.max { rank($0) < rank($1) }
       }
@@ -90,25 +64,46 @@ struct Diagnosis: Sendable {
 
   // MARK: Nodes
 
-  /// Groups the findings of the network by the node that most of their links have in common.
+  /// Groups the findings of the network by the node that most of their links have in common, in either direction. Calls that are
+  /// late on those links belong to the group too.
   private mutating func joinLinks() {
     func links(_ index: Int) -> [NodeLink] { findings[index].badRows.compactMap(\.source.link) }
-    var open = findings.indices.filter { findings[$0].isOfNetwork && !links($0).isEmpty }
+    var open: [Int] = findings.indices.filter { findings[$0].isOfNetwork && !links($0).isEmpty }
+    var late: [Int] = findings.indices.filter { !findings[$0].isOfNetwork && findings[$0].milliseconds != nil }
     while !open.isEmpty {
-      let all = Set(open.flatMap(links))
-      let stars = [\NodeLink.to, \.from].flatMap { end in
-        Dictionary(grouping: all) { $0[keyPath: end] }.sorted { $0.key < $1.key }.map { Set($0.value) }
+      let star: Set<NodeLink> = Self.star(among: Set(open.flatMap(links)))
+      let troubled: Set<NodeLink> = star.union(star.map(\.reversed))
+      let concerned: [Int] = open.filter { !troubled.isDisjoint(with: links($0)) }
+      let delayed: [Int] = late.filter { index in
+        let there: UInt64 = findings[index].badCalls { $0.source.link.map(troubled.contains) ?? false }
+        return Double(there) >= Self.most * Double(findings[index].tally.failures)
       }
-      let star = stars.max { $0.count < $1.count } ?? all
-      let concerned = open.filter { !star.isDisjoint(with: links($0)) }
-      shared.append(Shared(from: Set(star.map(\.from)), to: Set(star.map(\.to)), findings: concerned))
+      shared.append(Shared(from: Set(star.map(\.from)), to: Set(star.map(\.to)), findings: concerned + delayed))
+      for index in delayed { detach(index) }
       open.removeAll(where: Set(concerned).contains)
+      late.removeAll(where: Set(delayed).contains)
     }
+  }
+
+  /// The links of the node that has trouble with the most peers. They all lead to that node, unless it only makes calls.
+  private static func star(among links: Set<NodeLink>) -> Set<NodeLink> {
+    let bothWays: Set<NodeLink> = links.union(links.map(\.reversed))
+    let stars = Dictionary(grouping: bothWays, by: \.to).sorted { $0.key < $1.key }.map { Set($0.value) }
+    func rank(_ star: Set<NodeLink>) -> (peers: Int, inbound: Int) { (star.count, star.intersection(links).count) }
+    let star: Set<NodeLink> = stars.max { rank($0) < rank($1) } ?? links
+    return star.isDisjoint(with: links) ? Set(star.map(\.reversed)) : star
+  }
+
+  /// A finding that a node or link explains does not follow from a dependency.
+  private mutating func detach(_ index: Int) {
+    findings[index].cause = nil
+    findings[index].suspects = []
   }
 
   /// Blames a node or link if several services fail only there, in the same way, and almost all calls there fail.
   private mutating func joinNodes(_ rows: [CallBreakdown.Row]) {
-    var open = findings.indices.filter { !findings[$0].isOfNetwork && findings[$0].symptom != .refusal }
+    let joined = Set(shared.flatMap(\.findings))
+    var open = findings.indices.filter { !findings[$0].isOfNetwork && findings[$0].symptom != .refusal && !joined.contains($0) }
     for dimension in [FaultScope.Dimension.node, .callersNode, .link] where open.count > 1 {
       let calls = Dictionary(grouping: rows) { dimension.value(of: $0.source) }
       let groups = Dictionary(grouping: open) { soleValue(of: dimension, in: findings[$0]) }
@@ -119,7 +114,7 @@ struct Diagnosis: Sendable {
           Shared(
             from: dimension == .node ? [] : [ends.fromNode], to: dimension == .callersNode ? [] : [ends.toNode], findings: group
           ))
-        for index in group { findings[index].cause = nil }
+        for index in group { detach(index) }
         open.removeAll(where: Set(group).contains)
       }
     }
@@ -134,8 +129,8 @@ struct Diagnosis: Sendable {
 
   private func isShared(by group: [CallFinding], among calls: [CallBreakdown.Row]) -> Bool {
     // Blame a node or link only if some affected service works elsewhere.
-    let independent = group.filter { $0.cause == nil || $0.place != nil }
-    guard Set(independent.map(\.service)).count > 1, group.contains(where: { $0.cause == nil }),
+    let independent = group.filter { $0.isOwnFault || $0.place != nil }
+    guard Set(independent.map(\.service)).count > 1, group.contains(where: \.isOwnFault),
       group.contains(where: { ![nil, .route, .path].contains($0.place?.dimension) }),
       Set(group.map(\.result.reason)).count == 1, Set(group.map(\.result.status)).count == 1
     else { return false }

@@ -1,5 +1,7 @@
 import Primitives
+import SnapshotModel
 import Telemetry
+import Traffic
 
 /// Describes a finding and its counts for the user, wording the cause as `explain` does.
 struct FindingText {
@@ -7,6 +9,8 @@ struct FindingText {
   /// The service's display name.
   let name: String
   let hasEjected: Bool
+  /// A sample of the bad requests.
+  let trails: [FailedRequests.Trail]
 
   private var values: String { MeshHealth.list(finding.place?.values.sorted() ?? []) }
   private var isPlural: Bool { finding.place.map { $0.dimension == .replica && $0.values.count > 1 } ?? false }
@@ -62,6 +66,11 @@ struct FindingText {
     let result = finding.result
     let source = finding.badRows.first { $0.result == result }?.source
     var words = CauseText(result: result, workload: isPlural ? "each" : "it", service: name, host: name)
+    let alike: [PastRequest] = trails.map(\.hops[0].request).filter { $0.result.reason == result.reason }
+    if let routing = alike.lazy.compactMap(\.routing).first {
+      words.subset = ClusterName(routing.cluster)?.subset ?? ""
+      words.obstacles = routing.obstacles
+    }
     if hasEjected { words.obstacles = ["outlier detection has ejected them"] }
     if let route = source?.route, !route.isEmpty { words.rule = route }
     // Name the destination node for a response without response flags, which came from there.
@@ -79,9 +88,29 @@ struct FindingText {
     }
     let time = Self.time(finding.milliseconds ?? 0)
     let seen = finding.result.isWaiting ? "have had no response for \(time)" : "take longer than usual, most over \(time)"
+    // Most connections of a pool are idle, so their total would only make the waiting ones look rare.
+    let counted = finding.result.isOpaque && finding.result.isWaiting ? "\(finding.tally.failures) connections" : calls
     let held = finding.result.cause == .heldByNode ? ": \(Self.clause(cause.sentence))" : ""
     return
-      "\(subject) \(isPlural ? "are" : "is") slow: \(calls) \(seen)\(finding.place == nil ? "" : comparison)\(since)\(held)"
+      "\(subject) \(isPlural ? "are" : "is") slow: \(counted) \(seen)\(finding.place == nil ? "" : comparison)\(since)\(held)"
+  }
+
+  /// Says where the followed requests end, if they all end at one replica that the sentence does not name yet.
+  var ends: String {
+    let last: [RequestTree.Hop] = trails.compactMap(\.hops.last)
+    guard let end = last.first, !end.replica.isEmpty, last.count >= HealthRules.failuresMin,
+      last.allSatisfy({ $0.target == end.target && $0.targetNode == end.targetNode })
+    else { return "" }
+    if end.serviceID == finding.service.id {
+      let replicas: Int = Set(finding.rows.map { FaultScope.Dimension.replica.value(of: $0.source) }).subtracting([""]).count
+      let evidence: Double = Double(last.count) * Tally.logarithm(Double(max(1, replicas)))
+      guard evidence >= Tally.weakEvidence else { return "" }
+    } else if !last.allSatisfy(\.request.hasFailed) {
+      // A slow dependency without a finding is as slow as it always was.
+      return ""
+    }
+    return
+      "; the \(last.count) that were followed all end at \(end.replica)\(end.targetNode.isEmpty ? "" : " on \(end.targetNode)")"
   }
 
   private var retries: String {
@@ -95,7 +124,8 @@ struct FindingText {
   /// A remedy where the cause is known, and otherwise the way to learn more.
   var remedy: String {
     if finding.hasPaused { return "unless it has restarted or failed over, read its log" }
-    if finding.place?.dimension == .replica, finding.hasSubstitutes, let source = finding.badRows.first?.source,
+    if finding.place?.dimension == .replica, finding.hasSubstitutes, finding.isOwnFault, finding.impact != .unproven,
+      let source = finding.badRows.first?.source,
       source.workload != nil
     {
       let command = "mesh-node workload withdraw \(source.called.namespace)/\(source.replica)"

@@ -11,10 +11,11 @@ struct ServiceDiagnosis: Sendable {
   private let sent: [CallBreakdown.Row]
   private let received: [CallBreakdown.Row]
   private let breakdown: CallBreakdown
-  private let inner: Set<CallParty>
+  private let circumstances: CallCircumstances
+  private var inner: Set<CallParty> { circumstances.inner }
 
-  init(_ rows: [CallBreakdown.Row], of breakdown: CallBreakdown, inner: Set<CallParty>) {
-    self.inner = inner
+  init(_ rows: [CallBreakdown.Row], of breakdown: CallBreakdown, _ circumstances: CallCircumstances) {
+    self.circumstances = circumstances
     sent = rows.filter { !$0.source.isReceived }
     received = rows.filter(\.source.isReceived)
     self.breakdown = breakdown
@@ -59,37 +60,51 @@ struct ServiceDiagnosis: Sendable {
 
   private func confirmed(_ suspected: CallFinding, among all: [JudgedRow]) -> CallFinding? {
     var finding = suspected
-    if case .regression(let regression) = finding.symptom {
+    if let regression = finding.symptom.regression {
       finding.usual = usual(ifWorse: finding, by: regression, among: all)
     }
-    guard let impact = impact(of: finding, among: all) else { return nil }
+    // A caller that makes many calls for each request can fail by a rare fault. The failed requests then lead here.
+    let isRare: Bool = finding.tally.share < HealthRules.failedShareMin
+    let ofRare: CallFinding.Impact? = finding.result.answer == .failure && !finding.symptom.isSlowness ? .unproven : nil
+    guard let impact = isRare ? ofRare : impact(of: finding, among: all) else { return nil }
     finding.impact = impact == .unproven || finding.losesCalls ? impact : .degraded
-    if !finding.result.isOpaque, isAnsweredInTime(finding) { finding.isOfNetwork = true }
+    guard !finding.result.isOpaque else { return finding }
+    finding.isAnsweredInTime = isAnsweredInTime(finding)
+    if finding.isAnsweredInTime || isLateAtUnheardNode(finding) { finding.isOfNetwork = true }
     return finding
   }
 
   /// Returns nil for calls that are no fault.
   private func impact(of finding: CallFinding, among all: [JudgedRow]) -> CallFinding.Impact? {
     switch finding.symptom {
-    case .refusal: finding.service.kind != .gateway || hasDisplacedSuccesses(finding, among: all) ? .loss : .unproven
+    case .refusal: finding.service.kind != .gateway || costsSuccesses(refusals: finding, among: all) ? .loss : .unproven
     case .noEndpoint where finding.hasPaused && finding.tally.share < 1: nil
     case .failure, .networkFailure, .noEndpoint: finding.noticed >= HealthRules.failuresMin || finding.isLasting ? .loss : nil
     case .silence: hasNoSuccess(finding) || hasFallenSilent(finding) ? .loss : finding.result.isOpaque ? .unproven : nil
-    case .regression(.lostSuccesses): impact(ofUnsuccessful: finding, among: all)
-    case .regression(.slowness) where !finding.isLasting || finding.tally.share < HealthRules.majority: nil
-    case .regression: finding.usual == nil ? nil : .degraded
+    case .lostSuccesses: impact(ofUnsuccessful: finding, among: all)
+    case .slowMajority where !finding.isLasting || finding.tally.share < HealthRules.majority: nil
+    case .slowTail, .slowMajority: finding.usual == nil ? nil : .degraded
     }
+  }
+
+  /// A gateway refuses strangers all day. A route, however, can be lost only by a change.
+  private func costsSuccesses(refusals finding: CallFinding, among all: [JudgedRow]) -> Bool {
+    let hasLostRoute: Bool = hasLostPaths(finding) && circumstances.onsets.change(before: finding) != nil
+    return hasLostRoute || hasDisplacedSuccesses(finding, among: all)
   }
 
   /// Weighs 3xx, 4xx and cancelled calls, which a healthy service has too.
   private func impact(ofUnsuccessful finding: CallFinding, among all: [JudgedRow]) -> CallFinding.Impact? {
-    guard finding.usual != nil || hasNoSuccess(finding) else { return nil }
+    guard finding.usual != nil || hasNoSuccess(finding) else { return finding.result.answer == .failure ? .unproven : nil }
     let isFrequent = finding.tally.share >= HealthRules.rejectedShareMax
     if finding.result.answer == .failure { return isFrequent ? .loss : .degraded }
     guard finding.usual != nil else { return .degraded }
     let mayBeScan = finding.callers.allSatisfy { $0.kind != .service || inner.contains($0) }
-    if mayBeScan, finding.place?.dimension.isOfServers != true, !hasDisplacedSuccesses(finding, among: all) {
-      return finding.result.status == 429 ? .degraded : .unproven
+    if mayBeScan, finding.place?.dimension.isOfServers != true, !hasLostPaths(finding),
+      !hasDisplacedSuccesses(finding, among: all)
+    {
+      let hasBegunWithChange: Bool = circumstances.onsets.change(before: finding) != nil
+      return finding.result.status == 429 || hasBegunWithChange ? .degraded : .unproven
     }
     guard isFrequent else { return .degraded }
     return finding.service.kind != .gateway && finding.callers.isSubset(of: inner) ? .innerLoss : .loss
@@ -101,16 +116,28 @@ struct ServiceDiagnosis: Sendable {
     var sum = Tally()
     for (pair, rows) in Dictionary(grouping: all, by: \.source.pair) where pairs.contains(pair) {
       guard let usual = breakdown.usual[pair] else { continue }
-      let before = regression.tally(of: usual.answers, slowAbove: regression.isAboutTime ? rows.compactMap(\.bound).max() : nil)
+      let bound: Double = rows.compactMap(\.bound).max() ?? 0
+      let before = regression.isAboutTime ? usual.answers.tally(slowerThan: bound) : regression.tally(of: usual.answers)
       let now = rows.tally(finding.periods)
-      // If the bad calls are confined to a few servers, half the usual evidence is enough.
-      let isConfined = finding.place?.dimension.isOfServers == true && regression.isClear(finding.tally, after: before)
+      // If the bad calls are confined to a few servers or to paths that used to succeed, half the usual evidence is enough.
+      let isLocated: Bool = finding.place?.dimension.isOfServers == true || (!regression.isAboutTime && hasLostPaths(finding))
+      let isConfined: Bool = isLocated && regression.isClear(finding.tally, after: before)
       guard regression.isClear(now, after: before) || isConfined && now.evidence(beside: before) >= Tally.notableEvidence else {
         continue
       }
       sum.add(before)
     }
     return sum.requests > 0 ? sum : nil
+  }
+
+  /// Whether most rejections are on paths that no longer succeed. A proxy names the path of a rejection only if it used to.
+  private func hasLostPaths(_ finding: CallFinding) -> Bool {
+    let named: [JudgedRow] = finding.rows.filter { !["", FailingPaths.others].contains($0.source.path) }
+    let working = Set(
+      named.filter { $0.result.answer == .success && $0.tally(finding.periods).requests > 0 }.map(\.source.path))
+    // An expired session or an exceeded limit is the state of one client, who may be the only one on a path.
+    let lost: [JudgedRow] = named.filter { !working.contains($0.source.path) && ![401, 429].contains($0.result.status) }
+    return 2 * lost.tally(finding.periods).failures > finding.tally.failures
   }
 
   /// A scanner adds rejected requests on top of the usual successes, whereas a fault replaces successes with rejections.
@@ -161,6 +188,14 @@ struct ServiceDiagnosis: Sendable {
     return (overdue >= HealthRules.failuresMin || finding.isLasting) && answers.tally(CallBreakdown.Row.latest).requests == 0
       && finding.badRows.allSatisfy {
         breakdown.usual[$0.source.pair].map { $0.answers.successes > 0 && !$0.hasLongPolls } == true
+      }
+  }
+
+  /// Whether the slow calls all went to or from a node that is hard to reach. Nothing is then known against their servers.
+  private func isLateAtUnheardNode(_ finding: CallFinding) -> Bool {
+    finding.milliseconds != nil
+      && finding.badRows.allSatisfy { row in
+        row.source.link.map { !circumstances.unheard.isDisjoint(with: [$0.from, $0.to]) } ?? false
       }
   }
 

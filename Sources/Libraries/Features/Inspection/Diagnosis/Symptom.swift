@@ -6,39 +6,50 @@ enum Symptom: Hashable, Sendable {
   case failure, networkFailure, noEndpoint, refusal
   /// Requests or connections wait for an answer.
   case silence
-  /// The calls are worse than the pair's baseline.
-  case regression(Regression)
+  /// The calls are worse than the pair's baseline: fewer succeed, a few are far slower, or most are twice as slow.
+  case lostSuccesses, slowTail, slowMajority
 
   /// If two symptoms concern the same calls, the earlier in this list is reported.
-  static let all: [Symptom] =
-    [.networkFailure, .refusal, .failure, .noEndpoint] + Regression.ofPairs.map(Symptom.regression) + [.silence]
+  static let all: [Symptom] = [
+    .networkFailure, .refusal, .failure, .noEndpoint, .lostSuccesses, .slowTail, .slowMajority, .silence,
+  ]
 
-  var isSlowness: Bool { ![.failure, .networkFailure, .noEndpoint, .refusal, .regression(.lostSuccesses)].contains(self) }
+  var isSlowness: Bool { self == .slowTail || self == .slowMajority || self == .silence }
+
+  /// How the calls are compared with their baseline; nil if they are bad in any case.
+  var regression: Regression? {
+    switch self {
+    case .lostSuccesses: .lostSuccesses
+    case .slowTail, .slowMajority: .slowness
+    case .failure, .networkFailure, .noEndpoint, .refusal, .silence: nil
+    }
+  }
 
   /// The milliseconds above which a call of the row is bad: 0 if each is, and nil if none is.
   func bound(for result: CallResult, _ usual: CallBaseline?) -> Double? {
     let isRefusal = result.cause == .refusedByMesh
-    let failure = isRefusal ? nil : result.outcome.failure
     let isWaiting = result.kind == .waiting
+    let failure = isRefusal || isWaiting ? nil : result.outcome.failure
     switch self {
     case .failure: return failure?.isOfNetwork == false && failure != .noEndpoint ? 0 : nil
     case .noEndpoint: return failure == .noEndpoint ? 0 : nil
     case .networkFailure: return failure?.isOfNetwork == true ? 0 : nil
     case .refusal: return isRefusal ? 0 : nil
     case .silence:
-      guard result.isOpaque else { return isWaiting ? 0 : nil }
+      guard result.isOpaque else { return isWaiting ? Double(CallOutcome.unansweredAfterSeconds * 1000) : nil }
       guard let usual, usual.hasAnswered else { return nil }
       if result.outcome == .abandoned {
         return Double(usual.answers.failures) < Regression.tolerance * Double(usual.answers.total) ? 0 : nil
       }
-      return result.isWaiting ? Regression.slowTail.slowMilliseconds(beside: usual.answers) : nil
-    case .regression where result.isOpaque: return nil
-    case .regression(.lostSuccesses): return result.answer != .success && failure == nil && !isRefusal && !isWaiting ? 0 : nil
-    case .regression(let regression):
-      guard let before = usual?.answers else { return nil }
-      guard isWaiting ? usual?.hasLongPolls == false : result.answer != .failure else { return nil }
-      let least = before.total < CallBaseline.enoughCalls ? HealthRules.busyHostMilliseconds : 0
-      let wanted = max(least, 2 * (before.durations.percentile(0.5) ?? 0), regression.slowMilliseconds(beside: before) ?? 0)
+      return result.isWaiting ? usual.tailMilliseconds : nil
+    case .lostSuccesses:
+      return result.answer != .success && failure == nil && !isRefusal && !isWaiting && !result.isOpaque ? 0 : nil
+    case .slowTail, .slowMajority:
+      guard let usual, !result.isOpaque, isWaiting ? !usual.hasLongPolls : result.answer != .failure else { return nil }
+      if self == .slowTail { return usual.tailMilliseconds }
+      let isShort: Bool = usual.answers.total < CallBaseline.enoughCalls
+      let least: Double = isShort ? HealthRules.busyHostMilliseconds : HealthRules.quickMilliseconds
+      let wanted: Double = max(least, 2 * (usual.answers.durations.percentile(0.5) ?? 0))
       return RequestMetrics.durationScale.shownBounds.first { $0 >= wanted }
     }
   }

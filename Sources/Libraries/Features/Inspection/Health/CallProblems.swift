@@ -8,6 +8,9 @@ struct CallProblems {
   /// Maps the index of each causing finding to the indices of the findings that it causes.
   private let byCause: [Int?: [Int]]
   private let tcpPairsByCaller: [CallParty: [CallPair]]
+  /// Maps the index of each suspect to the indices of the findings that it may cause.
+  private let bySuspect: [Int: [Int]]
+  private let circumstances: CallCircumstances
   private let graph: MeshGraph
   private let facts: MeshHealth.Facts
 
@@ -25,15 +28,25 @@ struct CallProblems {
     }
     tcpPairsByCaller = Dictionary(
       grouping: breakdown.rows.filter { $0.result.kind == .roundTrip }.map(\.source.pair), by: \.caller)
-    diagnosis = Diagnosis(breakdown, inner: Set(graph.services.filter { !$0.callers.isEmpty }.map(\.party)))
+    circumstances = CallCircumstances(graph, facts)
+    diagnosis = Diagnosis(breakdown, circumstances)
     let findings = diagnosis.findings
     byCause = Dictionary(grouping: findings.indices) { findings[$0].cause }
+    bySuspect = findings.indices.reduce(into: [:]) { found, index in
+      for suspect in findings[index].suspects { found[suspect, default: []].append(index) }
+    }
   }
 
   func consequences(of index: Int) -> Set<Int> { Set(byCause[index] ?? []) }
 
+  func possibleConsequences(of index: Int) -> Set<Int> { Set(bySuspect[index] ?? []) }
+
+  /// Evidence ends with the outage or the replicas that it is about.
   func hasEnded(_ index: Int) -> Bool {
-    diagnosis.findings[index].cause.map(hasEnded) ?? facts.links.haveEnded(diagnosis.findings[index], at: facts.now)
+    let finding: CallFinding = diagnosis.findings[index]
+    let areReplicasGone: Bool = finding.badRows.allSatisfy { $0.source.workload.map(facts.goneReplicas.contains) ?? false }
+    if areReplicasGone { return true }
+    return finding.cause.map(hasEnded) ?? facts.links.haveEnded(finding, at: facts.now)
   }
 
   /// The edges of the graph on which a finding has bad calls.
@@ -49,7 +62,7 @@ struct CallProblems {
     let host = party.kind == .outside ? node(called: party.name) : nil
     let words = FindingText(
       finding: finding, name: host.map { "\(party.name) (the host of \($0))" } ?? party.name,
-      hasEjected: facts.ejected.keys.contains { $0.service == party.id })
+      hasEjected: facts.ejected.keys.contains { $0.service == party.id }, trails: circumstances.trails(of: finding))
     let since = start(of: finding)
     let change = change(before: finding)
     var problem = MeshProblem(
@@ -60,11 +73,17 @@ struct CallProblems {
     problem.finding = index
     problem.lines = lines(of: finding)
     problem.explainedFindings = consequences(of: index)
+    problem.precededFindings = possibleConsequences(of: index)
     problem.isOfSomeRequests = [.route, .path, .caller].contains(finding.place?.dimension) && finding.symptom == .failure
-    problem.weight = finding.weight
+    problem.weight = finding.wasHarmless ? 0 : finding.weight
     problem.callers = Set(finding.callers.map(\.id))
     problem.holdsPromotions = finding.impact == .innerLoss
-    if finding.cause == nil, finding.mayBeInherited {
+    // Requests may also end at a dependency that has a line of its own, and is ruled out as the cause.
+    let isEndReported: Bool = words.trails.contains { trail in
+      trail.hops.dropFirst().contains { hop in diagnosis.findings.contains { $0.includes(hop) } }
+    }
+    if finding.cause == nil, finding.place?.dimension != .replica, !isEndReported { problem.text += words.ends }
+    if finding.isOwnFault, finding.mayBeInherited {
       let dependencies = Set(tcpPairsByCaller[party]?.map(\.called) ?? []).subtracting([party]).sorted()
       problem.unjudged = dependencies.map(\.id)
       problem.text += surge(at: party)
@@ -78,7 +97,8 @@ struct CallProblems {
     let lost = problem.failure?.isOutOfReach == true ? facts.deadHosts[party.id] ?? [] : []
     let blamed = isOfServers || finding.isOfNetwork ? finding.badRows.map(\.source.toNode).filter { !$0.isEmpty } : []
     problem.nodes = host.map { [$0] } ?? Set(lost + blamed).sorted()
-    if let promotion = facts.promotions[party.id], finding.mayBeInherited, promotion.time + 900_000 > since {
+    let mayBeOfVersion: Bool = finding.mayBeInherited && finding.isOwnFault
+    if let promotion = facts.promotions[party.id], mayBeOfVersion, promotion.time + 900_000 > since {
       problem.text += "; \(promotion.version) was promoted lately"
       problem.remedy = "to go back: mesh-node rollout undo \(party.name)\(party.namespaceOption)"
     }
@@ -117,11 +137,12 @@ struct CallProblems {
     if !isOfNetwork {
       let place = to.isEmpty ? "from \(from)" : from.isEmpty ? "to \(to)" : "from \(from) to \(to)"
       text = "Calls \(place) are worse than others: \(seen) there"
-    } else if findings.contains(where: \.result.reason.isOfNetwork) {
+    } else if findings.contains(where: { $0.symptom == .networkFailure }) {
       text = "The network from \(from) to \(to) loses connections: \(seen)"
     } else {
+      let servers = findings[0].isAnsweredInTime ? ", although its applications answer in time" : ""
       text =
-        "Calls to \(to) are late or lost: \(seen), although its applications answer in time; "
+        "Calls to \(to) are late or lost: \(seen)\(servers); "
         + "the delay lies in a node or in the network from \(from) to \(to)"
     }
     let nodes = (shared.to.isEmpty ? shared.from : shared.to).sorted()
@@ -147,37 +168,7 @@ struct CallProblems {
     return facts.addresses[name] ?? (facts.addresses.values.contains(label) ? label : nil)
   }
 
-  /// When the bad calls began, in milliseconds since 1970, accurate to one time step.
-  private func start(of finding: CallFinding) -> UInt64 {
-    // Waiting calls are counted anew in each step, so only the previous evaluation knows when they began.
-    if finding.result.isWaiting,
-      let since = facts.earlierStart(where: { $0.code == .serviceSlow && $0.service == finding.service.id })
-    {
-      return since
-    }
-    let known =
-      finding.usual == nil
-      ? lines(of: finding).compactMap { graph.lines[$0].flow.failingSince }
-      : finding.badRows.compactMap { facts.breakdown.usual[$0.source.pair]?.worseSince }
-    let age = UInt64(finding.periods.last { finding.rows.tally($0..<($0 + 1)).failures > 0 } ?? 0)
-    let step = CallSeriesSteps.step(at: facts.now).number
-    // Before the last minute, only the totals show when the failures began.
-    return (age >= CallSeriesSteps.minute ? known.min() : nil) ?? (step - min(step, age)) * CallSeriesSteps.milliseconds
-  }
+  private func start(of finding: CallFinding) -> UInt64 { circumstances.onsets.start(of: finding) }
 
-  /// The change that may have triggered the finding's bad calls.
-  func change(before finding: CallFinding) -> MeshHealth.Facts.Change? {
-    let moment = start(of: finding)
-    let callers = Set(finding.badRows.map(\.source.caller))
-    let step = CallSeriesSteps.milliseconds
-    let latest = facts.changes.last { change in
-      (moment - min(moment, step)...moment + step).contains(change.time)
-        && callers.contains { change.concerns($0, finding.service) }
-    }
-    // A change within the same time step may have ended the bad calls rather than caused them.
-    return latest.flatMap {
-      $0.time <= moment || facts.now >= moment + 2 * step && finding.rows.tally(CallBreakdown.Row.latest).failures > 0
-        ? $0 : nil
-    }
-  }
+  func change(before finding: CallFinding) -> MeshHealth.Facts.Change? { circumstances.onsets.change(before: finding) }
 }

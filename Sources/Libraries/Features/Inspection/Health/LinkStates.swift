@@ -1,5 +1,5 @@
 /// Each node's report of which others it can reach. Failed calls show only the past; this shows the current state.
-public struct LinkStates: Sendable {
+public struct LinkStates: Sendable, Codable {
   /// How long a link's recovery is remembered, since bad calls are evaluated for about a minute.
   public static let memory: Duration = .seconds(90)
   /// Calls begun before a link recovered may still fail afterwards, when TCP next retransmits.
@@ -27,7 +27,7 @@ public struct LinkStates: Sendable {
       if removed.contains(row.source.toNode) { return true }
       // A node that was frozen has not seen its own outage.
       guard let link = row.source.link, unreached[link.to]?.contains(link.from) != true,
-        let back = [returns[link], returns[NodeLink(from: link.to, to: link.from)]].compactMap(\.self).max()
+        let back = [returns[link], returns[link.reversed]].compactMap(\.self).max()
       else { return false }
       let settled = CallSeriesSteps.step(at: min(now, back + Self.settlingMilliseconds)).number
       let periods = Int(clamping: CallSeriesSteps.step(at: now).number - settled)

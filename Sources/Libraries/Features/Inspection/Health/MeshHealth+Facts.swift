@@ -1,9 +1,10 @@
 import Problems
+import Traffic
 
 extension MeshHealth {
   /// Facts that the calls do not show.
-  public struct Facts: Sendable {
-    public struct Node: Sendable {
+  public struct Facts: Sendable, Codable {
+    public struct Node: Sendable, Codable {
       public var name: String
       public var isVoter: Bool
       /// When the node died, in milliseconds since 1970; nil if it is not dead.
@@ -52,20 +53,47 @@ extension MeshHealth {
         self.address = address
       }
     }
-    public struct Change: Sendable {
-      public var revision: UInt64
-      public var time: UInt64
-      public var concerns: @Sendable (_ caller: CallParty, _ called: CallParty) -> Bool
+    /// A subset that a route sends requests to, and whose last endpoint was on a node that cannot be reached.
+    public struct StrandedSubset: Hashable, Sendable, Codable {
+      public var service: String
+      public var subset: String
+      public var node: String
 
-      public init(
-        revision: UInt64, time: UInt64, concerns: @escaping @Sendable (CallParty, CallParty) -> Bool = { _, _ in true }
-      ) {
-        self.revision = revision
-        self.time = time
-        self.concerns = concerns
+      public init(service: String, subset: String, node: String) {
+        self.service = service
+        self.subset = subset
+        self.node = node
       }
     }
-    public struct ClosedGateway: Sendable {
+    public struct Isolation: Sendable, Codable {
+      public var cause: String
+      public var remedy: String
+
+      public init(cause: String, remedy: String) {
+        self.cause = cause
+        self.remedy = remedy
+      }
+    }
+    public struct Promotion: Sendable, Codable {
+      public var version: String
+      public var time: UInt64
+
+      public init(version: String, time: UInt64) {
+        self.version = version
+        self.time = time
+      }
+    }
+    public struct OpenGuard: Sendable, Codable {
+      /// Such as `EnvoyFilter istio-system/login`.
+      public var object: String
+      public var reason: String
+
+      public init(object: String, reason: String) {
+        self.object = object
+        self.reason = reason
+      }
+    }
+    public struct ClosedGateway: Sendable, Codable {
       public var object: String
       public var reason: String
       public var remedy: String
@@ -80,7 +108,7 @@ extension MeshHealth {
       }
     }
     /// A problem that nodes have reported, or that concerns their hosts.
-    public struct HostProblem: Hashable, Sendable {
+    public struct HostProblem: Hashable, Sendable, Codable {
       public var nodes: [String]
       public var problem: Problem
       /// In milliseconds, where it is known how long it has lasted.
@@ -102,12 +130,13 @@ extension MeshHealth {
     /// Set while a new cluster waits for voters that have never run.
     public var waitForFounders: String?
     /// Set while the node that evaluates health has no contact with any other.
-    public var isolation: (cause: String, remedy: String)?
+    public var isolation: Isolation?
     public var links = LinkStates()
     public var hasRefusedVoters: Bool = false
     /// Voters that are not among `nodes`, because they were stopped or have not been seen.
     public var absentVoters: [String] = []
     public var missing: [MissingDestination] = []
+    public var stranded: [StrandedSubset] = []
     /// For each ejected endpoint, the nodes that have ejected it.
     public var ejected: [EjectedEndpoint: [String]] = [:]
     /// The ejected endpoints that are workloads, as `api-3 on n2`.
@@ -122,12 +151,18 @@ extension MeshHealth {
     public var deadHosts: [String: [String]] = [:]
     /// For each service id, the drained nodes on which the service has endpoints.
     public var drainedHosts: [String: [String]] = [:]
-    /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
-    public var openGuards: [(object: String, reason: String)] = []
+    /// Stored objects that are meant to restrict access and do not.
+    public var openGuards: [OpenGuard] = []
     public var closedGateways: [ClosedGateway] = []
     /// The namespaces of the services that `discoverySelectors` leave out, by host.
     public var undiscoveredHosts: [String: String] = [:]
     public var breakdown = CallBreakdown()
+    /// What the nodes have kept of a sample of the requests that failed or were slow.
+    public var failedRequests: [SeenRequest] = []
+    /// The replicas in `breakdown` that their running nodes have withdrawn, as `namespace/name@node`.
+    public var goneReplicas: Set<String> = []
+    /// By service id, the nodes on which a workload without a port keeps crashing.
+    public var crashingClients: [String: [String]] = [:]
     /// By the id of a service, its replicas that fail their health checks, as `api-3 on n2`.
     public var unhealthyReplicas: [String: [String]] = [:]
     /// By service id, the replicas that have repeatedly failed their health checks, whatever their current state.
@@ -140,19 +175,19 @@ extension MeshHealth {
     /// The selectors of the Services that have no endpoint, by id.
     public var emptySelectors: [String: String] = [:]
     /// The latest release of each service, if that was promoted.
-    public var promotions: [String: (version: String, time: UInt64)] = [:]
+    public var promotions: [String: Promotion] = [:]
     /// When the running trial began, in milliseconds since 1970.
     public var trialBegan: UInt64?
     public var refusals: [RecentRefusal] = []
     /// Oldest first.
     public var changes: [Change] = []
-    /// The problems of the previous evaluation. A problem without a known start keeps the start that it had there.
-    public var before: [MeshProblem] = []
+    /// When the problems of the previous evaluation began. A problem without a known start keeps the start that it had there.
+    private(set) var earlierStarts: [String: UInt64] = [:]
 
     public init(now: UInt64) { self.now = now }
 
-    func earlierStart(where isSame: (MeshProblem) -> Bool) -> UInt64? {
-      before.lazy.flatMap { [$0] + $0.consequences }.first(where: isSame)?.since
+    public mutating func follow(_ previous: [MeshProblem]) {
+      earlierStarts = Dictionary(previous.flatMap { [$0] + $0.consequences }.map { ($0.key, $0.since) }) { first, _ in first }
     }
   }
 }

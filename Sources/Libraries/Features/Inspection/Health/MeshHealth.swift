@@ -42,7 +42,7 @@ public struct MeshHealth: Sendable {
       code: code, level: level, since: facts.now, text: text, remedy: code.entry.remedy, link: link,
       service: service.map { graph.services[$0].party.id })
     complete(&problem)
-    problem.since = since ?? facts.earlierStart { [key = problem.key] in $0.key == key } ?? facts.now
+    problem.since = since ?? facts.earlierStarts[problem.key] ?? facts.now
     problems.append(problem)
   }
 
@@ -60,22 +60,7 @@ public struct MeshHealth: Sendable {
   private mutating func judgeNodes() {
     let dead = facts.nodes.filter { $0.deadSince != nil }
     if facts.isQuorumLost { judgeQuorum(without: dead.filter(\.isVoter)) }
-    for node in dead where !facts.isQuorumLost || !node.isVoter {
-      let alone = node.orphans.filter { id in graph.index(of: id).map { isCalled($0) } ?? false }
-      let closed = facts.closedGateways.filter { $0.deadNodes.contains(node.name) }.map(\.object)
-      let lost = alone.map(Self.short) + closed
-      let rest =
-        lost.isEmpty
-        ? "the others have taken over" : "\(Self.list(lost)) had no other \(alone.isEmpty ? "gateway" : "endpoint")"
-      say(
-        .nodeDown, alone.isEmpty ? .atRisk : .failing, since: node.deadSince, "Node \(node.name) is dead; \(rest)",
-        Self.link("nodes", "node", node.name)
-      ) {
-        $0.nodes = [node.name]
-        $0.dependents = Set(node.orphans)
-        $0.remedy = "start it, or if it is gone for good: mesh-node node forget \(node.name)"
-      }
-    }
+    for node in dead where !facts.isQuorumLost || !node.isVoter { judgeDeath(of: node) }
     judgeLinks()
     for host in facts.hostProblems {
       let link = host.nodes.first.map { Self.link("nodes", "node", $0) } ?? "nodes"
@@ -94,6 +79,30 @@ public struct MeshHealth: Sendable {
         $0.isSilence = true
         $0.remedy = "run mesh-node check on a control node, and on \(node.name)"
       }
+    }
+  }
+
+  private mutating func judgeDeath(of node: Facts.Node) {
+    let alone = node.orphans.filter { id in graph.index(of: id).map { isCalled($0) } ?? false }
+    let stranded = facts.stranded.filter { $0.node == node.name && !alone.contains($0.service) }
+    let destinations: [String] =
+      alone.map(Self.short) + stranded.map { "subset \($0.subset) of \(Self.short($0.service))" }.sorted()
+    let closed = facts.closedGateways.filter { $0.deadNodes.contains(node.name) }.map(\.object)
+    let lost = destinations + closed
+    var rest =
+      lost.isEmpty
+      ? "the others have taken over" : "\(Self.list(lost)) had no other \(destinations.isEmpty ? "gateway" : "endpoint")"
+    if case let waiting = facts.breakdown.requests(awaiting: node.name), waiting > 0 {
+      rest += ", and \(waiting) \(waiting == 1 ? "request waits" : "requests wait") for it"
+    }
+    for index in stranded.compactMap({ graph.index(of: $0.service) }) { services[index] = .failing }
+    say(
+      .nodeDown, destinations.isEmpty ? .atRisk : .failing, since: node.deadSince, "Node \(node.name) is dead; \(rest)",
+      Self.link("nodes", "node", node.name)
+    ) {
+      $0.nodes = [node.name]
+      $0.dependents = Set(node.orphans + stranded.map(\.service))
+      $0.remedy = "start it, or if it is gone for good: mesh-node node forget \(node.name)"
     }
   }
 
@@ -232,6 +241,16 @@ public struct MeshHealth: Sendable {
         service: graph.index(of: id)
       ) { $0.remedy = "start it again, or run mesh-node workload withdraw on its node" }
     }
+    for (id, nodes) in facts.crashingClients.sorted(by: { $0.key < $1.key }) {
+      say(
+        .replicaUnhealthy, .atRisk,
+        "\(Self.short(id)) on \(Self.list(nodes.sorted())) has crashed several times in two minutes",
+        Self.link("service", "name", id), service: graph.index(of: id)
+      ) {
+        $0.service = id
+        $0.remedy = "read the output of its mesh-node run"
+      }
+    }
     for id in Set(facts.unhealthyReplicas.keys).union(facts.flappingReplicas.keys).sorted() {
       guard let index = graph.index(of: id), graph.services[index].endpointsUp > 0, isCalled(index) else { continue }
       let service = graph.services[index]
@@ -274,6 +293,7 @@ public struct MeshHealth: Sendable {
       guard finding.symptom != .refusal else {
         guard let told = problems.firstIndex(where: { $0.refusal != nil && $0.service == finding.service.id }) else { continue }
         problems[told].explainedFindings.formUnion(calls.consequences(of: index))
+        problems[told].precededFindings.formUnion(calls.possibleConsequences(of: index))
         continue
       }
       let problem = calls.problem(of: index)
@@ -386,8 +406,8 @@ public struct MeshHealth: Sendable {
   }
 
   private mutating func judgeGuards() {
-    for (object, reason) in facts.openGuards {
-      say(.openGuard, .failing, "\(object): \(reason)", Self.link("config", "object", object))
+    for open in facts.openGuards {
+      say(.openGuard, .failing, "\(open.object): \(open.reason)", Self.link("config", "object", open.object))
     }
   }
 }

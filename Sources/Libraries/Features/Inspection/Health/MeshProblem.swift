@@ -33,6 +33,10 @@ public struct MeshProblem: Sendable, Hashable {
   /// Indices into the findings of the `Diagnosis`: the one that this problem reports, and its consequences.
   var finding: Int?
   var explainedFindings: Set<Int> = []
+  /// The findings that it may cause, although no failed request shows that. It is listed before them.
+  var precededFindings: Set<Int> = []
+  /// The ids of the services of those findings, and of what these may cause in turn.
+  var mayAffect: Set<String> = []
   /// The graph edges with the problem's bad calls; nil if it may affect every caller.
   var lines: [Int]?
   /// The number of calls lost to this problem in the last minute.
@@ -146,14 +150,30 @@ extension [MeshProblem] {
     }
     let roots = indices.filter { causes[$0] == nil }.sorted { rank($0) > rank($1) }
     let callees = Dictionary(roots.flatMap { index in all[index].callers.map { ($0, [index]) } }, uniquingKeysWith: +)
+    let reporting = Dictionary(indices.compactMap { index in self[index].finding.map { ($0, root(of: index)) } }) { $1 }
+    var suspects: [Int: [Int]] = [:]
+    for index in indices {
+      for later in self[index].precededFindings.compactMap({ reporting[$0] }) {
+        suspects[later, default: []].append(root(of: index))
+      }
+    }
+    for index in roots {
+      var open: [Int] = suspects[index] ?? []
+      let affected: [String] = ([all[index]] + all[index].consequences).compactMap(\.service)
+      while let suspect = open.popLast() {
+        if !all[suspect].mayAffect.isSuperset(of: affected) { open += suspects[suspect] ?? [] }
+        all[suspect].mayAffect.formUnion(affected)
+      }
+    }
     var seen: Set<Int> = []
     func afterCallees(_ index: Int) -> [MeshProblem] {
       guard seen.insert(index).inserted else { return [] }
       let own = all[index]
-      // A dependency that fails now and then does not explain a service that fails far more often.
-      let deeper = (callees[own.service ?? ""] ?? []).filter {
-        all[$0].level == own.level && (own.finding == nil || all[$0].finding == nil || all[$0].weight >= own.weight / 2)
+      // The diagnosis has related the findings. A problem without one, such as a lack of endpoints, goes by depth alone.
+      let unrelated = (callees[own.service ?? ""] ?? []).filter {
+        all[$0].level == own.level && (own.finding == nil || all[$0].finding == nil)
       }
+      let deeper: [Int] = ((suspects[index] ?? []) + unrelated).sorted { rank($0) > rank($1) }
       return deeper.flatMap(afterCallees) + [own]
     }
     return roots.flatMap(afterCallees)

@@ -2,7 +2,12 @@ import Primitives
 
 /// The sequential tests of a release for each `Regression`, over all calls to the service.
 public struct RegressionJudges: Hashable, Sendable, Codable {
-  private var judges: [Judge] = Regression.allCases.map { _ in Judge() }
+  private var errors = Judge()
+  private var lostSuccesses = Judge()
+  private var slowness = Judge()
+  /// The same test without the steps in which most calls were slow. A warm-up has only such steps, so this judge's sums can hold
+  /// a release to the end.
+  private var slownessWhenWarm = Judge()
   /// The candidate's response counts, summed over all time steps so far.
   public private(set) var candidate = AnswerCounts()
   public private(set) var baseline = AnswerCounts()
@@ -16,49 +21,62 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
   mutating func observe(candidate: AnswerCounts, baseline: AnswerCounts, failureLimit: Double) {
     self.candidate.add(candidate)
     self.baseline.add(baseline)
-    for (index, kind) in zip(judges.indices, Regression.allCases) {
-      let bound = kind.slowMilliseconds(beside: self.baseline)
-      let own = kind.tally(of: candidate, slowAbove: bound)
-      let usual = kind.tally(of: baseline, slowAbove: bound)
-      // Skip the tail-latency test if most calls are slow, as in a warm-up. `slowness` then briefly delays the release.
-      guard usual.requests > 0, kind != .slowTail || own.share <= HealthRules.majority else { continue }
+    func observe(_ judge: inout Judge, _ tallies: (worse: Tally, better: Tally), margin: Double) {
+      guard tallies.better.requests > 0 else { return }
       // The tolerance for any kind of regression is at least the fraction of calls that may fail.
-      judges[index].observe(candidate: own, baseline: usual, limit: max(failureLimit, min(kind.margin, Regression.tolerance)))
-      if kind == .slowness, own.requests > 0, !candidate.isTwiceAsSlow(as: baseline) { judges[index].acquit() }
+      judge.observe(candidate: tallies.worse, baseline: tallies.better, limit: max(failureLimit, margin))
     }
+    observe(&errors, Regression.errors.tallies(candidate, baseline), margin: Regression.errors.margin)
+    observe(&lostSuccesses, Regression.lostSuccesses.tallies(candidate, baseline), margin: Regression.lostSuccesses.margin)
+    let gap = LatencyGap(of: self.candidate, beside: self.baseline)
+    let slow: (worse: Tally, better: Tally) = gap.tallies(candidate, baseline)
+    observe(&slowness, slow, margin: gap.margin)
+    if slow.worse.share <= HealthRules.majority { observe(&slownessWhenWarm, slow, margin: gap.margin) }
+    // The warm-up is over, or only a minority is slow, which the other judge sees.
+    if slow.worse.requests > 0, !candidate.isTwiceAsSlow(as: baseline) { slowness.acquit() }
   }
 
   var doubt: Double {
-    zip(Regression.allCases, judges).map { min($1.doubt, $0.isAboutTime ? Tally.notableEvidence : .infinity) }.max() ?? 0
+    max(errors.doubt, lostSuccesses.doubt, min(max(slowness.doubt, slownessWhenWarm.doubt), Tally.notableEvidence))
   }
 
   /// A rollback also needs a clear difference, so that these extra tests do not reject more good releases.
   var reasonToTakeBack: Regression? {
-    zip(Regression.allCases, judges).first { kind, judge in
-      !kind.isAboutTime && judge.doubt >= Tally.clearEvidence && kind.isClear(candidate, beside: baseline)
+    [(Regression.errors, errors), (.lostSuccesses, lostSuccesses)].first { kind, judge in
+      judge.doubt >= Tally.clearEvidence && kind.isClear(candidate, beside: baseline)
     }?.0
   }
 
   func reasonsToWait(at weight: Int, _ plan: ReleasePlan) -> [Regression] {
-    let isLast = !plan.weights.contains { $0 > weight }
-    return zip(Regression.allCases, judges).filter { kind, judge in
+    let isLast: Bool = !plan.weights.contains { $0 > weight }
+    func objects(_ judge: Judge, margin: Double) -> Bool {
       // A regression that the old version never showed must be within the limit at the last weight, even after a few good steps.
-      let isNew =
-        kind == .slowness
-        ? kind.isLikely(candidate, beside: baseline)
-        : judge.baseline.failures == 0 && judge.candidate.share > max(kind.margin, plan.failureLimit)
-      return plan.compares(kind) && (judge.doubt >= Tally.weakEvidence || isLast && isNew)
-    }.map(\.0)
+      let isNew: Bool = judge.baseline.failures == 0 && judge.candidate.share > max(margin, plan.failureLimit)
+      return judge.doubt >= Tally.weakEvidence || (isLast && isNew)
+    }
+    return Regression.allCases.filter(plan.compares).filter { kind in
+      switch kind {
+      case .errors: return objects(errors, margin: kind.margin)
+      case .lostSuccesses: return objects(lostSuccesses, margin: kind.margin)
+      case .slowness:
+        let isMostlySlow: Bool = candidate.isTwiceAsSlow(as: baseline) && kind.isLikely(candidate, beside: baseline)
+        let margin: Double = LatencyGap(of: candidate, beside: baseline).margin
+        return slowness.doubt >= Tally.weakEvidence || (isLast && isMostlySlow) || objects(slownessWhenWarm, margin: margin)
+      }
+    }
   }
 
   func encode(to writer: inout ByteWriter) {
     for side in [candidate, baseline] { side.encode(to: &writer) }
-    for judge in judges { judge.encode(to: &writer) }
+    for judge in [errors, slownessWhenWarm, lostSuccesses, slowness] { judge.encode(to: &writer) }
   }
 
   init(from reader: inout ByteReader, failures: Judge) throws(ByteError) {
     candidate = try AnswerCounts(from: &reader, failures: failures.candidate.failures)
     baseline = try AnswerCounts(from: &reader, failures: failures.baseline.failures)
-    for index in judges.indices { judges[index] = try Judge(from: &reader) }
+    errors = try Judge(from: &reader)
+    slownessWhenWarm = try Judge(from: &reader)
+    lostSuccesses = try Judge(from: &reader)
+    slowness = try Judge(from: &reader)
   }
 }

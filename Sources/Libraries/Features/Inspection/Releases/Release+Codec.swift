@@ -11,6 +11,7 @@ extension Release {
     writer.varint(isReverted ? UInt64(1) : UInt64(0))
     judges.regressions.encode(to: &writer)
     for peers in [judges.peers, judges.latestPeers] { peers.encode(to: &writer) }
+    for number in [heldSince ?? 0, worseStep] { writer.varint(number) }
     return writer.bytes
   }
 
@@ -41,6 +42,10 @@ extension Release {
     if reader.remaining > 0 { judges.regressions = try RegressionJudges(from: &reader, failures: judges.failures) }
     if reader.remaining > 0 { judges.peers = try ReleasePeers(from: &reader) }
     if reader.remaining > 0 { judges.latestPeers = try ReleasePeers(from: &reader) }
+    guard reader.remaining > 0 else { return }
+    let held = try reader.moment()
+    heldSince = held == 0 ? nil : held
+    worseStep = try reader.moment()
   }
 }
 

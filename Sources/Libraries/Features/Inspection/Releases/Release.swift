@@ -39,6 +39,10 @@ public struct Release: Hashable, Sendable {
   public internal(set) var changed: UInt64 = 0
   /// Since when the candidate has no healthy endpoint.
   public internal(set) var unhealthySince: UInt64?
+  /// Since when an objection to the candidate has held the release without a break.
+  public internal(set) var heldSince: UInt64?
+  /// The last time step in which the candidate was worse than the baseline.
+  public internal(set) var worseStep: UInt64 = 0
   /// The test statistics up to and including the step `judged`.
   public internal(set) var judges = ReleaseJudges()
   public internal(set) var judged: UInt64 = 0
@@ -143,5 +147,6 @@ public struct Release: Hashable, Sendable {
     self.phase = phase
     self.weight = weight
     changed = now
+    heldSince = nil
   }
 }

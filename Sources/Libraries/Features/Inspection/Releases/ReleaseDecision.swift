@@ -49,8 +49,8 @@ public struct ReleaseDecision: Sendable {
       judge()
     }
     let isMoved =
-      (release.phase, release.weight, release.began, release.written, release.unhealthySince)
-      != (stored.phase, stored.weight, stored.began, stored.written, stored.unhealthySince)
+      (release.phase, release.weight, release.began, release.written, release.unhealthySince, release.heldSince)
+      != (stored.phase, stored.weight, stored.began, stored.written, stored.unhealthySince, stored.heldSince)
     needsEntry =
       isMoved || release.changed != stored.changed || release.judged >= stored.judged + InspectionLimits.unrecordedStepsMax
   }
@@ -82,18 +82,15 @@ public struct ReleaseDecision: Sendable {
     for step in sums.values.sorted(by: { $0.number < $1.number }) {
       release.judges.observe(step, failureLimit: plan.failureLimit)
       release.judged = step.number
+      if step.isWorse { release.worseStep = step.number }
     }
   }
 
   private mutating func judge() {
     let verdict = verdict
-    let stopped = weighty(Set(facts.reports.filter(\.value.hasStopped).keys)).map {
-      "\($0) stopped calling \(release.names.candidate) because of its failures there; \(verdict.sentence)"
-    }
-    if let reason = verdict.decision == .takeBack ? verdict.sentence : stopped ?? crashes {
-      guard let harm = facts.harmOfRollback else { return release.end(isPromoted: false, because: reason, at: facts.now) }
-      return release.message = "the rollback waits: \(harm); \(reason)"
-    }
+    let heldSince: UInt64? = release.heldSince.take()
+    let stopped = weighty(stoppedNodes).map { "\(stop(of: $0)); \(verdict.sentence)" }
+    if let reason = verdict.decision == .takeBack ? verdict.sentence : stopped ?? crashes { return takeBack(because: reason) }
     // The candidate must run for a whole interval without stopping.
     if facts.stops.candidate.count > facts.stops.baseline.count {
       release.changed = max(release.changed, facts.stops.candidate.latest)
@@ -110,15 +107,47 @@ public struct ReleaseDecision: Sendable {
       release.unhealthySince = nil
       return raise(to: max(release.weight, plan.weights[0]))
     }
-    if let reason = reasonToWait(verdict) {
-      release.message = reason
+    if verdict.decision == .object, weighty(facts.silent) == nil {
+      hold(by: verdict.sentence, since: heldSince, isLasting: isStillWorse || !stoppedNodes.isEmpty)
+    } else if let reason = reasonToWait(verdict) {
+      release.message = withStops(reason)
     } else if let next = plan.weights.first(where: { $0 > release.weight }) {
       raise(to: next)
     } else if let error = facts.errors.first(where: { concernsCandidate($0) }) {
-      release.message = "the promotion waits for an error in top to end: \(error.text)"
+      hold(by: "the promotion waits for an error in top to end: \(error.text)", since: heldSince, isLasting: true)
     } else {
       promote(because: verdict.sentence + reservations)
     }
+  }
+
+  private mutating func takeBack(because reason: String) {
+    guard let harm = facts.harmOfRollback else { return release.end(isPromoted: false, because: reason, at: facts.now) }
+    release.message = "the rollback waits: \(harm); \(reason)"
+  }
+
+  /// An objection may never clear, as when a node has stopped calling the candidate. So it ends the release at the deadline.
+  private mutating func hold(by objection: String, since: UInt64?, isLasting: Bool) {
+    let began: UInt64 = since ?? facts.now
+    release.heldSince = began
+    release.message = withStops(objection)
+    guard isLasting, elapsed(since: began) >= plan.deadline else { return }
+    takeBack(because: "it could not go on for \(plan.deadline.components.seconds) s: \(release.message)")
+  }
+
+  /// An objection from a warm-up takes many good calls to clear, and is no reason for a rollback meanwhile.
+  private var isStillWorse: Bool {
+    let now: UInt64 = CallSeriesSteps.step(at: facts.now).number
+    return .seconds(Double(now - min(now, release.worseStep + 1)) * CallSeriesSteps.seconds) <= plan.deadline / 2
+  }
+
+  private var stoppedNodes: Set<String> { Set(facts.reports.filter(\.value.hasStopped).keys) }
+
+  private func stop(of nodes: String) -> String {
+    "\(nodes) stopped calling \(release.names.candidate) because of its failures there"
+  }
+
+  private func withStops(_ message: String) -> String {
+    stoppedNodes.isEmpty ? message : "\(message); \(stop(of: Self.list(Array(stoppedNodes))))"
   }
 
   /// A new error in a dependency may be the candidate's fault, unless it shows in calls on which the versions were compared.
@@ -178,7 +207,7 @@ public struct ReleaseDecision: Sendable {
     if let silent = weighty(facts.silent) {
       return "no counts from \(silent), which made a fifth of the requests or more; forget nodes that are gone for good"
     }
-    if verdict.decision == .wait { return verdict.sentence }
+    if verdict.decision != .goOn { return verdict.sentence }
     // Evaluations are only roughly a step apart. Without this tolerance, every other interval would take a step longer.
     guard elapsed(since: release.changed) + .seconds(CallSeriesSteps.seconds / 5) < plan.interval else { return nil }
     return "the interval of \(plan.interval.components.seconds) s has not passed; \(verdict.sentence)"

@@ -19,6 +19,8 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
 
     /// The counts to compare with. For a service that only the new version calls, only failures count as regressions.
     var expected: AnswerCounts { direction == .outbound && baseline.total == 0 ? candidate.withoutFailures : baseline }
+
+    var isWorse: Bool { Regression.allCases.contains { $0.isLarge(candidate, beside: expected) } }
   }
 
   /// The most peers tracked separately per direction, so that a node's 15 minutes of history fit into one remote call.
@@ -34,6 +36,7 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
   public init() {}
 
   var count: Int { peers.count }
+  var areAnyWorse: Bool { peers.contains(where: \.isWorse) }
 
   /// The services that both versions call, so that a fault there can be told from one of the new version.
   var sharedServices: Set<String> {
@@ -61,8 +64,8 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
   /// Takes the peers with enough calls out of `latest`. Where those were no worse, they replace the sums: a cold cache has warmed up.
   mutating func forgetRecovered(by latest: inout ReleasePeers) {
     for peer in latest.peers where peer.candidate.total >= Self.recoveryCalls {
-      let isWorse = Regression.allCases.contains { $0.isLarge(peer.candidate, beside: peer.expected) }
-      guard !isWorse, let index = peers.firstIndex(where: { $0.direction == peer.direction && $0.name == peer.name }) else {
+      guard !peer.isWorse, let index = peers.firstIndex(where: { $0.direction == peer.direction && $0.name == peer.name })
+      else {
         continue
       }
       peers[index] = peer
@@ -74,8 +77,9 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
   func objection(_ plan: ReleasePlan, _ place: String, _ otherPlace: String) -> String? {
     let allowed = max(Regression.tolerance, plan.failureLimit)
     for peer in peers {
-      // Skip the slow-tail test, which would mistake a warm-up here. The latency of a version's outbound calls is not compared.
-      let kinds: [Regression] = [.errors, .lostSuccesses] + (peer.direction == .inbound ? [.slowness] : [])
+      // A slow minority may be a warm-up here. The latency of a version's outbound calls is not compared.
+      let isMostlySlow: Bool = peer.direction == .inbound && peer.candidate.isTwiceAsSlow(as: peer.expected)
+      let kinds: [Regression] = [.errors, .lostSuccesses] + (isMostlySlow ? [.slowness] : [])
       for kind in kinds where plan.compares(kind) && kind.isLikely(peer.candidate, beside: peer.expected, allowing: allowed) {
         let counts = kind.sentence(peer.candidate, place, beside: peer.baseline, otherPlace)
         return "calls \(peer.direction == .inbound ? "from" : "to") \(peer.name): \(counts)"

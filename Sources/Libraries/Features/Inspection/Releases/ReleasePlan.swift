@@ -8,7 +8,7 @@ public struct ReleasePlan: Hashable, Sendable {
   public var failureLimit: Double = Judge.defaultLimit
   /// A response that takes longer is slow; nil: durations are not judged.
   public var slowAfter: Duration?
-  /// How long the canary may be without a healthy endpoint.
+  /// How long the canary may be without a healthy endpoint, or be held by an objection.
   public var deadline: Duration = .seconds(600)
   /// The healthy workloads that a promotion needs; nil: as many as the baseline has.
   public var workloadsMin: Int?

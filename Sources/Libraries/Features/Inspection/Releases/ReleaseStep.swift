@@ -61,6 +61,12 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
 
   public var attempts: UInt64 { UInt64(canary.attempts) + UInt64(primary.attempts) }
 
+  /// Whether the candidate was worse in this step, for all calls or for one peer. One step may be so by chance.
+  var isWorse: Bool {
+    Regression.allCases.contains { $0.isLarge(canary.calls, beside: primary.calls) }
+      || canary.slowness.exceeds(primary.slowness, by: Judge.defaultLimit) || peers?.areAnyWorse == true
+  }
+
   mutating func add(_ other: ReleaseStep) {
     canary.add(other.canary)
     primary.add(other.primary)

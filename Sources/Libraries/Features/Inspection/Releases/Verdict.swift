@@ -1,7 +1,11 @@
 /// The evaluation of a candidate so far, with the reason.
 struct Verdict: Hashable, Sendable {
   enum Decision: Hashable, Sendable {
-    case goOn, wait, takeBack
+    case goOn, takeBack
+    /// There is too little to judge by.
+    case wait
+    /// The candidate seems worse, but not clearly enough for a rollback.
+    case object
   }
 
   var decision: Decision
@@ -29,7 +33,7 @@ extension ReleaseJudges {
     let peer = doubted.isEmpty || peers.count > 1 ? peers.objection(plan, place, otherPlace) : nil
     let reasons = [loss, peer, slowness].compactMap(\.self).joined(separator: "; ")
     if verdict.decision != .takeBack, !reasons.isEmpty {
-      verdict = regressions.reasonToTakeBack == nil ? Verdict(.wait, "inconclusive: \(reasons)") : Verdict(.takeBack, reasons)
+      verdict = regressions.reasonToTakeBack == nil ? Verdict(.object, "inconclusive: \(reasons)") : Verdict(.takeBack, reasons)
     }
     // Do not promote a failing candidate just because the baseline fails as often or has no endpoint.
     if verdict.decision == .goOn, failures.candidate.failures > failures.candidate.requests / 2 {

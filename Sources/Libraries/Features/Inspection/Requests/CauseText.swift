@@ -21,7 +21,8 @@ struct CauseText {
   var took: String = ""
   var timeLimit: String = ""
   var requestLine: String = ""
-  var obstacles: [String] = []
+  /// Why endpoints are unfit; nil if their state is not known.
+  var obstacles: [String]?
 
   var sentence: String { words.sentence }
   var next: String { words.next }
@@ -74,7 +75,12 @@ struct CauseText {
         .noRoute, "Nothing in the mesh answers for the host \(host).",
         "Is the name right? mesh-node services lists services; a gateway also needs a VirtualService or HTTPRoute for the host."
       )
-    case .noEndpoint where obstacles.isEmpty:
+    case .noEndpoint where obstacles == nil:
+      (
+        .noEndpoint, "No endpoint of \(part("subset ", subset, " of "))\(service) that the route selects could take it.",
+        "mesh-node services shows the state of its endpoints."
+      )
+    case .noEndpoint where obstacles == []:
       (
         .noEndpoint,
         "No workload stands behind \(subset.isEmpty ? service : "subset \(subset) of \(service)")\(requestLine.isEmpty ? " for \(rule)" : "").",
@@ -83,7 +89,7 @@ struct CauseText {
     case .noEndpoint:
       (
         .noEndpoint,
-        "No endpoint of \(part("subset ", subset, " of "))\(service) can take it: \(obstacles.joined(separator: "; ")).",
+        "No endpoint of \(part("subset ", subset, " of "))\(service) can take it: \((obstacles ?? []).joined(separator: "; ")).",
         "The output of mesh-node run says why a workload is unhealthy; one that was ejected comes back by itself."
       )
     case .overflow:
@@ -96,13 +102,14 @@ struct CauseText {
     case .stalled: (.timeout, "\(workload) began to answer, but did not finish in time.", wait)
     case .callerLeft, .unfinishedUpload:
       (
-        .clientGone, "The client gave up\(part(" after ", took, ",")) before \(service) had answered.",
+        .clientGone,
+        "The client gave up\(part(" after ", took, ",")) before \(requestLine.isEmpty ? service : workload) had answered.",
         "Look at the time limit of \(caller), and at why \(service) takes so long."
       )
     case .dns:
       (
         .unknownName, "The name \(host) has no address.",
-        "Correct the host, or the name servers of this machine (/etc/resolv.conf)."
+        "Correct the host, its DNS record, or the name servers of this machine (/etc/resolv.conf)."
       )
     case .overload where (1..<500).contains(result.status):
       (

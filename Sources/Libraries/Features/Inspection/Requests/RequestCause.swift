@@ -17,9 +17,11 @@ public struct RequestCause: Hashable, Sendable, Codable {
 
   /// nil where nothing went wrong.
   public init?(of story: RequestTree) {
-    guard let index = story.failure ?? story.delay else { return nil }
+    guard let first = story.firstBadCall else { return nil }
+    let trail: [Int] = story.trail(from: first)
+    let index: Int = trail.first { story.hops[$0].hasRunOutOfTime } ?? trail[trail.count - 1]
     let words = HopWords(story.hops[index], story.hops[index].failing)
-    guard let slow = story.slowCall(below: index) else {
+    guard let slow = trail.last, slow != index else {
       (kind, sentence, next) = words.request.hasFailed ? words.failure : words.delay
       hop = index
       return
@@ -34,42 +36,39 @@ public struct RequestCause: Hashable, Sendable, Codable {
 }
 
 extension RequestTree {
-  /// The call where the failure originated. An application's own error may be caused by one of its child calls.
-  fileprivate var failure: Int? {
-    guard var index = hops.indices.first(where: { hops[$0].isFault(countingRejection: hops[$0].depth == 0) }) else {
-      return nil
+  /// The highest call that has failed, or else the highest slow one.
+  fileprivate var firstBadCall: Int? {
+    hops.indices.first { hops[$0].isFault(countingRejection: hops[$0].depth == 0) }
+      ?? hops.indices.first { hops[$0].request.interest == .slow }
+  }
+
+  /// The calls from a bad one down to the deepest that failed, was abandoned or took its time. `top` and `explain` blame the last.
+  func trail(from top: Int) -> [Int] {
+    var trail: [Int] = [top]
+    var isAboutTime: Bool = false
+    while let index = trail.last {
+      isAboutTime = isAboutTime || !hops[index].request.hasFailed || hops[index].hasRunOutOfTime
+      guard let below = isAboutTime ? slowChild(of: index) : failedChild(of: index) else { break }
+      trail.append(below)
     }
-    while hops[index].failing.isAnsweredBehind,
-      let below = children(of: index).last(where: {
-        hops[$0].isFault(countingRejection: hops[index].isPlainRejection) && !hops[$0].failing.has("DC")
-      })
-    {
-      index = below
-    }
-    return index
+    return trail
   }
 
-  /// The lowest call on which most of a slow request's time was spent.
-  fileprivate var delay: Int? {
-    hops.indices.first { hops[$0].request.interest == .slow }.map(slowest)
+  /// The call that explains an application's own error.
+  private func failedChild(of index: Int) -> Int? {
+    guard hops[index].failing.isAnsweredBehind else { return nil }
+    let faults: [Int] = children(of: index).filter { hops[$0].isFault(countingRejection: hops[index].isPlainRejection) }
+    // An application that fails cancels its other calls. So an abandoned call counts only if it took most of the time.
+    return faults.last { !hops[$0].failing.has("DC") } ?? slowChild(of: index).flatMap { faults.contains($0) ? $0 : nil }
   }
 
-  /// The slow descendant of a call that timed out; nil if the call spent the time itself.
-  fileprivate func slowCall(below index: Int) -> Int? {
-    hops[index].failing.has("UT", "DC") && slowest(from: index) != index ? slowest(from: index) : nil
+  /// The call on which more than half of the time was spent.
+  private func slowChild(of index: Int) -> Int? {
+    let longest: Int? = children(of: index).max { hops[$0].request.duration < hops[$1].request.duration }
+    return longest.flatMap { hops[$0].request.duration > hops[index].request.duration / 2 ? $0 : nil }
   }
 
-  private func slowest(from top: Int) -> Int {
-    var index = top
-    while let below = children(of: index).max(by: { hops[$0].request.duration < hops[$1].request.duration }),
-      hops[below].request.duration > hops[index].request.duration / 2
-    {
-      index = below
-    }
-    return index
-  }
-
-  private func children(of index: Int) -> [Int] {
+  func children(of index: Int) -> [Int] {
     let rest = hops.indices.dropFirst(index + 1).prefix { hops[$0].depth > hops[index].depth }
     return rest.filter { hops[$0].depth == hops[index].depth + 1 }
   }
@@ -80,6 +79,9 @@ extension RequestTree.Hop {
   fileprivate var isPlainRejection: Bool {
     request.hasFailed && failing.isAnsweredBehind && failing.result.outcome == .succeeded
   }
+
+  /// Whether a timeout or the caller has ended the call.
+  fileprivate var hasRunOutOfTime: Bool { failing.has("UT", "DC") }
 
   /// - Parameter countingRejection: whether a plain rejection has reached the client.
   fileprivate func isFault(countingRejection: Bool) -> Bool { isPlainRejection ? countingRejection : request.hasFailed }
@@ -139,7 +141,7 @@ private struct HopWords {
     words.took = took
     words.timeLimit = routing?.timeout.map { MicrosecondText.text($0 * 1000) } ?? ""
     words.requestLine = "\(request.method) \(request.path)"
-    words.obstacles = routing?.obstacles ?? []
+    words.obstacles = routing?.obstacles
     return words
   }
 

@@ -70,7 +70,7 @@ extension DurationCounts: Codable {
 }
 
 /// The counts of some requests. For TCP, the connections that were opened and those that failed.
-public struct CallNumbers: Hashable, Sendable {
+public struct CallNumbers: Hashable, Sendable, Codable {
   public var requests: UInt64
   public var failures: UInt64
   /// The total duration of the requests.

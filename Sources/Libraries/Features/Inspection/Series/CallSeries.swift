@@ -206,3 +206,12 @@ public struct CallFault: Hashable, Sendable {
 
   var packed: UInt32 { flags.rawValue | UInt32(grpcStatus ?? 0) << 28 }
 }
+
+extension CallFault: Codable {
+  public init(from decoder: any Decoder) throws {
+    var numbers = try decoder.unkeyedContainer()
+    self.init(packed: try numbers.decode(UInt32.self), status: try numbers.decode(UInt16.self))
+  }
+
+  public func encode(to encoder: any Encoder) throws { try [packed, UInt32(status)].encode(to: encoder) }
+}

@@ -6,7 +6,7 @@ public struct RecentCalls: Hashable, Sendable {
   public var seconds: Double
   public var calls: [Call] = []
 
-  public struct Call: Hashable, Sendable {
+  public struct Call: Hashable, Sendable, Codable {
     /// The call's index in the table of names.
     public var place: Int
     public var latest = CallNumbers()

@@ -18,6 +18,8 @@ public enum AdminAPI {
   public static let certificateFiles: Route<NameRequest, CertificateFiles> = Route(
     "POST", "/v1/certificates/files", .administer)
   public static let traffic = Route<NoBody, TrafficInfo>("GET", "/v1/traffic", .read)
+  /// The JSON of `HealthEvidence`, which may differ in each version.
+  public static let evidence: Route<NoBody, RawBody> = Route("GET", "/v1/traffic/evidence", .read)
   public static let reachability = Route<NoBody, ReachabilityInfo>("GET", "/v1/reachability", .read)
   public static let portSurvey = Route<NoBody, [PortSurvey]>("GET", "/v1/reachability/ports", .read)
   public static let diagnosis = Route<NoBody, DiagnosisAnswer>("GET", "/v1/diagnosis", .read)

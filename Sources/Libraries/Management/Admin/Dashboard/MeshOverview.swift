@@ -17,6 +17,7 @@ struct MeshOverview: Sendable {
   let traffic: MeshTraffic
   let endpoints: ServiceEndpoints
   let graph: MeshGraph
+  let facts: MeshHealth.Facts
   let health: MeshHealth
   /// Changes whenever services, versions or edges of the graph appear or disappear.
   let shape: UInt32
@@ -73,7 +74,7 @@ actor OverviewCache {
     var facts = facts(traffic, view, endpoints)
     facts.closedGateways = closedGateways(known, view)
     let overview = MeshOverview(
-      traffic: traffic, endpoints: endpoints, graph: graph, health: MeshHealth(graph, facts), shape: graph.shape)
+      traffic: traffic, endpoints: endpoints, graph: graph, facts: facts, health: MeshHealth(graph, facts), shape: graph.shape)
     last = (state, overview)
     return overview
   }
@@ -135,13 +136,16 @@ actor OverviewCache {
       \.string)
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }
     facts.undiscoveredHosts = undiscoveredHosts
-    facts.openGuards = guards.open.map { ($0.object, $0.reason) }
+    facts.openGuards = guards.open.map { MeshHealth.Facts.OpenGuard(object: $0.object, reason: $0.reason) }
     facts.refusals = traffic.refusals
-    facts.isolation = view.isolation
+    facts.isolation = view.isolation.map { MeshHealth.Facts.Isolation(cause: $0.cause, remedy: $0.remedy) }
     facts.links = traffic.links
     facts.links.removed = removedNodes(in: traffic.breakdown, view)
     facts.ejected = traffic.ejected
     facts.breakdown = traffic.breakdown
+    facts.failedRequests = traffic.failedRequests
+    facts.stranded = Array(traffic.strandedSubsets)
+    facts.crashingClients = traffic.crashing
     ServiceCircumstances(view: view, endpoints: endpoints).add(to: &facts, flapping: traffic.flapping)
     facts.trialBegan = TrialRecords(view.control).runningStatus?.began
     for member in view.members {
@@ -157,7 +161,7 @@ actor OverviewCache {
         }
       }
     }
-    facts.before = last?.overview.health.problems ?? []
+    facts.follow(last?.overview.health.problems ?? [])
     return facts
   }
 }

@@ -15,12 +15,14 @@ struct ServiceCircumstances {
 
   func add(to facts: inout MeshHealth.Facts, flapping: Set<String>) {
     for record in ReleaseRecord.all(in: view.control) where record.release.phase == .succeeded {
-      facts.promotions[record.id] = (record.release.names.candidate, record.release.changed)
+      facts.promotions[record.id] = MeshHealth.Facts.Promotion(
+        version: record.release.names.candidate, time: record.release.changed)
     }
     for crash in view.registry.workloads(live: [], crashed: true) {
       facts.crashedReplicas["\(crash.entry.namespace)/\(crash.entry.service)", default: []].append(
         "\(crash.entry.name) on \(crash.owner)")
     }
+    facts.goneReplicas = Set(Set(facts.breakdown.rows.map(\.source)).filter(isGone).compactMap(\.workload))
     for ejected in facts.ejected.keys { facts.ejectedReplicas[ejected] = replica(at: ejected) }
     for service in endpoints.services where service.party.kind == .service {
       guard service.endpointsUp < max(1, service.endpoints) || !flapping.isEmpty else { continue }
@@ -43,6 +45,15 @@ struct ServiceCircumstances {
       }
       if !rows.isEmpty, rows.allSatisfy({ isYoung($0.entry) && $0.entry.health != .healthy }) { facts.youngServices.insert(id) }
     }
+  }
+
+  private func isGone(_ source: CallSource) -> Bool {
+    guard let node = try? NodeName(source.toNode), view.member(node)?.state.isLive == true,
+      let namespace = try? DNSLabel(source.called.namespace), let name = try? DNSLabel(source.replica)
+    else { return false }
+    let isEndpoint: Bool =
+      endpoints.places[source.called.id]?.contains { $0.node == node && $0.name == source.replica } ?? false
+    return !isEndpoint && view.registry.workload(.workload(node, namespace: namespace, name: name), live: []) == nil
   }
 
   /// A place has the address of its workload's first port, so another port is recognised by its host.

@@ -48,8 +48,8 @@ struct RequestExplainer {
         await addState(of: gateway, to: &found)
         return found
       }
-      let entrance = await place(
-        "the gateway", gateway.access(for: target.head, isHTTPS: target.isHTTPS), target.call(from: nil, to: "", port: port))
+      let access: AccessPolicies = gateway.access(for: target.head, isHTTPS: target.isHTTPS)
+      let entrance = await place("the gateway", access, target.call(from: nil, to: "", port: port))
       let (head, claims) = entrance.admitted
       target.head = head ?? target.head
       explanation = Explanation(target.head, isHTTPS: target.isHTTPS, at: gateway, snapshot, claims: claims)
@@ -58,6 +58,10 @@ struct RequestExplainer {
       if explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims) {
         let isPatched = snapshot.localWorkloads[gateway.localWorkload].patches != nil
         explanation.addPathVariants(of: target.head, at: gateway, isHTTPS: target.isHTTPS, isPatched: isPatched, claims)
+      }
+      if access.requests.testsClientAddress {
+        explanation.verdict.sentence +=
+          "; that depends on the client's address, and holds for one in none of the policies' ranges"
       }
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {

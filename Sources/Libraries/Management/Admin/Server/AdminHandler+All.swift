@@ -18,6 +18,7 @@ extension AdminHandler {
     AdminHandler(AdminAPI.certificateFiles) { try CertificateFiles(of: $1.name, at: $0.node) }.audited(
       as: "export-certificate"),
     AdminHandler(AdminAPI.traffic) { await TrafficSummary(node: $0.node).traffic() },
+    AdminHandler(raw: AdminAPI.evidence) { try await EvidenceReader(node: $0.node).evidence() },
     AdminHandler(AdminAPI.reachability) { await $0.node.control.surveyReachability() },
     AdminHandler(AdminAPI.portSurvey) { try await PortSurvey.all(of: $0.query["ports"] ?? "", at: $0.node) },
     AdminHandler(AdminAPI.diagnosis) { try await NodeReport(node: $0.node).diagnosis($0.query) },

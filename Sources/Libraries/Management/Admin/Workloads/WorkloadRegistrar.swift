@@ -144,6 +144,10 @@ struct WorkloadRegistrar {
           .user(uid: grantee.user), mayNot: "withdraw \(key)", needs: "the user who has registered it", remedy: "use sudo",
           process: grantee.process))
     }
+    guard body["reason"] != "crash" else {
+      await node.workloads.noteCrash(of: key)
+      return ["message": "noted"]
+    }
     try await node.workloads.withdraw(key)
     return ["message": "withdrawn"]
   }

@@ -2,7 +2,7 @@
 import { ask, Ended, enter } from './api.js'
 import { h, render } from './dom.js'
 import { count, lasting, rate, when } from './format.js'
-import { icon, levels, steady } from './parts.js'
+import { icon, levels, marked, steady } from './parts.js'
 import { place, to } from './place.js'
 import { finder } from './finder.js'
 import { drawWith, keep, keyOf, redraw, state } from './state.js'
@@ -37,6 +37,14 @@ async function fetchAll(everything) {
   }
   redraw()
 }
+
+// A long sentence would be cut off anywhere. So the banner ends after its last clause that fits, and the details have all of it.
+function headline(text) {
+  const room = Math.max(60, (state.width / state.em - 26) * 1.7)
+  const ends = [...text.matchAll(/[;:] |$/g)].map(end => end.index)
+  return text.slice(0, ends.findLast(end => end <= room) ?? ends[0])
+}
+
 function verdict() {
   const { now, lost } = state
   if (lost) return h('div', { class: 'verdict broken', role: 'alert' },
@@ -44,21 +52,22 @@ function verdict() {
   if (!now) return h('div', { class: 'verdict' })
   // Consequences stand right below their cause.
   const [first, ...more] = now.problems.flatMap(problem => [problem, ...problem.consequences.map(other => ({ ...other, text: `As a result: ${other.text}`, remedy: null }))])
-  if (!first) return h('div', { class: 'verdict' }, h('p', { class: 'said' }, icon('fine'), h('strong', null, 'No problem found.'),
+  if (!first) return h('div', { class: 'verdict fine' }, h('p', { class: 'said' }, icon('fine'), h('strong', null, 'No problem found.'),
     h('span', { class: 'facts' }, `${count(now.services, 'service')} on ${count(now.nodes, 'node')}, ${rate(now.rate)} incoming, revision ${now.revision}`)))
-  const words = problem => problem.remedy ? `${problem.text}; ${problem.remedy}` : problem.text
-  const line = problem => [icon(levels[problem.level]), h('strong', { title: words(problem) }, words(problem)), h('span', { class: 'facts' }, lasting(problem.since))]
+  const line = (problem, text) => [icon(levels[problem.level]), h('strong', null, marked(text)), h('span', { class: 'facts' }, lasting(problem.since))]
   return h('div', { class: `verdict ${levels[first.level]}` },
-    h('a', { class: 'said', href: '#' + first.link }, line(first), h('span', { class: 'see' }, 'See the cause', icon('on'))),
-    more.length ? h('details', { class: 'more', open: state.local.more, ontoggle: event => keep('more', event.target.open) },
-      h('summary', null, `${more.length} more`, icon('more')),
-      h('ul', null, more.map((problem, i) => h('li', { key: i, class: levels[problem.level] }, h('a', { href: '#' + problem.link }, line(problem)))))) : null)
+    h('a', { class: 'said', href: '#' + first.link }, line(first, headline(first.text)), h('span', { class: 'see' }, 'See the cause', icon('on'))),
+    h('details', { class: 'more', open: state.local.more, ontoggle: event => keep('more', event.target.open) },
+      h('summary', null, more.length ? `${more.length} more` : 'Details', icon('more')),
+      h('ul', null, [first, ...more].map((problem, i) => h('li', { key: i, class: levels[problem.level] }, h('a', { href: '#' + problem.link }, line(problem, problem.text)),
+        problem.remedy ? h('p', { class: 'remedy' }, marked(problem.remedy)) : null)))))
 }
 
 function frame(content) {
   const { now, place: { view: at } } = state, tab = at === 'service' ? 'services' : at
   return [
     h('header', { key: 'top' },
+      h('a', { class: 'product', href: '#map', 'aria-label': 'mesh-node' }, h('img', { src: 'icon.svg', alt: '' }), h('b', null, 'mesh-node')),
       h('a', { class: 'cluster', href: '#map' }, h('b', null, now?.cluster || ' '), h('span', null, now ? `${now.isReadOnly ? 'read-only, ' : ''}seen from ${now.node}` : ' ')),
       h('nav', { 'aria-label': 'Views' }, tabs.map(([id, name]) => h('a', { key: id, href: `#${id}`, 'aria-current': id === tab ? 'page' : null }, name))),
       finder(), h('button', { class: 'live', type: 'button', 'aria-pressed': String(state.paused), 'aria-label': 'Pause', title: 'Pause or resume updates',

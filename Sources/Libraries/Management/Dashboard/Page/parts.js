@@ -13,6 +13,8 @@ const drawn = {}
 export const icon = name => drawn[name] ||= h('svg', { class: `icon ${name}`, viewBox: '0 0 16 16', 'aria-hidden': 'true' }, h('path', { d: shapes[name] }))
 
 export const badge = (level, text) => h('span', { class: `badge ${levels[level] || 'calm'}` }, icon(levels[level] || 'fine'), text)
+// Messages put the names of fields between backticks.
+export const marked = text => text.split('`').map((part, i) => i % 2 ? h('code', null, part) : part)
 export const objectLink = (id, text = id) => id ? h('a', { href: to('config', { object: id }) }, text) : '–'
 export const serviceLink = (id, name) => h('a', { href: to('service', { name: id }) }, name)
 

@@ -3,8 +3,8 @@ import { ask } from './api.js'
 import { changeMarks, chart } from './chart.js'
 import { condition, figure, reasonOf, refusalsOf } from './condition.js'
 import { h } from './dom.js'
-import { bucket, lasting, percent, rate, time, when } from './format.js'
-import { badge, cautions, difference, icon, levels, objectLink, outcome, serviceLink, table } from './parts.js'
+import { bucket, lasting, percent, rate, span, time, when } from './format.js'
+import { badge, cautions, difference, icon, levels, marked, objectLink, outcome, serviceLink, table } from './parts.js'
 import { callId } from './panel.js'
 import { read } from './picture.js'
 import { to } from './place.js'
@@ -37,8 +37,9 @@ export const service = {
         s.isTCP ? null : one('Active requests', s.series.busy, n => `${n < 10 ? n.toFixed(1) : Math.round(n)} requests`)),
       h('section', { key: 'why', class: `why ${levels[s.level]}` },
         problems.length || failed.length ? null : refused.length ? h('p', null, 'The mesh has refused calls in the last 15 minutes.')
-          : s.series.failed.some(Boolean) ? h('p', null, `${calls} have failed in the last 15 minutes.`) : h('p', null, icon('fine'), 'No call failed in the last 15 minutes.'),
-        problems.map((problem, i) => h('p', { key: i }, icon('on'), h('a', { href: '#' + problem.link }, problem.text), ', ', lasting(problem.since))),
+          : s.series.failed.some(Boolean) ? h('p', null, `${calls} have failed in the last 15 minutes.`) : h('p', null, icon('fine'), `No call failed in ${knownSpan(s.series)}.`),
+        problems.map((problem, i) => h('p', { key: i }, icon('on'), h('a', { href: '#' + problem.link }, marked(problem.text)), ', ', lasting(problem.since),
+          problem.remedy ? h('span', { class: 'remedy' }, marked(problem.remedy)) : null)),
         requests('Latest requests that failed or were refused: ', failed), requests('Latest slow ones: ', slow)),
       refused.length ? h('section', { key: 'refused' }, h('h2', null, 'Refused by the mesh'),
         table('Refused by the mesh', ['Caller', 'Service', 'Reason', 'Detail', ['Last minute', 'number'], ['15 minutes', 'number']],
@@ -63,6 +64,10 @@ export const service = {
 
 const requests = (title, list) => list.length ? h('p', null, title, list.map((one, i) => [i ? ', ' : '',
   h('a', { href: to('ask', { id: one.id }), title: one.id }, `${one.method} ${one.path} ${one.status || 'no answer'}`), isFailed(one) ? ' ' : ` in ${time(one.took)}, `, when(one.time)]), '.') : null
+const knownSpan = ({ wholeSince, step, rate }) => {
+  const seconds = (Date.now() - wholeSince) / 1000
+  return seconds >= step * rate.length ? 'the last 15 minutes' : `the last ${span(seconds)}, which is all that every node remembers`
+}
 const isFailed = one => !one.status || one.status >= 400
 
 function routes(s) {
@@ -121,6 +126,7 @@ function versions(s) {
   const names = rule?.object?.startsWith('HTTPRoute') ? edit.backends || rule.split.map(part => part.version) : s.versions.map(v => v.name)
   const shared = rule?.split.some(part => names.includes(part.version)) // Else equal shares.
   const live = whole(Object.fromEntries(names.map(name => [name, shared ? rule.split.find(part => part.version === name)?.percent || 0 : 1])))
+  const isCalled = s.series.rate.slice(-6).some(Boolean) || s.versions.length < 2
   const weights = edit.weights || live, changed = names.some(name => weights[name] !== live[name]),
     several = names.length > 1 && !s.isTCP, // The weights that the page writes are those of HTTP routes.
     mayChange = !state.now?.isReadOnly
@@ -156,7 +162,7 @@ function versions(s) {
         names.map(name => {
           const v = s.versions.find(v => v.name === name)
           return { key: name, level: v && v.up < v.all ? 1 : 0,
-            cells: [name || 'no version', v ? percent(v.share) : '–', v ? `${v.up} of ${v.all}` : '–', several ? mayChange ? slider(name) : percent(live[name]) : names.length > 1 ? '–' : percent(100)] }
+            cells: [name || 'no version', v && isCalled ? percent(v.share) : '–', v ? `${v.up} of ${v.all}` : '–', several ? mayChange ? slider(name) : percent(live[name]) : names.length > 1 ? '–' : percent(100)] }
         }))),
     several && mayChange ? h('div', { class: 'change' }, h('h2', null, changed ? 'This would change' : 'As configured'),
       h('div', { class: 'room' }, plan?.error ? h('p', { class: 'broken said-no' }, icon('broken'), plan.error) : (changed || rule) && plan?.diffs ? [cautions(plan), plan.diffs.map(difference)]

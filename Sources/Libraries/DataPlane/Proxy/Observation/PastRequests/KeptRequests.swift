@@ -10,7 +10,7 @@ struct KeptRequests {
   private(set) var nextTraced = Instant.zero
   private(set) var isTapped = false
 
-  private var store = PastRequestStore()
+  private(set) var store = PastRequestStore()
   private var failures = AuditBudget(burst: PastRequestLimits.failuresAtOnce)
   private var ordinary = AuditBudget(burst: PastRequestLimits.othersAtOnce)
   private var slow = AuditBudget(burst: PastRequestLimits.othersAtOnce)
@@ -68,8 +68,6 @@ struct KeptRequests {
   }
 
   mutating func keep(_ request: PastRequest, workers: Int) { store.add(request, workers: workers) }
-
-  func latest(_ question: PastRequestQuestion) -> [PastRequest] { store.latest(question) }
 
   /// Resets the average durations, because cluster indices change with the snapshot.
   mutating func forgetUsual() { usual.removeAll(keepingCapacity: true) }

@@ -48,6 +48,7 @@ struct PastRequestRecorder {
       let interest = worker.kept.interest(
         isFailed: isFailed, took: time, isTraced: isTraced, cluster: place, at: now, workers: workers)
     else { return }
+    if !isFailed, exchange.info.status < 300, exchange.peers.sourceLocal != nil { RequestEntry(exchange: exchange).notePath() }
     var request = pastRequest(took)
     request.interest = interest
     if worker.kept.hasRoomForAccount(at: now, workers: workers) { account(in: &request) }

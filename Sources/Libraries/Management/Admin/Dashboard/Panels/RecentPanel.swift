@@ -8,6 +8,8 @@ struct RecentSeries: Encodable {
   var step = Int(CallSeriesSteps.seconds)
   /// The end of the last time step, in milliseconds since 1970.
   var end: UInt64
+  /// Before this moment, a step without requests may only have been forgotten.
+  var wholeSince: UInt64
   /// Requests a second.
   var rate: [Double]
   /// Percent.
@@ -18,15 +20,16 @@ struct RecentSeries: Encodable {
   /// The average number of requests in flight.
   var busy: [Double]?
 
-  init(_ requests: [CallNumbers], failuresOf all: [CallNumbers], at milliseconds: UInt64) {
+  init(_ requests: [CallNumbers], failuresOf all: [CallNumbers], wholeSince: UInt64, at milliseconds: UInt64) {
+    self.wholeSince = wholeSince
     let length = UInt64(CallSeriesSteps.seconds * 1000)
     end = milliseconds / length * length
     rate = requests.map { DashboardTable.short(Double($0.requests) / CallSeriesSteps.seconds) }
     failed = all.map { DashboardTable.short($0.failedShare * 100) }
   }
 
-  init(ofService numbers: [CallNumbers], at milliseconds: UInt64) {
-    self.init(numbers, failuresOf: numbers, at: milliseconds)
+  init(ofService numbers: [CallNumbers], wholeSince: UInt64, at milliseconds: UInt64) {
+    self.init(numbers, failuresOf: numbers, wholeSince: wholeSince, at: milliseconds)
     p99 = numbers.map { DashboardTable.short($0.durations.percentile(0.99) ?? 0) }
     p50 = numbers.map { DashboardTable.short($0.durations.percentile(0.5) ?? 0) }
     busy = numbers.map { DashboardTable.short(Double($0.microseconds) / 1e6 / CallSeriesSteps.seconds) }
@@ -48,10 +51,12 @@ struct RecentPanel {
   func recent() async -> MeshRecent {
     async let histories = node.meshTraffic.history(of: "")
     let events = await node.state.overview.overview().traffic.events
-    let sums = await histories
+    let history: CallHistory = await histories
+    let sums = history.series
     let hasGateways = sums[0].contains { $0.requests > 0 }
     return MeshRecent(
-      series: RecentSeries(hasGateways ? sums[0] : sums[1], failuresOf: sums[1], at: node.clock.milliseconds()),
+      series: RecentSeries(
+        hasGateways ? sums[0] : sums[1], failuresOf: sums[1], wholeSince: history.wholeSince, at: node.clock.milliseconds()),
       changes: events.reversed().filter { $0.revision != nil }, events: events.filter { $0.state != nil })
   }
 

@@ -90,7 +90,8 @@ struct ServicePanel {
     let service = overview.graph.services[index]
     let snapshot = node.proxy.snapshot
     let known = snapshot?.service(withID: id).flatMap { snapshot?.services[$0] }
-    let sums = await histories
+    let history: CallHistory = await histories
+    let sums = history.series
     // A gateway has no callers inside the mesh.
     let numbers = service.callers.isEmpty ? sums[1] : sums[0]
     let shares = overview.graph.shares(of: index)
@@ -103,7 +104,7 @@ struct ServicePanel {
       port: known?.ports.first?.number
         ?? (service.party.kind == .gateway ? snapshot?.gateways.first { !$0.role.isUDP }?.port : nil),
       level: overview.health.services[index].rawValue, isTCP: Self.isTCP(known, numbers),
-      series: RecentSeries(ofService: numbers, at: node.clock.milliseconds()),
+      series: RecentSeries(ofService: numbers, wholeSince: history.wholeSince, at: node.clock.milliseconds()),
       changes: changes(touching: service.party, overview.traffic.events),
       versions: zip(service.versions, shares).map { version, share in
         ServiceView.Version(

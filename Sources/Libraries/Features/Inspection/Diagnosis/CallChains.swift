@@ -1,0 +1,103 @@
+import Telemetry
+import Traffic
+
+/// Relates the findings of a service to those of the services that it calls.
+///
+/// Only the failed requests show that one fault follows from another. Counts can merely rule that out, so a dependency that
+/// they do not rule out is a suspect: it is listed first, and no cause is claimed.
+struct CallChains {
+  private(set) var findings: [CallFinding]
+  private let circumstances: CallCircumstances
+  private let byService: [String: [Int]]
+
+  init(_ found: [CallFinding], _ circumstances: CallCircumstances) {
+    findings = found
+    self.circumstances = circumstances
+    byService = Dictionary(grouping: found.indices) { found[$0].service.id }
+    var byCaller: [CallParty: [Int]] = [:]
+    for index in findings.indices {
+      findings[index].cause = nil
+      findings[index].suspects = []
+      for caller in findings[index].callers { byCaller[caller, default: []].append(index) }
+    }
+    for index in findings.indices where findings[index].mayBeInherited {
+      relate(index, to: byCaller[findings[index].service] ?? [])
+    }
+  }
+
+  private mutating func relate(_ index: Int, to dependencies: [Int]) {
+    let finding: CallFinding = findings[index]
+    let harmless = Set(dependencies.filter { wasHarmless(findings[$0], to: finding) })
+    for other in harmless where findings[other].callers == [finding.service] { findings[other].wasHarmless = true }
+    let ruledOut: Set<Int> = harmless.union(dependencies.filter { !mayExplain(findings[$0], finding) })
+    func isOpen(_ other: Int) -> Bool { !ruledOut.contains(other) && findings.root(of: other) != index }
+    let possible: [Int] = dependencies.filter(isOpen)
+    // A gateway's requests are the very calls that it makes.
+    if finding.service.kind == .gateway {
+      return findings[index].cause = possible.max { findings[$0].tally.failures < findings[$1].tally.failures }
+    }
+    let trails: [FailedRequests.Trail] = circumstances.trails(of: finding)
+    let ends: [Int: [Int]] = Dictionary(grouping: trails.compactMap { cause(of: $0, among: isOpen) }, by: \.self)
+    if let (cause, votes) = ends.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) }),
+      2 * votes.count >= trails.count
+    {
+      return findings[index].cause = cause
+    }
+    let hasTrees: Bool = 2 * trails.count { !$0.children.isEmpty } > trails.count
+    findings[index].suspects = possible.filter { other in
+      let isInTrees: Bool = trails.contains { $0.children.contains(where: findings[other].includes) }
+      return !hasTrees || isInTrees || findings[other].isOpaque
+    }
+  }
+
+  /// The first open finding that the trail passes below its first call. Nil if several dependencies have failed the request,
+  /// because the later call may only have been an attempt to report the earlier failure.
+  private func cause(of trail: FailedRequests.Trail, among isOpen: (Int) -> Bool) -> Int? {
+    func finding(with hop: RequestTree.Hop) -> Int? { byService[hop.serviceID]?.first { findings[$0].includes(hop) } }
+    guard trail.hops.count > 1 else { return nil }
+    let answeredBadly: [RequestTree.Hop] = trail.children.filter { $0.request.hasFailed && $0.request.status != 0 }
+    let failed = Set(answeredBadly.compactMap(finding).filter(isOpen))
+    if answeredBadly.contains(trail.hops[1]), !failed.isEmpty { return failed.count == 1 ? failed.first : nil }
+    return trail.hops.dropFirst().lazy.compactMap(finding).first.flatMap { isOpen($0) ? $0 : nil }
+  }
+
+  /// The bad calls of a dependency that the replicas with the finding have made.
+  private func badCalls(of dependency: CallFinding, from finding: CallFinding, in periods: Range<Int>) -> UInt64 {
+    let nodes = Set(finding.badRows.map(\.source.toNode))
+    return dependency.badCalls(in: periods) { row in
+      let isFromThere: Bool = nodes.contains("") || row.source.fromNode.isEmpty || nodes.contains(row.source.fromNode)
+      return row.source.caller == finding.service && row.result.kind != .retriedAttempt && isFromThere
+    }
+  }
+
+  private func mayExplain(_ dependency: CallFinding, _ finding: CallFinding) -> Bool {
+    // A slow call cannot be the cause of a quick failure.
+    if dependency.symptom.isSlowness, !finding.mostlyLasts(longerThan: HealthRules.quickMilliseconds) { return false }
+    // Any number of requests may queue for a few stuck connections.
+    if dependency.symptom == .silence, dependency.result.isOpaque { return true }
+    return 2 * badCalls(of: dependency, from: finding, in: finding.periods) >= finding.tally.failures
+  }
+
+  /// Whether the dependency was in the same state while its caller still worked.
+  private func wasHarmless(_ dependency: CallFinding, to finding: CallFinding) -> Bool {
+    if dependency.result.isWaiting {
+      let onsets: Onsets = circumstances.onsets
+      return onsets.start(of: dependency) + 2 * CallSeriesSteps.milliseconds <= onsets.start(of: finding)
+    }
+    let cut: Int = finding.periods.count
+    let end: Int = CallBreakdown.Row.periodCount
+    let hasChangedWithIt: Bool = dependency.periods.count <= cut && dependency.periods.count < CallBreakdown.Row.minute
+    guard cut < end, !hasChangedWithIt else { return false }
+    func tally(own: UInt64, ofDependency: UInt64) -> Tally { Tally(requests: own &+ ofDependency, failures: own) }
+    let now: Tally = tally(own: finding.tally.failures, ofDependency: badCalls(of: dependency, from: finding, in: 0..<cut))
+    // A caller fails a little later than its dependency, so its earlier calls reach one period further.
+    let earlier: Tally = tally(
+      own: finding.rows.tally((cut - 1)..<end).failures, ofDependency: badCalls(of: dependency, from: finding, in: cut..<end))
+    return now.isFarAbove(earlier) && now.evidence(beside: earlier) >= Tally.weakEvidence
+  }
+}
+
+extension [CallFinding] {
+  /// The end of the chain of causes that begins at a finding.
+  func root(of index: Int) -> Int { self[index].cause.map(root) ?? index }
+}

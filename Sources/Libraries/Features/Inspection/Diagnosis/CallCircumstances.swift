@@ -1,0 +1,20 @@
+/// What a diagnosis knows besides the counts of the calls.
+struct CallCircumstances: Sendable {
+  /// The services that have callers, and so may pass the requests of strangers on.
+  let inner: Set<CallParty>
+  /// The running nodes that do not answer, or that another node cannot reach.
+  let unheard: Set<String>
+  let onsets: Onsets
+  private let requests: FailedRequests
+
+  init(_ graph: MeshGraph, _ facts: MeshHealth.Facts) {
+    inner = Set(graph.services.filter { !$0.callers.isEmpty }.map(\.party))
+    unheard = Set(facts.nodes.filter { $0.silence != nil }.map(\.name)).union(facts.links.unreached.keys)
+    onsets = Onsets(graph, facts)
+    requests = FailedRequests(facts.failedRequests)
+  }
+
+  func trails(of finding: CallFinding) -> [FailedRequests.Trail] {
+    requests.trails(of: finding, since: onsets.start(of: finding))
+  }
+}
