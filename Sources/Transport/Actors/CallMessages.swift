@@ -103,10 +103,10 @@ enum ReplyStatus: UInt8 {
   case typedError = 3
 }
 
-/// A reply that carries an error of the program's own.
+/// A reply that carries an error type defined by the application.
 ///
-/// An actor with a table sends only its `errorTypes`, and its callers decode no other type. Any other actor sends every
-/// `Codable` error, under the compiler's name of its type.
+/// A `MeshActor` sends only the errors listed in its `errorTypes`, and its callers decode no other type. Any other actor sends
+/// every `Codable` error, identified by the mangled name of its type.
 enum TypedErrorReply {
   /// Returns nil if the error is not to be sent or cannot be encoded.
   ///

@@ -12,12 +12,14 @@ public enum Termination: Hashable, Sendable {
   case refused
 }
 
-/// An actor that is told when others are gone (Akka's death watch; Erlang's monitors).
+/// An actor that is notified when other actors terminate, like Akka's death watch or Erlang's monitors.
 ///
-/// Each watch ends with exactly one `terminated`, or none once it is taken back or the watcher has ended. Replies that the
-/// watched actor gave on the same link arrive before it. A broken link alone ends no watch: links break when certificates are
-/// replaced or packets are lost, calls fail at once then, and whether the node is gone is for the membership to say. The
-/// watch is made again on the next link and ends there if the actor has changed meanwhile.
+/// Each watch ends with exactly one call of `terminated`, unless the watch is cancelled or the watcher ends first. Replies that
+/// the watched actor sent on the same link arrive before that call.
+///
+/// A broken link does not prove that a node is gone, because links also break when certificates are replaced or packets are
+/// lost. Calls on the link fail at once, but watches remain until the membership protocol reports the node as gone. A watch is
+/// registered again on the next link, and fires then if the actor has ended or been replaced in the meantime.
 public protocol LifecycleWatch: DistributedActor where ActorSystem == SocketActorSystem {
   /// Called once for each actor that this one watches and that is gone.
   func terminated(_ actor: MeshActorID, because termination: Termination) async

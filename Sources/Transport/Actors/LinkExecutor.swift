@@ -9,10 +9,10 @@ extension LinkActor {
   public nonisolated var unownedExecutor: UnownedSerialExecutor { actorSystem.linkExecutor.serialExecutor }
 }
 
-/// Runs tasks and actors on the thread that carries the links, so that a remote call wakes no other thread.
+/// Runs tasks and actors on the event loop thread that serves the links, so that a remote call wakes no other thread.
 ///
-/// It is for code that takes microseconds and never blocks: while that runs, no frame arrives, not even a heartbeat. Jobs run one
-/// at a time. Once the loop has stopped they run on the thread pool, so that no task is left waiting.
+/// Use it only for code that takes microseconds and never blocks, because no frame is received while a job runs, not even a
+/// heartbeat. Jobs run one at a time. After the loop has stopped, jobs run on the thread pool, so that no task is left waiting.
 public final class LinkExecutor: TaskExecutor {
   private let queue: LinkJobs
   package var serialExecutor: UnownedSerialExecutor { queue.asUnownedSerialExecutor() }

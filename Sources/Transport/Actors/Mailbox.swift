@@ -1,10 +1,11 @@
 import Primitives
 import Synchronization
 
-/// The calls waiting for one actor, started in the order in which they came.
+/// The calls waiting for one actor, which are started in the order of their arrival.
 ///
-/// One task, the runner, takes the calls one after the other for as long as there are any, so a burst wakes one thread once.
-/// It waits for the reply of a serial call, and only starts a concurrent one. No limit holds a call back: the surplus is refused.
+/// A single task, the runner, takes calls until the queue is empty, so a burst of calls wakes one thread once. The runner waits
+/// for a serial call to reply before it takes the next call, but does not wait for a concurrent call. A call that would exceed
+/// a limit is refused, never delayed.
 final class Mailbox: Sendable {
   struct Limits {
     let waitingCalls: Int

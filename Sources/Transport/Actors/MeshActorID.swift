@@ -3,8 +3,9 @@ import Primitives
 
 /// Identifies a distributed actor, and grants no access.
 ///
-/// A name passes to another actor when its holder ends. So an actor's own ID also carries its life, and a reference that was
-/// passed or returned reaches that one actor or fails. An ID from `find` has no life, and stands for whichever actor has the name.
+/// After an actor ends, another actor can take its name. So an actor's own ID also carries a `life`, a number that identifies
+/// this one instance. A reference that was passed as an argument or a result reaches that instance or fails. An ID from `find`
+/// has no `life`, and refers to whichever actor currently has the name.
 public struct MeshActorID: Hashable, Sendable, Codable, CustomStringConvertible {
   public let node: NodeName
   public let name: String

@@ -1,7 +1,7 @@
 /// The error sent between nodes: a machine-readable code, a message, and whether a retry may help.
 ///
-/// Whatever else a remote actor throws arrives as `internal` with its type's name only, unless it is among the actor's `errorTypes`,
-/// or is `Codable` and the actor has no table.
+/// Any other error that a remote actor throws arrives as `internal`, with only its type's name. There are two exceptions, which
+/// arrive unchanged: the `errorTypes` of a `MeshActor`, and the `Codable` errors of an actor that is not a `MeshActor`.
 public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
   public enum Code: UInt8, CaseIterable, Sendable, Codable {
     /// An error with no more specific code, or a code from a newer version.
@@ -71,10 +71,11 @@ public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvert
     return error
   }
 
-  /// The error for the caller of a function that has let this one escape.
+  /// Returns the error to send to the remote caller of `function`, which has thrown this error.
   ///
-  /// If a call that the function made has failed, the function itself has run. So its caller must neither repeat it, nor take
-  /// the library's code for the outcome of its own call.
+  /// The error may come from a nested remote call that the function made. Passed on unchanged, a code such as `nodeUnreachable`
+  /// would seem to describe the outer call, and the caller might retry a function that has already run. So an error from a
+  /// nested call is never retryable, and the library's own failure codes become `internal`.
   func asThrown(by function: String) -> MeshError {
     guard isOfOwnCall else { return self }
     switch code {

@@ -1,9 +1,9 @@
 import Distributed
 
-/// A distributed function of an actor without a table, which Swift's runtime finds and runs.
+/// A distributed function of an actor that is not a `MeshActor`. Swift's runtime looks the function up and runs it.
 ///
-/// The runtime checks nothing: it would run another type's method on the actor's memory. So a call runs only if its function
-/// and its generic arguments belong to the actor's type.
+/// The runtime does not check the actor's type, and would run another type's method on the actor's memory. So a call runs only
+/// if its function and its generic arguments belong to the actor's type.
 struct PlainFunction: Sendable {
   /// Where the first generic arguments of a call come from.
   private enum Context {

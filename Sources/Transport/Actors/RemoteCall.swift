@@ -66,8 +66,9 @@ public enum RemoteCall {
 
   /// The deadline of a call made now.
   ///
-  /// The call being served has no say in it, since a task that its function starts would inherit that. When its caller stops
-  /// waiting, the function is cancelled together with the calls that it awaits.
+  /// The deadline of the call being served is deliberately ignored, because any background task that the function starts would
+  /// inherit it. Nested calls still end in time: when the caller stops waiting, the function is cancelled together with the
+  /// calls that it awaits.
   package static func outboundDeadline(now: ContinuousClock.Instant) -> ContinuousClock.Instant {
     now.advanced(by: max(.zero, min(timeout ?? CallLimits.timeoutDefault, CallLimits.timeoutMax)))
   }

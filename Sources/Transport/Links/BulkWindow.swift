@@ -1,8 +1,8 @@
 /// The flow-control window of the bulk lane, which limits the bytes in flight that the peer has not read.
 ///
-/// Whatever the kernels of both sides hold of a bulk transfer stands before every urgent frame, and with a peer that reads more slowly
-/// than this side writes that is megabytes. So the sender puts a ping behind each part of a transfer; its pong says that the peer
-/// has read so far. Any peer answers pings, and nothing else has to be agreed on.
+/// An urgent frame has to wait behind all bulk data in the socket buffers of both sides. If the peer reads more slowly than
+/// this side writes, that can be megabytes. So the sender follows each part of a transfer with a ping, and the pong shows that
+/// the peer has read up to that point. Every peer answers pings, so this needs no negotiation.
 struct BulkWindow: Sendable {
   /// This bit marks the ids of flow-control pings. Round-trip pings use the sender's timestamp as their id.
   private static let idBit: UInt64 = 1 << 63

@@ -4,8 +4,8 @@ import Synchronization
 
 /// The encrypted connection of a link, with the bytes that wait to be written to it.
 ///
-/// The loop reads and writes. A sender writes from its own thread while nothing else is under way: that saves waking the loop's, which
-/// costs more than all the rest of a single call.
+/// The event loop normally does all reading and writing. But waking the loop's thread costs more than all the rest of a single
+/// call. So a sender writes directly from its own thread if the channel is not in use and no earlier bytes are pending.
 final class LinkChannel: Sendable {
   private let state: Mutex<State>
 

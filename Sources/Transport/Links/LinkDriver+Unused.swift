@@ -1,10 +1,11 @@
 import Networking
 import Primitives
 
-/// Closes the links that neither side keeps or uses.
+/// Closes the links that neither side needs or uses.
 ///
-/// The dialler offers by a frame *unused*, and the other side agrees by another. Both then retire the link as if it were replaced, so
-/// that nothing on its way is lost. A node of an earlier version skips the frame, and keeps its link.
+/// The side that dialled offers to close the link with an `unused` frame, and the other side agrees with a second one. Both
+/// sides then retire the link as they would a replaced link, so that no frame in flight is lost. A node of an earlier version
+/// ignores the offer, and the link stays open.
 extension LinkDriver {
   private static let offer: UInt64 = 0
   private static let agreement: UInt64 = 1

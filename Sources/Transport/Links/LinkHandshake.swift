@@ -3,9 +3,12 @@ import Primitives
 
 /// A link's handshake after TLS: each side sends a Hello, validates the peer's, and responds with a Welcome.
 ///
-/// A peer is believed when its certificate chains to the trust bundle, or when it proves the join secret or a token on this very
-/// connection and its certificate chains to the authority it offers. Either way the certificate must name the node it claims. Whether
-/// that lets it in is for `admit` to say, which is asked for each of these reasons in turn: a certificate outlives a membership.
+/// A peer is authenticated if its certificate chains to the trust bundle. It is also authenticated if it proves the join secret
+/// or a token on this TLS connection, and its certificate chains to the CA that it offers. In both cases the certificate must
+/// name the node that the peer claims to be.
+///
+/// Authentication is not enough, because a removed node's certificate is still valid. So `admit` then decides whether the peer
+/// may connect. It is called for each of the peer's proofs in turn, until it accepts one.
 struct LinkHandshake {
   /// This side's identity and secrets.
   struct Local {

@@ -2,8 +2,8 @@ import Primitives
 
 /// Decides when a link pings its peer and when it times out. Times use the event loop's clock.
 ///
-/// A link at rest is asked seldom: membership probes the nodes themselves. One that waits for an answer is asked soon, so what hangs on
-/// a peer that has stopped ends as quickly as if every link were asked all the time.
+/// An idle link is pinged rarely, because the membership protocol already probes the nodes. A link that is waiting for a reply
+/// is pinged soon. Calls to an unresponsive peer therefore fail as quickly as if every link were pinged constantly.
 struct LinkKeepalive: Sendable, Equatable {
   private(set) var heardAt: Instant
   private(set) var askedAt: Instant?

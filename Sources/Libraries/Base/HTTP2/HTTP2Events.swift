@@ -1,11 +1,18 @@
 import HTTPCodec
 
-/// The events of a session, for its connection. Called from within `receive`, `send` and `connectionLost`; the connection may act
-/// on the session from inside (respond, write, reset, …), but not call `receive` or `send` again.
+/// The events that a session reports to its connection. The session calls these methods from within `receive`, `send` and
+/// `connectionLost`.
 ///
-/// For each stream, in this order: one `requestArrived` or `requestRefused` (server), any number of interim and one final
-/// `responseArrived` (client), `dataArrived`s, one `messageEnded` unless the stream broke, one `streamClosed`. After
-/// `streamClosed`, and after a `reset` of ours, no event comes for the stream and it must not be used any more.
+/// A method may act on the session (respond, write, reset, …), but must not call `receive` or `send` again.
+///
+/// The events of one stream arrive in this order:
+/// 1. On a server, one `requestArrived` or `requestRefused`. On a client, a `responseArrived` for each interim response and one
+///    for the final response.
+/// 2. Any number of `dataArrived`.
+/// 3. One `messageEnded`, unless the message ended with its headers or the stream broke.
+/// 4. One `streamClosed`.
+///
+/// After `streamClosed`, or after the connection calls `reset`, the stream gets no more events and must not be used.
 public protocol HTTP2Events: AnyObject {
   /// Called when the normalised request head is in `stream.request`. If `ends`, no body or `messageEnded` follows.
   func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session)

@@ -165,9 +165,12 @@ extension HTTP2Session {
     if failure == nil, payload != Ping.shutdown { queue.add(ping: payload) }
   }
 
-  /// Ends the connection without losing a request (RFC 9113 6.8). A server first announces it, and names the last stream it
-  /// serves one round trip later, so that requests on the way still arrive. A client opens no more streams, and sends its GOAWAY
-  /// after the last one, since Tomcat ends all streams at that frame.
+  /// Shuts the connection down gracefully, without losing a request (RFC 9113 6.8).
+  ///
+  /// Requests may still be in flight to a server. So a server first sends a GOAWAY that only announces the shutdown, and one
+  /// round trip later a second GOAWAY that names the last stream it serves. A client opens no more streams, but delays its
+  /// GOAWAY until its last stream has ended, because Tomcat ends all streams when it receives that frame.
+  ///
   /// `isFinished` becomes true when the last stream has ended.
   public func shutDown() {
     guard failure == nil, shutdown == .none else { return }

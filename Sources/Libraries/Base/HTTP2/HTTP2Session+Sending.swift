@@ -19,10 +19,12 @@ extension HTTP2Session {
 
   func probeFlight() { if limits.limitsFlight, flight.probe(at: now) { queue.add(ping: Ping.flight) } }
 
-  /// Appends frames to `output` until nothing waits or it holds `limit` bytes. Heads and control frames go beyond the limit, and
-  /// bodies by at most one frame. With long frames, it also stops after each piece of a bulk writer.
+  /// Appends frames to `output` until no more can be sent or `output` holds `limit` bytes.
   ///
-  /// - Returns: true when more waits.
+  /// Headers and control frames ignore the limit, and body data exceeds it by at most one frame. If long frames are enabled,
+  /// body data also stops once a paused writer's buffer has drained, so that the writer's next chunk gets a write of its own.
+  ///
+  /// - Returns: true if more frames are waiting to be sent.
   @discardableResult
   public func send(into output: inout [UInt8], upTo limit: Int = 256 * 1024) -> Bool {
     guard !isBusy else { return true }

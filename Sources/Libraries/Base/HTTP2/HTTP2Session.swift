@@ -1,15 +1,18 @@
 import HTTPCodec
 import Primitives
 
-/// The protocol state of one HTTP/2 connection (RFC 9113), without input and output: received bytes go in by `receive` and
-/// come out as events; what the user asks for comes out as bytes by `send`. Confined to one thread.
+/// The protocol state of one HTTP/2 connection (RFC 9113). It performs no I/O, and is confined to one thread.
 ///
-/// HPACK, and what a message may be, are `HTTPCodec`'s. Flow control follows the user: a stream's window opens only as
-/// `consumed` is told, and a writer pauses when `write` says so, until `canWrite`. The connection's window opens as bytes are
-/// taken off the wire, so that no stream waits for the reader of another.
+/// `receive` turns received bytes into events, and `send` turns the caller's actions into bytes. `HTTPCodec` implements HPACK
+/// and validates the messages.
 ///
-/// A connection's turn is: `receive` what was read; act; `send` once, so that frames of many streams share a write; close
-/// the transport when `isFinished`, and then, or whenever the transport is gone, call `connectionLost` once.
+/// The caller drives flow control. A stream's receive window reopens only when the caller reports bytes as `consumed`. When
+/// `write` returns false, the writer pauses until `canWrite`. By default the connection's window reopens as soon as bytes are
+/// received, so that one stream's slow reader does not block the other streams.
+///
+/// In each event loop iteration, pass the bytes that were read to `receive`, act on the events, and then call `send` once, so
+/// that the frames of many streams share a write. Close the transport when `isFinished` is true. Call `connectionLost` once
+/// after the transport has closed, for whatever reason.
 public final class HTTP2Session {
   enum Shutdown { case none, announced, final }
 
@@ -135,10 +138,10 @@ public final class HTTP2Session {
   /// Ends the session; the first reason stays.
   func fail(_ error: HTTP2Error) { if failure == nil { failure = error } }
 
-  /// The transport is gone: every live stream is told of its end. Streams whose request was never written, or that the
-  /// peer said it would not process, are reported so.
+  /// Reports that the transport has closed, and sends `streamClosed` for every open stream.
   ///
-  /// If an event calls it, the streams are told when `receive` or `send` returns.
+  /// A stream is reported as not processed if its request was never written, or if the peer said that it would not process the
+  /// stream. If an event handler calls this method, the streams are closed when the running `receive` or `send` returns.
   public func connectionLost() {
     fail(HTTP2Error(.connectionLost, code: .internalError))
     isLost = true

@@ -4,8 +4,8 @@ import Primitives
 
 /// The HTTP client for a node's own requests outside the mesh, such as health checks, SPIFFE bundles and JWKS.
 ///
-/// A server of `https` has to prove the URL's host with a certificate of a trusted authority, by TLS 1.2 or later. Each request has a
-/// connection of its own: they are seconds or minutes apart.
+/// An `https` server must use TLS 1.2 or later, and present a certificate for the URL's host from a trusted CA. Connections are
+/// not pooled, because these requests are seconds or minutes apart.
 public struct HTTPClient: Sendable {
   /// Finds the addresses of a name, in the order to try them; the answer may come on any thread, late or never.
   public typealias LookUp = @Sendable (_ name: String, _ answer: @escaping @Sendable ([IPAddress]) -> Void) -> Void

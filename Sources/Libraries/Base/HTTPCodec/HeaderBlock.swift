@@ -32,10 +32,11 @@ public struct HeaderField: Hashable, Sendable {
   public var value: Range<Int> { Int(valueStart)..<Int(valueEnd) }
 }
 
-/// The field lines of one message, as ranges of one byte array that is reused from message to message.
+/// The header fields of one message, stored as ranges of one byte array that is reused from message to message.
 ///
-/// `bytes` holds the head as received, then whatever was added: canonical target, new fields. Nothing in it moves while
-/// the message lives, so a range stays valid. Removing marks; setting removes and adds.
+/// `bytes` holds the head as received, followed by anything added later, such as the canonical target and new fields. Bytes
+/// never move while the message lives, so ranges stay valid. Removing a field only marks it as removed. Setting a field removes
+/// the old one and appends a new one.
 public struct HeaderBlock: Sendable {
   public internal(set) var bytes: [UInt8] = []
   /// Add entries only through `append`, which also tracks the known header names.

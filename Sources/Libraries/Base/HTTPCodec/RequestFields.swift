@@ -1,12 +1,14 @@
 import Primitives
 
-/// Builds a canonical request head from the decoded fields of an HTTP/2 request (RFC 9113 8.3.1), by the rules that
-/// `RequestParser` keeps for HTTP/1.
+/// Builds a canonical request head from the decoded fields of an HTTP/2 request (RFC 9113 8.3.1), by the same rules that
+/// `RequestParser` applies to HTTP/1.
 ///
-/// One value serves one connection: field sections never interleave. Call `decode`, or `begin` and `add` for each field; then `finish`.
+/// Field sections never interleave, so one value serves a whole connection. For each request, call either `decode`, or `begin`
+/// and then `add` for each field. Then call `finish`.
 ///
-/// An extended CONNECT (RFC 8441) becomes what HTTP/1 calls an upgrade: method GET, `wantsUpgrade`, an `Upgrade` field
-/// with the protocol. A plain CONNECT has authority-form. A length that is not announced is `.chunked`.
+/// The result uses HTTP/1's terms. An extended CONNECT (RFC 8441) becomes an upgrade request: a GET with `wantsUpgrade` and an
+/// `Upgrade` field that names the protocol. A plain CONNECT has an authority-form target. A body without a Content-Length gets
+/// the framing `.chunked`.
 public struct RequestFields: Sendable {
   private let parser: RequestParser
   /// The values of the pseudo-fields, by their kind.

@@ -1,9 +1,9 @@
 import Primitives
 
-/// One request, parsed once: routing, authorisation, logging and forwarding read these same bytes.
+/// The head of one request. It is parsed once, so routing, authorisation, logging and forwarding all read the same bytes.
 ///
-/// All ranges point into `headers.bytes`. The value is reused from request to request and keeps its storage.
-/// Bytes of a range, without copying: `let span = head.headers.bytes.span.extracting(head.path)`.
+/// The value is reused from request to request and keeps its storage. All ranges point into `headers.bytes`. To read a range
+/// without copying it, write `head.headers.bytes.span.extracting(head.path)`.
 public struct RequestHead: Sendable {
   public var headers = HeaderBlock()
   public internal(set) var method: HTTPMethod = .get

@@ -2,8 +2,10 @@ import Primitives
 
 /// Builds a response head from the decoded fields of an HTTP/2 response (RFC 9113 8.3.2).
 ///
-/// A length that is not announced, or is 0 while the stream goes on, is `.chunked`; a response that ends with its head and announces nothing, although it
-/// could have a body, is `.length(0)`, so that HTTP/1 says so.
+/// The response may be forwarded over HTTP/1, which needs explicit framing. For a response that is allowed to have a body:
+/// - If the stream continues and the Content-Length is missing or 0, the framing is `.chunked`.
+/// - If the stream ends with the headers and there is no Content-Length, the framing is `.length(0)`, so that the HTTP/1
+///   response declares its empty body.
 public struct ResponseFields: Sendable {
   private let limits: MessageLimits
   private var hasStatus = false

@@ -1,7 +1,7 @@
 /// A JSON value (RFC 8259) from an untrusted source. Parsing is strict and bounded, and rejects ambiguous input.
 ///
-/// A name that stands twice in an object, bytes that are not UTF-8, a byte-order mark, half of a surrogate pair and whatever
-/// follows the value are errors.
+/// The parser rejects duplicate keys in an object, invalid UTF-8, a byte-order mark, unpaired surrogates and content after the
+/// value.
 public enum JSONValue: Hashable, Sendable {
   case null
   case bool(Bool)

@@ -2,8 +2,8 @@ import Synchronization
 
 /// A value that is computed once, on first use, from any thread.
 ///
-/// The initializer reads only immutable values, so the moment of the computation is not observable. A computed value costs
-/// one load; a lock is taken only before that.
+/// The closure must read only immutable values, so that the result does not depend on when it runs. Once the value is computed,
+/// reading it costs one atomic load. Only earlier reads take a lock.
 public final class Lazy<Value: AnyObject & Sendable>: Sendable {
   /// The retained value's address, or 0 until it is computed, after which it never changes. It is a `UInt` because generic
   /// atomics look up type metadata on every load.

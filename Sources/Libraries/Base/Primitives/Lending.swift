@@ -1,7 +1,8 @@
 /// Passes a class property to `body` without retain and release calls.
 ///
-/// The compiler retains such a property around every call, which might replace it, but not an `inout` argument. So `body` must not
-/// reach the property in another way, and that rules out callbacks. Unoptimised builds check this.
+/// The compiler normally retains a class property around a call, because the callee might replace the property. It does not
+/// retain an `inout` argument, to which the callee has exclusive access. So `body` must not access the property in any other
+/// way, which rules out callbacks. Unoptimised builds check this.
 @inlinable @inline(__always) public func lend<Value, Result>(_ value: inout Value, to body: (Value) -> Result) -> Result {
   body(value)
 }

@@ -1,8 +1,8 @@
-/// The blocks of a PEM text (RFC 7468), however an editor, a shell or a web page has saved it.
+/// The blocks of a PEM text (RFC 7468), parsed leniently because editors, shells and web pages alter such text.
 ///
-/// It takes every encoding and line end of `SavedText`, indentation, text around the blocks, files that were joined without a line
-/// end, and a block that was folded into one line. A block begins only at the start of a line or after another block, so one
-/// that is commented out stays out.
+/// The parser accepts every encoding and line ending that `SavedText` does, indentation, text around the blocks, files
+/// concatenated without a newline, and a block folded into one line. A block can begin only at the start of a line or directly
+/// after another block, so a block that is commented out is ignored.
 public struct PEMText: Sendable {
   public enum Kind: String, Sendable {
     case certificate

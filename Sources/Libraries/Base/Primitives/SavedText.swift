@@ -2,10 +2,11 @@
 public enum SavedText {
   private static let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-  /// The text of a file in UTF-8 or UTF-16, with or without a byte-order mark.
+  /// Converts a file's contents from UTF-8 or UTF-16, with or without a byte-order mark, to UTF-8.
   ///
-  /// UTF-16 without a mark is known by the zero byte of its first character, which is ASCII in all that is read here (YAML 1.2,
-  /// section 5.2). Other encodings cannot be told from each other, so their first foreign byte is an error that names it.
+  /// All files read here begin with an ASCII character, so a zero byte in that character identifies UTF-16 without a mark (YAML
+  /// 1.2, section 5.2). Other encodings cannot be told apart, so the function throws an error that names the first byte that is
+  /// not valid UTF-8.
   public static func utf8(_ bytes: [UInt8]) throws(SavedTextError) -> [UInt8] {
     switch (bytes.first, bytes.dropFirst().first) {
     case (0xFE, 0xFF): return plain(try fromUTF16(bytes.dropFirst(2), isBigEndian: true))

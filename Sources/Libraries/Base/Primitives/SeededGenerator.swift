@@ -1,7 +1,7 @@
-/// A seeded pseudo-random generator (xoshiro256**, seeded by SplitMix64; Blackman and Vigna 2018).
+/// A seeded pseudo-random generator (xoshiro256**, seeded by SplitMix64; Blackman and Vigna 2018). Do not use it for secrets.
 ///
-/// Draws and shuffles are our own: the standard library may change its algorithms between releases, and a seed has to
-/// replay the same run for ever. Not for secrets.
+/// A seed must always replay the same run, but the standard library may change its algorithms between releases. So this type
+/// implements its own bounded draws and shuffle.
 public struct SeededGenerator: RandomNumberGenerator, Hashable, Sendable {
   @usableFromInline var s0: UInt64
   @usableFromInline var s1: UInt64

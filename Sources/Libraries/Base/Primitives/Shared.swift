@@ -1,7 +1,7 @@
 /// A copy-on-write box: copies share one value and take one word each.
 ///
-/// For values that many tables hold alike, that few entries of a table have, or that are so large that the copy routines of
-/// the structs around them would take kilobytes.
+/// Use it for a value that many tables have in common, for a field that few entries of a table set, or for a value so large
+/// that the generated code for copying the enclosing structs would take kilobytes.
 @propertyWrapper public struct Shared<Value: Hashable & Sendable>: Hashable, Sendable {
   @usableFromInline final class Box: Sendable {
     @usableFromInline let value: Value

@@ -1,10 +1,13 @@
 import Primitives
 
-/// Writes access-log lines into a buffer the caller reuses: no allocation once the buffer has grown.
+/// Writes access-log lines into a buffer that the caller reuses. It allocates nothing once the buffer has grown.
 ///
-/// The writer alone escapes. In TEXT, control bytes, quotes, backslashes and non-ASCII become `\xHH`, and so do blanks outside
-/// a quoted free-text field, so one request is one line with a fixed number of fields. In JSON such bytes become `\u00HH`,
-/// so a line always parses; a byte above 0x7F shows as the character of that number.
+/// Callers pass unescaped values, and the writer does all escaping. In the TEXT format, control bytes, quotes, backslashes and
+/// non-ASCII bytes become `\xHH`, as do spaces outside a quoted free-text field. Each request is thus one line with a fixed
+/// number of fields.
+///
+/// In JSON, the same bytes except spaces become `\u00HH`, so a line always parses. A byte above 0x7F therefore appears as the
+/// code point with that number, and is not decoded as UTF-8.
 public struct AccessLogWriter: Sendable {
   private let format: AccessLogFormat
   private var scratch: [UInt8] = []

@@ -2,10 +2,12 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Builds each destination once, whoever routes to it: service × port × subset × the DestinationRule in force.
+/// Builds one upstream cluster for each destination, shared by all routes to it. A destination is a combination of service,
+/// port, subset and the DestinationRule in force.
 ///
-/// Lives over snapshots: a destination keeps its index while something leads to it, and is built again only when its
-/// service, its rule or its endpoints change.
+/// The pool persists from one snapshot to the next. A cluster stays in the pool while some route refers to it, and is rebuilt
+/// only when its service, its rule or its endpoints change. Its index changes only if it is moved into the place of a removed
+/// cluster.
 struct ClusterPool {
   /// `PassthroughCluster`: the request's own destination.
   static let passthrough: ClusterIndex = 0

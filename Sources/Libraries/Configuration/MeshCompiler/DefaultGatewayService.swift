@@ -3,8 +3,8 @@ import SnapshotModel
 
 /// `istio-ingressgateway.istio-system`, the Service that Istio's installer puts in front of the default gateways.
 ///
-/// Their rows have no ports. The service has those of the ports 80 and 443 that a Gateway opens there, so that none of its
-/// endpoints is listed at a closed port.
+/// The default gateways' registry entries list no ports, so the Service cannot take its ports from them. It has port 80 or 443
+/// only if a Gateway opens that port on the default gateways, so that no endpoint points to a closed port.
 enum DefaultGatewayService {
   private static let gateway = GatewayDefinition.nodeDefault
   static let name = WorkloadStore.ServiceName(namespace: gateway.namespace, name: gateway.name)

@@ -4,8 +4,9 @@ import SnapshotModel
 
 /// Assigns endpoint priorities for locality load balancing (Istio, DestinationRule).
 ///
-/// Priorities act only together with outlier detection, without which a failing near endpoint would keep all traffic, or where
-/// the service itself asks for it (`traffic-distribution`); `distribute` always does, and then there are no priorities.
+/// Without outlier detection, a failing nearby endpoint would keep receiving all traffic. So priorities are assigned only if
+/// outlier detection is configured, or if the service itself asks for them (`traffic-distribution`). `distribute` applies with
+/// or without outlier detection, and replaces priorities with weights.
 struct LocalityPriority {
   let client: Locality
   let clientLabels: [String: String]

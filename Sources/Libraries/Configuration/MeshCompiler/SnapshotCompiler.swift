@@ -6,7 +6,7 @@ extension MeshSnapshot {
   /// Compiles this node's view of the configuration and the registry from scratch. Equal inputs yield snapshots that behave the
   /// same on every node.
   ///
-  /// The findings say what in the state has no effect: shadowed hosts, conflicting ports, destinations that do not exist.
+  /// The findings report configuration that has no effect, such as shadowed hosts, conflicting ports and missing destinations.
   public static func compile(
     revision: UInt64, registryVersion: UInt64, objects: [StoredObject], workloads: [WorkloadRecord], settings: MeshSettings
   ) -> (snapshot: MeshSnapshot, findings: [Finding]) {
@@ -19,8 +19,8 @@ extension MeshSnapshot {
 
 /// Compiles snapshots incrementally, reusing whatever a change does not affect.
 ///
-/// Give it the changes, then ask for a snapshot. A compiler that was given the same state in other steps makes snapshots that
-/// decide alike; only the order of clusters and workloads may differ.
+/// Pass in the changes, then call `compile`. Two compilers that reach the same state through different sequences of changes
+/// produce snapshots that behave the same. Only the order of clusters and workloads may differ.
 public struct SnapshotCompiler: Sendable {
   /// `base` holds the node's start-up settings, and `settings` adds the MeshConfig to them.
   @Shared var base: MeshSettings

@@ -4,9 +4,10 @@ import SnapshotModel
 
 /// Decides which clients use one route table although their namespaces differ.
 ///
-/// A table for each namespace costs namespaces times services. Yet most namespaces see the same mesh, and differ only in what a
-/// short name means, which `HomeNamespace` settles. So they share the table of `anyNamespace`. A namespace gets a table of its
-/// own once some object singles it out.
+/// A route table for each namespace would take memory in proportion to namespaces × services. But most namespaces see the same
+/// routes, and differ only in how short host names resolve, which `HomeNamespace` handles. These namespaces share the table of
+/// `anyNamespace`. A namespace gets its own table only if the configuration treats it specially, for example by naming it in an
+/// `exportTo`.
 struct TableSharing {
   /// The namespace of a shared table's client. If an object singles out this one, no table is shared.
   static let anyNamespace: String = ""

@@ -2,9 +2,10 @@ import SnapshotModel
 
 /// Tracks the services that share a workload with another service.
 ///
-/// Which of them a call was for, only its sender knows; so it says that, but only where there is a question. Selectors do not tell:
-/// two that have no label in common can select one workload. So this goes by the workloads, and looks only at those that a change
-/// concerns.
+/// If two services select the same workload, the receiving node cannot tell which service was called, so the calling node must
+/// name the service. This type finds the services for which that is necessary. It compares workloads rather than selectors,
+/// because two selectors without a common label can still match one workload. After a change, it examines only the affected
+/// workloads.
 struct WorkloadFronts {
   /// Indices into the catalog's entries.
   private(set) var sharing: Set<Int> = []

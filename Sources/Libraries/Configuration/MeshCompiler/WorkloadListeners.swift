@@ -2,11 +2,11 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Decides which further ports are opened for the workloads of a node (Istio, Sidecar).
+/// Decides which additional ports a node opens for its workloads (Istio, Sidecar).
 ///
-/// Nothing is captured here: what capture would bring enters through the workload's outbound port and the mesh port. So a port
-/// of its own is opened where applications have to call it, or others the application, by address: for `captureMode: NONE`,
-/// and wherever `bind` or an `ingress` with `tls` says so.
+/// Most Sidecar listeners need no socket, because the traffic that Istio would capture for them arrives at the workload's
+/// outbound port or the mesh port. A listener gets its own socket only if clients connect to its address: with
+/// `captureMode: NONE`, with `bind`, or for an `ingress` with `tls`.
 struct WorkloadListeners {
   @Shared var settings: MeshSettings
   private(set) var findings: [Finding] = []

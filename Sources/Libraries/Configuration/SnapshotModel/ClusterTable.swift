@@ -1,11 +1,11 @@
 import Primitives
 import Synchronization
 
-/// The clusters of a snapshot by index, each compiled when a request first needs it: most destinations of a large mesh are
-/// never called from a node.
+/// The clusters of a snapshot, by index. Each is compiled when a request first needs it, because a node never calls most
+/// destinations of a large mesh.
 ///
-/// `table[index]` is what calls a cluster. Who goes over all of them only looks: what nobody has called is compiled for that
-/// look and not kept. Copies share their parts, as those of `ChunkedArray`.
+/// `table[index]` compiles the cluster and keeps it. Iteration and `peek` are for inspection: they compile an unused cluster
+/// temporarily, without keeping it. Copies of a table share storage, as with `ChunkedArray`.
 public struct ClusterTable: Sendable {
   @usableFromInline var cells = ChunkedArray<ClusterCell>()
 

@@ -1,9 +1,9 @@
 import Primitives
 
-/// Remembers the ports of a service without a Service object, for when it has no workloads either.
+/// Remembers the ports of a service that has no Service object, for times when the service has no workloads either.
 ///
-/// The table of addresses is all that outlives a workload, so the record is a name in that table, and earlier versions carry it
-/// along: `_ports.9080:http:web,0:auto:.reviews.default.svc.cluster.local`.
+/// Only the table of service addresses outlives a workload. So the record is encoded as a name in that table, which earlier
+/// versions preserve without understanding it: `_ports.9080:http:web,0:auto:.reviews.default.svc.cluster.local`.
 public struct PortRecord: Hashable, Sendable {
   private static let prefix: String = "_ports."
   /// The record must fit the maximum length of a DNS name. Ports that do not fit count as undeclared.

@@ -3,8 +3,8 @@ import Primitives
 
 /// One stream of a session, with its received headers, its unsent data and the object that owns it.
 ///
-/// Streams are used again for later requests of the connection, so that their storage stays warm. Take a head by `swap`;
-/// the storage left in its place is used for the next one.
+/// The session reuses stream objects for later requests, to avoid allocating their buffers again. To keep a request or response
+/// head, `swap` it with a spare one. The stream then uses the spare's storage for its next head.
 public final class HTTP2Stream {
   /// The state that is reset whenever the stream object is reused.
   struct State: Sendable {

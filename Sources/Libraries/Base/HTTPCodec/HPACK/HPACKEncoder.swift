@@ -2,8 +2,8 @@ import Primitives
 
 /// Encodes the header blocks that one connection sends (RFC 7541).
 ///
-/// A field enters the table when it is sent for the second time, so that values which never repeat do not evict useful ones.
-/// Only long strings get Huffman coding: it costs both sides more than the bytes that it saves.
+/// Values that never repeat would evict useful entries from the dynamic table, so a field is indexed only when it is sent for
+/// the second time. Only long strings are Huffman-coded, because the CPU time on both sides outweighs the bytes saved.
 public struct HPACKEncoder: Sendable {
   /// nghttp2, and so most peers, end the whole connection at a longer string.
   static let stringBytesMax: Int = 65_536

@@ -5,11 +5,14 @@ import Synchronization
 
 /// One thread that waits for sockets, timers and posted jobs, and runs their handlers.
 ///
-/// The loop is the isolation: handlers, registrations and timers belong to the loop's thread and need no lock. Only
-/// the posts, `enqueue`, `start`, `stop`, `join` and `isOnLoop` may be called from elsewhere. An actor may use a loop as
-/// its executor. A turn is: wait once, sockets, timers, jobs, then the handlers that asked for the end of the turn.
+/// Handlers, registrations and timers belong to the loop's thread, so they need no lock. Other threads may call only `post`,
+/// `postUnlessStopped`, `enqueue`, `start`, `stop`, `join` and `isOnLoop`. An actor may use a loop as its executor.
 ///
-/// Unchecked because confinement to the thread is asserted, not expressible: other threads touch only locks and atomics.
+/// Each iteration, or turn, waits for events once. It then runs the socket handlers, the timers, the jobs, and finally the
+/// handlers that asked to run at the end of the turn.
+///
+/// `Sendable` is unchecked because the compiler cannot express confinement to a thread, so assertions check it instead. Other
+/// threads touch only locks and atomics.
 public final class EventLoop: SerialExecutor, @unchecked Sendable {
   public let name: String
   /// The monotonic time at which this loop iteration began. Read it on the loop only.
@@ -91,7 +94,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     joinable.withLock { $0 = created }
   }
 
-  /// Asks the loop to end after the jobs posted so far. Jobs posted later are not run.
+  /// Asks the loop to end after the jobs posted so far. Jobs posted later may never run.
   public func stop() {
     isStopAsked.withLock { $0 = true }
     post { self.stopping = true }
@@ -151,10 +154,12 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
 
   // MARK: Descriptors
 
-  /// Watches a nonblocking descriptor, edge-triggered, for both directions until `deregister`.
+  /// Watches a nonblocking descriptor for reading and writing, edge-triggered, until `deregister`. Call it on the loop only.
   ///
-  /// The handler is kept until then; it has to read and write until `wouldBlock`. The descriptor must be deregistered
-  /// before it is closed. On the loop only. A UDP socket reports room after every datagram, which `awaitsRoom: false` prevents.
+  /// The loop retains the handler until `deregister`, which must be called before the descriptor is closed. The handler must
+  /// read and write until it gets `wouldBlock`.
+  ///
+  /// A UDP socket reports that it is writable after every datagram sent. Pass `awaitsRoom: false` to get no writability events.
   public func register(_ descriptor: Int32, _ handler: any EventHandler, awaitsRoom: Bool = true) throws(SystemError)
     -> Registration
   {

@@ -9,10 +9,12 @@ public struct TimerToken: Hashable, Sendable {
   public static let none = TimerToken(index: -1, generation: 0)
 }
 
-/// A hierarchical timing wheel (Varghese and Lauck 1987): six levels of 64 slots, the lowest of one millisecond.
+/// A hierarchical timing wheel (Varghese and Lauck 1987) with six levels of 64 slots. A slot of the lowest level spans one
+/// millisecond.
 ///
-/// Insert and cancel are O(1) and allocate nothing once the node table is warm. Each slot is a doubly linked list through
-/// the node table, and a bit a slot says which lists hold anything, so the next deadline is found without a scan.
+/// Inserting and cancelling are O(1), and allocate nothing once the node table is large enough. Each slot is a doubly linked
+/// list of entries in the node table. Each level has a bitmap of its non-empty slots, so finding the next deadline needs no
+/// scan.
 struct TimerWheel {
   private static let levels = 6
   private static let slotsPerLevel = 64

@@ -2,10 +2,11 @@ import Glibc
 import Primitives
 import Synchronization
 
-/// Descriptors that outlive a node's process, by name. systemd holds copies while the process is restarted, and a reload passes
-/// them to the successor.
+/// Named file descriptors that outlive a node's process. systemd holds copies during a restart, and a reload passes them to the
+/// next process.
 ///
-/// Owners keep their descriptors, and `remove` them before closing. Names have at most 255 printable ASCII characters and no colon.
+/// Storing a descriptor does not transfer its ownership. The owner must call `remove` before closing the descriptor. A name has
+/// at most 255 printable ASCII characters and no colon.
 public final class DescriptorStore: Sendable {
   /// The store ignores all calls until a node activates it.
   public static let shared = DescriptorStore()

@@ -1,7 +1,8 @@
 /// The names under which systemd holds a process's descriptors.
 ///
-/// systemd passes all of them in one environment variable, and no program starts with one of more than 128 KiB. Earlier versions know
-/// a socket only by its full name, so the first descriptors keep theirs; further sockets get an alias of a few bytes.
+/// systemd passes all the names in one environment variable, and Linux cannot start a program with a variable above 128 KiB.
+/// Short aliases save space, but earlier versions recognise a socket only by its full name. So descriptors keep their full
+/// names until the budget for those is used up, and further sockets get an alias of a few bytes.
 struct StoreLabels {
   private var labels: [String: String] = [:]
   private var fullBytes = 0

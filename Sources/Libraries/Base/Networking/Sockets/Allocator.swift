@@ -1,10 +1,11 @@
 import CLinux
 import Glibc
 
-/// The C library's allocator, set for a process whose heap has short peaks (a configuration is compiled) and long quiet times.
+/// Tunes the C library's allocator for a process whose heap has short peaks, while a configuration is compiled, and long quiet
+/// periods.
 ///
-/// Left alone, it keeps an arena for each thread, eight for each core, and what a peak leaves free in them stays resident
-/// (mallopt(3), malloc_trim(3)).
+/// By default the allocator creates an arena for each thread, up to eight per core. Memory that is freed in those arenas after
+/// a peak stays resident (mallopt(3), malloc_trim(3)).
 public enum Allocator {
   /// Call before there are threads. Workers hardly allocate while they serve, so they need no arena each.
   public static func limitArenas(workers: Int) { _ = mallopt(M_ARENA_MAX, Int32(clamping: workers + 1)) }

@@ -19,10 +19,12 @@ public struct Listener: ~Copyable {
   /// The listener's name in the descriptor store.
   private let storedName: String?
 
-  /// Listens on an address. `reusePort` lets several listeners share it, the kernel spreading connections (one a worker).
+  /// Listens on an address. With `reusePort`, each worker can have its own listener on the same address, and the kernel spreads
+  /// the connections among them.
   ///
-  /// A Unix socket is created with permission 0600; a path left behind by a dead process is replaced, one that another
-  /// process still serves is refused. In a node the socket comes from the descriptor store, or goes into it.
+  /// A Unix socket is created with mode 0600. A socket file left by a dead process is replaced, but the call fails if another
+  /// process still listens there. In a node, an inherited socket from the `DescriptorStore` is used if there is one, and a new
+  /// socket is added to the store.
   public init(
     on address: SocketAddress, reusePort: Bool = false, backlog: Int32 = SocketLimits.listenerBacklog
   ) throws(SystemError) {

@@ -4,8 +4,8 @@ import Synchronization
 
 /// An application's own network namespace, accessed through sockets that were created inside it.
 ///
-/// This process gives each such network an address, which nobody else knows: connecting to it leads to the application, and listening
-/// there takes the calls that the application makes.
+/// This process identifies each namespace by a loopback address that has no meaning outside the process. Connecting to that
+/// address reaches the application. Listening on that address accepts the application's outbound connections.
 public final class PrivateNetwork: Sendable {
   /// The ports inside the namespace to which the application's traffic is redirected, one each for IPv4 and IPv6.
   public enum Port {

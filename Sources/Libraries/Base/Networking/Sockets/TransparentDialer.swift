@@ -5,8 +5,9 @@ import Synchronization
 
 /// Connects to one network's applications with the client's source address, where the firewalls allow that.
 ///
-/// Such a connection has a foreign address on loopback, which rules against spoofing drop, such as wg-quick's and
-/// Tailscale's. So each connection shows whether the way is open for its client.
+/// Such a connection carries a non-local source address over loopback. Anti-spoofing rules, such as those of wg-quick and
+/// Tailscale, drop these packets. So the dialer checks on each connection whether the client's address gets through, and
+/// briefly remembers the addresses that are blocked.
 public final class TransparentDialer: Sendable {
   /// Creates an unconnected `IP_TRANSPARENT` socket for the address's family, marked so that replies stay in its namespace.
   typealias MakeSocket = (IPAddress) throws(SystemError) -> Socket

@@ -2,10 +2,10 @@ import COpenSSL
 import Glibc
 import Synchronization
 
-/// The host's CA certificates, which all contexts that trust them share.
+/// The host's CA certificates, shared by the TLS contexts that trust them.
 ///
-/// Reading them takes tens of milliseconds and most of a megabyte, and a mesh may call hundreds of servers by TLS. They are read
-/// again for a new context once their file has changed.
+/// Loading the certificates takes tens of milliseconds and most of a megabyte, which is too much to repeat for each of hundreds
+/// of TLS upstreams. They are loaded again only when a new context is created after their file has changed.
 final class SystemAuthorities: @unchecked Sendable {
   private static let latest: Mutex<SystemAuthorities?> = Mutex(nil)
 

@@ -77,10 +77,12 @@ public struct TLSOptions: Sendable {
   }
 }
 
-/// The immutable settings of many TLS connections: identity, trust, protocols. Make a new one when a certificate or a policy
-/// changes, or a bundle loses something; connections that exist keep the one they began with. Nothing is ever resumed across contexts.
+/// The immutable settings that many TLS connections share: identity, trust and protocols.
 ///
-/// Unchecked because OpenSSL's context is only read after `init`, which OpenSSL allows from several threads.
+/// Create a new context when a certificate or a policy changes, or when something is removed from a trust bundle. Existing
+/// connections keep the context that they began with. A TLS session is never resumed under another context.
+///
+/// `Sendable` is unchecked because OpenSSL's context is only read after `init`, which OpenSSL allows from several threads.
 public final class TLSContext: @unchecked Sendable {
   public let role: PeerRole
   public let identity: TLSIdentity?

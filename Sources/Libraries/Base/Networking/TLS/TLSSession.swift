@@ -10,12 +10,13 @@ public enum HandshakeResult: Hashable, Sendable {
   case failed(TLSError)
 }
 
-/// One TLS connection over a nonblocking socket, confined to its loop.
+/// One TLS connection over a nonblocking socket, confined to its event loop.
 ///
-/// The caller keeps the descriptor open as long as the session lives, and closes it. After `wouldBlock`, whatever readiness
-/// comes, try both directions again.
-/// In TLS 1.3 a client's handshake is done before the server has judged the client's certificate: a refusal then shows in
-/// the first read.
+/// The caller owns the descriptor: it must keep the descriptor open while the session lives, and close it afterwards. A TLS
+/// read may need to write, and a write may need to read. So after `wouldBlock`, retry both on any readiness event.
+///
+/// In TLS 1.3, a client's handshake completes before the server has verified the client's certificate. If the server rejects
+/// the certificate, the client's first read fails.
 public final class TLSSession {
   public private(set) var context: TLSContext
   let expected: ExpectedPeer
@@ -41,10 +42,12 @@ public final class TLSSession {
   /// The caller's bytes that are encrypted already, but not yet reported as written.
   private var encrypted: Int = 0
 
-  /// Begins a session over an open descriptor. `serverName` is what a client asks for (SNI); addresses are not sent (RFC 6066).
+  /// Begins a session over an open descriptor.
   ///
-  /// A client of servers outside the mesh has to name the server that it expects, by `expecting` or, for short, by `serverName`.
-  /// `unnamed` is what a server shows to a client that asks for no name, in place of what its context would choose.
+  /// A client sends `serverName` as its SNI, unless the name is an IP address (RFC 6066). A client that connects outside the
+  /// mesh must say which server it expects, either in `expecting` or simply by `serverName`.
+  ///
+  /// On a server that selects contexts by name, `unnamed` overrides the selection for clients that send no SNI.
   public init(
     _ context: TLSContext, descriptor: Int32, serverName: String? = nil, expecting: ExpectedPeer = .any,
     unnamed: TLSContext? = nil

@@ -2,8 +2,9 @@ import COpenSSL
 
 /// The CAs that chains are verified against.
 ///
-/// OpenSSL sorts its store anew for each certificate that is added, and a cluster gets another authority with each node. So a long list
-/// is never given to OpenSSL: each chain gets a store of the few authorities that its names can lead to.
+/// OpenSSL sorts its store again for each certificate that is added, and every node adds a CA to the cluster, so a full store
+/// becomes slow to build. If there are many CAs, each chain is therefore verified against a temporary store that holds only the
+/// few CAs that the chain's names can lead to.
 struct TrustStore: Sendable {
   private let authorities: [Certificate]
   private let subjects: [UInt]

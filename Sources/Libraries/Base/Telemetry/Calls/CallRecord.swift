@@ -1,9 +1,11 @@
 import Primitives
 
-/// One worker's record of who called what. It counts every call by method, host and path, with ids as wildcards.
+/// One worker's record of who called what. It counts every call by method, host and path, with ids in paths replaced by
+/// wildcards.
 ///
-/// A call that is like one of the last ones costs a hash and a look. What is new goes down a tree of path segments. Where one place
-/// has more different segments than an application has words, they are taken for values and folded, too.
+/// A call that equals a recent one costs a hash and one cache lookup. Any other call walks a trie of path segments. If a trie
+/// node gets more than `TelemetryLimits.callSiblingsMax` children, those segments are probably values rather than fixed names,
+/// so they are collapsed into a wildcard too.
 public struct CallRecord: Sendable {
   /// Identifies a caller together with the destination port on which its calls arrive.
   public struct Entrance: Hashable, Sendable {

@@ -1,7 +1,8 @@
-/// An expression of CEL over the attributes of a call, in the subset that Istio's pages use (`response.code >= 400`).
+/// A CEL expression over the attributes of a call, limited to the subset that Istio's documentation uses
+/// (`response.code >= 400`).
 ///
-/// What is missing has no value, as an error has none in CEL: `request.headers['x'] != 'y'` holds only where there is such a field,
-/// and `||` and `&&` ask only the side that decides.
+/// A missing attribute propagates like an error in CEL. For example, `request.headers['x'] != 'y'` is true only if the header
+/// is present. `||` and `&&` still have a value if one operand decides the result alone.
 public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
   /// The expression's source text.
   public let description: String

@@ -1,10 +1,12 @@
 import Primitives
 
-/// Compresses a page of metrics as gzip (RFC 1952), with the fixed codes of deflate (RFC 1951).
+/// Compresses a page of metrics as gzip (RFC 1952), with the fixed Huffman codes of deflate (RFC 1951).
 ///
-/// Nearly all of such a page is labels that repeat those of the line before. The page's writer knows that, so they are neither
-/// written nor searched. This is why zlib is not used: a page of 2,000 series (112 MB) takes 22 ms here; writing it out takes
-/// 41 ms and zlib 1.2.13 at level 1 another 183 ms, for 2.0 MB instead of 3.3 MB (CPU time, AMD EPYC).
+/// Nearly all of a page consists of labels that repeat those of the previous line. The caller knows where they repeat, so this
+/// type emits back-references directly, without writing the labels out or searching for matches as zlib would.
+///
+/// A page of 2,000 series (112 MB) takes 22 ms this way and compresses to 3.3 MB. Writing the page out takes 41 ms, and zlib
+/// 1.2.13 at level 1 takes another 183 ms to compress it to 2.0 MB (CPU time, AMD EPYC).
 struct GzipWriter {
   var out: [UInt8] = []
   private var hasBegun = false

@@ -5,10 +5,10 @@ public enum MetricKind: String, Hashable, Sendable, Codable {
   case counter, gauge, histogram
 }
 
-/// Bucket bounds of a histogram family.
+/// The bucket bounds of a histogram family.
 ///
-/// Observations are integers in a finer unit than the one shown: durations are observed in nanoseconds and shown in
-/// milliseconds (1,000,000 a shown unit), so cells stay integers and sums exact.
+/// Observations are integers in a finer unit than the exposed one, so that counters stay integers and sums are exact. For
+/// example, durations are recorded in nanoseconds and exposed in milliseconds, with a `unitsPerShown` of 1,000,000.
 public struct HistogramScale: Hashable, Sendable {
   /// Upper bounds as shown, inclusive, ascending, without +Inf.
   public let shownBounds: [Double]

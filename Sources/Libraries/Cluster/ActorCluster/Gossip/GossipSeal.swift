@@ -2,14 +2,17 @@ import Membership
 import Networking
 import Primitives
 
-/// Encrypts gossip datagrams with AES-256-GCM, so that only authenticated datagrams from cluster members are parsed, and replays
-/// are rejected.
+/// Encrypts gossip datagrams with AES-256-GCM, so that only authenticated datagrams from cluster members are parsed, and
+/// replays are rejected.
 ///
-/// `format u8 · key id u8 · nonce 12 · ciphertext · tag 16`; format, key id and cluster name are authenticated too. The plaintext is
-/// `life u64 · number u64 · message`. Key 1 is derived from the join secret; the others come from the log, and the two newest
-/// of all are accepted. A new one is used for sending once there was time for it to spread; who lacks it is reached by links.
+/// A datagram is `format u8 · key id u8 · nonce 12 · ciphertext · tag 16`. The tag also covers the format, the key id and the
+/// cluster name. The plaintext is `life u64 · number u64 · message`.
 ///
-/// From the first worker token on, only `PairKeys` count: `format 3 · sender string · nonce 12 · ciphertext · tag 16`.
+/// Key 1 is derived from the join secret, and later keys come from the Raft log. The two newest keys are accepted. A new key is
+/// used for sending only after it has had time to spread. A node that still lacks the key is reached over its TCP link.
+///
+/// A shared key cannot tell senders apart. So once the first worker token exists, only datagrams encrypted with `PairKeys` are
+/// accepted: `format 3 · sender string · nonce 12 · ciphertext · tag 16`.
 package final class GossipSeal {
   static let format: UInt8 = 2
   static let pairFormat: UInt8 = 3

@@ -3,11 +3,11 @@ import Networking
 import Primitives
 import Transport
 
-/// Runs the Raft core: persists on the storage thread, sends over links, applies to the control state. Confined to the
-/// control loop.
+/// Runs the Raft state machine: writes its state on the storage thread, sends its messages over links, and applies committed
+/// entries to the control state. Confined to the control loop.
 ///
-/// Effects are carried out strictly in order. A write waits on the storage thread, never here: a slow disk delays only
-/// what depends on it, and the node goes on answering probes.
+/// Effects are carried out strictly in order. Only the storage thread blocks on a write, never the control loop. A slow disk
+/// therefore delays only the effects queued behind the write, and the node keeps answering probes.
 final class RaftDriver: TimerHandler, TurnHandler {
   struct Outputs {
     var send: (_ message: [UInt8], _ node: NodeName, _ isBulk: Bool) -> Void

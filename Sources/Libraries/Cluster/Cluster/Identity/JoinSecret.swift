@@ -86,10 +86,11 @@ public struct JoinSecret: Sendable, Hashable {
   func isSame(as other: JoinSecret) -> Bool { constantTimeEqual(bytes, other.bytes) }
 }
 
-/// The join secret's files: the one that the operator gives to all hosts, and the node's copy of the confirmed secret.
+/// The join secret's two files: the shared file that the operator gives to all hosts, and the node's own copy of the confirmed
+/// secret.
 ///
-/// An edited file is found out at the start, before anything was sealed with it. A node that learns the cluster's next secret brings both
-/// up to date.
+/// The copy lets a node detect an edited shared file at start-up, before anything is encrypted with the wrong secret. When the
+/// cluster's secret is rotated, the node updates both files.
 public struct JoinSecretFiles: Sendable {
   public let shared: String
   private let kept: String

@@ -2,10 +2,11 @@ import Networking
 import Primitives
 import Synchronization
 
-/// This node's own certificate authority: a key that never leaves the host, and the certificate that the others trust.
+/// This node's own certificate authority: a key that never leaves the host, and the certificate that the other nodes trust.
 ///
-/// The certificate is renewed when half of its life is over, for the same name and key, so that what it has signed stays good under
-/// either. The new one is used once the log has it, or when the old one is of no use any more.
+/// The certificate is renewed halfway through its lifetime. The name and the key stay the same, so everything that the CA has
+/// signed verifies under both certificates. The node switches to the new certificate once it is in the Raft log, or at once if
+/// the old one is about to expire or not yet valid.
 public final class NodeCA: Sendable {
   public let trustDomain: String
   /// A message for the operator if a damaged file was replaced at start-up.

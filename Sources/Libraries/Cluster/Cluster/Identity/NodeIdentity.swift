@@ -3,8 +3,9 @@ import Primitives
 
 /// The node's key and certificate. Renewals keep the key, so the registry entries it signed stay valid.
 ///
-/// Renewal needs links, and links need a valid certificate. So a node without one certifies itself with its own authority, which the
-/// others trust, until the holder of the role does.
+/// Renewing the certificate needs a link to another node, but a link needs a valid certificate. So a node without a valid
+/// certificate issues one from its own CA, which the other nodes trust. It uses that certificate until the holder of the CA
+/// role issues a new one.
 public struct NodeIdentity: Sendable {
   public let id: SPIFFEID
   public let key: PrivateKey

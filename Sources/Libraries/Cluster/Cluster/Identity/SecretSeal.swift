@@ -2,10 +2,12 @@ import Consensus
 import Networking
 import Primitives
 
-/// Seals the values of Secrets for the log and the disk with AES-256-GCM under a key derived from the join secret, so that a
-/// copied database holds no private key. What was sealed under join secrets before the present one is still opened.
+/// Encrypts the values of Secrets for the Raft log and the disk, so that a copied database reveals no private key.
 ///
-/// `format u8 · nonce 12 · ciphertext · tag 16`; format and cluster name are authenticated too.
+/// The cipher is AES-256-GCM, with a key derived from the join secret. Values encrypted under earlier join secrets can still be
+/// decrypted.
+///
+/// An encrypted value is `format u8 · nonce 12 · ciphertext · tag 16`. The tag also covers the format and the cluster name.
 public struct SecretSeal: Sendable {
   private static let format: UInt8 = 1
   public static let keyBytes = AEAD.keyBytes

@@ -8,8 +8,8 @@ public enum PeerVersion: Sendable {
 
 /// Buffers a peer's Raft log frames until its version is known, so that nodes older than 0.3.0 receive no configuration.
 ///
-/// The hello and the registry entry of 0.2.0 equal those of 0.3.0, so it takes a call to tell them apart. This goes with the
-/// support for 0.3, when a node can refuse every peer whose frames carry no generation.
+/// Versions 0.2.0 and 0.3.0 send the same Hello and registry entry, so only a remote call can tell them apart. Remove this type
+/// when support for 0.3 ends: a node can then refuse every peer whose frames carry no generation.
 struct VersionGate {
   enum Step { case pass, hold, holdAndAsk }
 

@@ -1,10 +1,11 @@
 import Consensus
 import Primitives
 
-/// The control state of a cluster at one moment, as a file that is kept elsewhere.
+/// A backup file: the control state of a cluster at one moment.
 ///
-/// `magic 8 · format u8 · cluster · node · milliseconds u64 · version · state · SHA-256 of all before`. Values of Secrets are sealed in it,
-/// as they are in the log. It has no key that lets a node in or opens gossip.
+/// The layout is `magic 8 · format u8 · cluster · node · milliseconds u64 · version · state · SHA-256 of all before`. The
+/// values of Secrets stay encrypted, as in the Raft log. The keys of join tokens and of gossip are left out, so a backup cannot
+/// be used to join the cluster or to decrypt its gossip.
 public struct Backup: Sendable {
   private static let magic = Array("meshback".utf8)
   private static let format: UInt8 = 1

@@ -3,8 +3,8 @@ import Primitives
 
 /// Rate-limits responses to log pulls from non-control nodes, so that none of them can monopolise the control loop.
 ///
-/// An early pull waits instead of being dropped: a lost one would restart the transfer of a whole state. A correct node has one
-/// pull under way, so only the latest is kept.
+/// Dropping a pull would make the peer restart the transfer of a full state, so a pull that comes too early is delayed instead.
+/// A well-behaved node has only one pull in flight, so only each peer's latest pull is kept.
 struct PullPacer {
   private var busyUntil: [NodeName: Instant] = [:]
   private var waiting: [NodeName: CatchUpMessage] = [:]

@@ -3,10 +3,11 @@ import Glibc
 import Networking
 import Primitives
 
-/// The durable half of a Raft server: term, vote, log and snapshot in one SQLite file, `raft.db`.
+/// The durable state of a Raft server: term, vote, log and snapshot, in the SQLite file `raft.db`.
 ///
-/// Every row carries a checksum that is verified when it is loaded, and a watermark beside the database tells when it comes back older
-/// than it was. Confined to whoever opened it.
+/// Every row of that state has a checksum, which is verified on loading. A large snapshot's contents may be in a separate file
+/// (`SnapshotFiles`). A `Watermark`, stored beside the database, reveals whether the database has lost its latest writes. The
+/// store is not thread-safe: only its owner may use it.
 final class RaftStore {
   private static let format: UInt64 = 1
   /// The format version used while the snapshot's state is in a separate file.
@@ -95,10 +96,11 @@ final class RaftStore {
 
   // MARK: Writing
 
-  /// One transaction, on the disk when it returns.
+  /// Writes the changes in one transaction, which is durable when this method returns.
   ///
-  /// The mark follows, so that it never says more than the database holds. It costs a sync of its own only when term or vote change:
-  /// of entries a power cut may take the last seconds from it.
+  /// The watermark must never claim more than the database holds. So it is advanced after the commit, and lowered before a
+  /// commit that shortens the log. To save a sync, an advanced watermark is synced only if the hard state (term or vote) has
+  /// changed. After a power cut, the watermark may therefore lack the last few seconds of entries.
   func write(_ persistence: Persistence) throws(StorageError) {
     if persistence.shortensLog, mark.last != .zero {
       mark.last = .zero

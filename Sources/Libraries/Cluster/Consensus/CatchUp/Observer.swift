@@ -2,9 +2,12 @@ import Primitives
 
 /// Keeps the control state up to date on a node that is not a Raft member, like a ZooKeeper observer.
 ///
-/// Voters say how far they are and what the history's digest is there. A node that slept while the voters were replaced hears only
-/// nodes that it does not know for voters; it then asks those it does know, who are followers by now and know who took their place. The entries in between are pulled from any peer, put on a
-/// copy, and believed only when the copy's history is what the voter said. A whole state is taken from a voter only.
+/// Voters announce their log index and the digest of the history up to that index. The observer pulls the missing entries from
+/// any peer and applies them to a copy of its state. It accepts the entries only if the copy's digest matches the announced
+/// one. It accepts a full state only from a voter.
+///
+/// If the voters were replaced while this node was down, the node does not trust the new voters' announcements. It asks the
+/// former voters instead, whose logs name their successors. If all of those are down, see `believesUnknownLeader`.
 public struct Observer: Sendable, Equatable {
   public enum Input: Sendable, Equatable {
     case tick

@@ -1,9 +1,9 @@
 import Primitives
 
-/// Decides, on the Raft leader, which nodes have been away for so long that the cluster forgets them.
+/// Decides, on the Raft leader, which nodes have been absent for so long that the cluster removes them.
 ///
-/// A node cannot tell the dead from those beyond a partition. So time counts only while more than half of the cluster's nodes are
-/// live here, and begins again when they are not.
+/// A node cannot tell whether a peer is dead or on the other side of a partition. So absence is timed only while the leader
+/// sees more than half of the cluster's nodes as live. Otherwise all the timers are reset.
 public struct DeadNodeWatch: Sendable {
   /// Since when each node has been away without a break, as far as this leader has seen it.
   private var absentSince: [NodeName: Instant] = [:]

@@ -48,14 +48,16 @@ public enum RoleAssignmentEffect: Sendable, Equatable {
   case acknowledge(RoleRenewal, to: NodeName)
 }
 
-/// Decides, on the Raft leader, who holds which role.
+/// Decides, on the Raft leader, which node holds each role.
 ///
-/// A role moves only when its lease has surely ended: the holder gave it back, or renewed nothing for a lease. So at any moment at
-/// most one node acts under a role, as far as clocks run at one rate; and where they do not, the epoch refuses the older holder.
-/// Renewals stay off the log: an idle cluster writes nothing.
+/// Two nodes must not act in one role at the same time. So a role moves only when its lease has certainly ended: the holder has
+/// released the role, or has not renewed it for a full lease duration. This assumes that clocks run at the same rate. If they
+/// do not, the former holder's requests are refused for their stale epoch. Renewals are not written to the Raft log, so an idle
+/// cluster writes nothing.
 ///
-/// A role whose acts are fenced by the log waits for no lease: the leader takes it as it begins to lead, because from that entry on
-/// the log refuses what the former holder still decides. So changes wait for an election, not for a lease behind it.
+/// A role with `isFencedByLog` acts only through log entries, and the log rejects the former holder's entries once the role is
+/// reassigned. So a new leader takes such a role at once. After a leader fails, configuration changes wait only for the
+/// election, and not for a lease to expire as well.
 public struct RoleAssignment: Sendable, Equatable {
   public let local: NodeName
   public let settings: RoleSettings

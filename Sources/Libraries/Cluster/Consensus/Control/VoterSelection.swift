@@ -41,11 +41,12 @@ extension VoterCandidate {
   }
 }
 
-/// Decides, on the Raft leader, the next step towards the right voters: one change at a time, each of which keeps a live
-/// majority (`Raft` refuses any that would not).
+/// Decides, on the Raft leader, the next membership change towards the desired set of voters. Changes are made one at a time,
+/// and each keeps a live majority (`Raft` refuses any that would not).
 ///
-/// A dead voter's vote is taken away only when a caught-up learner stands ready for it, so that an outage of many nodes never
-/// shrinks the majority that is needed to end it.
+/// Removing dead voters during a large outage would shrink the majority that is needed to recover from it. So a dead voter is
+/// removed only when a caught-up learner is ready to replace it. The exceptions are a voter that is leaving the cluster, and
+/// voters beyond the desired count.
 public struct VoterSelection: Hashable, Sendable {
   /// Voters wanted: 1, 3, 5 or 7.
   public var target: Int

@@ -2,9 +2,9 @@ import Primitives
 
 /// The high-water mark of a server's durable state after its last write, stored separately from that state.
 ///
-/// A store can come back older than it was: SQLite ends the recovery of its write-ahead log at the first frame whose checksum does not
-/// match, and drops the transactions behind it without a word. What is older than its watermark has lost votes and entries that
-/// others count on.
+/// A database can silently lose its latest writes: SQLite stops recovering its write-ahead log at the first frame with a bad
+/// checksum, and drops all later transactions without an error. A recovered state that is behind its watermark has lost votes
+/// or entries that other servers rely on.
 public struct Watermark: Hashable, Sendable {
   public var hardState: HardState
   /// The position of the last log entry, or of the snapshot if the log is empty.

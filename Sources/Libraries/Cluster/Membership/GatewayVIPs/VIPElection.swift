@@ -1,11 +1,14 @@
 import Primitives
 
-/// Decides whether this node holds one gateway VIP. It needs no quorum: gossip triggers a check, and probes on the local network
-/// show whether the address is free.
+/// Decides whether this node holds one gateway VIP. It needs no quorum: gossip triggers a check, and probes on the local
+/// network show whether the address is free.
 ///
-/// A holder keeps the address until it dies, drains or meets a higher claim. Without a live holder, the first candidate probes, and
-/// takes the address when nobody answers. It begins while the holder is only suspect, since a verdict can take seconds where a witness
-/// is slow. The address has a short life in the kernel, so a holder that stops running stops answering.
+/// A holder keeps the VIP until it dies, drains or sees a higher claim. When there is no live holder, the first-ranked
+/// candidate probes for the address, and takes it if no host answers. Declaring a node dead can take seconds if another member
+/// is slow to confirm, so probing begins as soon as the holder is suspect.
+///
+/// The address is added to the kernel with a short lifetime, which the holder keeps renewing. If the holder's process stops
+/// running, the address expires and the host stops answering for it.
 public struct VIPElection: Sendable {
   public enum Fitness: Hashable, Sendable {
     case ready

@@ -81,8 +81,9 @@ extension Registry {
 
   /// Returns requests for the entries that a peer with this digest has and this node lacks.
   ///
-  /// A higher version there is asked for from ours on. At an equal version with another hash something in between was missed, so all is
-  /// asked for. What is higher here is the peer's to ask for.
+  /// If the peer has a higher version for an owner, the entries after this node's version are requested. If the versions are
+  /// equal but the hashes differ, an earlier entry was missed, so all of that owner's entries are requested. If this node has
+  /// the higher version, it requests nothing, because the peer will pull the difference.
   public func missing(comparedTo theirs: [RegistryMessage.OwnerDigest]) -> [RegistryMessage.OwnerRequest] {
     theirs.compactMap { their in
       guard their.owner != owner else {

@@ -54,12 +54,13 @@ public enum PublishError: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// This node's replica of the registry entries of all owners.
 ///
-/// Each row has one writer, its owner, which versions and signs it; so there are no conflicts to resolve, and nobody can write
-/// for another. Owners push changes; digests are compared on a timer and whenever gossip shows a difference, and what is lacking is
-/// pulled page by page (Demers et al. 1987, anti-entropy).
+/// Only an entry's owner writes it, and the owner versions and signs it. So there are no conflicts to resolve, and no node can
+/// write for another. Owners push their changes. Nodes also compare digests, on a timer and whenever gossip shows a difference,
+/// and pull the missing entries page by page (anti-entropy, Demers et al. 1987).
 ///
-/// *Floor.* An owner's node row names a floor: its rows below are void. A restarted owner voids its earlier life, and an owner
-/// forgets tombstones by writing its rows anew above a new floor. No retention time decides whether a deleted row can rise again.
+/// An owner's node entry names a *floor*: a version below which all of that owner's entries are void. A restarted owner raises
+/// the floor to void the entries of its previous process. To discard tombstones, an owner rewrites its live entries above a new
+/// floor. Tombstones thus need no retention period, after which a deleted entry could reappear.
 public struct Registry: Hashable, Sendable {
   /// Checks that `signed` was signed by the first certificate's key, and that the chain identifies the owner. A node entry is
   /// verified with the certificates that it contains.

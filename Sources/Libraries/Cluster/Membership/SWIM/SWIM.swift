@@ -2,14 +2,16 @@ import Primitives
 
 /// The membership protocol of one node: SWIM (Das, Gupta, Motivala 2002) with Lifeguard (Dadgar, Phillips, Currey 2017).
 ///
-/// Rules of its own, because members may lie or stall:
-/// - *First hand.* Messages on a link come from an authenticated owner. A third party's claim of an incarnation far above what the
-///   owner said, or of another address, is not believed: the owner is asked to introduce itself.
-/// - *No conviction on hearsay.* `suspect` and `dead` rumors only start or confirm a suspicion; it ends in `dead` only if a probe
-///   of this node's own stayed without answer, and no word came from the member since.
-/// - *A stalled node accuses nobody.* A timer that fires late gives every suspicion and probe the time that was missed.
-/// - *Worker nodes only hint.* See `takeHint`.
-/// - *Overload calms itself.* See `OverloadGracePeriod`; and a suspicion opens no link, since handshakes would slow the accused further.
+/// Members may lie or stall, so this implementation adds the following rules:
+/// - A member's own messages on a link are authenticated, but claims about other members are not. If a third party reports a
+///   new address for a member, or an incarnation far above the member's own last report, the member is asked directly.
+/// - `suspect` and `dead` rumors only start or confirm a suspicion. A member is declared dead only if this node's own probe
+///   went unanswered, and nothing has been heard from the member since.
+/// - A timer that fires late means that this node itself has stalled. Every suspicion and probe is then extended by the lost
+///   time.
+/// - Rumors from worker nodes count only as hints. See `takeHint`.
+/// - Timeouts grow under CPU overload. See `OverloadGracePeriod`. A suspicion opens no link, because TLS handshakes would slow
+///   the suspected node further.
 public struct SWIM: Hashable, Sendable {
   public enum Input: Hashable, Sendable {
     /// The armed timer fired. Other inputs also do what is due.

@@ -1,7 +1,8 @@
-/// Timing of the failure detector. The defaults suit 2–1,000 nodes on one site; see each value for what it trades.
+/// The timing of the failure detector. The defaults suit 2–1,000 nodes on one site; each property describes its trade-off.
 ///
-/// A node that dies is called dead by all about `probePeriod + probeInterval + suspicionMin` later. A node that only stalls is safe
-/// as long as its stall is shorter than `probeInterval + suspicionMin`, less one round trip for its refutation.
+/// After a node dies, it takes about one interval between probes until some member probes it. All members declare the node dead
+/// about `probeInterval + suspicionMin` after that. A node that only stalls is not declared dead if the stall is shorter than
+/// `probeInterval + suspicionMin`, less one round trip for its refutation.
 public struct SWIMConfiguration: Hashable, Sendable {
   /// Time between two regular probes and time one probe has in all, before scaling by local health.
   /// Shorter detects sooner and sends more; clusters of up to 32 nodes probe twice as often, those above 64 half as often.

@@ -2,9 +2,10 @@ import Primitives
 
 /// The few nodes that a member of a large cluster keeps links to.
 ///
-/// All nodes stand on several rings, each in the order of another hash of their names, and a node's neighbours are those before and
-/// behind it. Nodes that know the same members choose each other, the rings together are an expander (Suresh et al. 2018, Rapid), and a
-/// node that comes or goes changes the neighbours of eight others.
+/// All nodes are placed on four rings, each ordered by a different hash of the node names. A node's neighbours are its
+/// predecessor and its successor on each ring. The choice is mutual between nodes that know the same members, and the rings
+/// together form an expander graph (Rapid, Suresh et al. 2018). A node that joins or leaves changes the neighbours of at most
+/// eight others.
 public struct Neighbourhood: Hashable, Sendable {
   /// The live members that registry entries are forwarded to, sorted.
   public let neighbours: [NodeName]

@@ -4,8 +4,9 @@ import SnapshotModel
 
 /// Compiles the mesh's security policies into access rules for this node's workloads, gateways and egress traffic.
 ///
-/// What the objects say of a place is kept until one changes that concerns it: a change of the registry costs nothing here, and a policy
-/// that changes costs its own compilation, and joining it to the others of the same places.
+/// The result for each enforcement point (`Place`) is cached until a policy that applies to that point changes. A registry
+/// change therefore recompiles no policy. A changed policy is compiled once, and merged again with the other policies at the
+/// enforcement points that it applies to.
 struct AccessCompiler: Sendable {
   /// An enforcement point that a call passes: a workload, a gateway or the mesh's egress.
   fileprivate struct Place: Equatable {

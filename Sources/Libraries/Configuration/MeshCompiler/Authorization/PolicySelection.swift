@@ -3,8 +3,9 @@ import SnapshotModel
 
 /// Decides which workloads a security policy applies to (Istio, general rules).
 ///
-/// References to Services, ServiceEntries and the class of waypoints are for calls to services. Istio has such calls pass a waypoint, which
-/// asks these policies; here the workloads behind the service ask them, or the caller's node where the call leaves the mesh.
+/// A policy that targets a Service, a ServiceEntry or the waypoint GatewayClass applies to calls to services. Istio enforces
+/// such policies at a waypoint proxy. Here they are enforced at the workloads behind the service, or at the caller's node if
+/// the call leaves the mesh.
 struct PolicySelection {
   /// The root namespace, whose policies apply to workloads in all namespaces.
   let rootNamespace: String

@@ -3,8 +3,10 @@ import SnapshotModel
 
 /// Denies mesh traffic to ports that the `adopt` command found unreachable from other hosts, unless a policy allows it.
 ///
-/// A caller without an identity has passed the firewall. The host's own programs and the containers of a shared network reached the
-/// ports before, and a gateway calls only what an operator has routed.
+/// Three kinds of caller are exempt:
+/// - Callers without a mesh identity, because they have already passed the host's firewall.
+/// - Programs on the same host and containers on a shared network, because they could reach the ports before the adoption.
+/// - Callers from the root namespace, such as the default gateway, because a gateway calls only what an operator has routed.
 struct PrivatePorts {
   private let rules: [AuthorizationRule]
 

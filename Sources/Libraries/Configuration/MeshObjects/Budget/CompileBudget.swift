@@ -1,10 +1,11 @@
 import Primitives
 
-/// The memory budget for the compiled configuration (docs/internals/compilation.md). Validation rejects a change that exceeds it,
-/// and the compiler excludes stored objects that do.
+/// The memory budget for the compiled configuration (docs/internals/compilation.md). Validation rejects a change that exceeds
+/// it, and the compiler excludes stored objects that do.
 ///
-/// While everything fits, a change costs what its own objects cost. Which objects are left out depends on the objects alone, not on
-/// the order in which they came, so all nodes agree.
+/// While all objects fit, a change recomputes only the costs of the objects that it affects. Otherwise the smallest objects are
+/// admitted first. The choice depends only on the stored objects, not on the order in which a node received them, so all nodes
+/// exclude the same ones.
 package struct CompileBudget: Sendable {
   /// The annotation on the mesh's ConfigMap that overrides the budget, in MiB.
   static let annotation = "mesh-node.io/compile-budget-mib"

@@ -2,8 +2,9 @@ import Primitives
 
 /// An estimate of the bytes that one object adds to a snapshot, computed from that object alone.
 ///
-/// Where the compiler builds something for each pair of two objects' items, both objects have a term of the same product:
-/// a service gives its ports as the count, and a VirtualService for its host gives its routes as the size.
+/// Some costs depend on two objects. For example, the compiler builds a VirtualService's routes once for each port of the
+/// service. Such a cost is a `Product` of a count and a size, and each object contributes a `Term` to it: the service gives its
+/// ports as the count, and the VirtualService gives its routes as the size.
 final class Footprint: Sendable {
   /// Identifies a cost that is the product of factors from several objects.
   struct Product: Hashable {

@@ -2,8 +2,9 @@ import Primitives
 
 /// Migrates a host that an older `expose` created from Istio's API to the Gateway API, with no downtime or unprotected gap.
 ///
-/// `bridge` is written first. It serves nothing yet, because Istio's Gateway has the name. Deleting the old objects then hands
-/// the host over in one revision. The Certificate stays where it is, so nothing has to be ordered.
+/// The objects in `bridge` are applied first. They serve no traffic yet, because the Istio Gateway still owns the host name.
+/// Deleting the old objects then switches the host over in one revision. The Certificate is left in place, so no new
+/// certificate has to be issued.
 struct IstioHostMove {
   /// The host's objects after the move.
   private(set) var documents: [Exposure.Document] = []

@@ -1,9 +1,10 @@
 import Primitives
 
-/// What the mesh keeps of a stored object besides its content: how often its specification has changed, and when last.
+/// The bookkeeping of a stored object: how often its specification has changed, and when it last did.
 ///
-/// It stands in the stored bytes under names of Kubernetes' `metadata` that are left out of every object that is read, so
-/// that versions without it read the same object. Objects of Kubernetes' core group have none, as there.
+/// The stamp is stored in the object's bytes, as `metadata.generation` and `metadata.managedFields`. Decoding an object ignores
+/// both fields, so versions that know nothing of stamps read the same object. Objects of Kubernetes' core API group have no
+/// stamp, as in Kubernetes.
 public struct ObjectStamp: Hashable, Sendable {
   /// `metadata.generation`: 1 for a new object, one more with each change of anything but its metadata.
   public var generation: Int

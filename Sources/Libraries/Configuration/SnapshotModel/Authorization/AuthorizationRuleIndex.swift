@@ -1,7 +1,8 @@
-/// Indexes rules by the most commonly matched attributes, so that the cost of a call does not grow with the number of rules that
-/// cannot match it.
+/// Indexes rules by the most commonly matched attributes, so that the cost of a call does not grow with the number of rules
+/// that cannot match it.
 ///
-/// What it says is a superset: a rule that it leaves out cannot match, the others are looked at.
+/// The index selects a superset of the matching rules. A rule that is not selected cannot match, but a selected rule may still
+/// have to be evaluated.
 public final class AuthorizationRuleIndex: Sendable {
   private let principals: RuleTrie
   private let namespaces: RuleTrie

@@ -1,9 +1,10 @@
 import SnapshotModel
 
-/// The clusters and the settings of filters that patches add, by their names.
+/// The clusters and filter configurations that EnvoyFilter patches define, indexed by name.
 ///
-/// Namespaces and Gateways share a gateway here that Istio would give proxies of their own. So a filter takes a definition only
-/// from its own or the root namespace, and only one that is for all of the filter's traffic.
+/// Istio gives namespaces and Gateways separate proxies, but here they can share one gateway, so one's definition could affect
+/// another's traffic. A filter therefore uses a definition only if the definition comes from the filter's own namespace or the
+/// root namespace, and applies to all of the filter's traffic.
 package struct PatchDefinitions {
   package struct Placed {
     let patch: EnvoyFilter.Patch

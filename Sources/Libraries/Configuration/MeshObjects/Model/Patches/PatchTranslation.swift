@@ -1,9 +1,10 @@
 import SnapshotModel
 
-/// One kind of patch that the mesh translates into settings of its own proxy, with its rows of the manual's table.
+/// One kind of EnvoyFilter patch that the mesh translates into settings of its own proxy, with its rows in the manual's table.
 ///
-/// A reader asks `Fields` for the fields that it translates, by `spelling`, and returns nil where the patch has none of them. Fields
-/// that no reader has asked for are reported as not enforced. The compiler finds the settings by their type: `PatchIndex`.
+/// A `Reader` reads the fields that it translates from `Fields`, using `spelling` to find each field's name as written. It
+/// returns nil if the patch has none of those fields. Fields that no reader has read are reported as not enforced. The compiler
+/// looks up the resulting settings by their type, in `PatchIndex`.
 struct PatchTranslation: Sendable {
   typealias Reader = @Sendable (inout Fields) -> (any PatchSettings)?
 
