@@ -8,8 +8,8 @@ import Transport
 
 /// Issues certificates with this node's own CA key, while this node holds the certificate-authority role.
 ///
-/// The identity is what the caller is authenticated as, or what its signed registry row shows that it hosts; the request's
-/// own wishes are not followed.
+/// The identity that a signing request asks for is ignored. A node certificate names the authenticated caller. A workload
+/// certificate names the workload in a registry entry that the calling node has signed.
 public distributed actor CertificateAuthorityActor: MeshActor {
   public static let name = "certificate-authority"
   public static let targets = [

@@ -1,10 +1,11 @@
 import Consensus
 import Primitives
 
-/// Stores since when each name has been without workloads, so that the time survives a restart and a move of the discovery role.
+/// Stores the time at which each name lost its last workload, so that the time survives a restart and a move of the discovery
+/// role.
 ///
-/// A record for each name could use up the limit that all auxiliary records share. So the names are spread over a fixed number
-/// of records, each with lines of the form `<name> <seconds since 1970>`.
+/// One record for each name could use up the limit that all auxiliary records share. So the names are spread over a fixed
+/// number of records, each with lines of the form `<name> <seconds since 1970>`.
 struct AbsenceRecords {
   private static let kind: MeshRecords.Kind = .kept("AbsentNames")
   /// With every address allocated, a record has about 500 lines.

@@ -3,11 +3,12 @@ import Networking
 import Primitives
 import Transport
 
-/// Decides which nodes may link to this one, after they have proved who they are, or that they know the join secret or a token.
+/// Decides whether another node may link to this one, after that node has proved its identity, or that it knows the join secret
+/// or a token.
 ///
-/// A certificate identifies a node, but does not show that it belongs to the cluster: it stays good after its node was
-/// forgotten. Neither secret nor token gives away a name that is in use: its holder could otherwise take the place of a dead
-/// node.
+/// No such proof is enough by itself. A certificate stays valid after the cluster has forgotten its node, so the node must also
+/// still be a member. The join secret or a token does not admit a node under a name that is in use, or else whoever has one
+/// could take the place of a dead node.
 struct LinkAdmission {
   /// Nodes that the cluster file names.
   var listed: Set<NodeName>

@@ -3,11 +3,12 @@ import Glibc
 import Networking
 import Primitives
 
-/// The start of a node that systemd runs. Nobody watches a boot, so such a node waits for what it lacks, and tries again.
+/// The start-up of a node that systemd runs. Nobody watches a boot, so such a node waits for what is missing, and retries.
 ///
-/// systemd restarts a failed process at once, and gives up after a few attempts, which is right only for crashes. So a failed
-/// start leaves its reason in the descriptor store, and the process that finds it there pauses first. `systemctl start` thus
-/// always reports an attempt that was made after it was typed.
+/// systemd restarts a failed process at once and gives up after a few attempts, which suits only crashes. So a process that
+/// fails to start leaves the reason in the file descriptor store, and the next process pauses if it finds a reason there.
+/// Because the pause comes before an attempt and not after it, `systemctl start` always reports an attempt that was made after
+/// the command was typed.
 public enum ServiceStart {
   public static let isUnderSystemd: Bool = getenv("NOTIFY_SOCKET") != nil
 

@@ -1,10 +1,11 @@
 import Glibc
 import Networking
 
-/// Links from the data directory to the files in `access-logs`, for log shippers that read them where earlier versions wrote them.
+/// Creates symbolic links from the data directory to the files in `access-logs`, for log shippers that still read the paths
+/// that earlier versions wrote to.
 ///
-/// Whoever may write configuration chooses the names, and the presence of some files in the data directory means something to the
-/// node. So only names that look like a log's get a link.
+/// Anybody who may write configuration can choose a log's name, and the mere presence of certain files in the data directory
+/// changes the node's behaviour. So only a name that looks like the name of a log gets a link.
 struct AccessLogLinks: Sendable {
   static let folder: String = "access-logs"
   private static let logEndings: [String] = [".log", ".txt", ".out", ".json", ".jsonl", ".ndjson"]

@@ -3,8 +3,9 @@ import Primitives
 
 /// Chooses a replacement for an address that the host has lost.
 ///
-/// A node takes its gateways along, so it stays in the subnet that its operator chose. While a VPN is down, the host's other
-/// networks would get to see what was meant for the VPN.
+/// A node's gateways move to the new address too. An address in another network could expose them: while a VPN is down, the
+/// host's other networks would reach what was meant only for the VPN. So the replacement must be in the subnet that the
+/// operator chose.
 enum AddressChoice {
   /// A host that gets no lease gives itself such an address, on any interface.
   private static let linkLocal: AddressBlock? = AddressBlock("169.254.0.0/16")

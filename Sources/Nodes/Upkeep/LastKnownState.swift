@@ -6,8 +6,9 @@ import Primitives
 
 /// Saves what this node needs to serve alone after a restart: the control state and the other nodes' registry entries.
 ///
-/// Of the control state what was applied since is written, and the whole only when that has grown as large: a change costs the disk what
-/// it changes. A storm of changes costs one write for each pause.
+/// A save normally appends only the Raft entries that were applied since the last save. Once the saved entries exceed both the
+/// size of the last snapshot and `entryBytesMin`, a new snapshot replaces them. Disk writes therefore grow with the changes,
+/// not with the state. A pause follows each save, so that a burst of changes is saved together.
 actor LastKnownState: NodeComponent {
   nonisolated var startPhase: StartPhase { .accepting }
   private let cluster: ClusterRuntime

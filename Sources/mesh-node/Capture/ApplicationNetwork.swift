@@ -5,11 +5,11 @@ import Glibc
 import Networking
 import Synchronization
 
-/// A network namespace in which every connection of an application, and every DNS query, gets to the node: a container's, or a new
-/// one with nothing but a loopback interface, for which no privilege is needed.
+/// A network namespace in which all connections and DNS queries of an application are redirected to the node. The namespace is
+/// either a container's, or a new one that has only a loopback interface and needs no privilege to create.
 ///
-/// This process goes into that network, too. It hands the node the sockets at which the calls arrive, and others to call the application
-/// by.
+/// The node runs outside the namespace, so this process enters it and creates sockets there for the node: listeners at which
+/// the captured calls arrive, and sockets with which the node connects to the application.
 final class ApplicationNetwork {
   /// The name of the Unix socket from which the node gets sockets inside this namespace.
   let name: String

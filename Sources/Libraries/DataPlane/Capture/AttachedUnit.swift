@@ -1,11 +1,12 @@
 import Primitives
 
-/// A systemd unit that is a workload, and the files that make it one.
+/// A systemd unit that is attached to the mesh as a workload, and the files that attach it.
 ///
-/// The service moves into a slice of its own, below the one it had. Its own control group is new at each start; the slice's stays, so
-/// rules are in place before the first process runs, and hold over restarts of the service while the node is away.
+/// Capture rules match a cgroup, but systemd makes a new cgroup each time a service starts. So the service moves into a slice
+/// of its own, below its former slice, and the rules match the slice's cgroup, which stays. The rules are then in place before
+/// the first process runs, and still apply if the service restarts while the node is down.
 ///
-/// The registration of a socket or timer lasts as long as that unit is active, whether its service runs or not.
+/// A socket or timer unit stays registered as long as that unit is active, whether or not its service runs.
 public struct AttachedUnit: Hashable, Sendable {
   private static let optionsDirectory = "/etc/mesh/workloads"
   static let unitsDirectory = "/etc/systemd/system"

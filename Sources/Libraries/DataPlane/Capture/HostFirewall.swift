@@ -1,10 +1,11 @@
 import Glibc
 import Networking
 
-/// One node's tables and routes on its host.
+/// One node's nftables tables and routes on its host.
 ///
-/// The owned table's socket lies in the descriptor store. Under systemd the table therefore outlives a crash, and callers wait in the
-/// stored listeners' queues; it goes by itself when the service has stopped for good.
+/// The kernel deletes a process-owned table when the owner's netlink socket closes, which would stop capture at a crash. So the
+/// node keeps that socket in systemd's file descriptor store. The table then outlives a crash, and callers wait in the accept
+/// queues of the stored listeners. The kernel deletes the table once the service has stopped for good.
 public final class HostFirewall {
   private let nftables: Nftables
   /// The name of the process-owned table, and of its netlink socket in the file descriptor store.

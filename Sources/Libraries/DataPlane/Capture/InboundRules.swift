@@ -78,10 +78,11 @@ struct InboundScope: Hashable, Sendable {
 
   var looksAtSockets: Bool { ports.isEmpty }
 
-  /// Matches for all packets that the rules of these scopes can concern, the reinjected SYNs among them.
+  /// Returns the match expressions for every packet that the rules of these scopes may apply to, including reinjected SYNs.
   ///
-  /// At a declared port that is every packet from another host, whatever conntrack says: STRICT also ends open connections, and
-  /// the ACK of a SYN cookie has to find the node's listener.
+  /// For most ports only new connections matter. At a declared port, every packet from another host matches, whatever its
+  /// conntrack state: STRICT mode also ends open connections, and the ACK that answers a SYN cookie must reach the node's
+  /// listener.
   static func packets(of scopes: [InboundScope]) -> [String] {
     let declared = Set(scopes.flatMap(\.ports)).sorted()
     return [Rule.newConnection] + (declared.isEmpty ? [] : ["iif != \"lo\" tcp dport \(Rule.set(declared))"])
@@ -115,9 +116,12 @@ struct InboundScope: Hashable, Sendable {
 
 /// The rules that redirect connections from other hosts to the node's transparent listeners.
 ///
-/// TPROXY in the prerouting hook misses two kinds. With `bridge-nf-call-iptables` a bridge runs that hook itself, and the kernel forgets
-/// the chosen socket afterwards. And DNAT to a captured port comes later. So the input hook reinjects the SYN of these through
-/// loopback, where TPROXY works; the connection's further packets find its socket by their addresses.
+/// TPROXY in the prerouting hook misses two kinds of connection:
+/// - With `bridge-nf-call-iptables`, a bridge runs the hook itself, and the kernel forgets the chosen socket afterwards.
+/// - DNAT to a captured port happens only after the TPROXY rule has run.
+///
+/// So the input hook reinjects the SYN of such a connection through loopback, where TPROXY works. The connection's later
+/// packets find its socket by their addresses.
 struct InboundRules: Sendable {
   /// Tags the packets that TPROXY has captured. The socket cannot show that, as an application's may be transparent too.
   static let capturedPriority: String = "6d65:7305"

@@ -1,7 +1,8 @@
-/// Tracks the DNS queries of each workload in a conntrack zone of its own.
+/// Tracks the DNS queries of each workload in a separate conntrack zone.
 ///
-/// NAT rules see only the first packet of a conntrack entry, and the entry of a query outlives its socket. In one zone, a query from a
-/// port that another program has just used would go where that program's went: past the node, or to another workload's port.
+/// NAT rules see only the first packet of a conntrack entry, and a query's entry outlives its socket. In a shared zone, a query
+/// from a source port that another program has just used would match that program's entry. The query would then bypass the
+/// node, or arrive at another workload's DNS port.
 struct QueryZones {
   /// The process groups. The first matching group applies.
   let groups: [HoldRules.Group]

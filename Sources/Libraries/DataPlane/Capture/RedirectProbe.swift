@@ -2,10 +2,10 @@ import CLinux
 import Glibc
 import Networking
 
-/// Makes a real connection that is redirected to loopback, to find out whether a firewall stops captured calls.
+/// Finds out whether a firewall blocks captured calls, by making a real connection that is redirected to loopback.
 ///
-/// The output hook sees such a packet with a loopback destination, but with the interface of its original route: neither the rule that
-/// allows the original destination nor the usual one for `lo` matches it.
+/// The output hook sees a redirected packet with a loopback destination, but with the interface of the packet's original route.
+/// So the packet matches neither a firewall rule that allows the original destination nor the usual rule that allows `lo`.
 public struct RedirectProbe: Sendable {
   /// Probes documentation addresses (RFC 5737, RFC 3849); no packet leaves the host. There are two, in case one is on an
   /// interface with its own rules. Without a default route, it tries a virtual address, then loopback.

@@ -1,7 +1,7 @@
 /// An nftables rules file, either saved from `nft list ruleset` or written by hand.
 ///
-/// nft loads a file in one transaction. The mesh's tables name control groups that do not exist at boot, so they would take the whole
-/// firewall with them.
+/// A saved file may contain the mesh's tables, which name cgroups that do not exist at boot. nft loads a file in one
+/// transaction, so those tables would keep the whole firewall from loading. This type separates them from the rest of the file.
 public struct SavedRuleset: Sendable {
   /// The names of the mesh's tables in it.
   public private(set) var meshTables: [String] = []

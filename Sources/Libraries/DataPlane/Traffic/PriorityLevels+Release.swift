@@ -3,9 +3,10 @@ import SnapshotModel
 
 extension PriorityLevels {
   /// Builds levels for a release's primary and canary, each with its share of the load, so that picking needs no extra step. If
-  /// one side has no usable endpoint, the other gets its share.
+  /// one side has no usable endpoint, the other side gets its share.
   ///
-  /// The canary's levels come first: a hash that leads to the canary still does at a greater weight.
+  /// The canary's levels come first, so that a hash that selects the canary still selects it after the canary's weight has
+  /// grown.
   init(
     _ endpoints: [Endpoint], _ hosts: [SharedHost], canaryWeight: Int, minHealthPercent: Int,
     warmup: LoadBalancerPolicy.Warmup?, at now: Instant

@@ -1,8 +1,8 @@
 import HTTPCodec
 
-/// A request as the decisions see it: ranges over the bytes of its head, so that reading copies nothing.
+/// A request as routing and authorization read it: ranges over the bytes of its head, so that reading copies nothing.
 ///
-/// All ranges index the span that `withBytes` gives. What is seen here is canonical: the same bytes are authorised,
+/// All ranges index the span that `withBytes` provides. The request is already canonical, so the same bytes are authorised,
 /// routed, logged and forwarded.
 public protocol RequestView {
   func withBytes<Result>(_ body: (Span<UInt8>) -> Result) -> Result

@@ -2,10 +2,11 @@ import Inspection
 import Primitives
 import Telemetry
 
-/// A node's counts per caller-service pair: totals for the last ten minutes, and per time step during a trial.
+/// A node's counts for each pair of caller and service: totals for the last ten minutes, and counts per time step during a
+/// trial.
 ///
-/// Steps are counted from the moment at which the node learns of the trial, by its monotonic clock. So no step mixes requests from
-/// before and after the change, and wall clocks do not matter.
+/// A trial's steps begin when the node learns of the trial, and are timed by the node's monotonic clock. So no step mixes
+/// requests from before and after the configuration change, and differences between wall clocks do not matter.
 public struct TrialCounters: Sendable {
   private struct Counts: Sendable {
     var requests: UInt32 = 0
@@ -91,10 +92,11 @@ public struct TrialCounters: Sendable {
 
   // MARK: Counting
 
-  /// Counts calls that have ended in the same way.
+  /// Counts `number` calls that have ended with the same result.
   ///
-  /// A refusal is a failure, whoever chose it: a new route may lead a trial node's calls to a policy of another node, and an
-  /// application's own 403 are as frequent in the baseline.
+  /// A refusal counts as a failure, whoever refused the call, because a new route may lead a trial node's calls to a policy on
+  /// another node. An application's own 403 responses do not distort the comparison, since they are just as frequent in the
+  /// baseline.
   public mutating func count(
     _ number: UInt64, _ result: CallResult, taking durations: DurationCounts = DurationCounts(), of pair: TrialPair,
     at now: Instant

@@ -13,10 +13,10 @@ public struct SPIFFEBundle: Hashable, Sendable {
   /// The refresh interval that the trust domain suggests, not validated.
   public let refreshHint: Duration?
 
-  /// Reads a JWK set.
+  /// Parses a JWK set.
   ///
-  /// Keys of unknown use, type or form are left out, as the standard wants. A key that claims to be an X.509 CA and is not
-  /// refuses the whole bundle: half of a bundle is a bundle that nobody published.
+  /// Keys of an unknown use, type or form are ignored, as the standard requires. But if a key claims to be an X.509 CA and is
+  /// not one, the whole bundle is rejected: the remaining keys would form a bundle that the trust domain never published.
   public init(parsing bytes: [UInt8]) throws(SPIFFEBundleError) {
     let document: JSONValue
     do throws(JSONError) {

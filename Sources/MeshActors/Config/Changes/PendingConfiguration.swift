@@ -1,9 +1,10 @@
 import Consensus
 
-/// The predicted configuration once the proposed changes still in flight are applied.
+/// Predicts the configuration that results once the changes still in flight are applied.
 ///
-/// So a change need not wait for the one before it: it is decided on what that one leads to, and its entry names the revision
-/// that is foreseen. Should anything come out otherwise, the log refuses it.
+/// With the prediction, a change need not wait until the previous change is committed. The change is validated against the
+/// predicted state, and its log entry names the predicted revision. If the prediction turns out to be wrong, the entry is
+/// rejected when it is applied.
 struct PendingConfiguration {
   private var state: ControlState?
   private var underWay = 0

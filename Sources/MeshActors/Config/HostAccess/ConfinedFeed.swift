@@ -6,8 +6,8 @@ import SnapshotModel
 
 /// Filters objects on their way to the compiler, disabling each use of host resources that the cluster file does not allow.
 ///
-/// Validation does not suffice: objects may be older than the rules, come back by a rollback, or have passed another node's
-/// file.
+/// Validating an object when it is written is not enough. The object may be older than the rules, may have been restored by a
+/// rollback, or may have been validated against another node's cluster file.
 public struct ConfinedFeed: Sendable {
   public private(set) var rules: HostConfinement
   /// The unmodified stored objects of the kinds that can refer to host resources.

@@ -6,11 +6,15 @@ import Networking
 import Proxy
 import SnapshotModel
 
-/// The addresses that the node's own clients may call for an object: ACME and name servers, OpenID providers, and the servers
-/// of key sets and modules.
+/// Decides which addresses the node itself may call on behalf of a configuration object. Such calls go to ACME servers, name
+/// servers, OpenID providers, and the servers of key sets and modules.
 ///
-/// No object leads them to loopback, the link or a metadata service, and a confined one not to a node either. The cluster file
-/// makes the exceptions.
+/// An object's author must not be able to reach internal services through the node. So loopback, link-local and metadata
+/// service addresses are refused. For a confined object the addresses of nodes are refused too, except for the web ports of
+/// gateways.
+///
+/// The cluster file can exempt hosts. A ClusterIssuer, or an issuer whose namespace may use local endpoints, may also call its
+/// own server at any address.
 public struct EgressAllowlist: Sendable {
   /// The gateway ports that confined objects may call, since a provider or a team's own site may lie behind them.
   private static let webPorts: Set<UInt16> = [80, 443]

@@ -3,11 +3,11 @@ import Glibc
 import Networking
 import Primitives
 
-/// A health probe that runs a command and passes on exit code 0 (Kubernetes, `exec` probes).
+/// A health probe that runs a command, and succeeds if the exit code is 0 (Kubernetes, `exec` probes).
 ///
-/// It runs as the node's user, or with the rights that the check names, without the node's descriptors, as the leader of a
-/// process group of its own. What it leaves behind is killed with it, at its end or when its time is over; of what it writes
-/// only the end is kept.
+/// The command runs as the node's user, or as the user and group that the check names, and inherits none of the node's file
+/// descriptors. The command leads a new process group. When the command exits or times out, the whole group is killed, so that
+/// its child processes do not stay behind. Only the end of the command's output is kept.
 package final class CommandProbe: EventHandler {
   private final class Watch: EventHandler {
     weak var probe: CommandProbe?

@@ -6,10 +6,11 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// The ports that a node opens for a snapshot.
+/// The listeners that a node opens for a snapshot.
 ///
-/// Workers share a port by SO_REUSEPORT. So the system would not refuse a second listener of this node at the same place: it
-/// would give each a part of the connections. Here the second one is refused.
+/// Workers share a port by `SO_REUSEPORT`. So if two different listeners of this node had the same address, the kernel would
+/// not refuse the second one, but would split the connections between both. The plan therefore detects such a conflict itself,
+/// and refuses the second listener.
 struct ListenerPlan {
   private(set) var listeners: [ProxyListener] = []
   /// The listeners that cannot be opened because another listener of this node has their address.

@@ -2,10 +2,12 @@ import Networking
 import Primitives
 import Transport
 
-/// Which outbound port belongs to which workload, over restarts of the node.
+/// Assigns outbound ports to workloads, and remembers the assignments across restarts of the node.
 ///
-/// Whoever calls through a port speaks as its workload, and an application is told its port once, when it starts. So a port
-/// goes back only to the workload that had it. Others get it when no port is left that nobody had, the longest gone first.
+/// An outbound port gives its callers a workload's identity, and an application learns its port only when it starts. So a
+/// returning workload gets its old port back, and a new workload gets a port that has no recorded owner. When no such port is
+/// left within `WorkloadLimits.outboundPortSpan`, a new workload gets the port whose owner has been gone longest. Ports above
+/// that span are the last resort.
 public struct OutboundPorts: Sendable {
   /// The owner of a port. It includes the account, since the same name with another account is another caller.
   public struct Owner: Hashable, Sendable {

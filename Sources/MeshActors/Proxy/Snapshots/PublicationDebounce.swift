@@ -1,9 +1,9 @@
 import Primitives
 
-/// Debounces compilation: a single change is compiled at once, and a burst of changes together.
+/// Debounces compilation: a single change is compiled at once, and a burst of changes is compiled together.
 ///
-/// Every snapshot is a compile and a turn of each worker, on every node. Istio waits 100 ms for a burst to end before it pushes
-/// at all; here only what follows closely on another snapshot waits.
+/// On every node, each snapshot costs a compilation and an event loop turn of every worker. Istio delays every push by 100 ms
+/// to see whether a burst has ended. Here a snapshot is delayed only if it closely follows another snapshot.
 struct PublicationDebounce {
   /// The least time between the beginnings of two snapshots. Snapshots that take longer follow each other at once.
   static let interval: Duration = .milliseconds(5)

@@ -28,10 +28,11 @@ struct SecretCatalog: Sendable {
     Set(uses.authorities.map { RecordKey($0) } + [OperatorCA.secret]).filter { secrets[$0] != nil }
   }
 
-  /// The Secrets that a workload uses: those that its node may have, and those that need a wider grant.
+  /// Returns the Secrets that a workload uses, divided into those that its node may have and those that need a wider grant.
   ///
-  /// A worker node writes the labels of its workloads itself, and says which are gateways. So a Secret that depends on either
-  /// needs a grant for its whole namespace, under which the node may run any such workload.
+  /// A worker node sets the labels of its workloads itself, and declares which workloads are gateways, so neither claim can be
+  /// trusted. If a workload uses a Secret only because of such a claim, the node needs a grant for the Secret's whole
+  /// namespace. Under that grant the node could run any workload of the namespace anyway.
   func secrets(
     of workload: WorkloadRecord, hosts: [String], under grant: WorkerGrant?
   ) -> (granted: Set<RecordKey>, withheld: Set<RecordKey>) {

@@ -7,8 +7,9 @@ import Protobuf
 
 /// Signs and verifies JWT-SVIDs, which identify workloads where certificates cannot be used.
 ///
-/// Each control node signs for its own workloads and for those of worker nodes, with the key of its authority: who trusts the
-/// certificates of the mesh has the key already, and a node that is forgotten takes the tokens that it has signed with it.
+/// A control node signs tokens with its CA key, for its own workloads and for the workloads of worker nodes. Verifiers need no
+/// further key, because the mesh's trust bundle contains that CA. Removing the node from the cluster invalidates the tokens
+/// that the node has signed.
 struct TokenIssuer: Sendable {
   private let authority: NodeCA
   private let clock: WallClock

@@ -11,8 +11,12 @@ import WebAssembly
 
 /// Fetches and compiles the mesh's WebAssembly modules, and hands them to the proxy threads.
 ///
-/// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to
-/// the origin; when it fails, the next one does. Worker nodes give no copies, and get only those whose pull Secret they lack.
+/// A module is loaded from this node's disk, else from another node, else from its origin. To spare the origin, only the first
+/// live control node in name order fetches from there, and the other control nodes wait for its copy. If that node fails, the
+/// next one fetches. No control node waits longer than `ModuleLimits.peerWait`.
+///
+/// Worker nodes serve no copies. A worker node fetches from the origin itself, and asks a control node only for a module whose
+/// pull Secret the worker node lacks.
 public actor WasmModuleLoader {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem

@@ -1,11 +1,13 @@
 import Networking
 import Primitives
 
-/// The `--fail-closed` nftables rules for containers. No process owns them, so they persist while the mesh is down.
+/// The `--fail-closed` nftables rules for containers. No process owns the rules, so they persist while the mesh is down.
 ///
-/// An engine opens a container's ports before anybody can enter its network. So a gate on the host holds connections to every veth
-/// interface that it does not know, until each selected container has a seal in its own network. Both drop the SYN instead of
-/// refusing it: the client's next one finds the container captured.
+/// A container engine opens a container's ports before the mesh can enter the container's network namespace. Two tables close
+/// that gap. The `gate`, on the host, blocks connections to every veth interface that it has not admitted yet. A selected
+/// container is admitted once its own namespace has the `seal`, which allows only captured connections.
+///
+/// Both tables drop a SYN instead of rejecting it, so the client retransmits the SYN and then finds the container captured.
 public struct ContainerGuard: Sendable {
   private let tableName: String
   private let ports: [UInt16]

@@ -14,10 +14,11 @@ enum StepResult {
   init(_ refusal: Admission.Refusal?) { self = refusal.map(Self.refused) ?? .passed }
 }
 
-/// Runs the steps of one enforcement point after another for a request or connection (Envoy, "filter manager").
+/// Runs the admission steps of a request or connection, one enforcement point after another (Envoy, "filter manager").
 ///
-/// A subject gets its pipeline at the first point that has steps, and keeps it for its further requests. The subject's callbacks may
-/// begin the next request, so each is the last thing that a method does.
+/// The request or connection is called the subject. A subject gets its pipeline at the first enforcement point that has steps,
+/// and reuses the pipeline for later requests. A callback to the subject may begin the next request, so a method must do
+/// nothing more after such a callback.
 final class AdmissionPipeline {
   struct Cursor {
     /// The step that runs, and those after it.

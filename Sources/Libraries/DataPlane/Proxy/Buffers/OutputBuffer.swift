@@ -11,12 +11,13 @@ struct OutputBuffer {
   var pending: Int { bytes.count - sent }
   var isEmpty: Bool { sent == bytes.count }
 
-  /// Appends bytes of an HTTP/1 message's body, as a chunk where its head announced chunks (RFC 9112 7.1).
+  /// Appends part of an HTTP/1 message body, as a chunk if `chunked` is set (RFC 9112 7.1).
   ///
-  /// A long part goes out at once with the bytes before it, and only the rest that the socket does not take is copied. A failure
-  /// is left for `flush` to find.
+  /// Copying a long part costs more than writing it. So on a plaintext socket that is not blocked, a long part is written at
+  /// once, together with the pending bytes, and only what the socket does not take is copied. A write error is not reported
+  /// here; the next `flush` finds it.
   ///
-  /// - Returns: whether any byte went out.
+  /// - Returns: whether any byte was written to the socket.
   @discardableResult
   mutating func appendBody(_ body: UnsafeBufferPointer<UInt8>, chunked: Bool, to stream: borrowing ByteStream) -> Bool {
     guard body.count >= ProxyLimits.writeThroughBytes, !isBlocked, !stream.isTLS else {

@@ -2,10 +2,10 @@ import HTTPCodec
 import Networking
 import Traffic
 
-/// Envoy's `buffer` filter for one request: limits its body, and gives a body that comes in chunks a `content-length`.
+/// Envoy's `buffer` filter for one request: limits the size of the body, and gives a chunked body a `content-length`.
 ///
-/// Only a body without a length is held back, and only while the node has a place for it. Otherwise it goes on in chunks, and is
-/// cut at the limit.
+/// Only a chunked body is buffered, and only while the node's memory budget has room for it. Otherwise the body is forwarded in
+/// chunks, and the request fails once the body exceeds the limit.
 final class RequestBuffer {
   private unowned let exchange: Exchange
   private var limit = UInt64.max

@@ -11,10 +11,10 @@ enum DNSServers: Sendable {
   static let ofThisHost = DNSServers.file("/etc/resolv.conf")
 }
 
-/// Queries the host's current name servers. Use it only on its own event loop.
+/// Queries the host's current name servers. Use the client only on its own event loop.
 ///
-/// c-ares reads resolv.conf when a channel is made. A node may start before its host has a network, and hosts change theirs: when the
-/// file is another one, so is the channel.
+/// c-ares reads resolv.conf only when a channel is created, but the file may change later, for example if the node starts
+/// before its host has a network. So the client replaces its channel when the file has changed.
 final class DNSClient {
   private let loop: EventLoop
   private let servers: DNSServers

@@ -3,10 +3,13 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Decides whether Docker's DNS record wins when a container looks up a name that is also a mesh service.
+/// Decides whether Docker's DNS record wins when a container looks up a name that is also the name of a mesh service.
 ///
-/// It does where it means another container, as nearly every Compose project has a `db`. It also does where it means the container
-/// that asks: a server binds to its name, and a health check calls that name before the service has an endpoint.
+/// Docker's record wins in two cases:
+/// - The name belongs to another container that is not an endpoint of the service. Such clashes are common: nearly every
+///   Compose project has a `db`.
+/// - The name belongs to the container that asks. A server binds to its own name, and a health check calls that name before the
+///   service has an endpoint.
 struct EngineNames {
   /// The query timeout. Docker answers at once for its containers, but may wait for upstream servers for other names.
   private static let timeout: Duration = .seconds(1)

@@ -2,10 +2,11 @@ import Networking
 import Primitives
 import Traffic
 
-/// A DNS request on its way to name servers, byte for byte as the application has sent it.
+/// A DNS request that is forwarded to name servers exactly as the application sent it.
 ///
-/// The server that the application has chosen is asked alone, and whatever it says, or its silence, is the application's to deal
-/// with. Where that server is unknown or not there, the host's servers are asked in order, and the first useful response counts.
+/// If the application chose a server, only that server is asked, and the application has to deal with an error response or a
+/// timeout. If the chosen server is unknown or unreachable, the host's name servers are asked in order, and the first response
+/// that does not decline the query is returned.
 final class ForwardedRequest: TimerHandler {
   fileprivate let request: [UInt8]
   fileprivate let isDatagram: Bool

@@ -2,10 +2,11 @@ import Networking
 import Primitives
 import Synchronization
 
-/// Finds the addresses of names outside the mesh, on a loop of its own.
+/// Resolves names outside the mesh, on an event loop of its own.
 ///
-/// Answers are kept for as long as the name server says, within bounds, and so is the answer that there are no addresses; the last
-/// good one serves on while a newer question is on its way or gets no answer, which is tried again after a moment.
+/// Answers, including negative ones, are cached for their TTL, within a minimum and a maximum. After an answer expires, its
+/// addresses are still served while the new query is in flight, and also if that query gets no answer. An unanswered query may
+/// be repeated after `ProxyLimits.unresolvedFor`.
 final class Resolver: Sendable {
   typealias Answer = @Sendable ([IPAddress]) -> Void
 

@@ -2,10 +2,11 @@ import HTTP2
 import HTTPCodec
 import Primitives
 
-/// The client's side of one request: an HTTP/1 connection for the length of that request, or an HTTP/2 stream. The exchange pulls
-/// the request body from it as buffer space allows, and hands it the response.
+/// The client's side of one request: an HTTP/2 stream, or an HTTP/1 connection for the duration of that request. The exchange
+/// pulls the request body from the downstream as buffer space allows, and hands it the response.
 ///
-/// All calls come on the worker's thread. Only long parts of a body are on the wire before `flush`, and nothing needs to be after it.
+/// All calls are made on the worker's thread. Output is buffered until `flush`, except that long parts of a body may be written
+/// at once. The write may also happen after `flush` has returned, for example at the end of the event loop's turn.
 protocol Downstream: AnyObject {
   /// The next event of the request's body. Data is handed to `Exchange.requestBody` before this returns.
   func nextBodyEvent() throws(MessageError) -> BodyEvent

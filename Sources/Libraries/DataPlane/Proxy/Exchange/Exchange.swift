@@ -6,10 +6,12 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// One request from its head to its log line. A client's connection or stream owns one and uses it for request after request.
+/// One HTTP request, from its parsed head to its access log entry. A client's connection or stream owns one exchange, and
+/// reuses it for successive requests.
 ///
-/// Only this file can change where a request goes and how far it has come; its sections follow the request's path. Features read the
-/// exchange and return decisions. As in Envoy, they may edit `head` and note what happened in `info`.
+/// Only this file can change a request's destination and phase. The file's sections are in the order in which a request passes
+/// them. Features in other files read the exchange and return decisions. As in Envoy, they may also edit `head`, and record
+/// what happened in `info`.
 final class Exchange: UpstreamObserver, TimerHandler {
   let worker: Worker
   let caller: DownstreamConnectionInfo

@@ -18,10 +18,10 @@ extension FilterChainOwner {
   var routedRequest: Exchange? { nil }
 }
 
-/// The filters of one stream. A request passes them in their order, its response in the opposite one.
+/// The filters of one stream. The request passes the filters in order, and the response passes them in reverse order.
 ///
-/// Filters run only at the end of a turn of the loop, and the owner is called only between them. So no VM is entered twice, and a
-/// message that arrives in one piece is seen in one piece.
+/// Filters run only at the end of an event loop turn, and the chain never calls its owner while a filter runs. So no VM is
+/// re-entered, and a filter sees a message in one piece if the message arrived in one piece.
 final class FilterChain: TurnHandler {
   enum Interruption {
     case reply(Admission.Refusal)

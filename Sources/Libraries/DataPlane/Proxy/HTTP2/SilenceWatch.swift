@@ -1,10 +1,14 @@
 import Primitives
 import SnapshotModel
 
-/// Decides when the peer of an HTTP/2 connection gets a PING, and when it has missed one. Any bytes count as the answer.
+/// Decides when to send a PING on an HTTP/2 connection, and when the peer has failed to answer. Any bytes count as an answer.
 ///
-/// An application gets only the operator's pings: it may be too busy to answer, or take them for an attack (gRPC, `too_many_pings`).
-/// Towards another site, one connection cannot tell a short pause from a failure, so the borders' news decides.
+/// An application may be too busy to answer a PING, or may take PINGs for an attack (gRPC, `too_many_pings`). So an application
+/// gets PINGs only if the operator has configured `http2KeepAlive`.
+///
+/// A connection to another site gets PINGs by default, but one connection cannot tell a short pause from a failure. So the
+/// borders, which carry the traffic between sites, report when a path has changed or a peer is gone, and such a report sets a
+/// new deadline for the answer.
 struct SilenceWatch: Sendable {
   /// The reason for a liveness check.
   enum Cause: Sendable {

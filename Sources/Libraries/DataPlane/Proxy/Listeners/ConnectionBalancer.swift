@@ -2,9 +2,10 @@ import Synchronization
 
 /// Spreads one listener's connections over the workers.
 ///
-/// The kernel chooses the worker by a hash of the addresses (`SO_REUSEPORT`). That is even for thousands of short connections and
-/// uneven for a few long ones, as those of HTTP/2 between nodes are: two of two may land on one worker. So a worker with more than
-/// its share hands a new connection to the one with the fewest (Envoy, `ConnectionBalanceConfig.ExactBalance`).
+/// The kernel chooses a worker by a hash of the addresses (`SO_REUSEPORT`). That spreads thousands of short connections evenly,
+/// but not a few long ones, such as the HTTP/2 connections between nodes: if there are two, both may land on one worker. So a
+/// worker that has more than its share hands a new connection to the worker that has the fewest (Envoy,
+/// `ConnectionBalanceConfig.ExactBalance`).
 final class ConnectionBalancer: Sendable {
   private final class Count: Sendable { let open = Atomic<Int>(0) }
   private let counts: [Count]

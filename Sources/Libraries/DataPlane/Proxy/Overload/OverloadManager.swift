@@ -12,10 +12,10 @@ public enum MemoryPressure: Sendable {
   case exhausted
 }
 
-/// Protects an overloaded node by deciding when to reject new connections and requests. All workers share it, and a request reads
-/// only one number.
+/// Protects an overloaded node by deciding when to reject new connections and requests.
 ///
-/// Steps as in Envoy's overload manager (`stop_accepting_connections`, `stop_accepting_requests`, `disable_http_keepalive`).
+/// All workers share one manager, and a request only reads the atomic `level`. The levels follow the actions of Envoy's
+/// overload manager (`stop_accepting_connections`, `stop_accepting_requests`, `disable_http_keepalive`).
 final class OverloadManager: Sendable {
   /// The overload level. Each level also takes the actions of the lower ones.
   enum Level: Int, Comparable {

@@ -1,10 +1,10 @@
 import Glibc
 import Primitives
 
-/// The bytes that the kernel holds for the sockets of this process.
+/// Measures the kernel memory that the sockets of this process use.
 ///
-/// No file of the kernel has that sum: control groups and networks count other programs, too. So each socket is asked, but only
-/// when the sum of the whole host is large enough to matter.
+/// The kernel reports no such sum: the totals of a cgroup or a network namespace include other programs. So each socket is
+/// queried separately. That is expensive, and is done only when the total of the whole host is large enough to matter.
 struct SocketMemory: Sendable {
   /// `SO_MEMINFO`, and the indices of the received, reserved and queued bytes in its result.
   private static let memoryOption: Int32 = 55

@@ -1,10 +1,12 @@
 import HTTPCodec
 import SnapshotModel
 
-/// A gateway's server of mode AUTO_PASSTHROUGH: the client's mutual TLS goes on, unread, to the mesh port of an endpoint's node.
+/// A Gateway server in AUTO_PASSTHROUGH mode, which relays the client's mutual TLS, without terminating it, to the mesh port of
+/// an endpoint's node.
 ///
-/// The gateway cannot verify the client, so the bytes never go to an application or to a server outside the mesh, and never
-/// under the gateway's identity (CVE-2021-31921). That holds for a workload of the gateway's own node, too.
+/// The gateway cannot authenticate the client. So the connection never goes directly to an application or to a server outside
+/// the mesh, and never uses the gateway's identity (CVE-2021-31921). Even a connection to a workload on the gateway's own node
+/// goes through the mesh port.
 enum AutoPassthrough {
   /// The protocols (ALPN) by which Istio recognizes its own mutual TLS.
   private static let protocols = ["istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2"]

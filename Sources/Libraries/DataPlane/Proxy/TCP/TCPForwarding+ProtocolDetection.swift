@@ -5,14 +5,18 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// The protocol inside an opaque connection (Istio, protocol selection).
+// Detects the protocol inside a TCP connection (Istio, protocol selection).
 //
-// On a port that is declared to speak HTTP, the client speaks first: nobody is called before its request has a route. Without a
-// declaration that is found out without making anybody wait: the server is called at once, what it says passes at once, and
-// whoever speaks first decides. A client that begins with a request is served as any other client of HTTP, on both kinds of
-// port; everything else, TLS too, is relayed as it is.
+// On a port that is declared as HTTP, the proxy waits for the client's first bytes, so that a request is routed before any
+// server is contacted. On an undeclared port, waiting would stall protocols in which the server speaks first. So the proxy
+// connects at once, and the first bytes from either side decide.
 //
-// Only a client that sends the beginning of a request line, and then waits for an answer to that, is not heard by its server.
+// On both kinds of port, the connection is served as HTTP if the client begins with an HTTP request. If the client sends
+// anything else, including TLS, or the server speaks first, the bytes are relayed unchanged. A server's HTTP/2 preface does not
+// count as speaking first.
+//
+// Known limit: if a client sends only the start of an HTTP request line and then waits for a reply, the server does not get
+// those bytes, unless `protocolDetectionTimeout` is set and expires.
 extension TCPForwarding {
   /// The declared protocol of the port.
   private var declaration: PortProtocol {

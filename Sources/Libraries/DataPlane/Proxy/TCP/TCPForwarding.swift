@@ -6,11 +6,12 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// One accepted opaque connection and the one made for it, in order: identify, authorise, route, pick, connect, relay, record.
+/// Forwards one accepted TCP connection to an upstream connection. The steps are: identify, authorise, route, pick, connect,
+/// relay, record.
 ///
-/// Nothing of the client's bytes leaves before the connection is allowed and its other end is there, so connecting may be
-/// tried at several endpoints. Where no server name is needed the other end is called at once: a server that speaks first
-/// is never waited for.
+/// No byte from the client is forwarded until the connection is authorised and the upstream is connected, so several endpoints
+/// can safely be tried. Unless the route depends on the TLS server name or the port is declared as HTTP, the upstream is
+/// connected without waiting for the client's bytes. Protocols in which the server speaks first are therefore not delayed.
 final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver, TCPRelayObserver, TimerHandler {
   enum Phase: Equatable {
     case peeking

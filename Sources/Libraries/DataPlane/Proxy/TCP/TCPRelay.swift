@@ -10,12 +10,13 @@ protocol TCPRelayObserver: AnyObject {
   func relayEnded(_ ending: TCPRelay.Ending)
 }
 
-/// Moves bytes between two ends in both directions, each at the pace of its receiver.
+/// Relays bytes between two ends in both directions, each direction at the pace of its receiver.
 ///
-/// What is held is bounded: bytes that a receiver does not take at once, at most one buffer for each direction, and none
-/// while a connection is idle. A byte that arrives leaves in the same turn.
+/// Bytes are forwarded in the event loop turn in which they are read. The relay keeps only the bytes that a receiver does not
+/// take at once: at most one buffer for each direction, and none while the connection is idle.
 ///
-/// A reset keeps its place in the stream: the other end is reset once it has all that came before.
+/// A reset does not overtake data. If one end resets, the other end is reset only after it has received the earlier bytes, or
+/// has made no progress for `ProxyLimits.deliveryAfterReset`.
 final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   enum Ending: Equatable {
     case finished

@@ -3,10 +3,11 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// CONNECT-UDP (RFC 9298), by which a gateway hands a flow to the node of a workload.
+/// CONNECT-UDP (RFC 9298), by which a gateway forwards a UDP flow to the node of a workload.
 ///
-/// Its connections have server names of their own. So datagrams do not wait behind bulk transfers, and a node that knows no UDP refuses
-/// the connection, where it would pass the request to the application's TCP port.
+/// CONNECT-UDP uses separate connections, with TLS server names of their own, for two reasons. Datagrams do not wait behind
+/// bulk transfers. And a node without UDP support refuses such a connection, whereas on a shared connection it would pass the
+/// request to the application's TCP port.
 enum ConnectUDP {
   static let token = "connect-udp"
   static let capsuleProtocol = HeaderName("capsule-protocol").flatMap { HeaderLine($0, Array("?1".utf8)) }

@@ -5,8 +5,8 @@ import Traffic
 
 /// A UDP session between one client and one endpoint, at a gateway or at the application's node.
 ///
-/// A flow is carried as an opaque connection whose bytes are capsules. So it is admitted, balanced, counted and logged as one, and
-/// between two nodes its bytes are those of CONNECT-UDP.
+/// A flow is carried by a `TCPForwarding` whose byte stream consists of datagram capsules. So a flow is admitted, balanced,
+/// counted and logged like a TCP connection. Between two nodes, that byte stream is the content of a CONNECT-UDP request.
 final class UDPFlow: TimerHandler {
   private enum Phase {
     case open

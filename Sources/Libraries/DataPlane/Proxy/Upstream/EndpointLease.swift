@@ -3,11 +3,12 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// What one call holds of a cluster: the endpoint of its attempt, and its counts in the balancer and the circuit breakers.
-/// Requests, TCP connections, UDP flows and the proxy's own calls each have one.
+/// The resources that one call holds in an upstream cluster: the endpoint of the current attempt, and the call's counts in the
+/// load balancer and the circuit breakers. Each request, TCP connection, UDP flow and call of the proxy itself has one lease.
 ///
-/// An attempt goes through `bind`, `pick`, `acquire`, `beginAttempt`, `report` and `release`. The lease gives back only what it
-/// holds, so every way in which a call ends may release it. The owner decides whether another attempt follows.
+/// An attempt goes through `bind`, `pick`, `acquire`, `beginAttempt`, `report` and `release`. `release` gives back only what
+/// the lease still holds, so every code path that ends a call may safely call it. The lease's owner decides whether another
+/// attempt follows.
 struct EndpointLease {
   /// What the circuit breakers count the call as.
   enum Share {

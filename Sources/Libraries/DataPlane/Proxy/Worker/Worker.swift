@@ -6,12 +6,14 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// One thread of the data plane with everything it needs: listeners, connections, pools, balancers, counters.
+/// One thread of the data plane, with its listeners, connections, pools, load balancers and counters.
 ///
-/// Nothing here is shared with another thread but the immutable state; there is no lock on the way of a request.
+/// Only this worker's thread uses its properties. Some of them refer to objects that all workers share: the immutable `state`,
+/// `resolver`, `sharedLogins`, `peerTable`, `portOwners`, and those marked as shared. An ordinary request takes no lock; see
+/// ARCHITECTURE.md, Threads, for exceptions.
 ///
-/// Never refer to it weakly: that gives it a side table, and every count of its references takes the slow path from then on. Timers
-/// may hold it, as its loop drops them when it stops.
+/// Never hold a weak reference to a worker. A weak reference gives the object a side table, and every later retain and release
+/// then takes the slow path. Timers may hold a worker strongly, because the event loop drops its timers when it stops.
 final class Worker: TurnHandler {
   let loop: EventLoop
   let index: Int

@@ -3,7 +3,7 @@ import Telemetry
 
 /// One request as one node saw it, or one opaque connection.
 ///
-/// Nodes tell them each other: whatever is added later is optional.
+/// Nodes of different versions exchange these records, so every new property must be optional.
 public struct PastRequest: Hashable, Sendable, Codable {
   public enum Side: String, Hashable, Sendable, Codable {
     /// The calling workload runs on this node.

@@ -1,7 +1,8 @@
-/// One global budget at its owner node, which grants quota to the other nodes in batches.
+/// The budget of one global rate limit, kept at its owner node, which grants quota to the other nodes in batches.
 ///
-/// Counts that nodes tell each other come too late for a limit, and equal parts leave out whoever gets the load; what is lent is exact
-/// wherever the load is.
+/// If nodes only exchanged their counts, the counts would arrive too late to enforce the limit. If each node had an equal
+/// share, a node that gets most of the load would run out early. Granting quota on demand keeps the limit exact, however the
+/// load is spread.
 public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
   public enum Answer: Sendable, Hashable {
     case loan(RateLimitLoan)

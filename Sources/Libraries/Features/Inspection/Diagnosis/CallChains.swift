@@ -1,10 +1,12 @@
 import Telemetry
 import Traffic
 
-/// Relates the findings of a service to those of the services that it calls.
+/// Relates the findings of a service to the findings of the services that it calls.
 ///
-/// Only the failed requests show that one fault follows from another. Counts can merely rule that out, so a dependency that
-/// they do not rule out is a suspect: it is listed first, and no cause is claimed.
+/// Call counts cannot prove that a dependency's fault caused its caller's fault; they can only rule that out. A dependency is
+/// therefore named as the cause only if the trails of failed requests lead to it. Otherwise a dependency that is not ruled out
+/// is a suspect: it is listed first, but no cause is claimed. Gateways need no trails, because a gateway's requests are the
+/// very calls that it makes.
 struct CallChains {
   private(set) var findings: [CallFinding]
   private let circumstances: CallCircumstances

@@ -39,10 +39,11 @@ struct FaultScope: Hashable, Sendable {
 }
 
 extension FaultScope {
-  /// Finds the smallest part that explains the failures; nil where they are spread over all calls.
+  /// Finds the smallest scope that explains the failures; nil if the failures are spread over all calls.
   ///
-  /// Each dimension is split into its worse and its better values. A split scores the evidence that the two differ, less the
-  /// logarithm of the number of such splits, so one node explains better than the three replicas on it (minimum description length).
+  /// The values of each dimension are split into a worse and a better group. A split's score is the evidence that the two
+  /// groups differ, minus the logarithm of the number of possible splits of that size (minimum description length). So one
+  /// failing node is a better explanation than the three replicas on that node.
   init?(explaining calls: [(source: CallSource, tally: Tally)]) {
     let splits = Dimension.allCases.compactMap { Self.bestSplit(of: calls, by: $0) }
     guard let best = splits.max(by: { $0.score < $1.score }), best.score >= Tally.notableEvidence else { return nil }

@@ -1,10 +1,13 @@
 import Primitives
 import Telemetry
 
-/// Finds the calls without an identity that were made before their callers joined the mesh. Servers are adopted first, so their
-/// records begin with such calls, and a policy that admitted them would admit everybody.
+/// Finds the recorded calls that have no identity only because their callers had not joined the mesh yet.
 ///
-/// An address has joined when a workload was attached there, or has first called with its identity, after the address's last plain call.
+/// Servers are usually attached before their callers, so a server's record begins with plaintext calls. A policy that admitted
+/// those calls would admit everybody.
+///
+/// A source address counts as having joined if, after its last plaintext call, a workload was attached at that address, or a
+/// workload at that address made its first call with an identity.
 public struct EarlierCalls: Sendable {
   /// A workload that joined the mesh and may be the source of earlier calls from one of its addresses.
   public struct Attachment: Sendable {

@@ -3,10 +3,11 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Evaluates policies against recorded calls, by the same rules as for live ones.
+/// Evaluates policies against recorded calls, by the same rules as for live calls.
 ///
-/// The record does not hold all that rules may ask for: headers, tokens and addresses are missing, and values in paths. Rules are asked
-/// twice, once as if those were as the rule wants them, and once as if not. Where both answers agree, they are certain.
+/// A record lacks some attributes that a rule may test: headers, tokens, addresses and the variable segments of a path. So the
+/// policies are evaluated twice, once assuming that every missing attribute favours the call, and once assuming that none does.
+/// If both results agree, the answer is certain. Otherwise the answer is `open`.
 public struct PolicyCheck {
   public enum Answer: Hashable, Sendable {
     case allowed

@@ -1,9 +1,9 @@
 import Primitives
 
-/// Counts by name for the last 15 minutes, in steps of 10 s.
+/// Call counts by name for the last 15 minutes, in time steps of 10 s.
 ///
-/// Steps are numbered by wall time, so that those of several nodes are the same. A closed step is packed, and names that were not
-/// counted for 15 minutes leave their place to others.
+/// Steps are numbered by wall-clock time, so that the steps of different nodes line up. A completed step is stored in a packed
+/// encoding. The number of names is limited, so a name that has not been counted for 15 minutes frees its slot.
 public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   private struct Slot: Sendable {
     var name: Name

@@ -8,10 +8,11 @@ struct DashboardViewer: Sendable {
   var isReadOnly = false
 }
 
-/// The sessions of the dashboard's page. A one-time code, which only the node's sockets give, opens a session.
+/// The dashboard's browser sessions. A session is opened with a one-time code, which only the node's sockets hand out.
 ///
-/// A session is proved by two secrets. The browser shows its cookie to every server of the address, whatever its port; the key
-/// is known to the page alone. Only their hashes are kept, so that the time of a comparison reveals nothing.
+/// A cookie alone cannot prove a session, because a browser sends its cookies to every server at the same address, whatever the
+/// port. So a session also has a key, which only the dashboard's page knows. Only the hashes of both secrets are stored, so
+/// that the timing of a comparison reveals nothing.
 struct DashboardSessions {
   typealias Secret = String
 

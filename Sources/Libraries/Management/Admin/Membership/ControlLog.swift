@@ -9,10 +9,10 @@ struct ControlLog {
   static let timeout: Duration = .seconds(15)
   private var cluster: ClusterRuntime { node.cluster }
 
-  /// Proposes an operator's command to the Raft log. Only members may propose, and a newly formed cluster may not have recorded
-  /// this node's membership yet.
+  /// Proposes an operator's command to the Raft log, and returns once this node's view shows the effect.
   ///
-  /// This node's view shows the effect afterwards.
+  /// Only members may propose, and a newly formed cluster may not have recorded this node's membership yet. So if there is a
+  /// leader, this method first waits for that record.
   func propose(_ command: ControlCommand) async throws -> Outcome {
     try await eventually("the cluster to take in this node") { view in
       view.raft.leader == nil || view.control.trust.nodes.contains(node.name)

@@ -12,10 +12,12 @@ struct VoteHandover {
   /// Longer than an election timeout, after which the leader no longer counts on a silent voter either.
   private static let answerTimeout: Duration = .seconds(3)
 
-  /// The margin by the voters that answer now; nil if the node has no vote.
+  /// Returns how many voters may stop without loss of the quorum, counting only voters that answer a call now. Returns nil if
+  /// the node has no vote.
   ///
-  /// For a moment after a host has died, gossip and the leader take it for alive. A vote that is given up then may leave
-  /// voters without a live majority, and that cannot be undone. So call this before the desired state changes.
+  /// For a moment after a host has died, gossip and the leader still consider it alive. If a node gives up its vote in that
+  /// moment, the remaining voters may have no live majority, and the change cannot be undone. So call this method before
+  /// changing the node's desired state.
   func confirmedMargin() async -> VoterMargin? {
     guard node.cluster.view.raft.configuration.isVoter(name) else { return nil }
     let fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)

@@ -7,10 +7,11 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Plans `rollout start`: the Canary, a Service that selects the old version, and the record with the new one.
+/// Plans the change for `rollout start`: a Canary, a Service that selects the old version, and a release record that names the
+/// new version.
 ///
-/// The Service selects the new version only once it is promoted. So a release that is taken back leaves nothing behind, and older
-/// nodes, which go by the Service alone, send the new version nothing.
+/// The Service selects the new version only after that version is promoted. So an aborted release leaves nothing behind. And
+/// older nodes, which read only the Service, send no traffic to the new version before then.
 struct ReleaseStart {
   private static let label: String = "version"
 

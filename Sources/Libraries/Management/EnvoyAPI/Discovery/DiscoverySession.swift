@@ -1,7 +1,8 @@
-/// The protocol state of one aggregated discovery stream: requests and resources in, encoded responses out.
+/// The protocol state of one aggregated discovery (ADS) stream. It takes requests and resources, and returns encoded responses.
 ///
-/// It makes before it breaks: listeners and routes wait until the client has accepted new clusters, and old clusters stay until it has
-/// accepted the routes that no longer name them.
+/// A route must never name a cluster that the client lacks, so updates follow the "make before break" order. Listeners and
+/// routes wait until the client has answered the update with the new clusters. Old clusters stay until the client has accepted
+/// the routes that no longer name them.
 struct DiscoverySession {
   let isDelta: Bool
   private var subscriptions: [ResourceType: Subscription] = [:]

@@ -1,10 +1,11 @@
 import Primitives
 import SnapshotModel
 
-/// A cluster and its endpoints for Envoy.
+/// A cluster and its endpoints, as resources for Envoy.
 ///
-/// Workloads of one node share its mesh port and differ in the server name, but Envoy keeps one host for an address. So each gets an
-/// internal address, from which `relayListener` passes the TLS connection on to the mesh port.
+/// The workloads of one node share that node's mesh port and differ only in their TLS server name, but Envoy keeps only one
+/// host for each address. So each workload gets an Envoy internal address of its own, from which `relayListener` forwards the
+/// TLS connection to the mesh port.
 struct EnvoyCluster {
   private let cluster: Cluster
   private let form: ClusterReference.Form

@@ -1,10 +1,11 @@
 import Primitives
 import SnapshotModel
 
-/// Splits a cluster's endpoints into several clusters (layers), so that none contains the same address twice.
+/// Splits a cluster's endpoints into several clusters, called layers, so that no layer contains the same address twice.
 ///
-/// Workloads of one node share its mesh port, and gRPC rejects equal addresses. Layer `k` has the `k`-th endpoint of each node, counted
-/// round, so that every layer outlives the death of a node. Routes split between the layers by `weight(ofLayer:)`.
+/// The workloads of one node share that node's mesh port, and gRPC rejects duplicate addresses in a cluster. Layer `k`
+/// therefore has only the `k`-th endpoint of each node. For a node with fewer endpoints the index wraps around, so that every
+/// layer includes every node and survives the loss of one. Routes split the traffic between the layers by `weight(ofLayer:)`.
 struct EndpointLayers {
   private let byAddress: [[Endpoint]]
   let count: Int

@@ -1,13 +1,13 @@
 import Consensus
 import Primitives
 
-/// `resourceVersion`: an index of the Raft log, times 2^24, plus a sequence number.
+/// A Kubernetes `resourceVersion`: the index of a Raft log entry, times 2^24, plus a sequence number.
 ///
 /// | sequence | version of | valid on |
 /// |---|---|---|
-/// | 0 | a stored object, which its entry may have written together with others | every node |
-/// | 1 | a list or a bookmark: the whole entry was seen | every node |
-/// | above | a resource with a `MeshView`, which also changes between entries | the node that issued it |
+/// | 0 | a stored object; the same log entry may have written other objects too | every node |
+/// | 1 | a list or a bookmark, which covers all objects that the log entry wrote | every node |
+/// | 2 or more | a resource with a `MeshView`, which also changes between log entries | the node that issued the version |
 struct ResourceVersion: Hashable, Comparable {
   private static let sequenceBits: UInt64 = 24
   /// Each node starts counting at a random value in this range, so as not to mistake another node's version for its own.

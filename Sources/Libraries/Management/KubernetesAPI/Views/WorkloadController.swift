@@ -4,8 +4,8 @@ import SnapshotModel
 
 /// A stored Deployment, StatefulSet, DaemonSet, ReplicaSet or ReplicationController, and the workloads that it describes.
 ///
-/// The hosts decide how many workloads run, as an autoscaler would. So `spec.replicas` shows their number, and a tool that waits
-/// for the object waits until those that exist are healthy.
+/// The object starts no workloads: the hosts decide how many run, as an autoscaler would. So `spec.replicas` shows the actual
+/// number of workloads, and a tool that waits for the object to become ready waits until the existing workloads are healthy.
 struct WorkloadController {
   let resource: Resource
   let object: JSONValue

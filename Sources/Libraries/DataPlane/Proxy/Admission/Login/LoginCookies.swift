@@ -4,10 +4,11 @@ import SnapshotModel
 import Traffic
 import WebAssembly
 
-/// Seals and names the cookies of one login. Not for several threads at once.
+/// Encrypts, decrypts and names the cookies of one login policy. Not thread-safe.
 ///
-/// A value is `nonce · AES-256-GCM(packing · content)` in Base64. The purpose, the provider, the client and the cookie's domain are
-/// authenticated, and each policy has its own key.
+/// An encrypted value is the Base64 of a nonce followed by AES-256-GCM ciphertext. The plaintext is one `Packing` byte followed
+/// by the content. The cookie's purpose, the provider, the client ID and the cookie's domain are authenticated as associated
+/// data. Each policy has its own key.
 final class LoginCookies {
   enum Purpose: UInt8 { case session, attempt, idToken, target }
   private enum Packing: UInt8 { case plain, deflated }

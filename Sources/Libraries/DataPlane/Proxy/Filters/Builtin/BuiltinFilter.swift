@@ -2,10 +2,11 @@ import HTTPCodec
 import SnapshotModel
 import Traffic
 
-/// A transformation of one request and its response that is part of the proxy and that a route selects.
+/// A filter that is compiled into the proxy and transforms one request and its response. The route selects the filter.
 ///
-/// Built-in filters stand next to the client, so plug-ins, retries, mirrors and upstreams all see the decoded messages. They run at once
-/// and never pause a stream. A filter that changes the length of a body takes it out of the head: `forgetLength`, `reframe`.
+/// Built-in filters are closest to the client, so plug-ins, retries, mirrors and upstreams all see the decoded messages. A
+/// built-in filter runs synchronously and never pauses a stream. If the filter changes the length of a body, it must remove the
+/// old length from the head, with `forgetLength` or `reframe`.
 protocol BuiltinFilter: AnyObject {
   /// Changes the next part of the request's body. The last part may be empty.
   func decode(_ body: inout [UInt8], isLast: Bool) throws(MessageError)

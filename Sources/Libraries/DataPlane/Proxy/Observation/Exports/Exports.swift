@@ -3,10 +3,11 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// One worker's spans and log records on their way to telemetry receivers.
+/// One worker's spans and log records that wait to be sent to telemetry receivers.
 ///
-/// Each worker sends its own, in the name of the workload that they are of: no lock, and no order between workers, which receivers do
-/// not ask for. All of them together wait in `TelemetryLimits.exportBytesMax`.
+/// Each worker sends its own spans and log records, with the identity of the workload that produced them. This needs no lock.
+/// Records of different workers may arrive out of order, which receivers accept. `TelemetryLimits.exportBytesMax` limits the
+/// sum of one worker's queues, over all receivers.
 final class Exports {
   private unowned let worker: Worker
   private var all: [Export.Key: Export] = [:]

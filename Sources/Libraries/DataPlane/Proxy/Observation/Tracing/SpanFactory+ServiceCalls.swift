@@ -6,10 +6,13 @@ import Telemetry
 import Traffic
 
 extension SpanFactory {
-  /// Begins the span of an authorization or rate limit call for a sampled request, and propagates it. The mesh's other own calls
-  /// are not sampled.
+  /// Begins the span of an authorization or rate limit call that is made for a sampled request, and writes the span's context
+  /// to the call's headers.
   ///
-  /// - Returns: ends the span, where there is one.
+  /// Any other call that the proxy originates gets a context that is marked as not sampled, unless the call already has a
+  /// `traceparent` header.
+  ///
+  /// - Returns: a function that ends the span; nil if no span was begun.
   func trace(_ request: inout ServiceCall.Request, to cluster: ClusterIndex) -> ((ServiceCall.Answer?) -> Void)? {
     guard let parent = request.parent else {
       if request.head.headers.contains(.traceparent) { return nil }

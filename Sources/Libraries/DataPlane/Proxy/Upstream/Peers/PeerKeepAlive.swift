@@ -2,10 +2,11 @@ import CLinux
 import Networking
 import Traffic
 
-/// The TCP keepalives that both ends of every connection between nodes have from its start.
+/// The TCP keepalive settings that both ends of every connection between nodes use from the start.
 ///
-/// They keep a firewall from forgetting the connection, and show `PeerWatch` the silence of one that carries no bytes. The kernel
-/// itself ends only what the watch does not: a connection without streams, and one whose operator has asked for an early end.
+/// Keepalives stop a firewall from forgetting an idle connection, and let `PeerWatch` notice a silent peer even if no data is
+/// being sent. Normally `PeerWatch` ends a dead connection. The kernel's timeout ends a connection in only two cases: the
+/// connection has no streams, or the operator has configured a shorter timeout than the default.
 struct PeerKeepAlive: Equatable {
   static let usual = PeerKeepAlive(patience: ReachLimits.lostAfter)
 

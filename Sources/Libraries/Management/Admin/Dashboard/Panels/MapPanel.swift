@@ -95,10 +95,14 @@ struct MapPanel {
     return table.response
   }
 
-  /// Returns the graph's metrics, in the order of `shape()`. `calls`: requests per second, failure percentage, p99 in ms,
-  /// encryption (0: some plaintext, 1: TLS to an external server, else 2) and health level. `services`: level, requests per
-  /// second, failure percentage, p99, responding and total endpoints, percentage by version and, if some are down, both counts by
-  /// version. `refusals`: caller, service, reason, detail, and counts for 1 and 15 minutes.
+  /// Returns the graph's metrics, in the order of `shape()`.
+  ///
+  /// The response has three lists, whose rows contain:
+  /// - `calls`: requests per second, failure percentage, p99 in ms, encryption and health level. Encryption is 0 for some
+  ///   plaintext, 1 for TLS to an external server, and otherwise 2.
+  /// - `services`: health level, requests per second, failure percentage, p99, responding endpoints, all endpoints, and the
+  ///   percentage of each version. If some endpoints are down, both endpoint counts follow for each version.
+  /// - `refusals`: caller, service, reason, detail, and the counts for the last minute and the last 15 minutes.
   func numbers() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
     let graph = overview.graph
