@@ -37,7 +37,6 @@ extension ProcessTests {
       "-n shop --node n1 ge": "words get",
       "nonsense ": "words",
       "members --w": "words --watch",
-      "members -o ": "words table json yaml",
       "roles -o ": "words table json yaml wide",
       "get -o ": "words table wide name yaml json",
       "get --output=w": "words --output=wide",

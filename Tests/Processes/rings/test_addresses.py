@@ -1,5 +1,6 @@
 """The virtual addresses of services: how long a stopped service keeps its own, and what happens when none is left."""
 
+import json
 import os
 import pathlib
 
@@ -27,7 +28,9 @@ def absent(mesh):
 
 
 def problems(mesh):
-    return {one["code"]: one["message"] for one in mesh.json("top", check=False)["problems"]}
+    # `top` gives up after 10 s, which a busy machine can need for so many hosts.
+    said = eventually(lambda: mesh.command("top", "-o", "json", check=False), "top answers", 180)
+    return {one["code"]: one["message"] for one in json.loads(said)["problems"]}
 
 
 def has_stored_times(lab):

@@ -67,7 +67,7 @@ function frame(content) {
   const { now, place: { view: at } } = state, tab = at === 'service' ? 'services' : at
   return [
     h('header', { key: 'top' },
-      h('a', { class: 'product', href: '#map', 'aria-label': 'mesh-node' }, h('img', { src: 'icon.svg', alt: '' }), h('b', null, 'mesh-node')),
+      h('a', { class: 'product', href: '#map', 'aria-label': 'mesh-node' }, h('b', null, 'mesh-node')),
       h('a', { class: 'cluster', href: '#map' }, h('b', null, now?.cluster || ' '), h('span', null, now ? `${now.isReadOnly ? 'read-only, ' : ''}seen from ${now.node}` : ' ')),
       h('nav', { 'aria-label': 'Views' }, tabs.map(([id, name]) => h('a', { key: id, href: `#${id}`, 'aria-current': id === tab ? 'page' : null }, name))),
       finder(), h('button', { class: 'live', type: 'button', 'aria-pressed': String(state.paused), 'aria-label': 'Pause', title: 'Pause or resume updates',
