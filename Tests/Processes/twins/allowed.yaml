@@ -13,7 +13,7 @@
   values: None
   call: got [345]|^POST grpc
   reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed and renamed, and begins a session.
-- {pair: node, part: ' (server|x-envoy-upstream-service-time)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
+- {pair: node, part: ' (server|x-envoy-upstream-service-time|x-script)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
 - {pair: node|envoy|release, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
 - pair: node|version|capture|age|envoy|release
   part: reached
@@ -93,7 +93,7 @@
 - {pair: release, part: warning IST0101, values: ^None, field: '[eE]xportTo', reason: It warned although no caller was affected.}
 - {pair: release, field: 'allowOrigins.prefix=\*', part: access-control|status|reached, reason: It admitted no origin.}
 - {pair: release, part: status|reached|received, call: x-envoy-retry-on, reason: It was ignored at a public address.}
-- {pair: release, part: version|body|grpc-message, field: '=UPGRADE|useClientProtocol', reason: Within a node they changed the protocol of the application.}
+- {pair: release, part: version|method|body|grpc-message, field: '=UPGRADE|useClientProtocol', reason: Within a node they changed the protocol of the application.}
 - {pair: release, part: PROXY header, field: proxyProtocol, reason: Within a node it reached an HTTP port too.}
 - {pair: release, part: status|reached|received, call: fail once|hang up, field: defaultInboundHttpRetryPolicy, reason: It had no effect within a node.}
 - {pair: release, part: status, values: '\| 400', field: fault.abort, reason: Fault injection closed the paths beside its route.}
