@@ -320,7 +320,12 @@ class Walk:
 
     def start_as_advised(self, host: Host) -> None:
         """Runs all that `check` advises against its errors, the start last."""
-        findings = self.cluster.ask(host, "check")
+        def advice_to_wait() -> str | None:
+            findings[:] = self.cluster.ask(host, "check")
+            return next((line["finding"] for line in findings if line.get("remedy", "").startswith("check again")), None)
+
+        findings: list[dict[str, str]] = []
+        wait_until_none(advice_to_wait)
         advice = " ".join(line.get("remedy", "") for line in findings if line["outcome"] == "error" and line["area"] in ("node", "rights"))
         if any("is not running" in line["finding"] for line in findings):
             for remedy in sorted(commands_in(advice), key=lambda remedy: "start" in remedy):
