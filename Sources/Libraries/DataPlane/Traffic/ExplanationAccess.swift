@@ -6,7 +6,6 @@ extension Explanation {
   /// The labels shown before a rewritten path and authority.
   static let newPath = "path becomes"
   static let newAuthority = "authority becomes"
-  private static let pathAtWorkload = "workload reads"
 
   /// A point at which policies are evaluated for the request.
   public struct Place {
@@ -62,23 +61,30 @@ extension Explanation {
     }
   }
 
-  /// The request as a workload gets it.
-  public func delivered(_ head: RequestHead) -> RequestHead {
+  /// The request as its route sends it on.
+  public func rewritten(_ head: RequestHead) -> RequestHead {
     func changed(_ name: String) -> [UInt8]? { policies.first { $0.name == name }.map { Array($0.value.utf8) } }
     var head = head
-    if let path = changed(Self.pathAtWorkload) ?? changed(Self.newPath) {
+    if let path = changed(Self.newPath) {
       head.setTarget(path: path, query: head.query.map { head.headers.copy($0) })
     }
     if let authority = changed(Self.newAuthority) { head.setAuthority(authority) }
     return head
   }
 
-  /// Shows the path that a workload's policies and application get, where a rewrite has left one that is not canonical, or a query.
+  /// The request as a workload's policies and application get it. A rewrite may leave a path that is not canonical, or begin a query.
+  public func delivered(_ head: RequestHead, by mode: PathNormalization) -> RequestHead {
+    var read: RequestHead = rewritten(head)
+    guard (try? read.readAgain(by: mode)) != nil else { return rewritten(head) }
+    return read
+  }
+
+  /// Shows the path that a workload gets, where it differs from the rewritten one.
   public mutating func add(pathAtWorkloadOf head: RequestHead, by mode: PathNormalization) {
-    var read = delivered(head)
-    let rewritten = read.headers.copy(read.path)
-    guard (try? read.readAgain(by: mode)) != nil, read.headers.copy(read.path) != rewritten else { return }
-    add(Self.pathAtWorkload, read.headers.text(read.path))
+    let sent: RequestHead = rewritten(head)
+    let read: RequestHead = delivered(head, by: mode)
+    guard read.headers.copy(read.path) != sent.headers.copy(sent.path) else { return }
+    add("workload reads", read.headers.text(read.path))
   }
 
   public mutating func add(caller: String) { add("caller", caller) }

@@ -142,9 +142,10 @@ struct RequestExplainer {
     var places: [(place: Explanation.Place, limits: [Explanation.RateLimitView])] = []
     var borrowed = PeerKeySets()
     var lenders = Set<String>()
+    let atWorkload: RequestHead = explanation.delivered(target.head, by: PathNormalization(snapshot.settings.pathNormalization))
     for receiver in receivers {
       var delivered = target
-      delivered.head = explanation.delivered(target.head)
+      delivered.head = receiver.workload == nil ? explanation.rewritten(target.head) : atWorkload
       for operations in receiver.changes { operations.apply(to: &delivered.head.headers) }
       let call = delivered.call(from: caller, to: receiver.address, port: receiver.port)
       if let (workload, node) = receiver.workload {

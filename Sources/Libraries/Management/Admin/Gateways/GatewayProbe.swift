@@ -178,8 +178,8 @@ struct GatewayProbe {
     }
 
     var rewritesPath: Bool {
-      let delivered: RequestHead = routed.delivered(target.head)
-      return delivered.headers.copy(delivered.path) != target.head.headers.copy(target.head.path)
+      let rewritten: RequestHead = routed.rewritten(target.head)
+      return rewritten.headers.copy(rewritten.path) != target.head.headers.copy(target.head.path)
     }
 
     func checkGatewayPolicies() throws(Failure) {
