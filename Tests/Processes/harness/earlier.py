@@ -18,7 +18,7 @@ from paths import ROOT
 LAST_RELEASE: str = "c9afc6da"
 BUILT: pathlib.Path = ROOT / ".build/earlier"
 # It has COMMIT/mesh-node.deb for the releases that need no build.
-RELEASED: pathlib.Path = pathlib.Path(os.environ.get("MESH_RELEASED") or ROOT.parent / "shared/released")
+RELEASED: pathlib.Path = pathlib.Path(os.environ.get("MESH_RELEASED") or ROOT / ".build/released")
 # What the program is made of.
 INPUTS: tuple[str, ...] = ("Sources", "Package.swift")
 # Whole modules without the optimiser take less than half the time of a debug build. Versions before 0.3.0 know no MESH_UNOPTIMISED.

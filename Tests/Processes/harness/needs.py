@@ -25,7 +25,7 @@ import namespaces
 import pytest
 from paths import RETRY, ROOT
 
-CONFORMANCE = pathlib.Path(os.environ.get("MESH_CONFORMANCE") or ROOT.parent / "shared/conformance").resolve()
+CONFORMANCE = pathlib.Path(os.environ.get("MESH_CONFORMANCE") or ROOT / ".build/conformance").resolve()
 NO_CONFORMANCE = "no conformance data: set MESH_CONFORMANCE to its folder"
 
 

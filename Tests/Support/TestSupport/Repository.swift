@@ -15,7 +15,7 @@ public enum Repository {
   /// A folder of Istio's and the Gateway API's test data; nil where it is absent, or lacks the file `having`.
   public static func conformanceData(_ folder: String, having file: String = ".") -> String? {
     let named = ProcessInfo.processInfo.environment["MESH_CONFORMANCE"] ?? ""
-    let data = named.isEmpty ? "../shared/conformance" : named
+    let data = named.isEmpty ? ".build/conformance" : named
     let place = (data.hasPrefix("/") ? data : path(data)) + "/" + folder
     return FileManager.default.fileExists(atPath: "\(place)/\(file)") ? place : nil
   }

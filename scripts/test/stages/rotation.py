@@ -1,4 +1,4 @@
-"""The rings that take turns in `make ci`: each commit runs one group of them."""
+"""The rings that take turns in `make ci`: each commit runs one group of them, and the weekly workflow runs all."""
 
 from __future__ import annotations
 
