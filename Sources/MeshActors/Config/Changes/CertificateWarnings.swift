@@ -15,11 +15,13 @@ enum CertificateWarnings {
     let gateways = changed.filter { gatewayKinds.contains($0.key.kind) }
     guard !secrets.isEmpty || !gateways.isEmpty else { return [] }
     let keys = Set(changed.map(\.key))
-    let others = current.all.lazy.map(\.object).filter { other in
+    let changedNames = Set(secrets.map(\.key.name))
+    let usedNames = Set(gateways.flatMap(\.secretNames))
+    let others: [MeshObject] = current.all(of: gatewayKinds.union([.secret])).map(\.object).filter { other in
       guard !keys.contains(other.key) else { return false }
-      if other.key.kind == .secret { return gateways.contains { mentions($0, other) } }
-      return gatewayKinds.contains(other.key.kind) && secrets.contains { mentions(other, $0) }
-    }
+      if other.key.kind == .secret { return usedNames.contains(other.key.name) }
+      return other.secretNames.contains(where: changedNames.contains)
+    }.sorted { $0.key < $1.key }
     let findings = CertificateAnalysis.findings(in: gateways + secrets + others) { chain in
       Certificate.problem(ofChain: chain, now: now)
     }
@@ -30,10 +32,5 @@ enum CertificateWarnings {
       finding.column = 0
       return finding
     }
-  }
-
-  /// Whether the gateway's text contains the Secret's name. This cheap test spares the analysis most unrelated pairs.
-  private static func mentions(_ gateway: MeshObject, _ secret: MeshObject) -> Bool {
-    String(decoding: gateway.canonical, as: UTF8.self).contains(secret.key.name)
   }
 }

@@ -72,16 +72,10 @@ package struct ChangedHosts {
       return !isNeeded && !Self.hosts(of: stored.object, index).contains(where: isConcerned)
     }
     let kept = all[..<split]
-    // Istio's Gateways and Ingresses may take a Secret from any gateway's namespace.
-    if (kept.map(\.object) + changed).contains(where: { [.gateway, .ingress].contains($0.key.kind) }) { return Array(kept) }
+    // `secretNames` does not know the Secrets of an Ingress.
+    if (kept.map(\.object) + changed).contains(where: { $0.key.kind == .ingress }) { return Array(kept) }
     let unused = Set(all[split...].flatMap(\.object.secretNames)).subtracting(
       (kept.map(\.object) + changed).flatMap(\.secretNames))
     return kept.filter { $0.key.kind != .secret || !unused.contains($0.key.name) }
-  }
-}
-
-extension MeshObject {
-  fileprivate var secretNames: [String] {
-    if case .securityPolicy(let policy) = spec { policy.secrets.map(\.name) } else { credentialKeys.map(\.name) }
   }
 }

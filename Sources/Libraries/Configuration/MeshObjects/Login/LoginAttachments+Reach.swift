@@ -132,10 +132,8 @@ extension LoginAttachments {
 
   /// Returns the objects that a Gateway needs in order to open all of its listeners.
   private func parts(ofGateway key: ObjectKey, _ missing: Set<ObjectKey>) -> [ObjectKey] {
-    if case .gateway(let gateway)? = objects[key]?.spec {
-      let names: [String] = gateway.servers.compactMap(\.tls).flatMap {
-        [$0.credentialName, $0.caCredentialName].compactMap(\.self) + $0.credentialNames
-      }.flatMap { [$0, "\($0)-cacert"] }
+    if let gateway = objects[key], key.kind == .gateway {
+      let names: [String] = gateway.secretNames
       return [key] + missing.filter { $0.kind == .secret && names.contains($0.name) }
     }
     let certificates: [GatewayAPI.ObjectReference] = listeners(of: key).flatMap { $0.tls?.certificates ?? [] }

@@ -93,9 +93,7 @@ package struct SecretUses: Sendable {
     case .gateway(let gateway):
       guard workload.isGateway, scope.selects(gateway, stored.key, namespace: workload.namespace, labels: workload.labels)
       else { return [] }
-      let names = gateway.servers.compactMap(\.tls).flatMap {
-        $0.credentialNames + [$0.credentialName, $0.caCredentialName].compactMap(\.self)
-      }
+      let names: [String] = gateway.credentialNames
       guard IngressRules.made(stored.key) else { return names.flatMap(credential) }
       // An Ingress refers to `namespace/name`. If that Secret is missing, the gateway's namespace is the fallback.
       return names.map { $0.split(separator: "/").map(String.init) }.filter { $0.count == 2 }.flatMap { parts in
@@ -126,7 +124,24 @@ extension Secret {
   }
 }
 
+extension Gateway {
+  /// The names by which the servers refer to their certificates and to the CAs of their clients.
+  fileprivate var credentialNames: [String] {
+    servers.compactMap(\.tls).flatMap { $0.credentialNames + [$0.credentialName, $0.caCredentialName].compactMap(\.self) }
+  }
+}
+
 extension MeshObject {
+  /// The Secrets that a Gateway, a ListenerSet or a SecurityPolicy may read. They have no namespace here, because Istio's
+  /// Gateway takes them from that of each gateway which it selects.
+  package var secretNames: [String] {
+    switch spec {
+    case .gateway(let gateway): gateway.credentialNames.flatMap { [$0, "\($0)-cacert"] }
+    case .securityPolicy(let policy): policy.secrets.map(\.name)
+    default: credentialKeys.map(\.name)
+    }
+  }
+
   /// Fills a sealed Secret with values that another node decrypted. Any other object is returned unchanged.
   package func holding(_ values: [String: [UInt8]]) -> MeshObject {
     guard case .secret(var secret) = spec else { return self }
