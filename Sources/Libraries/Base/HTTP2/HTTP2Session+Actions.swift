@@ -175,7 +175,10 @@ extension HTTP2Session {
   public func shutDown() {
     guard failure == nil, shutdown == .none else { return }
     shutdown = .announced
-    if role == .client { return streams.count == 0 ? finishShutdown() : () }
+    if role == .client {
+      if streams.count == 0 { finishShutdown() }
+      return
+    }
     queue.add(goAway: .noError, lastStream: .max)
     queue.add(ping: Ping.shutdown)
   }

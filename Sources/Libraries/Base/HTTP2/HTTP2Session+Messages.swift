@@ -20,7 +20,8 @@ extension HTTP2Session {
     try require(!stream.state.hasEnded, else: .streamClosed)
     guard isListening(to: stream) else {
       try messages.discard(block)
-      return ends ? peerEnded(stream) : try chargeControlFrame()
+      if ends { peerEnded(stream) } else { try chargeControlFrame() }
+      return
     }
     switch try messages.read(block, into: stream, as: role, ends: ends) {
     case .request:
@@ -120,7 +121,7 @@ extension HTTP2Session {
   }
 
   private func endMessage(of stream: HTTP2Stream, hasTrailers: Bool) throws(HTTP2Error) {
-    guard stream.state.bodyBytesLeft ?? 0 == 0 else {
+    guard (stream.state.bodyBytesLeft ?? 0) == 0 else {
       return try refuse(stream, .protocolError, because: MessageError(.lengthMismatch))
     }
     stream.state.hasEnded = true

@@ -7,7 +7,8 @@ extension HTTP2Session {
 
   /// Something waits to be sent.
   public var wantsWrite: Bool {
-    failure == nil ? !queue.isEmpty || sendWindow > 0 && turns.count > 0 || !cutStreams.isEmpty : !lastGoAwayIsWritten
+    guard failure == nil else { return !lastGoAwayIsWritten }
+    return !queue.isEmpty || (sendWindow > 0 && turns.count > 0) || !cutStreams.isEmpty
   }
 
   /// Call it before each `send`, for `WindowGrowth`, `HTTP2Limits.limitsFlight` and `HTTP2Stream.movedAt`.
@@ -33,8 +34,10 @@ extension HTTP2Session {
     while failure == nil {
       if !queue.isEmpty {
         sendQueue(into: &output)
-      } else if output.count >= limit || !sendData(into: &output, upTo: &limit) && !resetCutStreams() {
-        break
+      } else {
+        guard output.count < limit else { break }
+        let hasAdvanced = sendData(into: &output, upTo: &limit) || resetCutStreams()
+        guard hasAdvanced else { break }
       }
     }
     if let failure, !lastGoAwayIsWritten { sendLastGoAway(failure.code, into: &output) }

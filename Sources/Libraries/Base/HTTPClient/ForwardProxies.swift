@@ -49,7 +49,8 @@ public struct ForwardProxies: Sendable {
   func proxy(for url: HTTPURL) -> ForwardProxy? {
     let address = url.isAddress ? IPAddress(url.host)?.unmapped.bytes : nil
     let isExempt = (["localhost", "127.0.0.0/8", "::1"] + exceptions).contains { Self.matches($0, url, address) }
-    return isExempt ? nil : url.isSecure ? secure : plain
+    if isExempt { return nil }
+    return url.isSecure ? secure : plain
   }
 
   private static func matches(_ entry: String, _ url: HTTPURL, _ address: [UInt8]?) -> Bool {

@@ -18,7 +18,7 @@ extension HeaderBlock {
     }
     try Self.checkConnectionSpecific(field.known, value)
     // Browsers send each cookie separately. They count as one header, bounded only by the size of the head.
-    guard fields.count < limits.fields || field.known == .cookie && mayContain(.cookie) else {
+    guard fields.count < limits.fields || (field.known == .cookie && mayContain(.cookie)) else {
       throw MessageError(.tooManyFields, status: 431)
     }
     let start = bytes.count

@@ -25,9 +25,8 @@ public enum PathNormalization: Hashable, Sendable {
     var text = [UInt8]()
     var at = 0
     while at < path.count {
-      let slash =
-        path[at] == ASCII.percent
-        ? PercentEscape.byte(in: path.span, at: at).flatMap { $0 == ASCII.slash || $0 == ASCII.backslash ? $0 : nil } : nil
+      let escaped: UInt8? = path[at] == ASCII.percent ? PercentEscape.byte(in: path.span, at: at) : nil
+      let slash = escaped.flatMap { $0 == ASCII.slash || $0 == ASCII.backslash ? $0 : nil }
       text.append(slash ?? path[at])
       at += slash == nil ? 1 : 3
     }

@@ -79,7 +79,7 @@ public struct PathVariants: Sendable {
   private static func withoutParameters(_ path: [UInt8]) -> [UInt8] {
     var isParameter = false
     return path.filter { byte in
-      isParameter = byte == ASCII.semicolon || isParameter && byte != ASCII.slash
+      isParameter = byte == ASCII.semicolon || (isParameter && byte != ASCII.slash)
       return !isParameter
     }
   }

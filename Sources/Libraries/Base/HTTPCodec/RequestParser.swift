@@ -67,7 +67,12 @@ public struct RequestParser: Sendable {
     try parseTarget(line.target, &head)
     head.framing = try head.headers.framing()
     let connection = try head.headers.connectionOptions()
-    head.keepsAlive = !connection.close && (head.version == .http11 || connection.keepAlive && Self.hasCertainEnd(head))
+    head.keepsAlive =
+      if head.version == .http11 {
+        !connection.close
+      } else {
+        !connection.close && connection.keepAlive && Self.hasCertainEnd(head)
+      }
     try checkExpectation(&head)
     // RFC 9110 7.8: `Upgrade` in HTTP/1.0 is ignored.
     head.wantsUpgrade =

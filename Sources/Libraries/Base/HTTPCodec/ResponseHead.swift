@@ -125,7 +125,7 @@ public struct ResponseParser: Sendable {
       head.version == .http11 ? !connection.close : connection.keepAlive && !connection.close
     head.omitsBody = false
     if method == .head || head.status < 200 || head.status == 204 || head.status == 304 {
-      head.omitsBody = announced != .none || method == .head && !head.headers.contains(.contentLength)
+      head.omitsBody = announced != .none || (method == .head && !head.headers.contains(.contentLength))
       // RFC 9110 8.6 forbids Content-Length on 1xx and 204, and it could mislead the client.
       if head.status < 200 || head.status == 204 { head.headers.remove(.contentLength) }
       head.framing = .none

@@ -38,7 +38,13 @@ public enum Base64 {
 
   /// Decodes standard or URL-safe Base64, with or without padding. Issuers publish JWK values in all four forms.
   public static func decode(anyForm text: String) -> [UInt8]? {
-    var digits: [UInt8] = text.utf8.map { $0 == ASCII.hyphen ? ASCII.plus : $0 == ASCII.underscore ? ASCII.slash : $0 }
+    var digits: [UInt8] = text.utf8.map { digit in
+      switch digit {
+      case ASCII.hyphen: ASCII.plus
+      case ASCII.underscore: ASCII.slash
+      default: digit
+      }
+    }
     while digits.count % 4 != 0 { digits.append(ASCII.equals) }
     return decode(digits.span)
   }

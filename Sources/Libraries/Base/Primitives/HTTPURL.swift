@@ -85,13 +85,15 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The value for a request's `Host` header.
   public var authority: String {
     let name = isAddress && host.utf8.contains(ASCII.colon) ? "[\(host)]" : host
-    return port == (isSecure ? 443 : 80) ? name : "\(name):\(port)"
+    let defaultPort: UInt16 = isSecure ? 443 : 80
+    return port == defaultPort ? name : "\(name):\(port)"
   }
 
   public var description: String { (isSecure ? "https://" : "http://") + authority + target }
 
   public static func < (a: HTTPURL, b: HTTPURL) -> Bool {
-    (a.host, a.port, a.target, a.isSecure ? 1 : 0) < (b.host, b.port, b.target, b.isSecure ? 1 : 0)
+    func schemeRank(_ url: HTTPURL) -> Int { url.isSecure ? 1 : 0 }
+    return (a.host, a.port, a.target, schemeRank(a)) < (b.host, b.port, b.target, schemeRank(b))
   }
 
   /// A path and query as people write them, with `%XX` for bytes that cannot stand in a URL.

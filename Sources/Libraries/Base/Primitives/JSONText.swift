@@ -15,7 +15,13 @@ public enum JSONText {
         index += 1
         continue
       }
-      let count = byte < 0x80 ? 1 : byte < 0xE0 ? 2 : byte < 0xF0 ? 3 : 4
+      let count =
+        switch byte {
+        case ..<0x80: 1
+        case ..<0xE0: 2
+        case ..<0xF0: 3
+        default: 4
+        }
       if let escape = escape(source[index..<(index + count)], isForPeople) {
         bytes += source[plain..<index]
         bytes += escape

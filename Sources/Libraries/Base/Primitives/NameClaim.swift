@@ -13,7 +13,8 @@ package struct NameClaim: Sendable, Equatable {
   ///
   /// - Parameter isAtHoldersAddress: it is then taken for the holder's restart.
   package func yields(to incarnation: UInt64, isAtHoldersAddress: Bool) -> Bool {
-    incarnation == holder || incarnation == displaced || isAtHoldersAddress && incarnation != rival
+    let isRestartOfHolder = isAtHoldersAddress && incarnation != rival
+    return incarnation == holder || incarnation == displaced || isRestartOfHolder
   }
 
   package mutating func grant(to incarnation: UInt64) {

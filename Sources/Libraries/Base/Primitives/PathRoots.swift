@@ -32,7 +32,11 @@ public struct PathRoots: Sendable, Hashable {
     guard !roots.isEmpty, let parts = Self.components(path) else { return nil }
     let own = namespace.map { Array($0.utf8) }
     let found = roots.first { root in
-      root.count <= parts.count && zip(root, parts).allSatisfy { $0 == Self.placeholder ? own ?? $1 == $1 : $0 == $1 }
+      guard root.count <= parts.count else { return false }
+      return zip(root, parts).allSatisfy { expected, part in
+        guard expected == Self.placeholder else { return expected == part }
+        return own == nil || own == part
+      }
     }
     guard let count = found?.count else { return nil }
     func text(_ parts: ArraySlice<[UInt8]>) -> String {
@@ -46,6 +50,7 @@ public struct PathRoots: Sendable, Hashable {
     let bytes = Array(path.utf8)
     let parts = bytes.split(separator: ASCII.slash).map(Array.init).filter { $0 != [ASCII.dot] }
     guard !bytes.contains(0), !parts.contains([ASCII.dot, ASCII.dot]) else { return nil }
-    return bytes.first == ASCII.slash ? [[]] + parts : bytes.first == ASCII.at ? parts : nil
+    if bytes.first == ASCII.slash { return [[]] + parts }
+    return bytes.first == ASCII.at ? parts : nil
   }
 }

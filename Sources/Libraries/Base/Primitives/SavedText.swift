@@ -105,7 +105,7 @@ public struct SavedTextError: Error, Hashable, Sendable, CustomStringConvertible
     var column = 1
     var previous: UInt8 = 0
     for byte in text {
-      if byte == ASCII.carriageReturn || byte == ASCII.newline && previous != ASCII.carriageReturn {
+      if byte == ASCII.carriageReturn || (byte == ASCII.newline && previous != ASCII.carriageReturn) {
         line += 1
         column = 1
       } else if byte != ASCII.newline, byte & 0xC0 != 0x80 {

@@ -7,7 +7,7 @@ public enum Spelling {
     var best: (distance: Int, candidate: String)?
     for candidate in candidates.sorted() {
       let distance = distance(written, folded(candidate))
-      if distance < best?.distance ?? .max { best = (distance, candidate) }
+      if distance < (best?.distance ?? .max) { best = (distance, candidate) }
     }
     guard let best, best.distance <= max(1, written.count / 3) else { return nil }
     return best.candidate

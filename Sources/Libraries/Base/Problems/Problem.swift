@@ -11,7 +11,7 @@ public struct Problem: Sendable, Hashable, Codable {
     case notReady = "not_ready"
 
     public static func < (a: Severity, b: Severity) -> Bool {
-      allCases.firstIndex(of: a) ?? 0 < allCases.firstIndex(of: b) ?? 0
+      (allCases.firstIndex(of: a) ?? 0) < (allCases.firstIndex(of: b) ?? 0)
     }
 
     /// Tolerates unknown severities from newer versions.
@@ -62,6 +62,7 @@ public struct Problem: Sendable, Hashable, Codable {
 
   /// - Parameter isReporter: this node reports the problems of the whole cluster.
   public func isReported(byReporter isReporter: Bool) -> Bool {
-    severity > .info && (scope == .node || scope == .cluster && isReporter)
+    let isInScope = scope == .node || (scope == .cluster && isReporter)
+    return severity > .info && isInScope
   }
 }

@@ -168,8 +168,8 @@ public struct AccessLogWriter: Sendable {
     let max = TelemetryLimits.accessLogFieldBytesMax
     if out.count - start > max { out.removeSubrange((start + max)...) }
     func isPlain(_ byte: UInt8) -> Bool {
-      byte > ASCII.space && byte < ASCII.delete && byte != ASCII.quote && byte != ASCII.backslash
-        || byte == ASCII.space && keepsBlanks
+      (byte > ASCII.space && byte < ASCII.delete && byte != ASCII.quote && byte != ASCII.backslash)
+        || (byte == ASCII.space && keepsBlanks)
     }
     guard let first = out[start...].firstIndex(where: { !isPlain($0) }) else { return }
     scratch.removeAll(keepingCapacity: true)

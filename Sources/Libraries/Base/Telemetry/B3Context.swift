@@ -33,7 +33,8 @@ public struct B3Context: Hashable, Sendable {
   private init?(single text: [UInt8]) {
     var parts = text.split(separator: UInt8(ascii: "-"), maxSplits: 4, omittingEmptySubsequences: false)[...]
     ids = parts.count > 1 ? Self.ids(trace: parts.removeFirst(), span: parts.removeFirst()) : nil
-    guard ids != nil || text.count == 1 && parts.count == 1 else { return nil }
+    let isOnlyDecision = text.count == 1 && parts.count == 1
+    guard ids != nil || isOnlyDecision else { return nil }
     if parts.last?.count == 16, parts.last.flatMap(ASCII.hexNumber) != nil { parts.removeLast() }
     guard parts.count <= 1 else { return nil }
     switch parts.first.map({ String(decoding: $0, as: UTF8.self) }) {

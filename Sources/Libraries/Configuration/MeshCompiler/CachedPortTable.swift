@@ -50,7 +50,9 @@ struct CachedPortTable {
     if isRival && revised.isRenamed { return false }
     if let virtualHost, replace(virtualHost) { return true }
     let place = members[revised.host]?.place
-    if isRival || virtualHost?.domains.contains(where: { table.owner(of: $0) ?? place != place }) == true { return false }
+    if isRival { return false }
+    let wantsDomainOfOther = virtualHost?.domains.contains { (table.owner(of: $0) ?? place) != place } ?? false
+    if wantsDomainOfOther { return false }
     if let place { remove(at: place) }
     guard let virtualHost else { return true }
     members[revised.host] = (virtualHost, hosts.count)

@@ -47,7 +47,7 @@ struct CachedTCPTable {
     }
     let names = new?.names.map { Array($0.utf8) } ?? []
     guard !rivals.contains(revised.host), new?.service.hasManyAddresses != true,
-      names.allSatisfy({ table.hosts[$0] ?? place == place })
+      names.allSatisfy({ (table.hosts[$0] ?? place) == place })
     else { return false }
     if let place { remove(at: place) }
     guard let new else { return true }

@@ -53,7 +53,8 @@ final class ClusterCompiler: Sendable {
       client: settings.localLocality, clientLabels: clientLabels,
       setting: blocks.loadBalancer?.locality ?? (entry.distribution == nil ? settings.locality : nil),
       prefersSameNode: entry.distribution == .sameNode)
-    let failsOver: Bool = outlier != nil || entry.distribution != nil && blocks.loadBalancer?.locality == nil
+    let followsTrafficDistribution: Bool = entry.distribution != nil && blocks.loadBalancer?.locality == nil
+    let failsOver: Bool = outlier != nil || followsTrafficDistribution
     var cluster = Cluster(
       name: input.name, service: input.service, host: entry.service.host, port: servicePort.number, subset: subset?.name,
       protocol: entry.service.declaration(of: servicePort), discovery: EndpointCompiler.discovery(of: entry),

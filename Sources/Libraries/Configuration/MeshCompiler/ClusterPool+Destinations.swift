@@ -29,7 +29,7 @@ extension ClusterPool {
     destinationQueries += 1
     if let known = answers[client]?[query] { return known }
     let answer = resolve(query, client)
-    if answers[client]?.count ?? 0 >= CompilerLimits.answersMax { answers[client] = nil }
+    if (answers[client]?.count ?? 0) >= CompilerLimits.answersMax { answers[client] = nil }
     answers[client, default: [:]][query] = answer
     return answer
   }
@@ -44,7 +44,7 @@ extension ClusterPool {
     }
     if query.isUDP { return udpDestination(service: service, port: query.listenerPort, client: client) }
     let target = catalog.entries[service].service
-    let keepsPort = target.ports.count != 1 || target.hasOtherPorts && query.listenerPort == OtherPorts.number
+    let keepsPort = target.ports.count != 1 || (target.hasOtherPorts && query.listenerPort == OtherPorts.number)
     let number = query.port ?? (keepsPort ? query.listenerPort : target.ports[0].number)
     let name = Self.name(host: query.host, port: number, subset: query.subset)
     guard let port = target.port(number) else { return DestinationAnswer(cluster: nil, name: name) }

@@ -119,7 +119,7 @@ struct ConfiguredEndpoints {
 extension EndpointCompiler {
   /// Returns a service port's endpoints from WorkloadEntry, Endpoints and EndpointSlice objects.
   func configuredEndpoints(_ entry: ServiceCatalog.Entry, port index: Int) -> [Labelled] {
-    guard index < entry.span?.localPorts ?? .max else { return [] }
+    guard index < (entry.span?.localPorts ?? .max) else { return [] }
     let port = entry.service.ports[index]
     let target = Self.targetPort(of: entry, port: index)
     return entry.written.flatMap { item -> [Labelled] in

@@ -125,7 +125,8 @@ struct EndpointCompiler {
     let byDefault = Self.targetPort(of: entry, port: index)
     if written.endpoints.isEmpty {
       let isDNS = written.resolution == .dns || written.resolution == .dnsRoundRobin
-      let addresses = isDNS ? [entry.service.host] : written.resolution == .fixed ? written.singleAddresses : []
+      let addresses: [String] =
+        if isDNS { [entry.service.host] } else if written.resolution == .fixed { written.singleAddresses } else { [] }
       return addresses.flatMap {
         endpoints(at: $0, byDefault, of: entry, labels: [:], locality: Locality(parsing: ""), weight: 1)
       }
@@ -217,7 +218,8 @@ extension WorkloadRecord {
   /// - Parameter isNamed: it was registered for the service whose selector this is.
   func isSelected(by selector: [String: String], isNamed: Bool) -> Bool {
     if selector.isEmpty { return isNamed }
-    return Labels.match(selector, labels) || isNamed && selector.allSatisfy { says($0.value, under: $0.key) }
+    if Labels.match(selector, labels) { return true }
+    return isNamed && selector.allSatisfy { says($0.value, under: $0.key) }
   }
 
   /// Whether a workload registered for a service matches one selector label. If it lacks the label, its service name matches

@@ -84,7 +84,12 @@ struct FilterCompiler: Sendable {
   private mutating func add(_ entry: PatchIndex.Entry) {
     if let cluster = entry.patch.effects[AddedCluster.self] { aliases.append((entry.namespace, entry.target, cluster)) }
     let match = entry.patch.applyTo == .extensionConfig ? PatchMatch() : entry.patch.match
-    let side: FilterBinding.Side? = match.context == .any ? nil : match.context == .inbound ? .server : .client
+    let side: FilterBinding.Side? =
+      switch match.context {
+      case .any: nil
+      case .inbound: .server
+      default: .client
+      }
     let place = FilterBinding.Match(side: side, ports: match.listener.ports.map { UInt16(clamping: $0) })
     for var filter in entry.patch.effects.code where match.context != .waypoint {
       if case .wasm(var plugin) = filter.code {
@@ -132,8 +137,8 @@ struct FilterCompiler: Sendable {
   }
 
   private func binding(of entry: Entry, for record: WorkloadRecord, _ reach: WorkloadReach) -> FilterBinding? {
-    guard entry.isForGateways ?? record.isGateway == record.isGateway, entry.proxy?.holds(for: record) != false,
-      let traffic = reach.traffic(of: entry.target, of: entry.namespace)
+    if let isForGateways = entry.isForGateways, isForGateways != record.isGateway { return nil }
+    guard entry.proxy?.holds(for: record) != false, let traffic = reach.traffic(of: entry.target, of: entry.namespace)
     else { return nil }
     var binding = entry.binding
     (binding.gateways, binding.exemptServices) = traffic

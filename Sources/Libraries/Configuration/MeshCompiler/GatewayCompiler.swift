@@ -122,7 +122,8 @@ struct GatewayCompiler {
     if place.bind == nil || NodePorts.isEveryAddress(place.bind), let owner = settings.nodePorts?.owner(of: place.port) {
       return drop("port \(place.port) is not opened: it is \(owner)")
     }
-    let kind: Listener.Kind = server.protocol.isPlaintextHTTP ? .http : server.protocol.needsTLS ? .tls : .tcp
+    let kind: Listener.Kind =
+      if server.protocol.isPlaintextHTTP { .http } else if server.protocol.needsTLS { .tls } else { .tcp }
     if let open = listeners[place], open.kind != kind || kind == .tcp {
       return drop("port \(place.name) is already open for \(open.kind.rawValue) by \(open.gateways[0])")
     }
@@ -324,11 +325,12 @@ struct ServerHost: Hashable {
   init(_ written: String, namespace own: String) {
     let parts = written.lowercased().split(separator: "/", maxSplits: 1).map(String.init)
     host = parts.last ?? written
-    namespace = parts.count == 2 && parts[0] != "*" ? (parts[0] == "." ? own : parts[0]) : nil
+    let namesNamespace = parts.count == 2 && parts[0] != "*"
+    namespace = if !namesNamespace { nil } else if parts[0] == "." { own } else { parts[0] }
   }
 
   func admits(_ ruleNamespace: String, byName: Bool = false) -> Bool {
-    namespace == nil && !byName || namespace == ruleNamespace
+    (namespace == nil && !byName) || namespace == ruleNamespace
   }
 }
 

@@ -21,7 +21,9 @@ struct GatewayPorts {
     var created = UInt64.max
 
     var rank: (Int, UInt64, Int, String) {
-      (isOfTeam ? 1 : 0, created, GatewayLabels.isNamed(workload.labels) ? 1 : 0, workload.key)
+      let teamsLast = isOfTeam ? 1 : 0
+      let namedLast = GatewayLabels.isNamed(workload.labels) ? 1 : 0
+      return (teamsLast, created, namedLast, workload.key)
     }
   }
 

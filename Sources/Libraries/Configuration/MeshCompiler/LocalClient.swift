@@ -21,8 +21,9 @@ struct LocalClient {
   }
 
   func routesAlike(_ other: LocalClient) -> Bool {
-    key == other.key && scope == other.scope && isGateway == other.isGateway
-      && egress.elementsEqual(other.egress) { $0.egress == $1.egress && $0.scope == $1.scope }
-      && (!isGateway || labels == other.labels && ports == other.ports)
+    guard key == other.key, scope == other.scope, isGateway == other.isGateway,
+      egress.elementsEqual(other.egress, by: { $0.egress == $1.egress && $0.scope == $1.scope })
+    else { return false }
+    return !isGateway || (labels == other.labels && ports == other.ports)
   }
 }

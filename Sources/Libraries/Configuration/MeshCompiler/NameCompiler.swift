@@ -112,8 +112,9 @@ private struct InstanceCompiler: Sendable {
     entry.written.filter { AddressForm.isAddress($0.address) }.map { endpoint in
       let served = entry.service.ports.filter { endpoint.usesTargetPorts || endpoint.ports[$0.name] != nil }
       let datagrams = datagramPorts.map { name, number in (name, endpoint.ports[name] ?? number) }
+      var dashedAddress: String { String(endpoint.address.map { ".:".contains($0) ? "-" : $0 }) }
       return ServiceInstance(
-        hostname: endpoint.hostname.isEmpty ? String(endpoint.address.map { ".:".contains($0) ? "-" : $0 }) : endpoint.hostname,
+        hostname: endpoint.hostname.isEmpty ? dashedAddress : endpoint.hostname,
         address: ServiceInstance.capturedAddress(among: [endpoint.address]) ?? [],
         isReady: endpoint.isReady || written.publishesNotReadyAddresses,
         ports: Dictionary(served.map { ($0.name, $0.number) } + datagrams) { first, _ in first })

@@ -45,10 +45,11 @@ final class RouteCompiler: Sendable {
     if let authority = request.authority, rewrite?.authority == nil {
       rewrite = RewritePolicy(uri: rewrite?.uri, authority: authority)
     }
+    let timeout = written.timeout.flatMap { $0 > .zero ? $0 : nil }
     return Route(
       name: written.name.isEmpty ? "default" : written.name, origin: rule.origin, matches: matches, action: action,
-      timeout: written.timeout.flatMap { $0 > .zero ? $0 : nil }, retry: retry(written.retries),
-      fault: written.fault.flatMap(Self.fault), mirrors: mirrors(rule, at: place, lookup),
+      timeout: timeout, retry: retry(written.retries), fault: written.fault.flatMap(Self.fault),
+      mirrors: mirrors(rule, at: place, lookup),
       cors: written.corsPolicy.map(Self.cors), rewrite: rewrite, requestHeaders: request.operations,
       responseHeaders: HeaderCompiler.response(written.headers.response))
   }

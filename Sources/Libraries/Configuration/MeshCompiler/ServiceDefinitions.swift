@@ -148,10 +148,10 @@ extension ServiceCatalog.Entry {
   fileprivate func isIgnored(for first: ServiceCatalog.Entry) -> Finding? {
     guard let definition, let owner = first.definition else { return nil }
     let isEntry = owner.kind == .serviceEntry
+    let difference = isEntry ? " with another resolution, workloadSelector or exportTo" : ""
     return Finding(
       severity: .warning, code: Finding.Code.notEnforced, object: definition.description, path: .spec / "hosts",
-      reason: "accepted, not enforced for \(service.host): \(owner) defines it"
-        + (isEntry ? " with another resolution, workloadSelector or exportTo" : ""),
+      reason: "accepted, not enforced for \(service.host): \(owner) defines it\(difference)",
       hint: isEntry ? "write the same in both, and they are joined" : nil, hosts: [service.host])
   }
 

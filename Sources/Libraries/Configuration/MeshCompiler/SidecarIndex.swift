@@ -34,9 +34,9 @@ struct SidecarIndex: Sendable {
 
     /// Whether the Sidecar imports a host's routes. A wildcard's routes are imported if any host under it is.
     func importsRoutes(for host: String, namespace: String) -> Bool {
-      admits(host, namespace: namespace)
-        || host.hasPrefix("*")
-          && hosts.contains { list in list.contains { HostName.covers(host, $0.name) && admits(list, $0.name, namespace) } }
+      if admits(host, namespace: namespace) { return true }
+      guard host.hasPrefix("*") else { return false }
+      return hosts.contains { list in list.contains { HostName.covers(host, $0.name) && admits(list, $0.name, namespace) } }
     }
 
     /// Whether the host is visible on this port.

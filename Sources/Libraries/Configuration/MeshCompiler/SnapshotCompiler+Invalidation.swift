@@ -72,7 +72,7 @@ extension SnapshotCompiler {
       invalidation.add(hosts: pool.catalog.hosts(coveredBy: pool.destinationRules.hostsWithCredentials))
     }
     let areNamedHostsChanged = invalidation.hosts.map { gatewayAPI?.namedHosts.isDisjoint(with: $0) == false } ?? true
-    let areServicesConcerned = haveDefinitionsChanged || changed.contains(.catalog) && areNamedHostsChanged
+    let areServicesConcerned = haveDefinitionsChanged || (changed.contains(.catalog) && areNamedHostsChanged)
     let areObjectsConcerned = !changedRoutes.isEmpty || !changed.isDisjoint(with: [.gateways, .secrets, .gatewayAPI])
     if areServicesConcerned || areObjectsConcerned { updateGatewayAPI(&invalidation) }
     return invalidation
@@ -100,8 +100,9 @@ extension SnapshotCompiler {
       let before = sidecars.scope(of: client)
       let now = other.scope(of: client)
       let shown = pool.catalog.entries.lazy.map(\.service).filter { service in
-        before?.admits(service.host, namespace: service.namespace) ?? true
-          != now?.admits(service.host, namespace: service.namespace) ?? true
+        let wasVisible = before?.admits(service.host, namespace: service.namespace) ?? true
+        let isVisible = now?.admits(service.host, namespace: service.namespace) ?? true
+        return wasVisible != isVisible
       }
       let routed = [before, now].map { scope in
         Set(VisibleVirtualServices(index: virtualServices, client: client, scope: scope).destinations(among: nil))

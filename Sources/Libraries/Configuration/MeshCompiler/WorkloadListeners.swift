@@ -38,7 +38,8 @@ struct WorkloadListeners {
   /// The loopback address for this node's private listeners. Nodes on the same machine each have their own.
   private var loopback: String {
     let own = settings.localAddress
-    return own.hasPrefix("127.") ? own : own.utf8.contains(ASCII.colon) ? "::1" : "127.0.0.1"
+    if own.hasPrefix("127.") { return own }
+    return own.utf8.contains(ASCII.colon) ? "::1" : "127.0.0.1"
   }
 
   /// Returns the listeners to open. One whose address belongs to another workload is skipped and reported.
@@ -76,7 +77,9 @@ extension Sidecar.Egress {
     case Sidecar.Port.proxy: return .proxy
     case "HTTP", "HTTP2", "GRPC", "GRPC-WEB": return port.number == 0 ? .proxy : .http
     case "TLS", "HTTPS": return .tls
-    case "": return port.number == 0 ? .proxy : table.ports.contains { $0.port == port.number } ? .http : .opaque
+    case "":
+      if port.number == 0 { return .proxy }
+      return table.ports.contains { $0.port == port.number } ? .http : .opaque
     default: return .opaque
     }
   }

@@ -103,7 +103,7 @@ struct WorkloadStore {
     let named = indices(named: ServiceName(namespace: service.namespace, name: service.name)).filter {
       EndpointCompiler.selects(entry, entries[$0].record)
     }
-    let found = selected.isEmpty ? named : named.isEmpty ? selected : Set(named + selected).sorted()
+    let found = if selected.isEmpty { named } else if named.isEmpty { selected } else { Set(named + selected).sorted() }
     return found.map { entries[$0] }
   }
 

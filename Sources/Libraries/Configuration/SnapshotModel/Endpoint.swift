@@ -68,9 +68,9 @@ public struct Endpoint: Sendable, Hashable {
     }
 
     public static func == (a: Place, b: Place) -> Bool {
-      a === b
-        || a.key == b.key && a.address == b.address && a.port == b.port && a.workload == b.workload && a.isLocal == b.isLocal
-          && a.mesh == b.mesh && a.locality == b.locality && a.gateway == b.gateway
+      if a === b { return true }
+      return a.key == b.key && a.address == b.address && a.port == b.port && a.workload == b.workload && a.isLocal == b.isLocal
+        && a.mesh == b.mesh && a.locality == b.locality && a.gateway == b.gateway
     }
     public func hash(into hasher: inout Hasher) {
       hasher.combine(key)

@@ -91,7 +91,7 @@ public struct NameIndex: Sendable {
     var place = Int(hash) & mask
     while true {
       let slot = slots[place]
-      if slot.value < 0 || slot.hash == hash && Self.equal(slot.name, name) { return (place, slot.value) }
+      if slot.value < 0 || (slot.hash == hash && Self.equal(slot.name, name)) { return (place, slot.value) }
       place = (place + 1) & mask
     }
   }

@@ -75,7 +75,7 @@ public final class RouteIndex: Sendable {
 
   private func next(from floor: Int32, _ group: Int?, _ prefix: Int?) -> Int32? {
     var nearest = Self.first(of: others, from: floor)
-    func offer(_ number: Int32?) { if let number, number < nearest ?? .max { nearest = number } }
+    func offer(_ number: Int32?) { if let number, number < (nearest ?? .max) { nearest = number } }
     if let group { offer(Self.first(of: groups[group], from: floor)) }
     var node = prefix
     while let current = node {

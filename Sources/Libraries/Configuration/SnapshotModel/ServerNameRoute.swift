@@ -25,7 +25,7 @@ public struct ServerNamePattern: Sendable, Hashable {
   /// `*` matches any name, or a missing one; `*.suffix` needs at least one label before the suffix.
   public func admits(_ name: [UInt8]) -> Bool {
     guard isWildcard else { return name == bytes }
-    return bytes.isEmpty || name.count > bytes.count && name.suffix(bytes.count).elementsEqual(bytes)
+    return bytes.isEmpty || (name.count > bytes.count && name.suffix(bytes.count).elementsEqual(bytes))
   }
 
   /// Exact names first, then longer suffixes.

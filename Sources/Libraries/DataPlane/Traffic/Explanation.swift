@@ -193,7 +193,8 @@ extension Explanation {
   static func split(_ destinations: [WeightedDestination]) -> [Share] {
     let total = destinations.reduce(0.0) { $0 + Double($1.weight) }
     return destinations.map { destination in
-      let percent = destinations.count == 1 ? 100 : total > 0 ? 100 * Double(destination.weight) / total : 0
+      let percent: Double =
+        if destinations.count == 1 { 100 } else if total > 0 { 100 * Double(destination.weight) / total } else { 0 }
       return Share(cluster: destination.clusterName, percent: percent, exists: destination.cluster != nil)
     }
   }
@@ -321,12 +322,12 @@ extension Explanation.ClusterView {
         let facts = endpoint.workload.flatMap {
           snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0] : nil
         }
+        let address = endpoint.isForOtherPorts ? endpoint.address : AddressForm.hostPort(endpoint.address, endpoint.port)
+        let isLastResort = !anyHealthy && endpoint.health == .unreachable
         return Explanation.EndpointView(
-          address: endpoint.isForOtherPorts ? endpoint.address : AddressForm.hostPort(endpoint.address, endpoint.port),
-          workload: facts.map { "\($0.namespace)/\($0.name)" },
+          address: address, workload: facts.map { "\($0.namespace)/\($0.name)" },
           node: facts?.shownNode, locality: endpoint.locality.description, priority: endpoint.priority,
-          weight: endpoint.weight, health: endpoint.health,
-          isEligible: endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable,
+          weight: endpoint.weight, health: endpoint.health, isEligible: endpoint.health == .healthy || isLastResort,
           isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil, site: facts?.site?.string)
       }, endpointsNotShown: cluster.endpoints.count - shown.count, canaryWeight: cluster.release?.weight,
       canary: cluster.release?.canaryName, isOriginalDestination: cluster.discovery == .originalDestination ? true : nil)

@@ -45,13 +45,14 @@ public struct TokenReport {
     }
     let reasons = rules.compactMap { Self.reason($0, before, keys, at: now) }
     let places = Set(rules.flatMap(\.locations).map { "\($0)" }).sorted()
-    token =
-      rules.isEmpty
-      ? nil
-      : Explanation.Token(
+    if rules.isEmpty {
+      token = nil
+    } else {
+      token = Explanation.Token(
         isAccepted: claims != nil,
         reasons: reasons.isEmpty ? ["the request has none: it is looked for in \(places.joined(separator: ", "))"] : reasons,
         claims: claims?.words ?? [:], status: refusal?.status)
+    }
   }
 
   /// Describes the result of one JWT rule; nil if the rule finds no token.

@@ -28,6 +28,6 @@ extension CommandFormat {
       }
       guard out.count <= TrafficLimits.headerValueBytesMax else { return [] }
     }
-    return out.filter { $0 >= ASCII.space && $0 != ASCII.delete || $0 == ASCII.tab }
+    return out.filter { ($0 >= ASCII.space && $0 != ASCII.delete) || $0 == ASCII.tab }
   }
 }

@@ -19,9 +19,9 @@ extension [InsertedResponse] {
     let readings = PathVariants(of: head.headers.copy(head.path))
     let refusals = filter { $0.status >= 400 }
     var read = head
-    return !refusals.isEmpty && !readings.isComplete
-      || readings.paths.contains { path in
-        read.setTarget(path) && read.withBytes { [read] bytes in refusals.contains { $0.match.holds(read, context, bytes) } }
-      }
+    if !refusals.isEmpty && !readings.isComplete { return true }
+    return readings.paths.contains { path in
+      read.setTarget(path) && read.withBytes { [read] bytes in refusals.contains { $0.match.holds(read, context, bytes) } }
+    }
   }
 }

@@ -105,7 +105,7 @@ public final class LoadBalancer {
   // MARK: Choosing
 
   public func pick(_ request: PickRequest, now: Instant, random: inout SeededGenerator) -> Pick {
-    if discovery == .originalDestination || hosts.isEmpty && policy.algorithm == .passthrough { return .originalDestination }
+    if discovery == .originalDestination || (hosts.isEmpty && policy.algorithm == .passthrough) { return .originalDestination }
     refresh(at: now)
     if request.insists { return hosts.firstIndex { $0.key == request.preferred }.map(ticket) ?? .none }
     guard !levels.levels.isEmpty else { return .none }

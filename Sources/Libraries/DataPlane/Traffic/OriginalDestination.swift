@@ -11,14 +11,14 @@ public struct OriginalDestination: Hashable, Sendable {
   ///
   /// - Parameter isAtGateway: the client has called the gateway's address and port, so only the route knows the server's port.
   public init(host: String, port: UInt16, in cluster: Cluster, isAtGateway: Bool) {
-    let isRouted = cluster.resolvesRequestedName || isAtGateway && cluster.service != nil
+    let isRouted = cluster.resolvesRequestedName || (isAtGateway && cluster.service != nil)
     self.host = !isRouted || Self.isWithin(cluster, Array(host.lowercased().utf8)) ? host : ""
     self.port = cluster.targetPort ?? (isRouted ? cluster.port : port)
   }
 
   public init(of request: TCPRequest, in cluster: Cluster, isAtGateway: Bool) {
     var host = request.host
-    if isAtGateway || cluster.resolvesRequestedName && !request.address.isEmpty {
+    if isAtGateway || (cluster.resolvesRequestedName && !request.address.isEmpty) {
       let name = request.serverName ?? []
       host = Self.isWithin(cluster, name) ? name : []
     }

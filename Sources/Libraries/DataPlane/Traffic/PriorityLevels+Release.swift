@@ -22,7 +22,7 @@ extension PriorityLevels {
     let canary = PriorityLevels(
       only { $0.side == .canary && $0.health == .healthy }, hosts, minHealthPercent: 0, warmup: warmup, at: now)
     validUntil = min(validUntil, canary.validUntil)
-    let weight = canary.levels.isEmpty ? 0 : levels.isEmpty ? 100 : canaryWeight
+    let weight = if canary.levels.isEmpty { 0 } else if levels.isEmpty { 100 } else { canaryWeight }
     levels = Self.scaled(canary.levels, to: weight) + Self.scaled(levels, to: 100 - weight)
   }
 

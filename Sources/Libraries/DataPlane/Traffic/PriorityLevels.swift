@@ -25,7 +25,8 @@ struct PriorityLevels {
 
     /// The sum of the weights of the members before `index`.
     func start(at index: Int) -> UInt64 {
-      cumulativeWeights.isEmpty ? UInt64(index) : index > 0 ? cumulativeWeights[index - 1] : 0
+      if cumulativeWeights.isEmpty { return UInt64(index) }
+      return index > 0 ? cumulativeWeights[index - 1] : 0
     }
 
     /// The member whose weight covers `point`, which is below the total.

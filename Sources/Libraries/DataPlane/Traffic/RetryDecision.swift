@@ -118,7 +118,7 @@ public enum RetryDecision: Hashable, Sendable {
     let policy = input.policy.flatMap { $0.attempts > 0 ? $0 : nil }
     if input.outcome == .suspected { return decideInSilence(input, hasPolicy: policy != nil) }
     let isHarmless = !input.isSent || input.isIdempotent
-    let isConnectionsFault = input.isStale || input.isBetweenSites && !input.hasReconnected
+    let isConnectionsFault = input.isStale || (input.isBetweenSites && !input.hasReconnected)
     // Where the policy itself retries resets, they count against its attempts.
     let isCounted = input.isSent && policy?.conditions.contains(.reset) == true
     // A write that went to another node may still run there, so an operator's own policy decides about it.
@@ -126,15 +126,15 @@ public enum RetryDecision: Hashable, Sendable {
     let isDefault = policy?.implied.isEmpty == false
     if isConnectionsFault, isHarmless, !isCounted, !mayRunLate || isDefault { return .reconnect }
     let isRetriedAnyway = policy.map { $0.lists(input, in: $0.conditions) && input.retriesDone < $0.attempts } ?? false
-    let isUnprocessed = input.outcome == .notProcessed || input.mayRepick && !isRetriedAnyway
+    let isUnprocessed = input.outcome == .notProcessed || (input.mayRepick && !isRetriedAnyway)
     if isUnprocessed, !input.isSent, input.repicksDone < TrafficLimits.repicksMax { return .repick }
     guard let policy else { return .giveUp(.noPolicy) }
     if case .response(let response) = input.outcome {
       let mayRetryLimited = policy.conditions.contains(.rateLimited) && !response.isOverloaded
-      if response.isOverloaded || response.isRateLimited && !mayRetryLimited { return .giveUp(.markedByUpstream) }
+      if response.isOverloaded || (response.isRateLimited && !mayRetryLimited) { return .giveUp(.markedByUpstream) }
     }
     // A lost node is no fault of the request or the application. The default covers it, and for safe requests every policy does.
-    let isImplied = input.outcome == .nodeLost && isDefault || input.isOfNetwork && input.isSafe
+    let isImplied = (input.outcome == .nodeLost && isDefault) || (input.isOfNetwork && input.isSafe)
     guard isImplied || policy.lists(input, in: policy.conditions) else { return .giveUp(.conditionNotListed) }
     guard isHarmless || policy.lists(input, in: policy.conditions.subtracting(policy.implied)) else {
       return .giveUp(.notIdempotent)

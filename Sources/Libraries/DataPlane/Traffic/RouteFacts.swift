@@ -32,7 +32,7 @@ extension HostRoutes {
     facts.timeout = routes[index].timeout
     facts.perTryTimeout = routes[index].retry?.perTryTimeout
     facts.changesRequest = routes[index].rewrite != nil || !routes[index].requestHeaders.isEmpty
-    facts.changesResponse = !routes[index].responseHeaders.isEmpty || plan.isOriginAllowed && routes[index].cors != nil
+    facts.changesResponse = !routes[index].responseHeaders.isEmpty || (plan.isOriginAllowed && routes[index].cors != nil)
     facts.hasSession = routes[index].session != nil
     facts.isGuarded = isGuarded
     if case .forward(_, let chosen) = plan.outcome, case .forward(let destinations) = routes[index].action,

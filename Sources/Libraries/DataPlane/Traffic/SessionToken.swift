@@ -35,7 +35,11 @@ public struct SessionToken: Hashable, Sendable {
     self = found
   }
 
-  private func isOver(_ now: UInt64) -> Bool { expires != 0 && now >= expires || idleUntil != 0 && now >= idleUntil }
+  private func isOver(_ now: UInt64) -> Bool {
+    let hasExpired = expires != 0 && now >= expires
+    let wasIdleTooLong = idleUntil != 0 && now >= idleUntil
+    return hasExpired || wasIdleTooLong
+  }
 
   /// Parses three dot-separated hexadecimal numbers.
   init?(_ text: Span<UInt8>) {

@@ -45,8 +45,8 @@ public enum TCPRouter {
   public static func needsServerName(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
     guard let port = table.port(for: request) else { return false }
     guard let service = port.service(host: request.host, address: request.address) else {
-      return !port.serverNames.isEmpty
-        || !request.address.isEmpty && port.recognizesServerNames(isRegistryOnly: table.isRegistryOnly)
+      if !port.serverNames.isEmpty { return true }
+      return !request.address.isEmpty && port.recognizesServerNames(isRegistryOnly: table.isRegistryOnly)
     }
     if !port.services[service].serverNames.isEmpty { return true }
     if port.serverNames.isEmpty { return false }

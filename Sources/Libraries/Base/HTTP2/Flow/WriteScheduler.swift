@@ -27,7 +27,9 @@ struct WriteScheduler: Sendable {
   /// The number of queued streams, including any that have closed since they were queued.
   var count: Int { small.count + bulk.count }
 
-  mutating func add(_ stream: Int32, isBulk: Bool) { isBulk ? bulk.streams.append(stream) : small.streams.append(stream) }
+  mutating func add(_ stream: Int32, isBulk: Bool) {
+    if isBulk { bulk.streams.append(stream) } else { small.streams.append(stream) }
+  }
 
   mutating func take() -> Int32? { small.take() ?? bulk.take() }
 

@@ -64,7 +64,8 @@ struct FrameQueue: Sendable {
     bytes.removeSubrange(start...)
     for offset in stride(from: 0, to: block.count, by: FrameHead.payloadBytesMax) {
       let end = min(block.count, offset + FrameHead.payloadBytesMax)
-      let flags = (offset == 0 ? ending : []).union(end == block.count ? .endHeaders : [])
+      var flags: FrameHead.Flags = offset == 0 ? ending : []
+      if end == block.count { flags.formUnion(.endHeaders) }
       add(FrameHead(offset == 0 ? .headers : .continuation, flags, stream: stream, length: end - offset)) {
         $0.write(block.span.extracting(offset..<end))
       }

@@ -43,7 +43,7 @@ struct PeerSettings: Sendable {
       var isValid = true
       switch Setting(rawValue: UInt16(payload[start]) << 8 | UInt16(payload[start + 1])) {
       case .headerTableSize: limitTable(Int(value))
-      case .enablePush: isValid = value == 0 || value == 1 && role == .server
+      case .enablePush: isValid = value == 0 || (value == 1 && role == .server)
       case .maxConcurrentStreams: concurrentStreams = value
       case .initialWindowSize:
         guard value <= Int32.max else { throw .violation(.flowControlError) }
@@ -52,7 +52,7 @@ struct PeerSettings: Sendable {
         isValid = (FrameHead.payloadBytesMax..<(1 << 24)).contains(Int(value))
         frameBytes = Int(value)
       case .enableConnectProtocol:
-        isValid = value == 1 || value == 0 && !allowsExtendedConnect
+        isValid = value == 1 || (value == 0 && !allowsExtendedConnect)
         allowsExtendedConnect = value == 1
       case .noTreePriorities: isValid = value <= 1
       case .patience: patience = PatienceSettings(present: value, withOtherInstance: value)

@@ -48,7 +48,9 @@ struct MessageReader {
 
   /// The part of a HEADERS frame's payload that belongs to the header block (RFC 9113 6.2).
   static func fragment(of head: FrameHead, _ payload: Span<UInt8>) throws(HTTP2Error) -> Range<Int> {
-    let start = (head.has(.padded) ? 1 : 0) + (head.has(.priority) ? 5 : 0)
+    let padLengthBytes = head.has(.padded) ? 1 : 0
+    let priorityBytes = head.has(.priority) ? 5 : 0
+    let start = padLengthBytes + priorityBytes
     guard start <= payload.count else { throw .violation(.frameSizeError) }
     let end = payload.count - (head.has(.padded) ? Int(payload[0]) : 0)
     let dependsOnItself = head.has(.priority) && payload.positiveNumber(at: start - 5) == head.stream

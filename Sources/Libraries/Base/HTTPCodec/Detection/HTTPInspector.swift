@@ -24,7 +24,7 @@ public enum HTTPInspector: Hashable, Sendable {
       return
     }
     if bytes[0] == 22 {
-      self = bytes.count == 1 ? .undecided : bytes[1] == 3 ? .tls : .opaque
+      self = if bytes.count == 1 { .undecided } else if bytes[1] == 3 { .tls } else { .opaque }
     } else if Self.matchesPreface(bytes) {
       // The first 16 bytes of the preface suffice: no client of an older HTTP version sends that request line.
       self = bytes.count >= 16 ? .http2 : .undecided
@@ -43,7 +43,7 @@ public enum HTTPInspector: Hashable, Sendable {
     var position = 0
     while position < bytes.count, bytes[position] != ASCII.space {
       let byte = bytes[position]
-      guard byte >= ASCII.upperA && byte <= ASCII.upperZ || byte == ASCII.hyphen, position < methodBytesMax else {
+      guard (byte >= ASCII.upperA && byte <= ASCII.upperZ) || byte == ASCII.hyphen, position < methodBytesMax else {
         return .opaque
       }
       position += 1

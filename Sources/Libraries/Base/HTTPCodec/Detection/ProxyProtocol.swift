@@ -221,7 +221,9 @@ extension ProxyProtocol {
       return
     }
     let isV6 = source.address.count == 16
-    output.append(contentsOf: [0x21, (isV6 ? Family.tcp6 : .tcp4).rawValue, 0, isV6 ? 36 : 12])
+    let family: Family = isV6 ? .tcp6 : .tcp4
+    let addressBlockBytes: UInt8 = isV6 ? 36 : 12
+    output.append(contentsOf: [0x21, family.rawValue, 0, addressBlockBytes])
     output.append(contentsOf: source.address)
     output.append(contentsOf: destination.address)
     for port in [source.port, destination.port] {
@@ -240,7 +242,8 @@ private enum AddressText {
 
   static func parse(_ text: ArraySlice<UInt8>, isV6: Bool) -> [UInt8]? {
     guard let address = String(validating: text, as: Unicode.ASCII.self).flatMap(AddressForm.parse) else { return nil }
-    return address.count == (isV6 ? 16 : 4) ? address : nil
+    let expectedBytes = isV6 ? 16 : 4
+    return address.count == expectedBytes ? address : nil
   }
 
   static func text(_ address: [UInt8]) -> String {

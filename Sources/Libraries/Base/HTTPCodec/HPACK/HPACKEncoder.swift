@@ -168,7 +168,8 @@ public struct HPACKEncoder: Sendable {
     }
     if indexing == .never || name.count + value.count + HPACKTable.entryOverhead > table.capacity * 3 / 4 { isInserted = false }
 
-    let (prefix, pattern): (UInt8, UInt8) = isInserted ? (0x3F, 0x40) : (0x0F, indexing == .never ? 0x10 : 0)
+    let prefix: UInt8 = isInserted ? 0x3F : 0x0F
+    let pattern: UInt8 = if isInserted { 0x40 } else if indexing == .never { 0x10 } else { 0 }
     Self.write(nameIndex ?? 0, prefix: prefix, pattern: pattern, to: &output)
     if nameIndex == nil {
       Self.write(name.count, prefix: 0x7F, pattern: 0, to: &output)

@@ -160,7 +160,7 @@ public final class PrivateNetwork: Sendable {
   private func hasRoute(to address: IPAddress) -> Bool { container?.hasRoute(to: address) ?? true }
 
   private func makeSocket(like address: IPAddress) throws(SystemError) -> Socket {
-    let maker = address.isV6 == application.isV6 ? stock : stock(of: address.isV6 ? .streamV6 : .streamV4)
+    let maker = if address.isV6 == application.isV6 { stock } else { stock(of: address.isV6 ? .streamV6 : .streamV4) }
     guard let descriptor = maker?.take() else { throw noSocket }
     _ = cl_set_no_delay(descriptor)
     return Socket(adopting: descriptor)

@@ -57,7 +57,9 @@ struct TLSSocket {
       TLSSocket.answer(bio, BIO_FLAGS_READ) { $0.receive(into: UnsafeMutableRawBufferPointer(start: start, count: Int(count))) }
     }
     BIO_meth_set_ctrl(method) { bio, command, _, _ in
-      command == BIO_CTRL_FLUSH || command == BIO_CTRL_EOF && BIO_get_data(bio).load(as: TLSSocket.self).hasEnded ? 1 : 0
+      if command == BIO_CTRL_FLUSH { return 1 }
+      let isAtEnd = command == BIO_CTRL_EOF && BIO_get_data(bio).load(as: TLSSocket.self).hasEnded
+      return isAtEnd ? 1 : 0
     }
     return method
   }()

@@ -11,9 +11,15 @@ public enum AnswerClass: Sendable {
 
   /// - Parameter isFailed: releases and trials differ in the refusals that they count as failures.
   public init(status: UInt16, grpcStatus: UInt8?, isFailed: Bool) {
-    self =
-      isFailed
-      ? .failure : status >= 400 || grpcStatus ?? 0 != 0 ? .rejection : status >= 300 && status != 304 ? .redirect : .success
+    if isFailed {
+      self = .failure
+    } else if status >= 400 || (grpcStatus ?? 0) != 0 {
+      self = .rejection
+    } else if status >= 300 && status != 304 {
+      self = .redirect
+    } else {
+      self = .success
+    }
   }
 
   /// Classifies a request attempt for canary analysis. Cancelled calls count as failures, as they are the only sign of a hanging

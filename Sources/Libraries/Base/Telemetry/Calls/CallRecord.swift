@@ -198,7 +198,7 @@ public struct CallRecord: Sendable {
       if Self.equal(method, names[Int(call)].method), Self.equal(host, names[Int(call)].host) { return call }
     }
     let hasRoom = names.count - freeCalls.count < TelemetryLimits.callsMax
-    guard isLast || hasRoom && nodes[Int(node)].calls.count < TelemetryLimits.callsOfPathMax else { return nil }
+    guard isLast || (hasRoom && nodes[Int(node)].calls.count < TelemetryLimits.callsOfPathMax) else { return nil }
     let name = Name(node: node, isLonger: isLonger, method: Self.copy(method), host: Self.copy(host))
     let count = Count(first: now, last: now)
     let call: Int32

@@ -22,7 +22,7 @@ public struct FailingPaths: Sendable {
   public init() {}
 
   @inlinable public static func mayHaveFailed(_ status: UInt16, _ grpcStatus: UInt8?) -> Bool {
-    status >= 400 || status == 0 || grpcStatus ?? 0 != 0
+    status >= 400 || status == 0 || (grpcStatus ?? 0) != 0
   }
 
   public func mayWatch(_ flow: FlowID) -> Bool { mask &>> flow.service & 1 != 0 }

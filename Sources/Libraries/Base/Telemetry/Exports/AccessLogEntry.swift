@@ -52,7 +52,13 @@ public enum AccessLogEntry {
           bytes.write(2, record.bytesSent)
         }
       } else {
-        entry.write(2, record.loggedProtocol == .http2 ? 3 : record.loggedProtocol == .http11 ? 2 : 1)
+        let protocolVersion: UInt64 =
+          switch record.loggedProtocol {
+          case .http2: 3
+          case .http11: 2
+          default: 1
+          }
+        entry.write(2, protocolVersion)
         entry.write(3) { request(record, values, fields.request, to: &$0) }
         entry.write(4) { response(record, values, fields, to: &$0) }
       }

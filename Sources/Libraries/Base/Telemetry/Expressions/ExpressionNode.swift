@@ -165,7 +165,9 @@ struct ExpressionEvaluation<Attributes: CallAttributes> {
     case (.double(let a), .int(let b)): return ordered(a, Double(b))
     case (.double(let a), .double(let b)): return ordered(a, b)
     case (.string(let a), .string(let b)): return ordered(a, b)
-    case (.bool(let a), .bool(let b)): return ordered(a ? 1 : 0, b ? 1 : 0)
+    case (.bool(let a), .bool(let b)):
+      func rank(_ value: Bool) -> Int { value ? 1 : 0 }
+      return ordered(rank(a), rank(b))
     default: return nil
     }
   }

@@ -146,8 +146,11 @@ struct ExpressionParser {
     defer { depth -= 1 }
     guard depth <= TelemetryLimits.expressionDepthMax else { throw scanner.failure("it has too many signs in a row") }
     let inner = try unary(pattern)
-    try expect(isNegated ? .bool : .number, inner, isNegated ? "after !" : "after -")
-    guard isNegated else { return (try term(.arithmetic(.subtract, .constant(.int(0)), inner.node)), .number) }
+    guard isNegated else {
+      try expect(.number, inner, "after -")
+      return (try term(.arithmetic(.subtract, .constant(.int(0)), inner.node)), .number)
+    }
+    try expect(.bool, inner, "after !")
     return (try term(.not(inner.node)), .bool)
   }
 

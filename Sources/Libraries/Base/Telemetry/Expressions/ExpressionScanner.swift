@@ -57,7 +57,7 @@ struct ExpressionScanner {
   mutating func name() -> String? {
     skipBlanks()
     let start = position
-    while position < bytes.count, Self.isLetter(bytes[position]) || position > start && ASCII.isDigit(bytes[position]) {
+    while position < bytes.count, Self.isLetter(bytes[position]) || (position > start && ASCII.isDigit(bytes[position])) {
       position += 1
     }
     return position == start ? nil : String(decoding: bytes[start..<position], as: UTF8.self)

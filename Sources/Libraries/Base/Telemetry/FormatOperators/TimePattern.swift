@@ -110,8 +110,9 @@ public struct TimeZoneOffset: Hashable, Sendable {
 
   func text(hasColon: Bool) -> String {
     let minutes = abs(seconds) / 60
-    return (seconds < 0 ? "-" : "+") + CivilTime.padded(minutes / 60, 2) + (hasColon ? ":" : "")
-      + CivilTime.padded(minutes % 60, 2)
+    let sign = seconds < 0 ? "-" : "+"
+    let separator = hasColon ? ":" : ""
+    return sign + CivilTime.padded(minutes / 60, 2) + separator + CivilTime.padded(minutes % 60, 2)
   }
 }
 

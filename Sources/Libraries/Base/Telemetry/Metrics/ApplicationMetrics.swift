@@ -31,7 +31,8 @@ public struct ApplicationFamily: Hashable, Sendable {
   /// The metric type that this name permits. OpenMetrics requires a counter's samples to end in `_total`.
   func type(isOpenMetrics: Bool) -> String {
     guard isOpenMetrics else { return type.rawValue }
-    return type == .untyped || type == .counter && !name.hasSuffix("_total") ? "unknown" : type.rawValue
+    let isMisnamedCounter = type == .counter && !name.hasSuffix("_total")
+    return type == .untyped || isMisnamedCounter ? "unknown" : type.rawValue
   }
 
   /// Merges the metric families of several applications into one list, with one family per name.

@@ -57,12 +57,18 @@ extension Exposition {
       case .gauge: .gauge
       case .histogram, .summary, .untyped: .untyped
       }
+    let valueField =
+      switch type {
+      case .counter: 3
+      case .gauge: 2
+      default: 5
+      }
     for (name, samples) in Dictionary(grouping: family.samples, by: \.name).sorted(by: { $0.key < $1.key }) {
       append(name, family.help, type, to: &out) { writer in
         for sample in samples {
           writer.write(4) { metric in
             for label in sample.labels { metric.label(label.name, label.value) }
-            metric.write(type == .counter ? 3 : type == .gauge ? 2 : 5) { $0.write(1, fixed: sample.value.bitPattern) }
+            metric.write(valueField) { $0.write(1, fixed: sample.value.bitPattern) }
             if let milliseconds = sample.unixMilliseconds { metric.write(6, UInt64(bitPattern: milliseconds)) }
           }
         }

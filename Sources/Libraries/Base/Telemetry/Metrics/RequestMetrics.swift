@@ -210,7 +210,13 @@ struct NativeHistograms: Sendable {
     buckets.2.observe(Double(responseBytes))
   }
 
-  subscript(histogram: Int) -> NativeBuckets { histogram == 0 ? buckets.0 : histogram == 1 ? buckets.1 : buckets.2 }
+  subscript(histogram: Int) -> NativeBuckets {
+    switch histogram {
+    case 0: buckets.0
+    case 1: buckets.1
+    default: buckets.2
+    }
+  }
 
   mutating func add(_ other: NativeHistograms) {
     buckets.0.add(other.buckets.0)

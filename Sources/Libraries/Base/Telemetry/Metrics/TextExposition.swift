@@ -239,7 +239,7 @@ extension ByteCursor {
     var start = 0
     for index in text.indices {
       let byte = text[index]
-      guard byte == ASCII.backslash || byte == ASCII.newline || byte == ASCII.quote && quotes else { continue }
+      guard byte == ASCII.backslash || byte == ASCII.newline || (byte == ASCII.quote && quotes) else { continue }
       write(text.extracting(start..<index))
       write(ASCII.backslash)
       write(byte == ASCII.newline ? UInt8(ascii: "n") : byte)

@@ -127,7 +127,7 @@ package final class GossipSeal {
       unreadable &+= 1
       return nil
     }
-    guard message.sender == sender ?? message.sender, !isBarred(message.sender) else {
+    guard sender == nil || sender == message.sender, !isBarred(message.sender) else {
       strangers &+= 1
       return nil
     }

@@ -126,7 +126,7 @@ public struct Observer: Sendable, Equatable {
     case .received(.head(let head), let peer), .received(.reached(let head), let peer):
       if believesAnyone || voters.contains(peer) {
         heardAt = now
-        if head.index > targetHead?.index ?? .zero {
+        if head.index > (targetHead?.index ?? .zero) {
           target = (head, peer)
           isTargetOfLeader = input == .received(.head(head), from: peer)
           if mutated(.noHashForVoters), voters.contains(local) { isTargetOfLeader = false }
@@ -279,7 +279,7 @@ public struct Observer: Sendable, Equatable {
       }
       return
     }
-    let isOfLeader = transfer.isForced || isTargetOfLeader && peer == targetVoter
+    let isOfLeader = transfer.isForced || (isTargetOfLeader && peer == targetVoter)
     self.transfer = nil
     target = nil
     doublings = 0
@@ -287,9 +287,10 @@ public struct Observer: Sendable, Equatable {
       return effects.append(.distrusted(peer))
     }
     // Raft may have advanced the state during the transfer, and committed entries must never be rolled back.
-    guard transfer.isForced || arrived.applied.index >= state.applied.index && arrived.head != state.head else { return }
+    let isBehind = arrived.applied.index < state.applied.index
+    guard transfer.isForced || (!isBehind && arrived.head != state.head) else { return }
     let hasDiverged = transfer.isForced || !arrived.continues(state)
-    let isTaken = !hasDiverged || isOfLeader && arrived.outranks(state)
+    let isTaken = !hasDiverged || (isOfLeader && arrived.outranks(state))
     effects.append(isTaken ? .install(arrived, diverged: hasDiverged) : .distrusted(peer))
   }
 }

@@ -63,7 +63,8 @@ public struct ClusterSettings: Hashable, Sendable {
     ClusterSettings(
       file.values.filter { key, value in
         let isEdited = last?[key].map { $0 != value } ?? false
-        return value != values[key] ?? key.defaultValue && (isEdited || values[key] == nil)
+        let inForce = values[key] ?? key.defaultValue
+        return value != inForce && (isEdited || values[key] == nil)
       })
   }
 

@@ -35,7 +35,8 @@ public struct DiskWatch: Sendable, Equatable {
 
   /// Whether to probe the disk. An idle cluster writes nothing, so it would not notice a fault starting or ending.
   public func isProbeDue(isVoter: Bool, at now: Instant) -> Bool {
-    pending == 0 && (isSuspect || isVoter && now - since >= HealthLimits.probeInterval)
+    guard pending == 0 else { return false }
+    return isSuspect || (isVoter && now - since >= HealthLimits.probeInterval)
   }
 
   /// The time to add to Raft's timeouts where a sync takes that long.

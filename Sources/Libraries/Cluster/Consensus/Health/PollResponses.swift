@@ -70,12 +70,15 @@ struct PollResponses: Sendable {
     for name in names {
       // Wait until a majority has confirmed this leader again, since the member may simply be following a newer one.
       guard let entry = entries[name], let head = entry.report?.head, let since = entry.divergedSince, now >= entry.nextWarning,
-        situation.raft.confirmedAt ?? .zero > since
+        (situation.raft.confirmedAt ?? .zero) > since
       else { continue }
       entries[name]?.nextWarning = now + HealthLimits.freshness
       effects.append(.send(.diverged(head), to: [name]))
     }
-    func rank(_ member: MemberHealth) -> Int { !member.isFit ? 0 : situation.raft.configuration.isVoter(member.name) ? 1 : 2 }
+    func rank(_ member: MemberHealth) -> Int {
+      guard member.isFit else { return 0 }
+      return situation.raft.configuration.isVoter(member.name) ? 1 : 2
+    }
     return entries.map { Self.judge($0.key, $0.value, memberTimeout: situation.memberTimeout, at: now) }
       .sorted { (rank($0), $0.name) < (rank($1), $1.name) }
   }

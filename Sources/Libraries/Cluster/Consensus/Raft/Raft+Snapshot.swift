@@ -24,8 +24,8 @@ struct ArrivingSnapshot: Sendable, Equatable {
 /// Log compaction and snapshot transfer (Raft thesis §5), one chunk in flight at a time.
 extension Raft {
   mutating func compact(through index: LogIndex, _ state: [UInt8], _ digest: Digest?, into effects: inout [RaftEffect]) {
-    guard index <= commitIndex, index > log.snapshot?.position.index ?? .zero, let term = log.term(at: index),
-      state.count <= RaftLimits.snapshotBytesMax
+    let compacted: LogIndex = log.snapshot?.position.index ?? .zero
+    guard index <= commitIndex, index > compacted, let term = log.term(at: index), state.count <= RaftLimits.snapshotBytesMax
     else { return }
     let snapshot = Snapshot(
       position: LogPosition(index: index, term: term), configuration: log.configuration(at: index), state: state,

@@ -232,7 +232,7 @@ public struct Raft: Sendable, Equatable {
     guard end > commitIndex else { return }
     let entries = log.entries(after: commitIndex, through: end)
     commitIndex = end
-    if arrivingSnapshot?.position.index ?? .zero <= end { arrivingSnapshot = nil }
+    if (arrivingSnapshot?.position.index ?? .zero) <= end { arrivingSnapshot = nil }
     if log.term(at: end) == term { termsWithoutCommit = 0 }
     admit(decided: log.term(at: end))
     flush(into: &effects)

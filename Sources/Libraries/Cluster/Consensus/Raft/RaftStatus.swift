@@ -54,7 +54,7 @@ extension Raft {
 
   /// Whether the log has that entry, or a snapshot beyond it.
   public func covers(_ position: LogPosition) -> Bool {
-    log.holds(position) || position.index < log.snapshot?.position.index ?? .zero
+    log.holds(position) || position.index < (log.snapshot?.position.index ?? .zero)
   }
 
   public var status: RaftStatus {

@@ -20,8 +20,9 @@ extension ControlState {
     {
       return (applied.term, own.configuration.voters[0]) > (own.applied.term, configuration.voters[0])
     }
-    return own.configuration.voters.count(where: configuration.isVoter) >= own.configuration.quorum
-      || applied.term > own.applied.term && applied.index > own.applied.index
+    let keepsQuorumOfVoters = own.configuration.voters.count(where: configuration.isVoter) >= own.configuration.quorum
+    let isFurtherInLog = applied.term > own.applied.term && applied.index > own.applied.index
+    return keepsQuorumOfVoters || isFurtherInLog
   }
 
   /// The revisions of this state that the other one lacks, oldest first.
@@ -34,7 +35,7 @@ extension ControlState {
     }
   }
 
-  private func remembers(_ wanted: LogIndex) -> Bool { wanted >= revisions.all.first?.previous ?? revision }
+  private func remembers(_ wanted: LogIndex) -> Bool { wanted >= (revisions.all.first?.previous ?? revision) }
 
   private func object(_ key: RecordKey, at wanted: LogIndex) -> ObjectRecord? {
     for later in revisions.all where later.number > wanted {

@@ -17,7 +17,8 @@ public struct QuorumRecovery: Sendable {
     if let snapshot = log.snapshot { newest = try ControlState(restoring: snapshot.state) }
     for state in states where state.applied.isAhead(of: newest.applied) { newest = state }
     let base = newest.applied
-    if base == log.snapshot?.position ?? .zero || log.entries.contains(where: { $0.position == base }) {
+    let startOfLog: LogPosition = log.snapshot?.position ?? .zero
+    if base == startOfLog || log.entries.contains(where: { $0.position == base }) {
       for entry in log.entries where entry.index > base.index { _ = try newest.apply(entry) }
     }
     term = Generation(of: max(log.hardState.term, newest.applied.term)).end

@@ -65,7 +65,7 @@ extension ControlState {
   /// Returns the reason why a node may not join under this name with this token, or nil if it may.
   public func refusal(of name: NodeName, joiningBy token: JoinTokenID) -> Outcome.Reason? {
     let terms = rights.admissions.terms[token]
-    guard terms?.node ?? name == name else { return .tokenForAnotherName }
+    if let intended = terms?.node, intended != name { return .tokenForAnotherName }
     return refusal(of: name, asWorker: terms?.grant != nil)
   }
 

@@ -246,7 +246,7 @@ public struct VIPElection: Sendable {
       return giveUp(because: "\(winner.name) has a higher claim", into: &effects)
     }
     // A higher claim without a live holder came and went while this node was partitioned, so traffic may still go there.
-    for other in situation.peers where rivals.contains(other) || other.stance.claim > tenure?.claim ?? own {
+    for other in situation.peers where rivals.contains(other) || other.stance.claim > (tenure?.claim ?? own) {
       guard tenure?.beaten.updateValue(other.stance.claim, forKey: other.name) != other.stance.claim else { continue }
       if rivals.contains(other) {
         tenure?.announcements = [now] + (asksLink ? ElectionLimits.announcementDelays.map { now + $0 } : [])
@@ -358,7 +358,7 @@ public struct VIPElection: Sendable {
   private func isFirst(after former: Peer?) -> Bool {
     let others = situation.peers.filter { $0.state.isLive && $0.stance.isCandidate }
     // Give the named successor a moment to take the address before the usual order applies.
-    if isHandoverFresh, others.contains(where: { $0.name == former?.stance.heir ?? heir }) { return false }
+    if isHandoverFresh, others.contains(where: { $0.name == (former?.stance.heir ?? heir) }) { return false }
     return first(of: others.map { ($0.name, $0.stance.phase == .ready) } + [(local, situation.fitness == .ready)]) == local
   }
 

@@ -14,7 +14,8 @@ struct RecentChanges: Hashable, Sendable {
 
   mutating func note(_ changed: some Sequence<RegistryKey>) {
     for key in changed {
-      if pieces.last?.count ?? Self.pieceKeys == Self.pieceKeys { pieces.append([]) }
+      let needsNewPiece = pieces.isEmpty || pieces.last?.count == Self.pieceKeys
+      if needsNewPiece { pieces.append([]) }
       pieces[pieces.count - 1].append(key)
       end &+= 1
     }

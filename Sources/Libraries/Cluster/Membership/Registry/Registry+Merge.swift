@@ -56,7 +56,7 @@ extension Registry {
 
   private func isNewer(_ entry: RegistryEntry) -> Bool {
     let version = entry.version
-    guard version > forgotten[entry.key.owner] ?? .zero else { return false }
+    guard version > (forgotten[entry.key.owner] ?? .zero) else { return false }
     guard let entries = owners[entry.key.owner] else { return true }
     if let stored = entries.rows[entry.key] { return version > stored.entry.version || mutated(.takeOlderRows) }
     return version >= entries.floor

@@ -86,7 +86,8 @@ struct MemberTable: Hashable, Sendable {
     } else {
       entries.insert(entry, at: position)
     }
-    liveCount += (entry.state.isLive ? 1 : 0) - (old.map { $0.isLive ? 1 : 0 } ?? 0)
+    if entry.state.isLive { liveCount += 1 }
+    if old?.isLive == true { liveCount -= 1 }
     trackSuspect(name, was: old == .suspect, is: entry.state == .suspect)
   }
 

@@ -66,14 +66,16 @@ extension SWIM {
     let isSettling: Bool = arrivals[entry.member.name].map { now - $0 < MembershipLimits.settlingTime } ?? false
     // A node that joined by token cannot decrypt datagrams until it has the join secret, and is connected to few peers.
     let isDeaf: Bool = linked != nil && lastDatagramAt == .zero && now - localSince < MembershipLimits.settlingTime
-    return gracePeriod(at: now) + (isSettling ? OverloadGracePeriod.ofNewcomer(members: expectedCount) : .zero)
-      + (isSettling && isDeaf ? MembershipLimits.deafness * 2 : .zero)
+    var period: Duration = gracePeriod(at: now)
+    if isSettling { period += OverloadGracePeriod.ofNewcomer(members: expectedCount) }
+    if isSettling && isDeaf { period += MembershipLimits.deafness * 2 }
+    return period
   }
 
   /// Extends the suspicion's timeout, at most once.
   private mutating func prolong(_ suspicion: Suspicion, of entry: MemberTable.Entry, at now: Instant) -> Bool {
     let time: Duration = gracePeriod(with: entry, at: now)
-    guard time > .zero, !suspicion.isProlonged, entry.heardAt ?? .zero <= suspicion.startedAt else { return false }
+    guard time > .zero, !suspicion.isProlonged, (entry.heardAt ?? .zero) <= suspicion.startedAt else { return false }
     table.update(entry.member.name) {
       $0.suspicion?.isProlonged = true
       $0.suspicion?.allow(time)

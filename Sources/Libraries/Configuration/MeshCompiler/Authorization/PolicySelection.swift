@@ -36,7 +36,7 @@ struct PolicySelection {
     // Another namespace's policy must not widen the default gateway's ALLOW, even if a Gateway repeats that gateway's labels.
     var isGuest: Bool { !isolates(namespace) && GatewayLabels.isDefault(labels) && target.selects(labels) }
     if let gateway, namespace == gateway.key.namespace || namespace == rootNamespace,
-      target.selectedGateway == gateway.key.name || target.singlesOut(gateway.podLabels) && !isGuest
+      target.selectedGateway == gateway.key.name || (target.singlesOut(gateway.podLabels) && !isGuest)
     {
       return true
     }
@@ -51,8 +51,8 @@ struct PolicySelection {
 
   /// Whether a policy of `namespace` applies to a workload by a selector, or to all of a namespace.
   func selects(_ target: PolicyTarget, of namespace: String, _ record: WorkloadRecord) -> Bool {
-    applies(target, of: namespace, to: record.labels, in: record.namespace)
-      || isShared(record) && !isolates(namespace) && target.singlesOut(record.labels)
+    if applies(target, of: namespace, to: record.labels, in: record.namespace) { return true }
+    return isShared(record) && !isolates(namespace) && target.singlesOut(record.labels)
   }
 
   /// Whether a policy applies to calls to a service.

@@ -115,7 +115,8 @@ struct RuleTests {
   /// Compiles a string match that may have a `*` wildcard at any position.
   private static func parts(_ value: String) -> ValueMatch {
     let parts = value.utf8.split(separator: ASCII.asterisk, omittingEmptySubsequences: false).map(Array.init)
-    return parts.count == 1 ? .exact(parts[0]) : parts.allSatisfy(\.isEmpty) ? .present : .parts(parts)
+    if parts.count == 1 { return .exact(parts[0]) }
+    return parts.allSatisfy(\.isEmpty) ? .present : .parts(parts)
   }
 }
 

@@ -8,9 +8,9 @@ extension GatewayAPI.Session {
   func persistence(of rule: String, _ matches: [GatewayAPI.HTTPMatch]) -> SessionPersistence {
     let own = "mesh-session-" + String(EndpointCompiler.key(rule), radix: 16)
     let name = name ?? own
+    let sentName = isHeader ? name.lowercased() : name
     return SessionPersistence(
-      name: Array((isHeader ? name.lowercased() : name).utf8),
-      carrier: isHeader ? .header : .cookie(path: cookiePath ?? Self.path(of: matches)),
+      name: Array(sentName.utf8), carrier: isHeader ? .header : .cookie(path: cookiePath ?? Self.path(of: matches)),
       absoluteTimeout: absoluteTimeout, idleTimeout: idleTimeout, isPermanent: isPermanent)
   }
 

@@ -134,7 +134,7 @@ extension ClientScope {
   func clusterSettings(for name: @autoclosure () -> String, isInbound: Bool = false) -> [ClusterSetting] {
     if clusterPatches.isEmpty { return [] }
     let name = name()
-    let context: PatchMatch.Context = isInbound ? .inbound : isGateway ? .gateway : .outbound
+    let context: PatchMatch.Context = if isInbound { .inbound } else if isGateway { .gateway } else { .outbound }
     let settings = clusterPatches.filter { $0.match.holds(forCluster: name, in: context) }.flatMap(\.settings)
     return isInbound ? settings.filter(\.bearsOnApplications) : settings
   }

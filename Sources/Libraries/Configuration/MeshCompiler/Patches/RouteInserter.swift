@@ -95,7 +95,9 @@ extension RouteInserter.Insertion {
         scope.match.holds(for: RouteNames(route, match: $0, in: host), at: site)
       }
     }
-    return named.map { place == .first ? 0 : place == .before ? $0 : $0 + 1 }
+    guard let named else { return nil }
+    if place == .first { return 0 }
+    return place == .before ? named : named + 1
   }
 }
 

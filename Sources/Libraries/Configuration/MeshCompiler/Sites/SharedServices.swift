@@ -71,9 +71,9 @@ struct SharedServices {
       // A local service whose workloads have all stopped may be known only by its allocated virtual IP.
       let isOwn: Bool = local != nil || exported.contains(name) || definitions.allocated[own.host] != nil
       let isOfGuests: Bool = !isOwn && sites.allSatisfy { $0.site.relation == .guest }
-      let isShared: Bool = !sites.isEmpty || local != nil && exported.contains(name)
+      let isShared: Bool = !sites.isEmpty || (local != nil && exported.contains(name))
       let takesOwnName: Bool = sites.contains {
-        $0.site.relation == .host || $0.site.relation == .peer && settings.clusterLocalHosts.spansSites(own.host)
+        $0.site.relation == .host || ($0.site.relation == .peer && settings.clusterLocalHosts.spansSites(own.host))
       }
       definitions.derive(own, as: takesOwnName ? entry(own, name, nil, sites, isOfGuests, settings) : nil)
       definitions.derive(shared, as: isShared ? entry(shared, name, local, sites, isOfGuests, settings) : nil)

@@ -32,7 +32,8 @@ struct TelemetryMerging {
       for entry in level {
         let own = providers(entry).map { $0.lowercased() }
         named += own
-        entries.append((entry, own.isEmpty ? named.isEmpty ? inherited : named : own))
+        let effective = if !own.isEmpty { own } else if !named.isEmpty { named } else { inherited }
+        entries.append((entry, effective))
       }
       if !named.isEmpty { inherited = named }
     }
@@ -177,8 +178,8 @@ extension TelemetryDefaults {
     let logsElsewhere = accessLogging.contains { name in
       if case .log(let log)? = provider(name) { log.service != nil } else { false }
     }
-    return !tracing.isEmpty || tracer.byDefault != nil || logsElsewhere
-      || !metrics.isEmpty && metrics.map({ $0.lowercased() }) != ["prometheus"]
+    if !tracing.isEmpty || tracer.byDefault != nil || logsElsewhere { return true }
+    return !metrics.isEmpty && metrics.map({ $0.lowercased() }) != ["prometheus"]
   }
 }
 

@@ -61,8 +61,8 @@ extension [Finding] {
     let said = Dictionary(grouping: known, by: \.label)
     return filter { new in
       !(said[new.label] ?? []).contains { old in
-        code(old) == code(new) && old.path.description.hasPrefix(new.path.description)
-          || old.path.name == "host" && old.path.enclosing == new.path.enclosing
+        if code(old) == code(new) && old.path.description.hasPrefix(new.path.description) { return true }
+        return old.path.name == "host" && old.path.enclosing == new.path.enclosing
       }
     }
   }

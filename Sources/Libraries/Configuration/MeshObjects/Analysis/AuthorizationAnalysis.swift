@@ -27,16 +27,16 @@ enum AuthorizationAnalysis {
         guard let service = provider[kind]["service"].text, let name = provider["name"].text else { continue }
         let parts = service.split(separator: "/", maxSplits: 1).map(String.init)
         let labels = (parts.last ?? "").split(separator: ".").map(String.init)
-        let namespace = parts.count == 2 ? parts[0] : labels.count > 1 ? labels[1] : input.rootNamespace
+        let namespace = if parts.count == 2 { parts[0] } else if labels.count > 1 { labels[1] } else { input.rootNamespace }
         let port = provider[kind]["port"].number ?? provider[kind]["port"].text.flatMap { Int($0) }
         let host = directory.candidates(for: parts.last ?? "", from: namespace, exportTo: []).first
         let ports = host?.ports ?? []
         if host != nil, ports.isEmpty || port.map(ports.contains) ?? true { continue }
         let missing = host == nil ? "no service '\(service)'" : "no port \(port ?? 0) of the service '\(service)'"
+        let field = host == nil ? "service" : "port"
         report.add(
           Code.referenceNotFound, mesh,
-          at: (.root / "data" / MeshConfiguration.dataKey / "extensionProviders")[index] / kind
-            / (host == nil ? "service" : "port"),
+          at: (.root / "data" / MeshConfiguration.dataKey / "extensionProviders")[index] / kind / field,
           kinds.contains(kind)
             ? "the authorizer '\(name)' cannot be asked, as there is \(missing): what policies with this provider match is denied"
             : "the provider '\(name)' is told nothing, as there is \(missing)")

@@ -13,7 +13,7 @@ enum ExportAnalysis {
     subsetRoutes(to: exports, input, &report)
     let byNamespace: [String: [AnalyzedResource]] = Dictionary(grouping: exports, by: \.namespace)
     let root: String = input.meshConfig["rootNamespace"].text ?? "istio-system"
-    for policy in input.all("AuthorizationPolicy") where policy.spec["action"].text ?? "ALLOW" == "ALLOW" {
+    for policy in input.all("AuthorizationPolicy") where (policy.spec["action"].text ?? "ALLOW") == "ALLOW" {
       let candidates: [AnalyzedResource] = policy.namespace == root ? exports : byNamespace[policy.namespace] ?? []
       guard let export = candidates.first(where: { mayApply(policy, to: $0, services[$0.fullName]?.first) }) else { continue }
       for (index, rule) in policy.spec["rules"].items.enumerated() where ignoresDomain(rule) {
@@ -49,7 +49,7 @@ enum ExportAnalysis {
     let written: [String: String] = service?.spec["selector"].textMap ?? [:]
     let labels: [String: String] = written.isEmpty ? ["app": export.name] : written
     let selector: [String: String] = policy.spec["selector"]["matchLabels"].textMap
-    return selector["istio"] == labels["istio"] && selector.allSatisfy { labels[$0.key] ?? $0.value == $0.value }
+    return selector["istio"] == labels["istio"] && selector.allSatisfy { (labels[$0.key] ?? $0.value) == $0.value }
   }
 
   private static func ignoresDomain(_ rule: DocumentTree) -> Bool {

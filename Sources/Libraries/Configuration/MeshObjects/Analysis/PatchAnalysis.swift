@@ -73,7 +73,7 @@ enum PatchAnalysis {
       if let port = wanted.first(where: { !ports.contains($0) }) {
         add("no Gateway has the port \(port), and no Service leads there: the patch holds only at a gateway that opens it")
       } else if let name = match.routes.virtualHost,
-        hostParts.count != 2 || knowsRoutes && !hosts.contains(String(hostParts[0]))
+        hostParts.count != 2 || (knowsRoutes && !hosts.contains(String(hostParts[0])))
       {
         add("no gateway has the virtual host '\(name.prefix(120))', which is written host:port: the patch holds nowhere")
       } else if let name = match.routes.route, item.patch.applyTo == .httpRoute, knowsRoutes, !routes.contains(name) {
@@ -156,7 +156,10 @@ extension EnvoyFilter.Patch {
 
   /// The names by which other patches depend on this one.
   var providedNames: [String] {
-    (addsFilter || effects[AddedCluster.self] != nil ? [name] : []) + (countsRequests ? ["rate_limits"] : [])
+    var names: [String] = []
+    if addsFilter || effects[AddedCluster.self] != nil { names.append(name) }
+    if countsRequests { names.append("rate_limits") }
+    return names
   }
 
   /// The names by which this patch depends on others.

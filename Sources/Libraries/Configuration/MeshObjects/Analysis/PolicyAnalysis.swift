@@ -191,7 +191,8 @@ enum PolicyAnalysis {
           let reason = condition["reason"].text ?? ""
           let isPartial =
             kind == .named("AuthorizationPolicy") && type == "WaypointAccepted" && reason == "PartiallyInvalid"
-          guard types.contains(type) && condition["status"].text?.lowercased() == "false" || isPartial else { continue }
+          let isNegative = types.contains(type) && condition["status"].text?.lowercased() == "false"
+          guard isNegative || isPartial else { continue }
           report.add(
             Code.negativeCondition, resource, at: .root / "status",
             "the condition \(type) says \(reason): \(condition["message"].text ?? "")")

@@ -40,9 +40,13 @@ extension CompileBudget {
 
   private static func reason(_ key: ObjectKey, _ bytes: Int, limit: Int) -> String {
     let size =
-      bytes >= BudgetLimits.saturation
-      ? "more than \(BudgetLimits.saturation >> 20) MiB"
-      : bytes >= 1 << 20 ? "about \(bytes >> 20) MiB" : "about \(1 + bytes >> 10) KiB"
+      if bytes >= BudgetLimits.saturation {
+        "more than \(BudgetLimits.saturation >> 20) MiB"
+      } else if bytes >= 1 << 20 {
+        "about \(bytes >> 20) MiB"
+      } else {
+        "about \(1 + bytes >> 10) KiB"
+      }
     return "it compiles to \(size)\(factors(key.kind)), which does not fit the budget of \(limit >> 20) MiB for all objects"
   }
 

@@ -92,7 +92,8 @@ package struct CompileBudget: Sendable {
     var budget = CompileBudget(domain: domain)
     for object in objects { budget.put(object) }
     budget.settle()
-    return budget.leftOut.isEmpty ? objects : objects.compactMap { budget.leftOut[$0.key] == nil ? $0 : $0.fallback }
+    if budget.leftOut.isEmpty { return objects }
+    return objects.compactMap { budget.leftOut[$0.key] == nil ? $0 : $0.fallback }
   }
 
   static func mebibytes(in meta: ObjectMeta) -> Int? {

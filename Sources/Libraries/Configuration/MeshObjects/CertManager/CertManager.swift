@@ -122,7 +122,8 @@ public enum CertManager {
     var isExternal: Bool = false
 
     func key(from namespace: String) -> ObjectKey {
-      ObjectKey(kind: isOfCluster ? .clusterIssuer : .issuer, namespace: isOfCluster ? "" : namespace, name: name)
+      if isOfCluster { return ObjectKey(kind: .clusterIssuer, namespace: "", name: name) }
+      return ObjectKey(kind: .issuer, namespace: namespace, name: name)
     }
   }
 

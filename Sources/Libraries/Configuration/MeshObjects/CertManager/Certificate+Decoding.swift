@@ -40,7 +40,11 @@ extension CertManager.Certificate: FieldDecodable {
       return "'\(name.prefix(80))' is neither a DNS name in ASCII nor an IP address"
     }
     let sizes: [Int] =
-      privateKey.algorithm == .rsa ? [2048, 3072, 4096] : privateKey.algorithm == .ecdsa ? [256, 384, 521] : []
+      switch privateKey.algorithm {
+      case .rsa: [2048, 3072, 4096]
+      case .ecdsa: [256, 384, 521]
+      default: []
+      }
     return sizes.contains(privateKey.bits) ? nil : "keys are RSA of 2048, 3072 or 4096 bits, or ECDSA of 256, 384 or 521"
   }
 
@@ -54,7 +58,7 @@ extension CertManager.IssuerReference: FieldDecodable {
     name = fields.requiredString("name")
     let kind = fields.text("kind") ?? ObjectKind.issuer.rawValue
     isOfCluster = kind == ObjectKind.clusterIssuer.rawValue
-    isExternal = fields.text("group") ?? CertManager.group != CertManager.group
+    isExternal = (fields.text("group") ?? CertManager.group) != CertManager.group
     if !isExternal, !isOfCluster, kind != ObjectKind.issuer.rawValue {
       fields.error("kind", "'\(kind.prefix(60))' is not one of Issuer, ClusterIssuer")
     }
@@ -79,7 +83,8 @@ extension CertManager.KeyOptions: FieldDecodable {
 
   init(_ written: CertManager.KeyAlgorithm?, bits size: Int?) {
     algorithm = written ?? .rsa
-    bits = size.flatMap { $0 == 0 ? nil : $0 } ?? (written == .ecdsa ? 256 : 2048)
+    let defaultBits = written == .ecdsa ? 256 : 2048
+    bits = size.flatMap { $0 == 0 ? nil : $0 } ?? defaultBits
   }
 }
 

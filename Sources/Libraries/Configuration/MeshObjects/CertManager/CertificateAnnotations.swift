@@ -22,7 +22,7 @@ struct CertificateAnnotations {
     guard let name = self["cluster-issuer"] ?? self["issuer"] else { return nil }
     return CertManager.IssuerReference(
       name: name, isOfCluster: self["cluster-issuer"] != nil || self["issuer-kind"] == ObjectKind.clusterIssuer.rawValue,
-      isExternal: self["issuer-group"] ?? CertManager.group != CertManager.group)
+      isExternal: (self["issuer-group"] ?? CertManager.group) != CertManager.group)
   }
 
   /// Host names by the Secret that serves them. Secrets of other namespaces are left to their owners.
@@ -35,7 +35,7 @@ struct CertificateAnnotations {
     }
     for listener in spec.listeners {
       guard let host = listener.hostname, let tls = listener.tls, !tls.isPassthrough else { continue }
-      for secret in tls.certificates where secret.kind == "Secret" && secret.namespace ?? meta.namespace == meta.namespace {
+      for secret in tls.certificates where secret.kind == "Secret" && (secret.namespace ?? meta.namespace) == meta.namespace {
         hosts[secret.name, default: []].append(host)
       }
     }

@@ -66,7 +66,7 @@ public struct CertificatePlan: Sendable {
           key: key, origin: object.key, labels: object.meta.labels, spec: spec, isOfTeam: teams.contains(namespace))
         let owner = owners[certificate.secret]
         // Ignore the annotation if another object already requests a certificate for this Secret.
-        guard isWritten || owner == nil && certificates[key] == nil else { continue }
+        guard isWritten || (owner == nil && certificates[key] == nil) else { continue }
         certificate.obstacle = owner.map { "the older \($0) has the same secretName" } ?? obstacle(of: certificate)
         if certificate.obstacle == nil { owners[certificate.secret] = key }
         certificates[key] = certificate
@@ -105,7 +105,13 @@ public struct CertificatePlan: Sendable {
     for name in certificate.spec.names {
       guard let position = account.solver(for: name, labels: certificate.labels) else {
         let need =
-          name.hasPrefix("*.") ? "; a wildcard needs dns01" : AddressForm.isAddress(name) ? "; an address needs http01" : ""
+          if name.hasPrefix("*.") {
+            "; a wildcard needs dns01"
+          } else if AddressForm.isAddress(name) {
+            "; an address needs http01"
+          } else {
+            ""
+          }
         return "\(issuer.key) has no solver for \(name)\(need)"
       }
       guard case .dns(let dns) = account.solvers[position].method else { continue }

@@ -38,7 +38,8 @@ public struct CertificateReport: Codable, Hashable, Sendable {
 
   /// The Certificate's `status` in cert-manager's format.
   public var status: YAMLNode {
-    var conditions = [YAMLNode.condition("Ready", ready, ready ? "Ready" : "NotIssued", ready ? "issued" : summary)]
+    let reason = ready ? "Ready" : "NotIssued"
+    var conditions = [YAMLNode.condition("Ready", ready, reason, ready ? "issued" : summary)]
     if progress != nil || problem != nil {
       conditions.append(.condition("Issuing", progress != nil, progress != nil ? "InProgress" : "Failed", summary))
     }

@@ -99,7 +99,7 @@ extension CertManager.DNS: FieldDecodable {
 
     init(_ fields: inout Fields) {
       let config = fields.value("config").map { JSONText.canonical($0) }
-      if config?.count ?? 0 > ConfigLimits.hookConfigBytesMax {
+      if (config?.count ?? 0) > ConfigLimits.hookConfigBytesMax {
         fields.error("config", "more than \(ConfigLimits.hookConfigBytesMax) bytes")
       }
       provider = .hook(name: fields.requiredString("solverName"), config: config)

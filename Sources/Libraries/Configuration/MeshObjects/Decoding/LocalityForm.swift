@@ -14,7 +14,7 @@ package enum LocalityForm {
       let parts = locality.split(separator: "/", maxSplits: 2, omittingEmptySubsequences: false)
       if parts.contains(where: \.isEmpty) { return "'\(locality.prefix(80))' has an empty region, zone or subzone" }
       let stars = locality.utf8.count { $0 == ASCII.asterisk }
-      if stars > 1 || stars == 1 && !locality.hasSuffix("*") {
+      if stars > 1 || (stars == 1 && !locality.hasSuffix("*")) {
         return "'\(locality.prefix(80))': one '*' may stand, at the end"
       }
       let own = parts.last == "*" ? parts.dropLast() : parts[...]

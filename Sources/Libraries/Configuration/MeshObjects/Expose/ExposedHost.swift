@@ -59,9 +59,8 @@ public struct ExposedHost: Encodable, Sendable {
       let spec = DocumentTree(object.tree)["spec"]
       for host in spec["hosts"].texts { addresses[host] = spec["endpoints"].items.first?["address"].text }
     }
-    return written.compactMap { ExposedHost($0, objects, addresses) }.sorted {
-      ($0.host, $0.namespace, $0.isIstio ? 0 : 1) < ($1.host, $1.namespace, $1.isIstio ? 0 : 1)
-    }
+    func order(_ exposed: ExposedHost) -> (String, String, Int) { (exposed.host, exposed.namespace, exposed.isIstio ? 0 : 1) }
+    return written.compactMap { ExposedHost($0, objects, addresses) }.sorted { order($0) < order($1) }
   }
 
   /// Returns the addresses that are gateway VIPs, meaning that they are in an IPAddressPool.
@@ -99,12 +98,12 @@ public struct ExposedHost: Encodable, Sendable {
     isClosed = listeners.contains { $0.name == HostListener.closedName }
     let shared = DocumentTree(gateway.tree.nodes(at: ["spec", "listeners", "tls", "certificateRefs", "namespace"]).first).text
     let isOwn = objects[ObjectKey(kind: .certificate, namespace: key.namespace, name: key.name)] != nil
-    certificateNamespace =
-      isIstio || !isOwn && shared == GatewayDefinition.defaultNamespace ? GatewayDefinition.defaultNamespace : key.namespace
+    let usesSharedCertificate = !isOwn && shared == GatewayDefinition.defaultNamespace
+    certificateNamespace = isIstio || usesSharedCertificate ? GatewayDefinition.defaultNamespace : key.namespace
     httpPort = port("http")
     httpsPort = port("https")
     addresses = gateway.tree.nodes(at: ["spec", "addresses", "value"]).compactMap { DocumentTree($0).text }
-    routes = Dictionary(grouping: rules, by: ExposedRoute.path).sorted { $0.key ?? "" < $1.key ?? "" }.map { path, own in
+    routes = Dictionary(grouping: rules, by: ExposedRoute.path).sorted { ($0.key ?? "") < ($1.key ?? "") }.map { path, own in
       Route(
         path: path, targets: own.flatMap(ExposedRoute.backends).map(target).removingRepeats(),
         redirect: own.compactMap(ExposedRoute.redirectHost).first)

@@ -125,7 +125,7 @@ struct ExposedRoute {
     var rules: [YAMLNode] = stored
     let own: [Int] = rules.indices.filter { Self.path(of: rules[$0]) == nil }
     let general: [Int] = own.filter { rules[$0]["matches"] == nil }
-    if own.isEmpty || general.isEmpty && exposure.kind == .redirect {
+    if own.isEmpty || (general.isEmpty && exposure.kind == .redirect) {
       return rules + [rule(like: rules.first { Self.path(of: $0) != nil })]
     }
     if let first = general.first, exposure.kind == .redirect || Self.redirectHost(of: rules[first]) != nil {

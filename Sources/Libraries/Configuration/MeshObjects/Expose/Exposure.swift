@@ -62,12 +62,13 @@ public struct Exposure: Sendable {
   func entry(in place: String) -> Document? {
     guard kind == .address else { return nil }
     let own = YAMLNode.map([("number", .number(Int(port))), ("name", .text("http")), ("protocol", .text("HTTP"))])
+    let resolution = AddressForm.isAddress(service) ? "STATIC" : "DNS"
     return Self.document(
       .serviceEntry, place == namespace ? entryName : "\(entryName).\(namespace)", in: place,
       [
         ("hosts", .texts([backendHost])),
         ("exportTo", .texts([namespace, GatewayDefinition.defaultNamespace].removingRepeats())),
-        ("ports", .list([own])), ("resolution", .text(AddressForm.isAddress(service) ? "STATIC" : "DNS")),
+        ("ports", .list([own])), ("resolution", .text(resolution)),
         ("endpoints", .list([.map([("address", .text(service))])])),
       ])
   }

@@ -47,8 +47,8 @@ public struct ExposureRemoval: Sendable {
       let isSecure = old.protocol == "HTTPS"
       let isMain = isSecure && old.host == host.host && old.port == host.httpsPort
       let name = HostListener.closedName + (isMain ? "" : "-\(index)")
-      return HostListener(name: name, protocol: isSecure ? "TLS" : "HTTP", port: old.port, host: old.host)
-        .tree(tls: isSecure ? .map([("mode", .text("Passthrough"))]) : nil)
+      let listener = HostListener(name: name, protocol: isSecure ? "TLS" : "HTTP", port: old.port, host: old.host)
+      return listener.tree(tls: isSecure ? .map([("mode", .text("Passthrough"))]) : nil)
     }
     let spec: [(String, YAMLNode)] = [("gatewayClassName", .text(GatewayAPI.className)), ("listeners", .list(listeners))]
     change.write(Exposure.document(.kubernetesGateway, host.gateway.name, in: host.namespace, spec)) {

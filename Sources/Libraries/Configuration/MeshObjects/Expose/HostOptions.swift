@@ -53,5 +53,8 @@ public struct HostOptions: Sendable {
   }
 
   /// Returns true if the option was given, false if it was removed, and nil if it is unchanged.
-  func wants(_ name: Name, isGiven: Bool) -> Bool? { isGiven ? true : removed.contains(name) ? false : nil }
+  func wants(_ name: Name, isGiven: Bool) -> Bool? {
+    if isGiven { return true }
+    return removed.contains(name) ? false : nil
+  }
 }

@@ -182,7 +182,8 @@ struct IstioHostMove {
     }
     let both = YAMLNode.list(others + [gateway, host.gateway].map(HostPolicy.target))
     // A policy that selects the gateway workload works unchanged under both Istio's API and the Gateway API.
-    add(
-      key, tree, meanwhile: key != old.key ? nil : targets.isEmpty ? old.tree : tree.putting(both, at: ["spec", "targetRefs"]))
+    let meanwhile: YAMLNode? =
+      if key != old.key { nil } else if targets.isEmpty { old.tree } else { tree.putting(both, at: ["spec", "targetRefs"]) }
+    add(key, tree, meanwhile: meanwhile)
   }
 }

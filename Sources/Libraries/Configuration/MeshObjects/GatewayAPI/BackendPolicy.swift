@@ -35,15 +35,18 @@ extension GatewayAPI {
         }
         let isUsable = written.usesSystemAuthorities || !authorities.isEmpty
         let alternatives = written.alternativeNames.isEmpty ? [written.hostname] : written.alternativeNames
+        let caCertificates: String? =
+          if isUsable {
+            authorities.isEmpty ? nil : PEMText(authorities).inline
+          } else {
+            // Without any CA, nothing can be verified, so every connection fails.
+            "authorities of BackendTLSPolicy \(stored.key.namespace)/\(stored.key.name)"
+          }
         var policy = BackendPolicy(
           key: stored.key,
           targets: targets.map { ("\($0.name).\(stored.key.namespace)", $0.sectionName) }, entryTargets: entryTargets,
           tls: .simple(
-            serverName: written.hostname, subjectAltNames: alternatives,
-            // Without any CA, nothing can be verified, so every connection fails.
-            caCertificates: isUsable
-              ? (authorities.isEmpty ? nil : PEMText(authorities).inline)
-              : "authorities of BackendTLSPolicy \(stored.key.namespace)/\(stored.key.name)",
+            serverName: written.hostname, subjectAltNames: alternatives, caCertificates: caCertificates,
             insecureSkipVerify: false))
         if let problem {
           let reason =

@@ -26,7 +26,7 @@ extension GatewayAPI {
       let since: Int64
       if let known, known.isTrue == condition.isTrue {
         since = known.since
-      } else if let changed, changed > known?.since ?? .min {
+      } else if let changed, changed > (known?.since ?? .min) {
         since = changed
       } else {
         since = seconds

@@ -46,7 +46,7 @@ extension GatewayAPI {
       switch name {
       case "group": text.isEmpty || NameForm.isSubdomain(text) ? nil : "an API group, such as \(GatewayAPI.group)"
       case "kind":
-        text.isEmpty || text.first?.isLetter == true && NameForm.isLabel(text.lowercased()) ? nil : "a kind, such as Service"
+        text.isEmpty || (text.first?.isLetter == true && NameForm.isLabel(text.lowercased())) ? nil : "a kind, such as Service"
       case "namespace": text.isEmpty || NameForm.isLabel(text) ? nil : "a namespace: use lower-case letters, digits and '-'"
       case "sectionName": text.isEmpty || NameForm.isSubdomain(text) ? nil : "a section name"
       case "controllerName": isPrefixedName(text) ? nil : "of the form domain/path"
@@ -91,7 +91,7 @@ extension GatewayAPI {
           refuse(path / "value", "'\(value.prefix(80))' is not a host name")
         }
       case "backendRef":
-        let isService = (mapping["group"].text ?? "").isEmpty && mapping["kind"].text ?? "Service" == "Service"
+        let isService = (mapping["group"].text ?? "").isEmpty && (mapping["kind"].text ?? "Service") == "Service"
         if isService, !mapping["port"].exists { refuse(path / "port", "Must have port for Service reference") }
       case "rules":
         if let text = mapping["name"].text, !text.isEmpty, !NameForm.isSubdomain(text) {

@@ -124,10 +124,10 @@ extension GatewayAPI.PathChange: FieldDecodable {
     }
     if fields.report.hasErrors { return }
     if kind == nil { fields.error("type", "required") }
-    if kind == .full && full == nil || kind == .prefix && prefix == nil {
-      fields.error("type", "needs the path that it names")
-    }
-    if kind == .full && prefix != nil || kind == .prefix && full != nil {
+    let lacksOwnPath = (kind == .full && full == nil) || (kind == .prefix && prefix == nil)
+    if lacksOwnPath { fields.error("type", "needs the path that it names") }
+    let hasOtherPath = (kind == .full && prefix != nil) || (kind == .prefix && full != nil)
+    if hasOtherPath {
       fields.error("type", "only one of replaceFullPath and replacePrefixMatch can be set")
     }
     for value in [full, prefix].compactMap({ $0 }) where HeaderValueForm.hasControls(value) || value.utf8.count > 1024 {

@@ -158,8 +158,8 @@ extension GatewayAPI {
       let a = topology.listeners[one].spec
       let b = topology.listeners[other].spec
       let transport = Topology.transport(a)
-      return transport != Topology.transport(b) || transport == "TCP" || a.isUDP
-        || transport == "TLS" && a.hostname == b.hostname
+      guard transport == Topology.transport(b) else { return true }
+      return transport == "TCP" || a.isUDP || (transport == "TLS" && a.hostname == b.hostname)
     }
   }
 }

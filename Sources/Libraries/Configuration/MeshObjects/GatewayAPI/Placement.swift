@@ -164,7 +164,7 @@ extension GatewayAPI.Address {
   /// The Service that it names, as `name` or `name.namespace.svc.cluster.local`; nil for other addresses.
   func service(from namespace: String) -> ObjectKey? {
     let labels = value.lowercased().split(separator: ".").map(String.init)
-    guard type == "Hostname", labels.count == 1 || labels.count > 2 && labels[2] == "svc" else { return nil }
+    guard type == "Hostname", labels.count == 1 || (labels.count > 2 && labels[2] == "svc") else { return nil }
     return ObjectKey(kind: .service, namespace: labels.count == 1 ? namespace : labels[1], name: labels[0])
   }
 

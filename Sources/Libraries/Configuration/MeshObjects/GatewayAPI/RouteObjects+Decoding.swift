@@ -266,7 +266,7 @@ extension GatewayAPI.GRPCRoute: FieldDecodable {
         if kind == .regex {
           fields.checkPattern(name, value)
         } else if !value.utf8.allSatisfy({
-          NameForm.isAlphanumeric($0) || $0 == ASCII.underscore || $0 == ASCII.dot && name == "service"
+          NameForm.isAlphanumeric($0) || $0 == ASCII.underscore || ($0 == ASCII.dot && name == "service")
         }) {
           fields.error(name, "'\(value.prefix(80))' is not a gRPC \(name) name")
         }

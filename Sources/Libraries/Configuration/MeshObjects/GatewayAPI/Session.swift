@@ -53,9 +53,8 @@ extension GatewayAPI.Session: FieldDecodable {
     let isConfigPermanent: Bool? = fields.object("cookieConfig") { $0.name("lifetimeType") == Lifetime.permanent }
     isPermanent = described?.lifetime.map { $0 == .permanent } ?? isConfigPermanent ?? false
     if let name, name.utf8.count > 128 || !NameForm.isFieldName(name) {
-      fields.error(
-        name == sessionName ? "sessionName" : isHeader ? "header" : "cookie",
-        "'\(name.prefix(40))' is not a name of at most 128 letters, digits and -._~!#$%&'*+^`|")
+      let field = if name == sessionName { "sessionName" } else if isHeader { "header" } else { "cookie" }
+      fields.error(field, "'\(name.prefix(40))' is not a name of at most 128 letters, digits and -._~!#$%&'*+^`|")
     }
     if isConfigPermanent != nil && isHeader { fields.error("cookieConfig", "cookieConfig can only be set with type Cookie") }
     if described != nil && isHeader { fields.error("cookie", "cookie must be nil if type is not Cookie") }

@@ -395,7 +395,7 @@ extension GatewayAPI {
     }
 
     private mutating func attach(_ index: Int, toService parent: ObjectReference) -> Condition? {
-      let isMesh = parent.group.isEmpty && parent.kind == "Service" || parent.kind == "ServiceEntry"
+      let isMesh = (parent.group.isEmpty && parent.kind == "Service") || parent.kind == "ServiceEntry"
       guard isMesh else { return nil }
       let route = routes[index]
       guard route.key.kind != .udpRoute else {

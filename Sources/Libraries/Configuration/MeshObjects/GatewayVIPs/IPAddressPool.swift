@@ -44,7 +44,8 @@ public struct L2Advertisement: Hashable, Sendable {
   let interfaces: [String]
 
   func covers(_ pool: ObjectMeta) -> Bool {
-    pools.isEmpty && poolSelectors.isEmpty || pools.contains(pool.name) || poolSelectors.contains { $0.matches(pool.labels) }
+    let coversAllPools = pools.isEmpty && poolSelectors.isEmpty
+    return coversAllPools || pools.contains(pool.name) || poolSelectors.contains { $0.matches(pool.labels) }
   }
 }
 

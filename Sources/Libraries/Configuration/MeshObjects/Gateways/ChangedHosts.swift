@@ -68,7 +68,7 @@ package struct ChangedHosts {
     let keepsServers = !isRenewal || !oldest.isEmpty
     var all = objects
     let split = all.partition { stored in
-      let isNeeded = oldest.contains(stored.key) || keepsServers && stored.key.kind == .gateway
+      let isNeeded = oldest.contains(stored.key) || (keepsServers && stored.key.kind == .gateway)
       return !isNeeded && !Self.hosts(of: stored.object, index).contains(where: isConcerned)
     }
     let kept = all[..<split]

@@ -60,7 +60,7 @@ public struct GatewaySite: Hashable, Sendable, Codable {
   /// use them to attract others' Gateways or the Secrets of Ingresses.
   package func mayBeConfigured(from other: String, teams: Set<String>) -> Bool {
     let hasLabelsOfTeam = teams.contains(namespace) && labels[GatewayLabels.gatewayName] != nil
-    return other == namespace || !teams.contains(other) && !hasLabelsOfTeam
+    return other == namespace || (!teams.contains(other) && !hasLabelsOfTeam)
   }
 
   func isSelected(by service: KubernetesService, in namespace: String) -> Bool {

@@ -15,7 +15,9 @@ package struct IstioServers {
 
     package var hosts: [String] { spec.bareHosts }
     /// The server's transport protocol, named as in `Topology.transport`.
-    package var transport: String { spec.protocol.isPlaintextHTTP ? "HTTP" : spec.protocol.needsTLS ? "TLS" : "TCP" }
+    package var transport: String {
+      if spec.protocol.isPlaintextHTTP { "HTTP" } else if spec.protocol.needsTLS { "TLS" } else { "TCP" }
+    }
   }
 
   /// Oldest first.
@@ -60,7 +62,8 @@ package struct IstioServers {
     // An Istio Gateway and a Gateway API Gateway with the same name conflict, as snapshots and patches use only the name.
     if server.gateway.namespace == listener.gateway.namespace, server.gateway.name == listener.gateway.name { return true }
     // Envoy cannot select a plaintext port's policies by route, and a wildcard socket leaves no address for others.
-    return transport == "HTTP" && XDSRole(labels: site.labels) != nil || NodePorts.isEveryAddress(server.spec.bind)
+    let isPlaintextAtEnvoy = transport == "HTTP" && XDSRole(labels: site.labels) != nil
+    return isPlaintextAtEnvoy || NodePorts.isEveryAddress(server.spec.bind)
   }
 }
 

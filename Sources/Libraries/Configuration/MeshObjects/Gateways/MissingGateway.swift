@@ -20,7 +20,14 @@ enum MissingGateway {
       credentials.contains { index[ObjectKey(kind: .secret, namespace: namespace, name: $0)] != nil }
     }
     // Istio's guide for Helm installs `istio-ingress` into a namespace of that name.
-    let usual = scope.isOwnNamespace ? key.namespace : name == "istio-ingress" ? name : GatewayDefinition.defaultNamespace
+    let usual =
+      if scope.isOwnNamespace {
+        key.namespace
+      } else if name == "istio-ingress" {
+        name
+      } else {
+        GatewayDefinition.defaultNamespace
+      }
     let ports = Set(gateway.servers.map(\.port)).subtracting([0]).sorted().map { GatewayDefinition.Port($0) }
     return GatewayDefinition(name: name, namespace: namespace ?? usual, labels: selector, ports: ports)
   }

@@ -50,7 +50,7 @@ enum AnnotationGuards {
   static func asksForPrivateAddress(_ key: String, _ value: String) -> Bool {
     if key == IstioKey.serviceType.name { return value == "ClusterIP" }
     guard let name = controllerSetting(key) else { return false }
-    return value.lowercased() == "internal" || name.words.contains("internal") && value.lowercased() != "false"
+    return value.lowercased() == "internal" || (name.words.contains("internal") && value.lowercased() != "false")
   }
 
   private static func replacement(for name: String, _ value: String) -> UnenforcedGuard.Replacement? {

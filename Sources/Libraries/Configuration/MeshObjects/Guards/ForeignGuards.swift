@@ -38,9 +38,9 @@ public enum ForeignGuards {
     }
     let references = spec["targetRefs"].items + spec["targetSelectors"].items + [spec["targetRef"], spec["target"]]
     guard references.contains(where: { targets.contains($0["kind"].text ?? "") }) else { return nil }
+    let isNamedLikeGuard = ["Auth", "Security", "Access"].contains(where: kind.contains) && !kind.contains("Log")
     let restricts =
-      ["Auth", "Security", "Access"].contains(where: kind.contains) && !kind.contains("Log")
-      || spec.hasEntry { key, _ in settings.contains(key) } || PatchGuards.restriction(in: spec) != nil
+      isNamedLikeGuard || spec.hasEntry { key, _ in settings.contains(key) } || PatchGuards.restriction(in: spec) != nil
     return restricts ? UnenforcedGuard(subject, at: .root / "kind", use: .policies) : nil
   }
 
@@ -51,8 +51,7 @@ public enum ForeignGuards {
 
   /// Whether a kind filters the packets of Pods. There are no Pods here, and the firewalls of the hosts are the operator's.
   static func filtersPackets(group: String, kind: String) -> Bool {
-    kind.hasSuffix("NetworkPolicy") || group == "k8s.ovn.org" && kind == "EgressFirewall"
-      || kind == "SecurityGroupPolicy"
+    kind.hasSuffix("NetworkPolicy") || (group == "k8s.ovn.org" && kind == "EgressFirewall") || kind == "SecurityGroupPolicy"
   }
 
   /// Returns the warning for a stored network policy, unless it is annotated as enforced elsewhere.

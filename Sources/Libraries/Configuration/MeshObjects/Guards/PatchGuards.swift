@@ -72,10 +72,11 @@ enum PatchGuards {
     {
       return ("an external processor that has to agree", .processor)
     }
-    let isCode =
-      !named.isDisjoint(with: ["wasm", "golang", "dynamic_modules"]) || named.contains("lua") && hasFile(value)
-    if isClassed || isCode && mentionsGuarding(value) {
-      return ("a filter for authentication or authorization", named.contains("lua") ? .script : isCode ? .plugin : .policies)
+    let isCode = !named.isDisjoint(with: ["wasm", "golang", "dynamic_modules"]) || (named.contains("lua") && hasFile(value))
+    if isClassed || (isCode && mentionsGuarding(value)) {
+      let replacement: UnenforcedGuard.Replacement =
+        if named.contains("lua") { .script } else if isCode { .plugin } else { .policies }
+      return ("a filter for authentication or authorization", replacement)
     }
     return nil
   }
@@ -154,7 +155,7 @@ extension EnvoyFilter.Patch {
   /// Whether the patch inserts a route that denies requests, and every proxy that it targets gets that route.
   fileprivate var refusesEverywhere: Bool {
     guard let route = effects[InsertedRoute.self], case .respond(400..., _) = route.action else { return false }
-    return match.context == .gateway || route.isForWorkloads && match.context != .waypoint
+    return match.context == .gateway || (route.isForWorkloads && match.context != .waypoint)
   }
   fileprivate var hasPlace: Bool { placement != nil && match.listener.isHTTP != false && match.context != .waypoint }
 }

@@ -140,9 +140,10 @@ extension LoginAttachments {
     return [key] + listenerSets(of: key).map(\.key)
       + missing.filter { other in
         certificates.contains { certificate in
-          certificate.namespace ?? key.namespace == other.namespace
-            && (other.kind == .secret && other.name == certificate.name
-              || other.kind == .referenceGrant && other.namespace != key.namespace)
+          guard (certificate.namespace ?? key.namespace) == other.namespace else { return false }
+          let isItsSecret = other.kind == .secret && other.name == certificate.name
+          let mayGrantIt = other.kind == .referenceGrant && other.namespace != key.namespace
+          return isItsSecret || mayGrantIt
         }
       }
   }

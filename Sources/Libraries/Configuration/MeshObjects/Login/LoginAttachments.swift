@@ -251,7 +251,7 @@ package struct LoginAttachments: Sendable {
   private static func hasOpaquePorts(_ object: MeshObject, section: String?) -> Bool {
     switch object.spec {
     case .kubernetesGateway, .listenerSet:
-      object.spec.listeners.contains { !$0.carriesRequests && $0.name == section ?? $0.name }
+      object.spec.listeners.contains { !$0.carriesRequests && (section == nil || $0.name == section) }
     case .gateway(let gateway): gateway.servers.contains { !$0.carriesRequests }
     case .virtualService(let service): !service.tcp.isEmpty || !service.tls.isEmpty
     default: false

@@ -20,7 +20,7 @@ final class LoginSecrets {
       || grants.contains { place, grant in
         place == secret.namespace
           && grant.from.contains { $0.group == LoginPolicy.group && $0.kind == "SecurityPolicy" && $0.namespace == namespace }
-          && grant.to.contains { $0.group.isEmpty && $0.kind == "Secret" && $0.name ?? secret.name == secret.name }
+          && grant.to.contains { $0.group.isEmpty && $0.kind == "Secret" && ($0.name == nil || $0.name == secret.name) }
       }
   }
 

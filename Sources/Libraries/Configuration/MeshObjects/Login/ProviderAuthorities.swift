@@ -26,7 +26,7 @@ final class ProviderAuthorities {
     var found: [String: [UInt8]] = [:]
     for backend in backends {
       let named = policies.first { key, spec in
-        key.namespace == backend.namespace ?? namespace
+        key.namespace == (backend.namespace ?? namespace)
           && spec.targets.contains { $0.kind == backend.kind && $0.name == backend.name }
       }
       guard let (key, spec) = named, references.isPermitted(backend, kind: "SecurityPolicy", from: namespace) else {

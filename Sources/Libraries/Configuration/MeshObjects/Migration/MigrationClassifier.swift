@@ -46,7 +46,7 @@ struct MigrationClassifier {
       Self.meshGroups.contains(entry.group) || entry.kind == "Ingress" || entry.isMovedMeshConfig
       || entry.object?.key == MeshConfiguration.key
     let (outcome, findings) = judge(entry, isOfMesh: isOfMesh, attachments, furtherChecks)
-    guard isOfMesh || outcome != .inForce && outcome != .notRendered else { return nil }
+    guard isOfMesh || (outcome != .inForce && outcome != .notRendered) else { return nil }
     let document = entry.document
     let start = document.offset + (document.tree.node?.position.line ?? 1)
     let causes = findings.map { finding in
@@ -77,7 +77,8 @@ struct MigrationClassifier {
         return (.notIstios, [Self.remark("today's Istio has no \(entry.kind.prefix(80)) either; apply skips it")])
       }
       let said = changes.findings.filter { $0.severity > .info }
-      return (said.isEmpty ? .inForce : entry.group.hasPrefix("gateway.networking.") ? .withoutEffect : .notIstios, said)
+      if said.isEmpty { return (.inForce, said) }
+      return (entry.group.hasPrefix("gateway.networking.") ? .withoutEffect : .notIstios, said)
     }
     if let name = otherClass(of: object, attachments) {
       let reason = "of the class '\(name.prefix(80))', which another controller serves; --adopt treats it as the mesh's own"
@@ -114,7 +115,8 @@ struct MigrationClassifier {
     let causes =
       findings.filter { differences.contains($0.code) && ($0.severity > .info || object.key != MeshConfiguration.key) }
       + further
-    return (causes.isEmpty ? .inForce : object.isIdle(by: causes) ? .withoutEffect : .partly, causes)
+    if causes.isEmpty { return (.inForce, causes) }
+    return (object.isIdle(by: causes) ? .withoutEffect : .partly, causes)
   }
 
   private func refusal(_ errors: [Finding], of entry: Repository.Entry) -> (Outcome, [Finding]) {

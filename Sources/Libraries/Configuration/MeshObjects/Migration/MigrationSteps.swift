@@ -42,7 +42,7 @@ struct MigrationSteps {
   }
 
   private mutating func add(_ step: MigrationVerdict.Step, gateway: String?) {
-    let isKnown = steps.contains { $0.step.reason == step.reason || step.command != nil && $0.step.command == step.command }
+    let isKnown = steps.contains { $0.step.reason == step.reason || (step.command != nil && $0.step.command == step.command) }
     if !isKnown { steps.append((step, gateway)) }
   }
 }

@@ -71,7 +71,11 @@ struct Kustomizations {
 
   private static func steps(_ path: String, from folder: [Substring] = []) -> [Substring] {
     path.split(separator: "/").reduce(into: folder) { steps, step in
-      if step == "..", steps.last ?? ".." != ".." { steps.removeLast() } else if step != "." { steps.append(step) }
+      if step == "..", let last = steps.last, last != ".." {
+        steps.removeLast()
+      } else if step != "." {
+        steps.append(step)
+      }
     }
   }
 }

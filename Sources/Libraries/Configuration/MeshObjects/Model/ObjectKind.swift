@@ -110,7 +110,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
       let singular = kind.documentKind.lowercased()
       let isGroupNeeded = kind == .kubernetesGateway && group == nil
       let isNamed = !isGroupNeeded && (word == singular || word == Self.plural(of: singular))
-      return isNamed || group == nil && kind.shortNames.contains(word)
+      return isNamed || (group == nil && kind.shortNames.contains(word))
     }
     guard let match else { return nil }
     self = match

@@ -82,9 +82,9 @@ extension ServiceDirectory.Definition {
   fileprivate init(registered host: String, _ settings: ReferenceRules.Settings, _ defaults: Visibility.Defaults) {
     let isShared = host.hasSuffix(ExportedService.suffix)
     let namespace = String(host.split(separator: ".", maxSplits: 2).dropFirst().first ?? "")
+    let exportTo = Visibility.resolve([], own: namespace, byDefault: isShared ? defaults.services : [])
     self.init(
-      host: host, namespace: namespace, origin: isShared ? .serviceImport : .registration,
-      exportTo: Visibility.resolve([], own: namespace, byDefault: isShared ? defaults.services : []),
+      host: host, namespace: namespace, origin: isShared ? .serviceImport : .registration, exportTo: exportTo,
       ports: settings.registeredPorts[host]?.sorted().map { Int($0) })
   }
 

@@ -164,9 +164,10 @@ final class ServiceDirectory {
   /// The rules of each pattern that covers a host: the most specific pattern first, and its rules in the order they apply.
   private func rules(covering host: String) -> [[Rule]] {
     if let known = rulesByHost[host] { return known }
+    func selectorsFirst(_ rule: Rule) -> Int { rule.selector == nil ? 1 : 0 }
     let found = ([host] + HostName.wildcards(covering: host).filter { $0 != host }).map { pattern in
       source.rules(pattern).filter { discovered.contains($0.namespace) }.sorted {
-        ($0.selector == nil ? 1 : 0, $0.created, $0.name) < ($1.selector == nil ? 1 : 0, $1.created, $1.name)
+        (selectorsFirst($0), $0.created, $0.name) < (selectorsFirst($1), $1.created, $1.name)
       }
     }.filter { !$0.isEmpty }
     rulesByHost[host] = found

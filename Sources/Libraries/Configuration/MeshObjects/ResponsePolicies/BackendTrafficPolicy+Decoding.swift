@@ -41,7 +41,7 @@ extension BackendTrafficPolicy: FieldDecodable {
       }
     }
     if fields.has("responseOverride") { overrides = (fields.list("responseOverride") as [OverrideFields]).map(\.value) }
-    if overrides?.count ?? 0 > ResponsePolicyLimits.overrides {
+    if (overrides?.count ?? 0) > ResponsePolicyLimits.overrides {
       fields.error("responseOverride", "at most \(ResponsePolicyLimits.overrides) rules")
     }
     for (name, advice) in Self.others { fields.note(name, advice) }
@@ -111,7 +111,13 @@ private struct CompressorFields: FieldDecodable {
     let kind: Kind? = fields.name("type")
     if !fields.has("type") { fields.error("type", "required", hint: "write Gzip, Brotli or Zstd") }
     for name in ["gzip", "brotli", "zstd"] { _ = fields.object(name) as Empty? }
-    compressor = Compressor(kind == .brotli ? .brotli() : kind == .zstd ? .zstd() : .gzip())
+    let library: Compressor.Library =
+      switch kind {
+      case .brotli: .brotli()
+      case .zstd: .zstd()
+      default: .gzip()
+      }
+    compressor = Compressor(library)
     compressor.needsContentType = true
     guard let written = fields.scalar("minContentLength") else { return }
     let digits = written.prefix { $0.isASCII && $0.isNumber }

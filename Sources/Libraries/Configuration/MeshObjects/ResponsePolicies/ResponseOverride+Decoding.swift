@@ -137,7 +137,7 @@ private struct PageFields: FieldDecodable {
       if let reference, reference.kind != "ConfigMap" || !reference.group.isEmpty || reference.namespace != nil {
         fields.error("valueRef", "only a ConfigMap of the policy's namespace is supported")
       }
-      if text?.utf8.count ?? 0 > ResponsePolicyLimits.pageBytes { fields.error("inline", "a page has at most 1 MiB") }
+      if (text?.utf8.count ?? 0) > ResponsePolicyLimits.pageBytes { fields.error("inline", "a page has at most 1 MiB") }
     }
   }
 

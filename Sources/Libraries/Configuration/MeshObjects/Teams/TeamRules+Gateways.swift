@@ -107,7 +107,7 @@ extension TeamRules {
         return refusal(path, "lead a shared gateway to backends other than Services", hint: "name a Service")
       }
       let isGranted = listeners.contains {
-        $0.allowedNamespaces.names(namespace) && parent.sectionName ?? $0.name == $0.name
+        $0.allowedNamespaces.names(namespace) && (parent.sectionName == nil || parent.sectionName == $0.name)
           && !$0.hostnames(forTeam: route, among: listeners).isEmpty
       }
       return isGranted ? nil : refusal(path, "take these hosts of \(place)/\(parent.name)", hint: "it needs \(listenerAdvice)")

@@ -115,6 +115,6 @@ extension GatewayAPI.Topology.Route {
   var callsOnlyServices: Bool { references.allSatisfy { $0.group.isEmpty && $0.kind == "Service" } }
 
   package var callsOnlyOwnServices: Bool {
-    callsOnlyServices && references.allSatisfy { $0.namespace ?? key.namespace == key.namespace }
+    callsOnlyServices && references.allSatisfy { ($0.namespace ?? key.namespace) == key.namespace }
   }
 }

@@ -76,8 +76,8 @@ struct ChangeAnalysis {
           hint: "mesh-node analyze looks at the whole configuration")
       ]
     }
-    return Analyzer.all.filter { $0.scope == .configuration || $0.scope == .workloads && input.hasWorkloads }.flatMap {
-      analyzer in
+    let analyzers = Analyzer.all.filter { $0.scope == .configuration || ($0.scope == .workloads && input.hasWorkloads) }
+    return analyzers.flatMap { analyzer in
       analyzer.findings(in: input).compactMap { found -> Finding? in
         guard let key = keys[found.object], !input.suppresses(found),
           analyzer.scope == .configuration || Self.selectingKinds.contains(key.kind)

@@ -61,16 +61,16 @@ extension References {
   func missingParameters(of object: MeshObject) -> [Problem] {
     guard let key = object.parametersKey, index[key] == nil else { return [] }
     let isClass = object.key.kind == .gatewayClass
+    let parent: FieldPath = isClass ? .spec : .spec / "infrastructure"
     return [
       missing(
-        (isClass ? .spec : .spec / "infrastructure") / "parametersRef",
-        "there is no ConfigMap \(key.namespace)/\(key.name.prefix(253))",
+        parent / "parametersRef", "there is no ConfigMap \(key.namespace)/\(key.name.prefix(253))",
         hint: "until there is one, \(isClass ? "no Gateway of this class is" : "the Gateway is not") served")
     ]
   }
 
   /// Files alone do not say which gateways run.
-  private var knowsGateways: Bool { !settings.gatewaySites.isEmpty || settings.workloads != nil && settings.gateways.isEmpty }
+  private var knowsGateways: Bool { !settings.gatewaySites.isEmpty || (settings.workloads != nil && settings.gateways.isEmpty) }
 
   /// A Gateway that asks to be private loses that only at a gateway which listens at its node's addresses.
   private func droppedPrivacy(of placement: GatewayAPI.Placement) -> [Finding] {
@@ -146,8 +146,9 @@ extension References {
     // Istio's other GatewayClasses are for waypoints and remote clusters, so this mesh cannot adopt them.
     let isAdoptable = AdoptedClasses.isClassName(name) && (key.kind == .ingressClass || !Self.istioClasses.contains(name))
     let adoption = isAdoptable ? ", or serve this class, too: mesh-node gateway adopt \(name)" : ""
+    let code = isMissing ? Finding.Code.referenceNotFound : Finding.Code.notEnforced
     return Problem(
-      severity: .warning, code: isMissing ? Finding.Code.referenceNotFound : Finding.Code.notEnforced, path: path,
+      severity: .warning, code: code, path: path,
       reason: isMissing
         ? "there is no GatewayClass \(name.prefix(80))"
         : "accepted, not enforced: the class \(name.prefix(80)) is another controller's",

@@ -214,7 +214,7 @@ struct HTTPRouteRules {
 /// Validates the syntax of configured header values.
 enum HeaderValueForm {
   static func hasControls(_ value: String) -> Bool {
-    value.utf8.contains { $0 < ASCII.space && $0 != ASCII.tab || $0 == ASCII.delete }
+    value.utf8.contains { ($0 < ASCII.space && $0 != ASCII.tab) || $0 == ASCII.delete }
   }
 
   /// Rejects the `%` operators that Envoy rejects, and reports those that have no value in this proxy.

@@ -33,7 +33,9 @@ package enum HostName {
   }
 
   /// The more specific of two hosts of which one covers the other.
-  package static func narrower(_ a: String, _ b: String) -> String? { covers(b, a) ? a : covers(a, b) ? b : nil }
+  package static func narrower(_ a: String, _ b: String) -> String? {
+    if covers(b, a) { a } else if covers(a, b) { b } else { nil }
+  }
 
   /// Every wildcard that covers a name, the longest first.
   package static func wildcards(covering host: String) -> [String] {

@@ -102,8 +102,10 @@ extension VirtualService.HTTPMatch {
     let isSame =
       authority == later.authority && port == later.port && headers == later.headers && withoutHeaders == later.withoutHeaders
       && queryParams == later.queryParams
-    return isSame && (method == nil || method == later.method) && (scheme == nil || scheme == later.scheme)
-      && Labels.match(sourceLabels, later.sourceLabels) && (sourceNamespace.isEmpty || sourceNamespace == later.sourceNamespace)
-      && (gateways.isEmpty || !later.gateways.isEmpty && later.gateways.allSatisfy(gateways.contains))
+    guard isSame, method == nil || method == later.method, scheme == nil || scheme == later.scheme,
+      Labels.match(sourceLabels, later.sourceLabels), sourceNamespace.isEmpty || sourceNamespace == later.sourceNamespace
+    else { return false }
+    if gateways.isEmpty { return true }
+    return !later.gateways.isEmpty && later.gateways.allSatisfy(gateways.contains)
   }
 }

@@ -98,9 +98,8 @@ enum UnmatchableValues {
     let isPrefix: Bool = value.hasSuffix("*")
     if parts.count > 2, parts[1] == "ns" {
       let isWhole: Bool = parts.count == 5 && parts[3] == "sa" && !parts.contains("")
-      if isWhole || isPrefix && (parts.count == 3 || parts.count == 4 && "sa".hasPrefix(parts[3].dropLast())) {
-        return lowerCase(value)
-      }
+      var endsBeforeAccount: Bool { parts.count == 3 || (parts.count == 4 && "sa".hasPrefix(parts[3].dropLast())) }
+      if isWhole || (isPrefix && endsBeforeAccount) { return lowerCase(value) }
       return form(parts[0], parts[2], parts.count > 3 && parts.last != "sa" ? parts[parts.count - 1] : "*")
     }
     if let user = kubernetesUser(value) { return form(nil, user[0], user[1]) }
@@ -111,14 +110,16 @@ enum UnmatchableValues {
     if parts.count == 1 { return form(nil, namespace, value) }
     // Identities in other trust domains, and node identities in this one, use other SPIFFE path formats.
     if parts[0] == "cluster.local" {
-      return parts[1] == "node"
-        ? nil : form(nil, parts.count > 2 && parts[1] != "sa" ? parts[1] : namespace, parts[parts.count - 1])
+      if parts[1] == "node" { return nil }
+      let namesNamespace: Bool = parts.count > 2 && parts[1] != "sa"
+      return form(nil, namesNamespace ? parts[1] : namespace, parts[parts.count - 1])
     }
     return parts.count == 2 && !parts[0].contains(".") ? form(nil, parts[0], parts[1]) : nil
   }
 
   private static func form(_ domain: String?, _ namespace: String, _ account: String) -> Mistake {
-    let path: String = namespace.hasSuffix("*") ? namespace : "\(namespace)/sa/\(account.isEmpty ? "*" : account)"
+    let accountPattern: String = account.isEmpty ? "*" : account
+    let path: String = namespace.hasSuffix("*") ? namespace : "\(namespace)/sa/\(accountPattern)"
     return ("a principal is TRUST-DOMAIN/ns/NAMESPACE/sa/ACCOUNT", write("\(domain ?? "cluster.local")/ns/\(path)"))
   }
 
@@ -150,22 +151,24 @@ enum UnmatchableValues {
     }
     if value.hasPrefix("^") { return ("paths are no regular expressions", "write the path, with '*' at its start or end") }
     if let first = value.first, !"/*{".contains(first) { return ("a path begins with '/'", write("/" + value)) }
-    if let end = value.firstIndex(where: { $0 == "#" || $0 == "?" && !hasQuery }) {
+    if let end = value.firstIndex(where: { $0 == "#" || ($0 == "?" && !hasQuery) }) {
       let hint: String = value[end] == "?" ? ", or match the query by the condition request.headers[:path]" : ""
       return ("a path is compared without its query and fragment", write(value[..<end]) + hint)
     }
     if !value.utf8.allSatisfy({ (ASCII.exclamationMark...ASCII.tilde).contains($0) }) {
       let escaped: [String] = value.utf8.map { byte in
-        (ASCII.exclamationMark...ASCII.tilde).contains(byte)
-          ? String(UnicodeScalar(byte)) : (byte < 0x10 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        if (ASCII.exclamationMark...ASCII.tilde).contains(byte) { return String(UnicodeScalar(byte)) }
+        return (byte < 0x10 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
       }
       return ("a path is compared with its escapes", write(escaped.joined()))
     }
     if hasQuery || value.contains("{") { return bothEnds(value) }
     let segments: [Substring] = value.split(separator: "/", omittingEmptySubsequences: false)
     let template: [Substring] = segments.enumerated().map { index, segment in
-      if segment == "**" || segment == "*" && index == segments.count - 1 { return "{**}" }
-      return segment == "*" && index > 0 || segment.hasPrefix(":") && segment.count > 1 ? "{*}" : segment
+      if segment == "**" || (segment == "*" && index == segments.count - 1) { return "{**}" }
+      if segment == "*" && index > 0 { return "{*}" }
+      let isNamedParameter: Bool = segment.hasPrefix(":") && segment.count > 1
+      return isNamedParameter ? "{*}" : segment
     }
     let hint: String = write(template.joined(separator: "/"))
     if segments.contains(where: { $0.hasPrefix(":") && $0.count > 1 }) { return ("paths have no named parameters", hint) }

@@ -54,7 +54,7 @@ struct WrittenURL {
       name = host[..<colon]
       port = host[colon...]
     }
-    guard port.isEmpty || port.first == ASCII.colon && port.dropFirst().allSatisfy(ASCII.isDigit) else { return false }
+    guard port.isEmpty || (port.first == ASCII.colon && port.dropFirst().allSatisfy(ASCII.isDigit)) else { return false }
     let marks = Set("-_.~!$&'()*+,;=:[]<>\"%".utf8)
     return name.allSatisfy { $0 >= 0x80 || ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) || marks.contains($0) }
   }

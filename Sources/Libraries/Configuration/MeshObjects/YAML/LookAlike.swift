@@ -78,5 +78,5 @@ struct LookAlike {
     return text.unicodeScalars.lazy.compactMap(LookAlike.init).first { $0.kind != .quote }?.words
   }
 
-  private static func isSuspect(_ text: String) -> Bool { text.utf8.first ?? 0 >= 0x80 || text.utf8.last ?? 0 >= 0x80 }
+  private static func isSuspect(_ text: String) -> Bool { (text.utf8.first ?? 0) >= 0x80 || (text.utf8.last ?? 0) >= 0x80 }
 }

@@ -156,7 +156,7 @@ struct YAMLTreeBuilder {
   private func key(_ text: String, at position: SourcePosition) {
     guard let top = stack.last else { return }
     let isKnown = top.entries.prefix(Self.fewKeys).contains { $0.key == text }
-    top.isKeyRepeated = isKnown || top.entries.count >= Self.fewKeys && !top.keys.insert(text).inserted
+    top.isKeyRepeated = isKnown || (top.entries.count >= Self.fewKeys && !top.keys.insert(text).inserted)
     if text == Self.mergeKey { top.hasMerge = true }
     top.pendingKey = (text, position)
   }

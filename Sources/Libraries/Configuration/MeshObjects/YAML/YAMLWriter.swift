@@ -101,7 +101,9 @@ struct YAMLWriter {
     var mayBeNumber = true
     for byte in text.utf8 {
       if byte < ASCII.space || byte >= ASCII.delete { return false }
-      if byte == ASCII.hash && previous == blank || byte == blank && previous == ASCII.colon { return false }
+      let beginsComment = byte == ASCII.hash && previous == blank
+      let endsKey = byte == blank && previous == ASCII.colon
+      if beginsComment || endsKey { return false }
       mayBeNumber = mayBeNumber && isOfNumbers(byte)
       previous = byte
     }

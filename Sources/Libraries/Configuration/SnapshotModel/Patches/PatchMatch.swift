@@ -99,8 +99,11 @@ extension PatchMatch.Listener {
 
 extension PatchMatch.Routes {
   fileprivate func holds(at site: PatchSite) -> Bool {
-    name.allSatisfy(site.routeConfigurationNames.contains) && port.allSatisfy { port in site.ports.contains { $0 == port } }
-      && (site.context != .gateway || portName.admits(site.server?.portName) && gateway.admits(site.server?.gateway))
+    guard name.allSatisfy(site.routeConfigurationNames.contains),
+      port.allSatisfy({ port in site.ports.contains { $0 == port } })
+    else { return false }
+    guard site.context == .gateway else { return true }
+    return portName.admits(site.server?.portName) && gateway.admits(site.server?.gateway)
   }
 }
 

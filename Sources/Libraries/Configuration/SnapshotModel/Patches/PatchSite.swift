@@ -47,7 +47,8 @@ public struct PatchSite: Hashable, Sendable {
 
   var applicationProtocols: [String] {
     if context == .inbound, isTLS { return ["istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2"] }
-    return isHTTP ? ["http/1.0", "http/1.1", isTLS ? "h2" : "h2c"] : []
+    guard isHTTP else { return [] }
+    return ["http/1.0", "http/1.1", isTLS ? "h2" : "h2c"]
   }
 
   var routeConfigurationNames: [String] {

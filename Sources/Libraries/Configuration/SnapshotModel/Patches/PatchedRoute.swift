@@ -117,7 +117,13 @@ public struct PatchedRoute: Sendable {
     for entries in all.reversed() {
       guard let (patch, entry) = entries.last(where: { isIdle || !$0.0.scope.spares(filter.id) }) else { continue }
       let parts = [place.site.routeConfigurationNames[0], place.names?.virtualHost ?? "", place.names?.identity ?? ""]
-      let owner = parts.prefix(patch.level == .route ? 3 : patch.level == .virtualHost ? 2 : 1).joined(separator: " ")
+      let depth =
+        switch patch.level {
+        case .route: 3
+        case .virtualHost: 2
+        default: 1
+        }
+      let owner = parts.prefix(depth).joined(separator: " ")
       filters[index].isEnabled = !entry.isDisabled
       filters[index].overrides.insert(Override(patch: patch.id, owner: owner, effects: entry.effects), at: 0)
     }
@@ -135,7 +141,7 @@ public struct PatchedRoute: Sendable {
     let own = routeDescriptors.flatMap(\.rules)
     let includesHost =
       keepsHostDescriptors || hostRules == .include || routeDescriptors.contains(where: \.includesVirtualHost)
-      || hostRules == .override && own.isEmpty
+      || (hostRules == .override && own.isEmpty)
     return (own + (includesHost ? hostDescriptors.flatMap(\.rules) : [])).filter { $0.stage == stage }
   }
 
@@ -166,7 +172,8 @@ public struct PatchedRoute: Sendable {
   }
 
   public func descriptors(for limit: LocalRateLimit) -> [RateLimitDescriptorRule] {
-    limit.descriptors.isEmpty ? [] : limit.rules.isEmpty ? descriptors(stage: limit.stage, limit.hostRules) : limit.rules
+    if limit.descriptors.isEmpty { return [] }
+    return limit.rules.isEmpty ? descriptors(stage: limit.stage, limit.hostRules) : limit.rules
   }
 
   /// The filter's global rate limit with this route's descriptor rules; nil if there are none.
@@ -219,7 +226,13 @@ private struct FilterList {
   init(_ plugins: [FilterBinding]) {
     for plugin in plugins {
       // `WasmPlugin default/auth` is Istio's `extensions.istio.io/wasmplugin/default.auth`.
-      let path = plugin.filter.name.lowercased().map { $0 == " " ? "/" : $0 == "/" ? "." : $0 }
+      let path = plugin.filter.name.lowercased().map { character -> Character in
+        switch character {
+        case " ": "/"
+        case "/": "."
+        default: character
+        }
+      }
       let filter = PatchedRoute.Filter(
         id: plugin.filter.name, name: "extensions.istio.io/\(String(path))", phase: plugin.phase,
         effects: PatchEffects([plugin.filter]), isEnabled: true)

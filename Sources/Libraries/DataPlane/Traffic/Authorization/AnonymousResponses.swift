@@ -68,7 +68,7 @@ extension Explanation.Place {
     let plan: RoutePlan = Router.route(head, in: [listener], at: 0, isHTTPS: isHTTPS, random: &random, facts: &facts)
     let isRedirect: Bool =
       plan.outcome == .redirectToHTTPS || plan.route.map { listener.table[$0].onlyRedirectsToHTTPS } == true
-    guard isRedirect && !isHTTPS || plan.outcome.isPreflight else { return self }
+    guard (isRedirect && !isHTTPS) || plan.outcome.isPreflight else { return self }
     var place: Explanation.Place = self
     place.policies.requests = policies.requests.withoutIdentity
     return place

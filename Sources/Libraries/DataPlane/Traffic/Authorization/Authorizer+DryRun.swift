@@ -21,7 +21,8 @@ extension Authorizer {
       }
     }
     // Adding ALLOW policies cannot shut out a caller that an enforced ALLOW policy already admits.
-    let isLetIn = policies.allow != nil && decision.isAllowed || result.allow?.isAllowed == true
+    let isAllowedByEnforced = policies.allow != nil && decision.isAllowed
+    let isLetIn = isAllowedByEnforced || result.allow?.isAllowed == true
     if !isLetIn, reachesAllow {
       for (number, policy) in policies.dryRun.enumerated() where policy.action == .allow { result.policies[number] = false }
     }

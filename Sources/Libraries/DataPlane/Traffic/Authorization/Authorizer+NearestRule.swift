@@ -43,7 +43,7 @@ extension RuleEvaluation {
       var best: [AttributeTest]?
       for tests in alternatives {
         let failed = failed(tests, bytes)
-        if failed.count < best?.count ?? .max { best = failed }
+        if failed.count < (best?.count ?? .max) { best = failed }
       }
       return best ?? []
     }

@@ -148,7 +148,14 @@ struct TokenAuthentication: Sendable {
   /// Audiences are often URLs, whose scheme and last slash people write or leave out (Envoy, jwt_authn `audiences`).
   private static func isSame(_ a: String, _ b: String) -> Bool {
     func core(_ text: String) -> Substring {
-      let rest = text.hasPrefix("https://") ? text.dropFirst(8) : text.hasPrefix("http://") ? text.dropFirst(7) : text[...]
+      let rest =
+        if text.hasPrefix("https://") {
+          text.dropFirst(8)
+        } else if text.hasPrefix("http://") {
+          text.dropFirst(7)
+        } else {
+          text[...]
+        }
       return rest.hasSuffix("/") ? rest.dropLast() : rest
     }
     return a == b || core(a) == core(b)

@@ -82,7 +82,7 @@ extension TokenRule.Location {
     while start + prefix.count <= text.count {
       let rest = text.extracting(start...)
       if Bytes.hasPrefix(rest, prefix.span)
-        || start == 0 && prefix.count <= bearer.count + 1 && isBearer(prefix.span) && isBearer(rest)
+        || (start == 0 && prefix.count <= bearer.count + 1 && isBearer(prefix.span) && isBearer(rest))
       {
         return start + prefix.count
       }

@@ -29,7 +29,9 @@ public struct AcceptEncoding: Sendable, Hashable {
       let rank = (elements[place].weight, compressor.precedence, -place)
       if best.map({ $0.rank < rank }) ?? true { best = (rank, compressor) }
     }
-    guard let best, best.rank.0 >= place(of: "identity").map({ elements[$0].weight }) ?? 0 else { return nil }
+    guard let best else { return nil }
+    let identityWeight = place(of: "identity").map { elements[$0].weight } ?? 0
+    guard best.rank.0 >= identityWeight else { return nil }
     return best.compressor
   }
 

@@ -25,9 +25,10 @@ public enum CompressibleResponse {
     if let type, type == "text/event-stream" || type.hasPrefix("application/grpc") { return [] }
     let length = head.status == 304 ? nil : headers.value(.contentLength).flatMap { UInt64(headers.text($0)) }
     return offered.filter { compressor in
-      type.map(compressor.contentTypes.contains) ?? (!compressor.needsContentType || head.status == 304)
-        && length ?? .max >= compressor.minimumBytes
-        && !compressor.sparedStatuses.contains(head.status) && !(compressor.sparesResponsesWithETag && has(entityTag, headers))
+      let suitsType = type.map(compressor.contentTypes.contains) ?? (!compressor.needsContentType || head.status == 304)
+      guard suitsType, (length ?? .max) >= compressor.minimumBytes else { return false }
+      if compressor.sparedStatuses.contains(head.status) { return false }
+      return !(compressor.sparesResponsesWithETag && has(entityTag, headers))
     }
   }
 

@@ -44,7 +44,8 @@ extension ReplyFormat {
       }
       var value: [UInt8] = []
       filler.append(text[0].parts, values, missing: [], to: &value)
-      return value.isEmpty ? Self.null : command.isNumber ? value : Self.quoted(value)
+      if value.isEmpty { return Self.null }
+      return command.isNumber ? value : Self.quoted(value)
     }
   }
 

@@ -8,7 +8,13 @@ extension OpenIDLogin {
       if rule.claim == "email", claims.claims.hasUnverifiedAddress { return nil }
       guard let value = claims.claims.claim(at: rule.claim.split(separator: ".").map(String.init)[...]) else { return nil }
       let items: [String]? = value.array?.compactMap(\.scalarText).map { item in
-        item.unicodeScalars.map { $0 == "%" ? "%25" : $0 == "," ? "%2C" : String($0) }.joined()
+        item.unicodeScalars.map { scalar -> String in
+          switch scalar {
+          case "%": "%25"
+          case ",": "%2C"
+          default: String(scalar)
+          }
+        }.joined()
       }
       return (items?.joined(separator: ",") ?? value.scalarText).map { (rule.header, $0) }
     }

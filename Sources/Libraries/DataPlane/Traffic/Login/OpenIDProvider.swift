@@ -128,7 +128,7 @@ public struct OpenIDProvider: Sendable, Hashable {
   public func check(_ token: JSONWebToken, for oidc: OpenIDLogin, _ expected: Expectation, at now: UInt64) throws(LoginFailure)
   {
     guard token.issuer == issuer else { throw .refused("the ID token has another issuer") }
-    guard token.audiences.contains(oidc.clientID), token.claims["azp"]?.string ?? oidc.clientID == oidc.clientID else {
+    guard token.audiences.contains(oidc.clientID), (token.claims["azp"]?.string ?? oidc.clientID) == oidc.clientID else {
       throw .refused("the ID token is for another audience")
     }
     guard token.end != nil, token.subject?.isEmpty == false else { throw .refused("the ID token lacks exp or sub") }

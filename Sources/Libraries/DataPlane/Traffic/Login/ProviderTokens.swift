@@ -55,8 +55,9 @@ extension String {
   public var printableStart: String { printable(upTo: 120) }
 
   public func printable(upTo bytes: Int) -> String {
-    String(
-      decoding: utf8.prefix(bytes).map { $0 < ASCII.space ? ASCII.space : $0 < ASCII.delete ? $0 : ASCII.questionMark },
-      as: UTF8.self)
+    let printable = utf8.prefix(bytes).map { byte -> UInt8 in
+      if byte < ASCII.space { ASCII.space } else if byte < ASCII.delete { byte } else { ASCII.questionMark }
+    }
+    return String(decoding: printable, as: UTF8.self)
   }
 }

@@ -76,7 +76,8 @@ public struct DNSQuestion: Hashable, Sendable {
   public func reply(_ code: Code = .noError, _ records: [DNSRecord] = [], isDatagram: Bool, isTruncated: Bool = false)
     -> [UInt8]
   {
-    let room = (isDatagram ? replyBytesMax : Int(UInt16.max)) - (hasOPT ? Self.opt.count : 0)
+    let bytesMax = isDatagram ? replyBytesMax : Int(UInt16.max)
+    let room = hasOPT ? bytesMax - Self.opt.count : bytesMax
     var reply = asked
     var count: UInt16 = 0
     for record in records {
@@ -88,7 +89,9 @@ public struct DNSQuestion: Hashable, Sendable {
     let hasAuthority = records.isEmpty && code != .serverFailure
     if hasAuthority { reply += Self.authority }
     if hasOPT { reply += Self.opt }
-    let counts = [1, count, hasAuthority ? 1 : 0, hasOPT ? 1 : 0].flatMap(DNSRecord.wire)
+    let authorityCount: UInt16 = hasAuthority ? 1 : 0
+    let additionalCount: UInt16 = hasOPT ? 1 : 0
+    let counts = [1, count, authorityCount, additionalCount].flatMap(DNSRecord.wire)
     let header = Self.flags(of: asked, code, isTruncated: isTruncated || count < records.count) + counts
     reply.replaceSubrange(..<Self.headerBytes, with: header)
     return reply

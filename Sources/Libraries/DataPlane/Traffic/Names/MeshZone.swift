@@ -40,8 +40,9 @@ public struct MeshZone: Sendable {
   private func answer(to name: String, _ kind: DNSRecord.Kind, shortened: [String], aliases: Int) -> NameAnswer {
     for candidate in [name] + shortened {
       guard let node = node(candidate, kind) else { continue }
+      var isShortenedOutside: Bool { candidate != name && !isInZone(candidate) }
       // For a name outside the mesh's domain, mail, key and similar records still come from the upstream servers.
-      let isShared = !isInZone(name) && (node.isOutside || candidate != name && !isInZone(candidate))
+      let isShared = !isInZone(name) && (node.isOutside || isShortenedOutside)
       if let target = node.alias, kind.leadsToAddresses || kind == .cname || !isShared {
         return follow(target, kind, aliases: aliases)
       }
@@ -79,8 +80,8 @@ public struct MeshZone: Sendable {
   }
 
   private func isInZone(_ name: String) -> Bool {
-    name == domain || name.without(domain: domain) != nil
-      || names.hasClusterSet && name.without(domain: ExportedService.domain) != nil
+    if name == domain || name.without(domain: domain) != nil { return true }
+    return names.hasClusterSet && name.without(domain: ExportedService.domain) != nil
   }
 
   // MARK: Names

@@ -27,7 +27,7 @@ public struct NameTable: Sendable {
         guard let table = routes.port(port.number), let index = table.hosts[Array(service.host.utf8)] else { continue }
         let visible = table.services[index]
         // Another namespace may define the same host.
-        guard visible.address == addresses.first ?? [] else { continue }
+        guard visible.address == (addresses.first ?? []) else { continue }
         if addresses.isEmpty, service.origin == .serviceEntry, port.protocol.isHTTP { authorityPorts.insert(port.number) }
         if service.isHeadless { addEndpoints(of: visible, port: port.number, in: snapshot) }
       }
@@ -37,7 +37,7 @@ public struct NameTable: Sendable {
   /// Whether requests to an unknown address are routed by authority. Under REGISTRY_ONLY, this also serves clients that resolved
   /// a ServiceEntry's host without the mesh's DNS.
   public func routesByAuthority(_ port: UInt16) -> Bool {
-    authorityPorts.contains(port) || routes.isRegistryOnly && routes.port(port)?.recognizesAuthorities == true
+    authorityPorts.contains(port) || (routes.isRegistryOnly && routes.port(port)?.recognizesAuthorities == true)
   }
 
   private mutating func addEndpoints(of service: TCPService, port: UInt16, in snapshot: MeshSnapshot) {

@@ -125,7 +125,7 @@ extension PastRequest {
   /// Records from earlier versions have no `cause`, so it is derived from the other fields.
   public var result: CallResult {
     let ofTLS = tlsFault?.cause ?? (transportFailure.hasPrefix("TLS_error:") ? .otherTLS : nil)
-    let told = has("UF") ? ofTLS : has("UC", "UR") && isNodeLost == true ? .nodeLost : nil
+    let told: CallCause? = if has("UF") { ofTLS } else if has("UC", "UR") && isNodeLost == true { .nodeLost } else { nil }
     return CallResult(
       `protocol` == "tcp" ? .connectionEnded : .request, status: status, grpcStatus: grpcStatus,
       flags: ResponseFlags(shortNames: flags), cause: cause ?? told)

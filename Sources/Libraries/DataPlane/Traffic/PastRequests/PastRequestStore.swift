@@ -118,7 +118,7 @@ public struct PastRequestQuestion: Hashable, Sendable, Codable {
     if isFailed, request.interest != .failed { return false }
     if isSlow == true, request.interest != .slow { return false }
     guard let service else { return true }
-    return TapFilter.names(service, request.service) || request.side == .gateway && TapFilter.names(service, request.source)
+    return TapFilter.names(service, request.service) || (request.side == .gateway && TapFilter.names(service, request.source))
   }
 }
 

@@ -53,15 +53,13 @@ extension PastRequest.Routing {
     destinationRule = cluster.destinationRule
     let reports = balancer?.reports(at: now) ?? []
     let chosen = endpoint?.key
-    let states = cluster.endpoints.map { endpoint in
+    let states = cluster.endpoints.map { endpoint -> String? in
       var report = reports.first { $0.key == endpoint.key }
       // Hide the chosen endpoint's cooldown, which this very request caused.
       if endpoint.key == chosen { report?.isCooling = false }
-      return report?.isEjected == true
-        ? "ejected for its failures (outlierDetection)"
-        : endpoint.health == .healthy
-          ? report?.isCooling == true ? "rests after a failed connection" : nil
-          : endpoint.health.rawValue
+      if report?.isEjected == true { return "ejected for its failures (outlierDetection)" }
+      guard endpoint.health == .healthy else { return endpoint.health.rawValue }
+      return report?.isCooling == true ? "rests after a failed connection" : nil
     }
     obstacles = zip(cluster.endpoints, states).compactMap { endpoint, state in
       state.map { "\(AddressForm.hostPort(endpoint.address, endpoint.port))\(Self.place(of: endpoint, snapshot)) \($0)" }

@@ -36,7 +36,7 @@ public struct OtherRoutes {
       let readings = PathVariants(of: start)
       climbs = climbs || readings.climbs
       // After a rewrite, `..` can reach an application path that has no equivalent at the gateway.
-      if !readings.isComplete || readings.climbs && rewrites {
+      if !readings.isComplete || (readings.climbs && rewrites) {
         addAll()
         leavesPublishedPaths = isConfined
         return
@@ -94,7 +94,7 @@ public struct OtherRoutes {
   }
 
   private static func hasReadings(_ path: Span<UInt8>) -> Bool {
-    if !PathVariants.isPlain(path) || path.count > 1 && path[path.count - 1] == ASCII.slash { return true }
+    if !PathVariants.isPlain(path) || (path.count > 1 && path[path.count - 1] == ASCII.slash) { return true }
     for index in path.indices where ASCII.lowercased(path[index]) != path[index] { return true }
     return false
   }
@@ -130,7 +130,7 @@ public struct OtherRoutes {
     let lowered = Array(path.prefix(kept)) + path.dropFirst(kept).map(ASCII.lowercased)
     let isOpenEnded = lowered.count > max(1, kept) && lowered.last == ASCII.slash
     for reading in [lowered] + (isOpenEnded ? [Array(lowered.dropLast())] : []) where reading != path {
-      guard search.head.setTarget(reading), let found = search.route(), found.route < route?.route ?? .max else { continue }
+      guard search.head.setTarget(reading), let found = search.route(), found.route < (route?.route ?? .max) else { continue }
       if case .redirect = host.routes[found.route].action { continue }
       add(found)
     }

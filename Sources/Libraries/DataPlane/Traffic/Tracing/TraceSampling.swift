@@ -67,7 +67,8 @@ public struct TraceSampling: Hashable, Sendable {
     if decidesByRequestID, let id, told != nil {
       drawn = headers.bytes[id].prefix(8).reduce(0) { $0 << 4 | UInt64(ASCII.hexValue($1) ?? 0) } % Self.all
     }
-    return drawn ?? random.below(Self.all) < share ? .sampled : .notTraced
+    let draw = drawn ?? random.below(Self.all)
+    return draw < share ? .sampled : .notTraced
   }
 
   private static func w3c(_ headers: HeaderBlock) -> TraceStart? {

@@ -13,7 +13,8 @@ public struct DatagramCapsules: Sendable {
   /// The bytes in front of a payload.
   public static func header(forPayloadOf count: Int) -> [UInt8] {
     let length = UInt32(count + 1)
-    let (size, mark): (Int, UInt32) = length < 1 << 6 ? (1, 0) : length < 1 << 14 ? (2, 1 << 14) : (4, 2 << 30)
+    let (size, mark): (Int, UInt32) =
+      if length < 1 << 6 { (1, 0) } else if length < 1 << 14 { (2, 1 << 14) } else { (4, 2 << 30) }
     return [0] + (0..<size).reversed().map { UInt8(truncatingIfNeeded: (length | mark) >> (8 * $0)) } + [0]
   }
 

@@ -25,7 +25,9 @@ struct GuardedPort: Hashable {
 }
 
 extension GuardedPort.Traffic {
-  fileprivate init(_ spoken: PortProtocol) { self = spoken == .auto ? .undeclared : spoken.isHTTP ? .requests : .connections }
+  fileprivate init(_ spoken: PortProtocol) {
+    self = if spoken == .auto { .undeclared } else if spoken.isHTTP { .requests } else { .connections }
+  }
 
   fileprivate init(_ port: KubernetesService.Port) {
     let spoken: PortProtocol = ProtocolSelection.select(appProtocol: port.appProtocol, name: port.name, number: port.port)
@@ -75,9 +77,9 @@ final class GuardedPorts {
       guard case .serviceEntry(let entry)? = scene[key]?.spec else { return [] }
       return entry.ports.map { port in
         let spoken: PortProtocol = ProtocolSelection.select(appProtocol: port.protocol, name: port.name, number: port.number)
-        return GuardedPort(
-          owner: "the \(key)", number: port.number, servicePort: port.number,
-          traffic: port.protocol == "UDP" ? .datagrams : spoken.isDeclaredHTTP ? .requests : .connections)
+        let traffic: GuardedPort.Traffic =
+          if port.protocol == "UDP" { .datagrams } else if spoken.isDeclaredHTTP { .requests } else { .connections }
+        return GuardedPort(owner: "the \(key)", number: port.number, servicePort: port.number, traffic: traffic)
       }
     default:
       let own: [Workload] = scene.workloads(seenFrom: namespace).filter { $0.namespace == namespace }
@@ -110,10 +112,9 @@ final class GuardedPorts {
   }
 
   private func ports(of workload: Workload, behind object: MeshObject) -> [GuardedPort] {
-    guard case .service(let service) = object.spec,
-      isRegistered(workload, for: object.key.name)
-        || !service.selector.isEmpty && Labels.match(service.selector, workload.labels)
-    else { return [] }
+    guard case .service(let service) = object.spec else { return [] }
+    var isSelected: Bool { !service.selector.isEmpty && Labels.match(service.selector, workload.labels) }
+    guard isRegistered(workload, for: object.key.name) || isSelected else { return [] }
     if workload.ports.isEmpty { return ports(declaredBy: object) }
     return service.ports.compactMap { port in
       guard let own = workload.port(behind: port, isOnlyOne: service.ports.count == 1) else { return nil }
@@ -175,11 +176,12 @@ final class GuardedPorts {
     }
     let site: GatewaySite? = workload?.site(at: [])
     return listeners.map { listener in
-      GuardedPort(
+      let traffic: GuardedPort.Traffic =
+        if listener.carriesRequests { .requests } else if listener.isUDP { .datagrams } else { .connections }
+      return GuardedPort(
         owner: "the Gateway \(key.namespace)/\(key.name)",
         number: site.map { placement.port(listener.port, at: $0) } ?? listener.port,
-        servicePort: listener.port, traffic: listener.carriesRequests ? .requests : listener.isUDP ? .datagrams : .connections,
-        isOfGateway: true)
+        servicePort: listener.port, traffic: traffic, isOfGateway: true)
     }
   }
 }
@@ -203,7 +205,8 @@ extension ReferenceRules.Settings.Workload {
 
 extension Gateway.Server {
   var carriesRequests: Bool {
-    self.protocol.isPlaintextHTTP || self.protocol == .https && tls?.mode != .passthrough && tls?.mode != .autoPassthrough
+    if self.protocol.isPlaintextHTTP { return true }
+    return self.protocol == .https && tls?.mode != .passthrough && tls?.mode != .autoPassthrough
   }
 }
 

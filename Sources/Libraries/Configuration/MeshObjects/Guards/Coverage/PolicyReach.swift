@@ -78,10 +78,11 @@ struct PolicyReach {
       if !scene.gateways(selectedBy: target, of: namespace).isEmpty { return [] }
       if !scene.placements(selectedBy: target, of: namespace).isEmpty { return [] }
     }
+    let ofNamespace = isOfMesh ? "" : "of the namespace \(namespace) "
     let reason =
       labels.isEmpty
       ? "the namespace \(namespace) has no workload"
-      : "no workload \(isOfMesh ? "" : "of the namespace \(namespace) ")has the labels \(GatewayAnalysis.text(labels))"
+      : "no workload \(ofNamespace)has the labels \(GatewayAnalysis.text(labels))"
     let place = labels.isEmpty ? FieldPath.spec : path
     // Users apply policies before starting their workloads, so that these are never unprotected.
     if !scene.services(expecting: labels, in: namespace).isEmpty {

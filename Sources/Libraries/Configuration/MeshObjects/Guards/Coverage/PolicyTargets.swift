@@ -48,8 +48,9 @@ final class PolicyTargets {
   func gateways(selectedBy target: PolicyTarget, of namespace: String) -> [Workload] {
     let mayBeGuest: Bool = !settings.isolatesTenants && !settings.teams.contains(namespace)
     return settings.gateways.filter { gateway in
-      (namespace == rootNamespace || gateway.namespace == namespace) && target.selects(gateway.labels)
-        || mayBeGuest && GatewayLabels.isDefault(gateway.labels) && target.singlesOut(gateway.labels)
+      let isInScope: Bool = namespace == rootNamespace || gateway.namespace == namespace
+      if isInScope && target.selects(gateway.labels) { return true }
+      return mayBeGuest && GatewayLabels.isDefault(gateway.labels) && target.singlesOut(gateway.labels)
     }
   }
 

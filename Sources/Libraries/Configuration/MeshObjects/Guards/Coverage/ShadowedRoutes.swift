@@ -58,7 +58,7 @@ final class ShadowedRoutes {
 
   private func places(of stored: StoredObject, rule: String? = nil) -> [Place] {
     guard let route = GatewayAPI.Topology.route(stored) else { return [] }
-    let matches: [GatewayAPI.HTTPMatch] = route.rules.filter { rule ?? $0.name == $0.name }.flatMap(\.matches)
+    let matches: [GatewayAPI.HTTPMatch] = route.rules.filter { rule == nil || $0.name == rule }.flatMap(\.matches)
     return route.common.parents.filter { $0.kind != "Service" }.flatMap { parent in
       matches.map { Place(parent: "\(parent.namespace ?? stored.key.namespace)/\(parent.name)", match: $0) }
     }
@@ -112,7 +112,7 @@ final class ShadowedRoutes {
     let taken: [String] = Array(prefixes(of: rival, unconditional: true).prefix(comparedMax))
     let everything = prefixes(of: own, unconditional: true).contains("/")
     let paths = prefixes(of: own, unconditional: false)
-    return everything && taken.contains("/")
-      || paths.prefix(comparedMax).contains { path in taken.contains { $0 != "/" && path.hasPrefix($0) } }
+    if everything && taken.contains("/") { return true }
+    return paths.prefix(comparedMax).contains { path in taken.contains { $0 != "/" && path.hasPrefix($0) } }
   }
 }

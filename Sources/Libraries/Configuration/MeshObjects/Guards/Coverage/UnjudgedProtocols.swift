@@ -36,7 +36,10 @@ struct UnjudgedProtocols {
       let isRequired: Bool = policy.rules.contains(where: \.isRequired)
       subject = "a RequestAuthentication"
       remedy = elsewhere
-      fate = { port in isRequired ? (port.isOpaque ? .unjudged : .beside) : port.isOpaque ? .beside : .unselected }
+      fate = { port in
+        if isRequired { return port.isOpaque ? .unjudged : .beside }
+        return port.isOpaque ? .beside : .unselected
+      }
     case .proxyExtension(let plugin):
       guard !plugin.binding.filter.isNetwork, [.authentication, .authorization].contains(plugin.phase) else { return nil }
       subject = "the plug-in"
@@ -130,7 +133,12 @@ extension EnvoyFilter.Patch {
       [.any, .inbound, .gateway].contains(match.context),
       effects[InsertedAuthorizer.self] != nil || [.authentication, .authorization].contains(filterClass)
     else { return nil }
-    let side: FilterBinding.Side? = match.context == .any ? nil : match.context == .inbound ? .server : .client
+    let side: FilterBinding.Side? =
+      switch match.context {
+      case .any: nil
+      case .inbound: .server
+      default: .client
+      }
     return FilterBinding.Match(side: side, ports: match.listener.ports.map { UInt16(clamping: $0) })
   }
 }

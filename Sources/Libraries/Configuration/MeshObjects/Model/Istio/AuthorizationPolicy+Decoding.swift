@@ -145,7 +145,8 @@ enum PathTemplate {
   static func wildcardProblem(_ value: String) -> String? {
     let stars = value.utf8.count { $0 == ASCII.asterisk }
     let isAtEnd = value.hasPrefix("*") || value.hasSuffix("*")
-    return stars == 0 || stars == 1 && isAtEnd ? nil : "'\(value.prefix(80))': one '*' may stand at the start or the end"
+    let isValid = stars == 0 || (stars == 1 && isAtEnd)
+    return isValid ? nil : "'\(value.prefix(80))': one '*' may stand at the start or the end"
   }
 }
 

@@ -88,8 +88,8 @@ extension AuthorizationPolicy.Rule {
   package var isForWholePorts: Bool {
     guard !when.contains(where: \.isOfRequests), to.allSatisfy({ $0.hosts.isEmpty && $0.methods.isEmpty && $0.paths.isEmpty })
     else { return false }
-    return when.contains { $0.attribute == .port && !$0.values.any.isEmpty }
-      || !to.isEmpty && to.allSatisfy { !$0.ports.any.isEmpty }
+    if when.contains(where: { $0.attribute == .port && !$0.values.any.isEmpty }) { return true }
+    return !to.isEmpty && to.allSatisfy { !$0.ports.any.isEmpty }
   }
 
   func selects(port: UInt16) -> Bool {

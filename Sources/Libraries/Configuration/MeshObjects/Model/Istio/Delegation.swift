@@ -61,13 +61,14 @@ package enum Delegation {
       return nil
     }
     if !inner.gateways.isEmpty && !root.gateways.isEmpty && !inner.gateways.allSatisfy(root.gateways.contains) { return nil }
+    let sourceNamespace = inner.sourceNamespace.isEmpty ? root.sourceNamespace : inner.sourceNamespace
+    let gateways = inner.gateways.isEmpty ? root.gateways : inner.gateways
     return VirtualService.HTTPMatch(
       name: [root.name, inner.name].filter { !$0.isEmpty }.joined(separator: "-"), uri: uri.value,
       ignoreURICase: root.ignoreURICase || inner.ignoreURICase, scheme: scheme.value, method: method.value,
       authority: authority.value, headers: headers, withoutHeaders: withoutHeaders, queryParams: queryParams,
       port: root.port ?? inner.port, sourceLabels: root.sourceLabels.merging(inner.sourceLabels) { $1 },
-      sourceNamespace: inner.sourceNamespace.isEmpty ? root.sourceNamespace : inner.sourceNamespace,
-      gateways: inner.gateways.isEmpty ? root.gateways : inner.gateways)
+      sourceNamespace: sourceNamespace, gateways: gateways)
   }
 
   private struct Narrowed {

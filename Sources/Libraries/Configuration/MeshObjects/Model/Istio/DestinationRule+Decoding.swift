@@ -365,7 +365,7 @@ extension DestinationRule.ClientTLS: FieldDecodable {
     case .disable: break
     }
     if insecureSkipVerify, mode == .simple || mode == .mutual {
-      let verifies = caCertificates != nil || !subjectAltNames.isEmpty || mode == .simple && credentialName != nil
+      let verifies = caCertificates != nil || !subjectAltNames.isEmpty || (mode == .simple && credentialName != nil)
       if verifies {
         fields.error(
           "insecureSkipVerify", "excludes caCertificates, subjectAltNames\(mode == .simple ? " and credentialName" : "")")

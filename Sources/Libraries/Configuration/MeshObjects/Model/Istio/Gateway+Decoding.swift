@@ -157,7 +157,8 @@ extension Gateway.TLS: FieldDecodable {
       }
     case .simple, .mutual, .optionalMutual:
       if sources > 1 { fields.error("", "more than one source of certificates") }
-      if sources == 0 || files && (serverCertificate == nil || privateKey == nil) {
+      let lacksFile = files && (serverCertificate == nil || privateKey == nil)
+      if sources == 0 || lacksFile {
         fields.error(
           serverCertificate == nil ? "serverCertificate" : "privateKey", "required for mode \(mode.rawValue)",
           hint: "write serverCertificate and privateKey, or credentialName")

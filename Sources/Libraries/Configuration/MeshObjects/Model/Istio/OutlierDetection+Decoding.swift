@@ -16,7 +16,7 @@ extension DestinationRule.OutlierDetection: FieldDecodable {
         fields.path / "consecutiveErrors", use: "consecutive5xxErrors or consecutiveGatewayErrors; this one is not looked at")
     }
     errorCodes = fields.ints("outlierDetectionHttpErrorCodes", in: 100...599).map { UInt16($0) }.sorted()
-    if consecutiveLocalOriginFailures ?? 0 > 0 && !splitExternalLocalOriginErrors {
+    if (consecutiveLocalOriginFailures ?? 0) > 0 && !splitExternalLocalOriginErrors {
       fields.error(
         "consecutiveLocalOriginFailures", "needs splitExternalLocalOriginErrors",
         hint: "set splitExternalLocalOriginErrors: true")

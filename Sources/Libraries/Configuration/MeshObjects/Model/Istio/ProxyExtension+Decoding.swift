@@ -38,7 +38,12 @@ extension ProxyExtension {
     let priority = fields.int("priority", in: Int(Int32.min)...Int(Int32.max))
     let matches: [Match] = fields.list("match")
     let phase: Phase = fields.name("phase") ?? .unspecified
-    let place: FilterPhase = phase == .authentication ? .authentication : phase == .authorization ? .authorization : .admitted
+    let place: FilterPhase =
+      switch phase {
+      case .authentication: .authentication
+      case .authorization: .authorization
+      default: .admitted
+      }
     if filter.isNetwork, let skipped = Self.requestsWithoutConnection(matches.map(\.value)) {
       fields.report.notEnforced(fields.path / "match", "a NETWORK plug-in does not see \(skipped); those need type: HTTP")
     }
@@ -72,7 +77,13 @@ extension ProxyExtension {
     init(_ fields: inout Fields) {
       let mode: Mode? = fields.name("mode")
       let ports: [PortSelector] = fields.list("ports")
-      value = FilterBinding.Match(side: mode == .client ? .client : mode == .server ? .server : nil, ports: ports.map(\.number))
+      let side: FilterBinding.Side? =
+        switch mode {
+        case .client: .client
+        case .server: .server
+        default: nil
+        }
+      value = FilterBinding.Match(side: side, ports: ports.map(\.number))
     }
   }
 }

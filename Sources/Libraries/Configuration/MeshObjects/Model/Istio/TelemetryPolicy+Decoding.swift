@@ -194,7 +194,7 @@ extension Fields {
       }
       return expression
     } catch {
-      if use == .tag || use == .logFilter && !error.isOfSyntax {
+      if use == .tag || (use == .logFilter && !error.isOfSyntax) {
         report.notEnforced(path / name, "the \(use.rawValue) is left out: \(error.description)")
       } else {
         report.errorUnlessStored(path / name, error.description, hint: nil)

@@ -262,7 +262,7 @@ extension VirtualService.CORS: FieldDecodable {
     let older = fields.strings("allowOrigin")
     if !older.isEmpty { fields.report.deprecated(fields.path / "allowOrigin", use: "allowOrigins") }
     let origins: [VirtualService.TextMatch] = fields.list("allowOrigins")
-    allowOrigins = origins.isEmpty ? older.map { $0 == "*" ? .present : .exact($0) } : origins
+    allowOrigins = if origins.isEmpty { older.map { $0 == "*" ? .present : .exact($0) } } else { origins }
     allowMethods = fields.strings("allowMethods")
     allowHeaders = fields.strings("allowHeaders")
     exposeHeaders = fields.strings("exposeHeaders")

@@ -41,7 +41,7 @@ public enum Visibility {
   }
 
   package static func of(_ rule: DestinationRule, in namespace: String, isOfTeam: Bool, _ defaults: Defaults) -> Set<String> {
-    let isPrivate = rule.workloadSelector != nil || isOfTeam && rule.namesCredentials
+    let isPrivate = rule.workloadSelector != nil || (isOfTeam && rule.namesCredentials)
     return resolve(isPrivate ? ["."] : rule.exportTo, own: namespace, byDefault: defaults.destinationRules)
   }
 

@@ -109,16 +109,20 @@ private enum CompressorPatch {
   private static func brotli(_ fields: inout Fields) -> Compressor.Library {
     fields.ignore("chunk_size", "chunkSize", "input_block_bits", "inputBlockBits")
     _ = fields.envoyBool("disable_literal_context_modeling")
-    let mode = fields.envoyChoice("encoder_mode", ["DEFAULT", "GENERIC", "TEXT", "FONT"])
+    let mode: Int32 =
+      switch fields.envoyChoice("encoder_mode", ["DEFAULT", "GENERIC", "TEXT", "FONT"]) {
+      case "TEXT": 1
+      case "FONT": 2
+      default: 0
+      }
     return .brotli(
       quality: Int32(fields.envoyInt("quality", from: 0, loweredTo: ListenerLimits.brotliQuality) ?? 4),
-      windowBits: Int32(fields.envoyInt("window_bits", from: 10, loweredTo: ListenerLimits.brotliWindowBits) ?? 18),
-      mode: mode == "TEXT" ? 1 : mode == "FONT" ? 2 : 0)
+      windowBits: Int32(fields.envoyInt("window_bits", from: 10, loweredTo: ListenerLimits.brotliWindowBits) ?? 18), mode: mode)
   }
 
   private static func zstd(_ fields: inout Fields) -> Compressor.Library {
     fields.ignore("chunk_size", "chunkSize")
-    if fields.tree("strategy").text ?? "DEFAULT" != "DEFAULT" {
+    if let strategy = fields.tree("strategy").text, strategy != "DEFAULT" {
       fields.report.warning(fields.path / "strategy", "the level chooses the strategy")
     }
     return .zstd(

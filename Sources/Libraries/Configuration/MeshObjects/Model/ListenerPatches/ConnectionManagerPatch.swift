@@ -18,7 +18,7 @@ struct ConnectionManagerPatch {
     settings += fields.messages("access_log", AccessLogPatch.read)
     settings += fields.message("local_reply_config", LocalReplyPatch.read) ?? []
     _ = fields.messages("upgrade_configs", Self.upgrade)
-    if fields.envoyChoice("codec_type", ["AUTO", "HTTP1", "HTTP2", "HTTP3"]) ?? "AUTO" != "AUTO" {
+    if let codec = fields.envoyChoice("codec_type", ["AUTO", "HTTP1", "HTTP2", "HTTP3"]), codec != "AUTO" {
       fields.report.notEnforced(fields.path / fields.spelling("codec_type"), "every listener serves HTTP/1 and HTTP/2")
     }
   }
@@ -83,8 +83,10 @@ struct ConnectionManagerPatch {
     settings +=
       fields.message("set_current_client_cert_details") { details -> [ListenerSetting]? in
         for name in ["subject", "dns", "uri"] { _ = details.envoyBool(name) }
-        return (details.envoyBool("cert") == true ? [.tellsCertificate] : [])
-          + (details.envoyBool("chain") == true ? [.tellsCertificateChain] : [])
+        var told: [ListenerSetting] = []
+        if details.envoyBool("cert") == true { told.append(.tellsCertificate) }
+        if details.envoyBool("chain") == true { told.append(.tellsCertificateChain) }
+        return told
       } ?? []
   }
 

@@ -20,7 +20,7 @@ struct HTTPAuthorizer: FieldDecodable {
       fields.report.deprecated(fields.path / "includeHeadersInCheck", use: "includeRequestHeadersInCheck")
     }
     for (name, value) in fields.stringMap("includeAdditionalHeadersInCheck").sorted(by: { $0.key < $1.key }) {
-      guard NameForm.isFieldName(name), value.utf8.allSatisfy({ $0 >= ASCII.space && $0 != ASCII.delete || $0 == ASCII.tab })
+      guard NameForm.isFieldName(name), value.utf8.allSatisfy({ ($0 >= ASCII.space && $0 != ASCII.delete) || $0 == ASCII.tab })
       else {
         fields.error("includeAdditionalHeadersInCheck", "'\(name.prefix(80))' and its value are no header field")
         continue

@@ -11,7 +11,8 @@ public struct ClusterLocalHosts: Hashable, Sendable {
     let items: [DocumentTree] = fields.value("serviceSettings").map { DocumentTree($0).items } ?? []
     for (index, item) in items.enumerated() {
       let flag: String? = item["settings"]["clusterLocal"].text ?? item["settings"]["cluster_local"].text
-      if flag != "true" && flag != "false" || item["hosts"].texts.isEmpty {
+      let isBoolean: Bool = flag == "true" || flag == "false"
+      if !isBoolean || item["hosts"].texts.isEmpty {
         fields.report.notEnforced((fields.path / "serviceSettings")[index], "it needs hosts, and settings.clusterLocal")
       }
       for host in item["hosts"].texts { isLocal[host.lowercased()] = flag != "false" }

@@ -129,6 +129,7 @@ extension Fields {
       report.notEnforced(path, "of regular expressions, only names with .* are translated; write exact or prefix instead")
       return nil
     }
-    return bare == ".*" ? .present : parts.count == 1 ? .exact(bytes(bare)) : .parts(parts.map(bytes))
+    if bare == ".*" { return .present }
+    return parts.count == 1 ? .exact(bytes(bare)) : .parts(parts.map(bytes))
   }
 }

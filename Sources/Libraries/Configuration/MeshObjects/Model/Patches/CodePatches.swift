@@ -44,7 +44,7 @@ extension Fields {
     let named = message("source_codes") { codes in
       names.compactMap { name in codes.message(name) { $0.script() }.map { (name, $0) } }
     }
-    guard named?.count ?? 0 == names.count, usual != nil || !tree("default_source_code").exists else { return nil }
+    guard (named?.count ?? 0) == names.count, usual != nil || !tree("default_source_code").exists else { return nil }
     return LuaScripts(usual: usual, named: Dictionary(named ?? []) { $1 })
   }
 

@@ -98,7 +98,13 @@ private enum Denominator: String, CaseIterable {
   case hundred = "HUNDRED"
   case tenThousand = "TEN_THOUSAND"
   case million = "MILLION"
-  var parts: Int { self == .hundred ? 10_000 : self == .tenThousand ? 100 : 1 }
+  var parts: Int {
+    switch self {
+    case .hundred: 10_000
+    case .tenThousand: 100
+    case .million: 1
+    }
+  }
 }
 
 private enum AppendAction: String, CaseIterable {
@@ -128,15 +134,15 @@ extension CalledService {
   init?(target: String) {
     let rest = target.firstRange(of: "://").map { target[$0.upperBound...] } ?? target[...]
     let parts = (rest.split(separator: "/").first ?? "").split(separator: ":")
-    guard let host = parts.first, parts.count <= 2,
-      let port = parts.count == 2 ? UInt16(parts[1]) : target.hasPrefix("https") ? 443 : 80
-    else { return nil }
+    guard let host = parts.first, parts.count <= 2 else { return nil }
+    let defaultPort: UInt16 = target.hasPrefix("https") ? 443 : 80
+    guard let port = parts.count == 2 ? UInt16(parts[1]) : defaultPort else { return nil }
     self.init(named: host, port: port)
   }
 
   /// The compiler completes `name.namespace`, as a Pod's search domains would.
   init(named host: Substring, port: UInt16) {
-    let stem = host.hasSuffix(".") ? host.dropLast() : host.hasSuffix(".svc") ? host.dropLast(4) : host
+    let stem = if host.hasSuffix(".") { host.dropLast() } else if host.hasSuffix(".svc") { host.dropLast(4) } else { host }
     self.init(host: stem.lowercased(), port: port)
   }
 }

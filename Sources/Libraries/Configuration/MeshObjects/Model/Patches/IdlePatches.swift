@@ -40,7 +40,8 @@ struct IdlePatches {
       return "only filters call an added cluster; for routes, write a ServiceEntry instead"
     }
     if patch.applyTo == .httpFilter, let problem = problem(withPlaceOf: patch, inserted) { return problem }
-    if !patch.effects.isEmpty || patch.applyTo == .httpFilter && patch.operation == .remove { return nil }
+    let removesFilter = patch.applyTo == .httpFilter && patch.operation == .remove
+    if !patch.effects.isEmpty || removesFilter { return nil }
     let subject = [patch.name, patch.subFilter ?? "", patch.words.joined(separator: ", ")].first { !$0.isEmpty }
     let consequence = "\(patch.applyTo.rawValue) \(patch.operation.rawValue)\(subject.map { " of \($0.prefix(120))" } ?? "")"
     return NativeAdvice.sentence("\(consequence) is not translated", patch.words + [patch.applyTo.rawValue])

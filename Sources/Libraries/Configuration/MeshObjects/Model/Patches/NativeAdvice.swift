@@ -34,8 +34,8 @@ enum NativeAdvice {
   /// - Parameter words: the most telling first.
   static func sentence(_ consequence: String, _ words: [String]) -> String {
     for word in words {
-      let snake =
-        word.first?.isUppercase == true ? word : word.map { $0.isUppercase ? "_\($0.lowercased())" : "\($0)" }.joined()
+      var inSnakeCase: String { word.map { $0.isUppercase ? "_\($0.lowercased())" : "\($0)" }.joined() }
+      let snake = word.first?.isUppercase == true ? word : inSnakeCase
       if let row = table.first(where: { $0.words.contains(snake) }) { return "\(consequence); write \(row.native) instead" }
     }
     return consequence

@@ -29,7 +29,8 @@ package struct PatchDefinitions {
     self.gateways = gateways
     for placed in patches {
       let patch = placed.patch
-      if patch.applyTo == .extensionConfig && patch.addsFilter || patch.effects[AddedCluster.self] != nil {
+      let definesFilter = patch.applyTo == .extensionConfig && patch.addsFilter
+      if definesFilter || patch.effects[AddedCluster.self] != nil {
         byName[patch.name, default: []].append(placed)
       }
     }

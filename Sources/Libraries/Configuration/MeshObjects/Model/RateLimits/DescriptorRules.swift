@@ -109,7 +109,7 @@ extension Fields {
     let path = [place["key"].text].compactMap(\.self) + place["path"].items.compactMap { $0["key"].text }
     let fallback = envoyString("default_value").flatMap { $0.isEmpty ? nil : Array($0.utf8) }
     let skipIfAbsent = envoyBool("skip_if_absent") ?? false
-    guard envoyString("source") ?? "DYNAMIC" == "DYNAMIC", path.count > 1 else { return nil }
+    guard (envoyString("source") ?? "DYNAMIC") == "DYNAMIC", path.count > 1 else { return nil }
     return .metadata(path: path, key: Array(key.utf8), fallback: fallback, skipIfAbsent: skipIfAbsent)
   }
 
