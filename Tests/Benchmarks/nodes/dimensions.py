@@ -11,7 +11,7 @@ from objects import document
 from paths import ROOT
 
 GATEWAY_API = "gateway.networking.k8s.io/v1"
-# `KindDutyTests` fails unless this has every kind that the program knows.
+# `KindTraitsTests` fails unless this has every kind that the program knows.
 SAMPLES = json.loads((ROOT / "Tests/Support/Kinds/samples.json").read_text())
 
 

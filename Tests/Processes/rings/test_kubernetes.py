@@ -236,7 +236,7 @@ def test_helm(cluster, name, driver):
 
 @pytest.mark.parametrize("name", ["kubectl-1.37", "helm-4"])
 def test_every_kind_in_every_version(cluster, name):
-    """Each round writes every kind that has a further version. `KindDutyTests` keeps the samples complete."""
+    """Each round writes every kind that has a further version. `KindTraitsTests` keeps the samples complete."""
     samples, namespace = json.loads((ROOT / "Tests/Support/Kinds/samples.json").read_text()), f"kinds-{name[:4]}"
     program = Program(name, cluster.kubeconfig("--embed", "--secrets"), "-n", namespace)
     chart = os.path.dirname(cluster.write(f"{namespace}/Chart.yaml", {"apiVersion": "v2", "name": "kinds", "version": "1.0.0"}))

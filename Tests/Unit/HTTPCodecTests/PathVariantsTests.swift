@@ -1,7 +1,7 @@
 import HTTPCodec
 import Testing
 
-@Suite struct PathReadingTests {
+@Suite struct PathVariantsTests {
   private func readings(_ path: String) -> Set<String> {
     Set(PathVariants(of: Array(path.utf8)).paths.map { String(decoding: $0, as: UTF8.self) })
   }

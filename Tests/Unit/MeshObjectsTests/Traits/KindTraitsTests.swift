@@ -6,7 +6,7 @@ import Testing
 @testable import MeshObjects
 
 /// Every kind in every version against the table of duties. The ring `kubernetes` applies the same samples with kubectl and Helm.
-@Suite struct KindDutyTests {
+@Suite struct KindTraitsTests {
   private struct Sample {
     let apiVersions: [String]
     let object: [String: JSONValue]
