@@ -10,7 +10,7 @@ public final class ActorNode: Sendable {
   /// Where the node listens, with the port that the kernel chose if 0 was asked for.
   public let address: String
   package let network: LinkNetwork
-  private let events: LinkObserver
+  private let observer: LinkObserver
   /// The node keeps itself alive until it is stopped, because its thread goes on using the links.
   private let running: Mutex<ActorNode?> = Mutex(nil)
 
@@ -29,10 +29,10 @@ public final class ActorNode: Sendable {
       address: SocketAddress(parsing: address))
     let addresses = try Dictionary(
       uniqueKeysWithValues: peers.map { try (NodeName($0), SocketAddress.lookUp($1, family: local.address.family)[0]) })
-    events = LinkObserver(addresses)
+    observer = LinkObserver(addresses)
     network = try LinkNetwork(
       loop: EventLoop(name: "links"), local: local, credentials: Self.credentials(of: local, secret: secret),
-      versions: .libraryLinks, events: events.note)
+      versions: .libraryLinks, events: observer.note)
     system = SocketActorSystem(carrier: network)
     self.address = try network.listen().description
     network.setPeers(addresses)
@@ -71,7 +71,7 @@ public final class ActorNode: Sendable {
         do {
           try await RemoteCall.with(timeout: deadline - .now) { try await system.reach(id) }
         } catch {
-          throw events.mistake(about: id.node) ?? error
+          throw observer.mistake(about: id.node) ?? error
         }
       }
     }
@@ -93,7 +93,7 @@ public final class ActorNode: Sendable {
     }
   }
 
-  package func onLinkEvent(_ handler: @escaping @Sendable (LinkEvent) -> Void) { events.handler.withLock { $0 = handler } }
+  package func onLinkEvent(_ handler: @escaping @Sendable (LinkEvent) -> Void) { observer.handler.withLock { $0 = handler } }
 
   /// Fails the open calls, ends the links and frees the port.
   public func stop() async {

@@ -22,15 +22,15 @@ public struct PathVariants: Sendable {
     var bytes = 0
     while let next = due.popLast() {
       climbs = climbs || next.split(separator: ASCII.slash).contains { $0.elementsEqual([ASCII.dot, ASCII.dot]) }
-      for reading in Self.steps(from: next) where known.insert(reading).inserted {
-        bytes += reading.count
+      for variant in Self.steps(from: next) where known.insert(variant).inserted {
+        bytes += variant.count
         guard paths.count < Self.countMax, bytes <= Self.bytesMax else {
           isComplete = false
           climbs = true
           return
         }
-        paths.append(reading)
-        due.append(reading)
+        paths.append(variant)
+        due.append(variant)
       }
     }
   }

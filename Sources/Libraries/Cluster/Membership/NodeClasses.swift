@@ -13,8 +13,8 @@ public struct NodeClasses: Hashable, Sendable {
       self.grants = grants
     }
 
-    func mayHost(_ row: WorkloadRegistryEntry) -> Bool {
-      grants.contains(row.namespace.string) || grants.contains("\(row.namespace)/\(row.serviceAccount)")
+    func mayHost(_ entry: WorkloadRegistryEntry) -> Bool {
+      grants.contains(entry.namespace.string) || grants.contains("\(entry.namespace)/\(entry.serviceAccount)")
     }
   }
 

@@ -78,7 +78,7 @@ extension MeshSettings {
   }
 
   /// Returns the restrictions on a team's namespace, or nil if the namespace is not delegated to a team.
-  func reach(of namespace: String) -> TeamScope? { TeamScope(namespace, among: teams, domain: domain) }
+  func teamScope(of namespace: String) -> TeamScope? { TeamScope(namespace, among: teams, domain: domain) }
 
   func isLocal(_ record: WorkloadRecord) -> Bool { record.node == snapshot.localNode && record.site == nil }
 
@@ -121,10 +121,10 @@ extension RetryPolicy {
     attempts = max(0, written.attempts)
     perTryTimeout = written.perTryTimeout.flatMap { $0 > .zero ? $0 : nil }
     if let retryOn = written.retryOn {
-      let words = RetryOnNames.parse(retryOn)
-      conditions = words.conditions
+      let names = RetryOnNames.parse(retryOn)
+      conditions = names.conditions
       implied = []
-      statusCodes = words.statusCodes
+      statusCodes = names.statusCodes
     }
     avoidPreviousHosts = written.retryIgnorePreviousHosts
     remoteLocalities = written.retryRemoteLocalities

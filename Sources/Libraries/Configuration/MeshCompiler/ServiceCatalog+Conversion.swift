@@ -5,7 +5,7 @@ import SnapshotModel
 extension ServiceCatalog {
   static func entries(of stored: StoredObject, _ settings: MeshSettings, release: ServiceRelease? = nil) -> [Entry] {
     let namespace = stored.key.namespace
-    let reach = settings.reach(of: namespace)
+    let teamScope = settings.teamScope(of: namespace)
     switch stored.object.spec {
     case .service(let service):
       let ports = service.ports.filter { !$0.isUDP }
@@ -15,7 +15,7 @@ extension ServiceCatalog {
         ports: ports.map {
           let spoken = ProtocolSelection.select(appProtocol: $0.appProtocol, name: $0.name, number: $0.port)
           return Service.Port(number: $0.port, name: $0.name, protocol: spoken)
-        }, addresses: reach == nil ? service.clusterIPs : [])
+        }, addresses: teamScope == nil ? service.clusterIPs : [])
       compiled.udpPorts = service.ports.filter(\.isUDP).map(Service.UDPPort.init)
       compiled.allocatesAddress = compiled.addresses.isEmpty
       compiled.isHeadless = service.isHeadless
@@ -28,14 +28,14 @@ extension ServiceCatalog {
         Entry(
           service: compiled, targets: ports.map(\.targetPort),
           source: service.externalName.map { .alias(of: $0) } ?? .workloads(selector: selector),
-          exportTo: Visibility.of(service, stored.object, reach: reach, settings.exportTo),
+          exportTo: Visibility.of(service, stored.object, teamScope: teamScope, settings.exportTo),
           definition: stored.key, created: stored.created, subjectAltNames: [],
           distribution: TrafficDistribution(stored.object.meta.annotations, service.trafficDistribution),
           isSticky: service.isSticky, translatesGatewayPorts: stored.object.meta.labels[GatewaySite.untranslatedLabel] == nil,
           release: release)
       ]
     case .serviceEntry(let written):
-      let entry = reach?.confined(written) ?? written
+      let entry = teamScope?.confined(written) ?? written
       return entry.hosts.map { Self.entry(host: $0.lowercased(), entry, stored, settings) }
     default: return []
     }

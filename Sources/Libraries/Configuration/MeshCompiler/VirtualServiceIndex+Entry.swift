@@ -42,11 +42,12 @@ extension VirtualServiceIndex {
       gateways = GatewayName.resolve(service.gateways, namespace: stored.key.namespace)
       exportTo = Visibility.resolve(
         service.exportTo, own: stored.key.namespace, byDefault: settings.exportTo.virtualServices)
-      let reach = settings.reach(of: stored.key.namespace)
-      isOfTeam = reach != nil
+      let teamScope = settings.teamScope(of: stored.key.namespace)
+      isOfTeam = teamScope != nil
       leadsOnlyHome =
-        reach?.foreignDestination(of: service) == nil && http.allSatisfy { reach?.foreignDestination(of: $0.route) == nil }
-      isForOtherClients = leadsOnlyHome && reach?.takesOnlyOwnCalls(service) != false
+        teamScope?.foreignDestination(of: service) == nil
+        && http.allSatisfy { teamScope?.foreignDestination(of: $0.route) == nil }
+      isForOtherClients = leadsOnlyHome && teamScope?.takesOnlyOwnCalls(service) != false
       tls = service.tls
       tcp = service.tcp
       self.http = http
@@ -141,7 +142,7 @@ extension VirtualServiceIndex {
             reason: "the delegate \(name.namespace)/\(name.name) is not found, so this route is left out"))
         continue
       }
-      let reach = name.namespace == key.namespace ? nil : settings.reach(of: name.namespace)
+      let teamScope = name.namespace == key.namespace ? nil : settings.teamScope(of: name.namespace)
       let merged = Self.merge(route, of: key, target, name)
       if merged.count < target.http.count {
         findings.append(
@@ -150,7 +151,7 @@ extension VirtualServiceIndex {
             reason: "\(target.http.count - merged.count) of its routes are left out below http[\(index)] of the \(key): "
               + "each of a route's matches has to lie within a match of that rule"))
       }
-      rules += merged.filter { reach?.foreignDestination(of: $0.route) == nil }
+      rules += merged.filter { teamScope?.foreignDestination(of: $0.route) == nil }
     }
     return Entry(stored, service, http: rules, findings: findings, delegates: delegates, settings: settings)
   }

@@ -6,7 +6,7 @@ extension [InsertedResponse] {
   public func response(to head: RequestHead) -> Admission.Refusal? {
     let context = RequestContext(port: head.port ?? 80, isHTTPS: false)
     guard let found = head.withBytes({ bytes in first { $0.match.holds(head, context, bytes) } }) else {
-      return refusesOtherReading(of: head, context) ? .ambiguousPath : nil
+      return refusesVariant(of: head, context) ? .ambiguousPath : nil
     }
     var response = Admission.Refusal(answer: LocalReply(status: found.status, body: "", flags: [], details: "direct_response"))
     response.body = found.body
@@ -14,13 +14,13 @@ extension [InsertedResponse] {
     return response
   }
 
-  private func refusesOtherReading(of head: RequestHead, _ context: RequestContext) -> Bool {
+  private func refusesVariant(of head: RequestHead, _ context: RequestContext) -> Bool {
     if head.withBytes({ PathVariants.isPlain($0.extracting(head.path)) }) { return false }
-    let readings = PathVariants(of: head.headers.copy(head.path))
+    let variants = PathVariants(of: head.headers.copy(head.path))
     let refusals = filter { $0.status >= 400 }
     var read = head
-    if !refusals.isEmpty && !readings.isComplete { return true }
-    return readings.paths.contains { path in
+    if !refusals.isEmpty && !variants.isComplete { return true }
+    return variants.paths.contains { path in
       read.setTarget(path) && read.withBytes { [read] bytes in refusals.contains { $0.match.holds(read, context, bytes) } }
     }
   }

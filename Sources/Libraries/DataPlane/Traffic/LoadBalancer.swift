@@ -107,10 +107,10 @@ public final class LoadBalancer {
   public func pick(_ request: PickRequest, now: Instant, random: inout SeededGenerator) -> Pick {
     if discovery == .originalDestination || (hosts.isEmpty && policy.algorithm == .passthrough) { return .originalDestination }
     refresh(at: now)
-    if request.insists { return hosts.firstIndex { $0.key == request.preferred }.map(ticket) ?? .none }
+    if request.insists { return hosts.firstIndex { $0.key == request.preferred }.map(picked) ?? .none }
     guard !levels.levels.isEmpty else { return .none }
     if let preferred = request.preferred, !request.tried.contains(preferred), let host = fitHost(preferred) {
-      return ticket(host)
+      return picked(host)
     }
     let sticky = hashing == nil ? nil : request.hash
     var level = 0
@@ -118,10 +118,10 @@ public final class LoadBalancer {
       level = levels.level(taking: Int(sticky.map { $0 % 100 } ?? random.below(100)))
       if request.prefersRemote, !request.tried.isEmpty { level = min(level + 1, levels.levels.count - 1) }
     }
-    if let sticky, let host = stickyHost(sticky, level: level) { return ticket(host) }
+    if let sticky, let host = stickyHost(sticky, level: level) { return picked(host) }
     var host = choose(in: level, &random)
     if !request.tried.isEmpty { host = avoid(request.tried, host, level: level, &random) }
-    return ticket(host)
+    return picked(host)
   }
 
   /// Whether a pick that avoids this endpoint would find a healthy one. Those behind the same mesh port fall silent with it.
@@ -140,7 +140,7 @@ public final class LoadBalancer {
     return levels.levels.contains { $0.members.contains(host) } ? host : nil
   }
 
-  private func ticket(_ host: Int) -> Pick { .endpoint(PickResult(index: host, host: hosts[host])) }
+  private func picked(_ host: Int) -> Pick { .endpoint(PickResult(index: host, host: hosts[host])) }
 
   private func stickyHost(_ hash: UInt64, level: Int) -> Int? {
     let members = levels.levels[level].members
@@ -195,15 +195,15 @@ public final class LoadBalancer {
   // MARK: Learning
 
   /// Records that an attempt was sent to the endpoint.
-  public func started(_ ticket: PickResult) { ticket.host.began() }
+  public func started(_ pick: PickResult) { pick.host.began() }
 
   /// Records the end of an attempt, whatever its result. Call it once for each `started`.
-  public func finished(_ ticket: PickResult) { ticket.host.ended() }
+  public func finished(_ pick: PickResult) { pick.host.ended() }
 
   /// Reports an attempt's result for outlier detection, excluding circuit breaker overflow. Returns the cause of an ejection.
   @discardableResult
-  public func report(_ result: HostResult, _ ticket: PickResult, now: Instant) -> EjectionCause? {
-    lend(&load) { $0.report(result, ticket.host, outliers, hosts: hosts.count, at: now) }
+  public func report(_ result: HostResult, _ pick: PickResult, now: Instant) -> EjectionCause? {
+    lend(&load) { $0.report(result, pick.host, outliers, hosts: hosts.count, at: now) }
   }
 
   // MARK: Looking in

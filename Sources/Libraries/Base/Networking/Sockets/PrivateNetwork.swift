@@ -33,8 +33,8 @@ public final class PrivateNetwork: Sendable {
   private let interfaces: Mutex<ContainerInterfaces?>
   private let maker: (name: String, process: Int32)
   /// Stream sockets of the application's address family.
-  private let stock: SocketPool
-  private let otherStocks: Mutex<[InsideSocketKind: SocketPool]> = Mutex([:])
+  private let pool: SocketPool
+  private let otherPools: Mutex<[InsideSocketKind: SocketPool]> = Mutex([:])
   /// The listening sockets, keyed by their port inside the namespace.
   private let listening: [UInt16: Int32]
   /// The netlink socket for the namespace's `SYNQueue`. Nil if an older version set up the namespace.
@@ -76,9 +76,9 @@ public final class PrivateNetwork: Sendable {
     listeners = table
     interfaces = Mutex(container)
     maker = (name, process)
-    stock = SocketPool(from: connection, size: SocketLimits.privateSocketsKept)
+    pool = SocketPool(from: connection, size: SocketLimits.privateSocketsKept)
     // Prefetch these sockets, so that the container's first DNS query need not wait for them.
-    for kind in [InsideSocketKind.datagramV4, .netfilter] { _ = stock(of: kind) }
+    for kind in [InsideSocketKind.datagramV4, .netfilter] { _ = pool(of: kind) }
   }
 
   private static func netlinkProtocol(of descriptor: Int32) -> Int32? {
@@ -138,7 +138,7 @@ public final class PrivateNetwork: Sendable {
     guard let ip = server.ip else { throw noSocket }
     let socket: Socket
     if isDatagram {
-      guard let descriptor = stock(of: kind)?.take() else { throw noSocket }
+      guard let descriptor = pool(of: kind)?.take() else { throw noSocket }
       socket = Socket(adopting: descriptor)
     } else {
       socket = try makeSocket(like: ip)
@@ -160,7 +160,7 @@ public final class PrivateNetwork: Sendable {
   private func hasRoute(to address: IPAddress) -> Bool { container?.hasRoute(to: address) ?? true }
 
   private func makeSocket(like address: IPAddress) throws(SystemError) -> Socket {
-    let maker = if address.isV6 == application.isV6 { stock } else { stock(of: address.isV6 ? .streamV6 : .streamV4) }
+    let maker = if address.isV6 == application.isV6 { pool } else { pool(of: address.isV6 ? .streamV6 : .streamV4) }
     guard let descriptor = maker?.take() else { throw noSocket }
     _ = cl_set_no_delay(descriptor)
     return Socket(adopting: descriptor)
@@ -169,7 +169,7 @@ public final class PrivateNetwork: Sendable {
   private var noSocket: SystemError { SystemError("make a socket in the network of \(address)", code: EHOSTUNREACH) }
 
   /// Nil unless the network is a container's.
-  public func makeConntrackTable() -> ConntrackTable? { stock(of: .netfilter)?.take().map(ConntrackTable.init(adopting:)) }
+  public func makeConntrackTable() -> ConntrackTable? { pool(of: .netfilter)?.take().map(ConntrackTable.init(adopting:)) }
 
   /// Duplicates the descriptor of a socket that is bound inside the namespace.
   func bound(to port: UInt16) throws(SystemError) -> Int32 {
@@ -187,15 +187,15 @@ public final class PrivateNetwork: Sendable {
     return copy < 0 ? -errno : copy
   }
 
-  private func stock(of kind: InsideSocketKind) -> SocketPool? {
+  private func pool(of kind: InsideSocketKind) -> SocketPool? {
     guard container != nil else { return nil }
-    return otherStocks.withLock { stocks in
-      if stocks[kind] == nil, let connection = try? Self.connect(toMaker: maker.name, maker.process),
+    return otherPools.withLock { pools in
+      if pools[kind] == nil, let connection = try? Self.connect(toMaker: maker.name, maker.process),
         SocketPool.send(kind.rawValue, to: connection.descriptor)
       {
-        stocks[kind] = SocketPool(from: connection, size: kind == .netfilter ? 2 : SocketLimits.otherPrivateSocketsKept)
+        pools[kind] = SocketPool(from: connection, size: kind == .netfilter ? 2 : SocketLimits.otherPrivateSocketsKept)
       }
-      return stocks[kind]
+      return pools[kind]
     }
   }
 }

@@ -51,10 +51,10 @@ public struct HealthPoll: Sendable {
   /// How long the cluster had been unable to commit as of `lookedAt`, as far as this node knows.
   private var unwritable: Duration = .zero
   private var lookedAt: Instant
-  private var heard: (leader: NodeName, roll: PollResult, at: Instant)?
+  private var heard: (leader: NodeName, result: PollResult, at: Instant)?
   private var answers: [NodeName: (answer: HealthPollMessage.Answer, at: Instant)] = [:]
   private var askers: [NodeName: Instant] = [:]
-  private var roster: PollResponses?
+  private var responses: PollResponses?
   private var nextHandover: Instant = .zero
 
   public init(at now: Instant) {
@@ -66,23 +66,23 @@ public struct HealthPoll: Sendable {
     unwritable += now - lookedAt
     lookedAt = now
     // A leader that was itself paused could not receive responses, so do not blame the members for the silence.
-    if situation.raft.state != .leader || roster?.term != situation.raft.term || now - nextDeadline > situation.freshness {
-      roster = nil
+    if situation.raft.state != .leader || responses?.term != situation.raft.term || now - nextDeadline > situation.freshness {
+      responses = nil
     }
     switch input {
     case .tick: tick(situation, at: now, into: &effects)
-    case .received(.call(let roll, let age), let peer):
-      if peer == situation.raft.leader { hear(roll, aged: age, from: peer, situation, at: now) }
+    case .received(.call(let result, let age), let peer):
+      if peer == situation.raft.leader { hear(result, aged: age, from: peer, situation, at: now) }
       effects.append(.send(.answer(answer(situation, at: now)), to: [peer]))
     case .received(.ask, let peer):
       if situation.raft.configuration.isVoter(peer) { askers[peer] = now }
       // Spare a node that has just found this leader from reporting an outage while it waits for the next poll.
-      if let heard, roster != nil, heard.leader == situation.raft.local, unwritable < situation.freshness {
-        effects.append(.send(.call(heard.roll, age: unwritable), to: [peer]))
+      if let heard, responses != nil, heard.leader == situation.raft.local, unwritable < situation.freshness {
+        effects.append(.send(.call(heard.result, age: unwritable), to: [peer]))
       }
       effects.append(.send(.answer(answer(situation, at: now)), to: [peer]))
     case .received(.answer(let answer), let peer):
-      roster?.note(answer.report, of: peer, situation, at: now)
+      responses?.note(answer.report, of: peer, situation, at: now)
       if !situation.state.rights.isWorker(peer) { answers[peer] = (answer, now) }
     case .received(.diverged(let head), let peer):
       // The message may refer to a state that this node has since discarded.
@@ -94,7 +94,7 @@ public struct HealthPoll: Sendable {
     var health = ClusterHealth()
     let duration = unwritable + (now - lookedAt)
     if let heard, now - heard.at < situation.memberTimeout {
-      health.roll = heard.roll
+      health.roll = heard.result
     } else {
       health.roll.refusals = situation.refusals
     }
@@ -125,56 +125,56 @@ public struct HealthPoll: Sendable {
   }
 
   private mutating func call(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
-    var roster = roster ?? PollResponses(term: situation.raft.term, at: now)
-    defer { self.roster = roster }
+    var responses = responses ?? PollResponses(term: situation.raft.term, at: now)
+    defer { self.responses = responses }
     let local = situation.raft.local
     if situation.raft.confirmedAt != nil, !situation.logCoversState, situation.state.applied.term <= situation.raft.term {
       effects.append(.takeState(of: local))
     }
-    let age = roster.timeWithoutCommit(situation, at: now)
+    let age = responses.timeWithoutCommit(situation, at: now)
     // A leader that is new or was paused has no recent commit yet. Announcing that would raise an outage that is already over.
     let hasRecentCommit: Bool = age.map { $0 < situation.freshness } ?? false
-    if !hasRecentCommit, now - roster.since < HealthLimits.callInterval {
+    if !hasRecentCommit, now - responses.since < HealthLimits.callInterval {
       nextDeadline = now + HealthLimits.firstCallInterval
       return
     }
-    var roll = PollResult()
-    roll.revision = situation.state.revision.number
-    roll.members = roster.review(situation, at: now, into: &effects)
-    roll.refusals = situation.refusals
+    var result = PollResult()
+    result.revision = situation.state.revision.number
+    result.members = responses.review(situation, at: now, into: &effects)
+    result.refusals = situation.refusals
     for copy in answers.sorted(by: { $0.key < $1.key }).flatMap(\.value.answer.copies)
-    where !roll.refusals.contains(where: { $0.node == copy.node && $0.host == copy.host }) {
-      roll.refusals.append(copy)
+    where !result.refusals.contains(where: { $0.node == copy.node && $0.host == copy.host }) {
+      result.refusals.append(copy)
     }
     let members = situation.live.filter { !situation.older.contains($0) }
     // A leader that has committed nothing cannot report the age of its last commit, as it may have just started.
     guard let age else { return effects.append(.send(.ask, to: members)) }
-    hear(roll, aged: age, from: local, situation, at: now)
-    effects.append(.send(.call(roll, age: age), to: members))
+    hear(result, aged: age, from: local, situation, at: now)
+    effects.append(.send(.call(result, age: age), to: members))
     // Heartbeats need no disk, so nobody would replace this leader before the next change hangs.
     if case .stalled? = situation.report.fault,
-      let voter = situation.raft.configuration.voters.first(where: { roll[$0]?.isFit == true && answers[$0] != nil })
+      let voter = situation.raft.configuration.voters.first(where: { result[$0]?.isFit == true && answers[$0] != nil })
     {
       effects.append(.transferLeadership(to: voter))
-    } else if now >= nextHandover, let voter = betterConnectedVoter(roll, situation) {
+    } else if now >= nextHandover, let voter = betterConnectedVoter(result, situation) {
       nextHandover = now + HealthLimits.handoverPause
       effects.append(.transferLeadership(to: voter))
     }
   }
 
   /// Returns a voter that is reachable from all the voters that cannot reach this leader.
-  private func betterConnectedVoter(_ roll: PollResult, _ situation: Situation) -> NodeName? {
+  private func betterConnectedVoter(_ result: PollResult, _ situation: Situation) -> NodeName? {
     let voters = situation.raft.configuration.voters
-    let cutOff = Set(voters.filter { roll[$0]?.trouble == .cutOff })
+    let cutOff = Set(voters.filter { result[$0]?.trouble == .cutOff })
     guard !cutOff.isEmpty else { return nil }
-    return voters.first { roll[$0]?.isFit == true && cutOff.isSubset(of: answers[$0]?.answer.askers ?? []) }
+    return voters.first { result[$0]?.isFit == true && cutOff.isSubset(of: answers[$0]?.answer.askers ?? []) }
   }
 
   private mutating func hear(
-    _ roll: PollResult, aged age: Duration, from leader: NodeName, _ situation: Situation, at now: Instant
+    _ result: PollResult, aged age: Duration, from leader: NodeName, _ situation: Situation, at now: Instant
   ) {
     unwritable = age
-    if age < situation.freshness { heard = (leader, roll, now) }
+    if age < situation.freshness { heard = (leader, result, now) }
   }
 
   private func answer(_ situation: Situation, at now: Instant) -> HealthPollMessage.Answer {

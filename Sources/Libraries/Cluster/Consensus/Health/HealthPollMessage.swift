@@ -27,12 +27,12 @@ public enum HealthPollMessage: Hashable, Sendable {
     var writer = ByteWriter(reserving: 128)
     writer.uint8(Self.format)
     switch self {
-    case .call(let roll, let age):
+    case .call(let result, let age):
       writer.uint8(1)
       writer.duration(age)
-      writer.varint(roll.revision)
-      writer.shortList(roll.members) { $1.encode(to: &$0) }
-      writer.shortList(roll.refusals) { $1.encode(to: &$0) }
+      writer.varint(result.revision)
+      writer.shortList(result.members) { $1.encode(to: &$0) }
+      writer.shortList(result.refusals) { $1.encode(to: &$0) }
     case .ask: writer.uint8(2)
     case .answer(let answer):
       writer.uint8(3)
@@ -54,11 +54,11 @@ public enum HealthPollMessage: Hashable, Sendable {
     switch try reader.uint8() {
     case 1:
       let age = try reader.duration()
-      var roll = PollResult()
-      roll.revision = try reader.boundedNumber()
-      roll.members = try reader.list(max: HealthLimits.listMax, MemberHealth.init(from:))
-      roll.refusals = try reader.list(max: HealthLimits.listMax, Refusal.init(from:))
-      self = .call(roll, age: age)
+      var result = PollResult()
+      result.revision = try reader.boundedNumber()
+      result.members = try reader.list(max: HealthLimits.listMax, MemberHealth.init(from:))
+      result.refusals = try reader.list(max: HealthLimits.listMax, Refusal.init(from:))
+      self = .call(result, age: age)
     case 2: self = .ask
     case 3:
       let report = try MemberReport(from: &reader)

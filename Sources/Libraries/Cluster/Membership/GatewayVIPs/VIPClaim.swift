@@ -77,8 +77,8 @@ extension Registry {
   /// The VIP claims of all nodes that have any, sorted by node.
   public var addressStances: [(owner: NodeName, stances: [VIPClaim])] {
     ownerNames.compactMap { name in
-      guard case .addresses(let stances)? = entry(.addresses(name))?.content, !stances.isEmpty else { return nil }
-      return (name, stances)
+      guard case .addresses(let vipClaims)? = entry(.addresses(name))?.content, !vipClaims.isEmpty else { return nil }
+      return (name, vipClaims)
     }
   }
 }

@@ -10,7 +10,7 @@ struct OwnerEntries: Hashable, Sendable {
     let hash: UInt64
   }
 
-  private(set) var rows: [RegistryKey: Stored] = [:]
+  private(set) var byKey: [RegistryKey: Stored] = [:]
   /// The highest version seen.
   private(set) var version = EntryVersion.zero
   /// Entries below this version are invalid: they are from an earlier incarnation, or were compacted.
@@ -23,19 +23,19 @@ struct OwnerEntries: Hashable, Sendable {
   /// Set when the owner signed two entries with one version. Pulling again is pointless until its version advances.
   var equivocatedAt: EntryVersion?
 
-  var inOrder: [Stored] { rows.values.sorted { $0.entry.version < $1.entry.version } }
-  var node: Stored? { rows.values.first { $0.entry.key.kind == .node } }
+  var inOrder: [Stored] { byKey.values.sorted { $0.entry.version < $1.entry.version } }
+  var node: Stored? { byKey.values.first { $0.entry.key.kind == .node } }
   var tombstones: [Stored] { inOrder.filter(\.entry.isTombstone) }
 
   /// Returns the total size that the owner's entries would have after storing this one.
   func bytes(afterStoring signed: SignedEntry, for key: RegistryKey) -> Int {
-    bytes - (rows[key]?.signed.bytes ?? 0) + signed.bytes
+    bytes - (byKey[key]?.signed.bytes ?? 0) + signed.bytes
   }
 
   /// Stores an entry and returns the resulting changes, including the entries that it invalidates.
   mutating func store(_ entry: RegistryEntry, _ signed: SignedEntry, at now: Instant) -> [RegistryChange] {
     let stored = Stored(entry: entry, signed: signed, storedAt: now, hash: Self.hash(signed.payload))
-    let old = rows.updateValue(stored, forKey: entry.key)
+    let old = byKey.updateValue(stored, forKey: entry.key)
     bytes += signed.bytes - (old?.signed.bytes ?? 0)
     hash = hash &+ stored.hash &- (old?.hash ?? 0)
     version = max(version, entry.version)
@@ -54,7 +54,7 @@ struct OwnerEntries: Hashable, Sendable {
   private mutating func removeBelowFloor() -> [RegistryChange] {
     var changes: [RegistryChange] = []
     for stored in inOrder where stored.entry.version < floor && stored.entry.key.kind != .node {
-      rows[stored.entry.key] = nil
+      byKey[stored.entry.key] = nil
       bytes -= stored.signed.bytes
       hash = hash &- stored.hash
       changes.append(RegistryChange(old: stored.entry, new: nil))

@@ -47,16 +47,16 @@ extension Registry {
 
   /// Keys of an owner's workloads, those that are withdrawn included.
   public func workloadKeys(of name: NodeName) -> [RegistryKey] {
-    (owners[name]?.rows.keys.filter { $0.kind == .workload } ?? []).sorted()
+    (owners[name]?.byKey.keys.filter { $0.kind == .workload } ?? []).sorted()
   }
 
   public func keys(of kind: EntryKind) -> [RegistryKey] {
-    ownerNames.flatMap { owners[$0]?.rows.keys.filter { $0.kind == kind } ?? [] }
+    ownerNames.flatMap { owners[$0]?.byKey.keys.filter { $0.kind == kind } ?? [] }
   }
 
   /// Returns the node's mutual TLS port.
   public func meshPort(of name: NodeName) -> UInt16 {
-    guard case .node(let entry)? = owners[name]?.rows[.node(name)]?.entry.content else { return 15008 }
+    guard case .node(let entry)? = owners[name]?.byKey[.node(name)]?.entry.content else { return 15008 }
     return entry.meshPort
   }
 }

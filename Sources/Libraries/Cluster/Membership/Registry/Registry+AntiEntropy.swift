@@ -143,8 +143,8 @@ extension Registry {
       ask(peer, for: missing(comparedTo: theirs), isAnswer: !wantsReply, at: now, into: &effects)
     case .request(let requests):
       effects.append(.send(difference(requests), to: peer))
-    case .rows(let rows, let continuations):
-      take(rows, from: peer, verify: verify, at: now, into: &effects)
+    case .rows(let entries, let continuations):
+      take(entries, from: peer, verify: verify, at: now, into: &effects)
       guard let pull = pulls[peer] else { return }
       ask(peer, for: continuations + pull.rest, isAnswer: true, at: now, into: &effects)
     }

@@ -33,7 +33,7 @@ extension Registry {
   private func isProvisional(_ change: RegistryChange) -> Bool {
     guard let entry = change.new else { return false }
     switch entry.content {
-    case .node: return owners[entry.key.owner]?.rows.count == 1
+    case .node: return owners[entry.key.owner]?.byKey.count == 1
     case .workload(let workload): return change.old == nil && workload.health == .starting
     default: return false
     }

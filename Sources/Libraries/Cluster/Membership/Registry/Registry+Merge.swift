@@ -58,7 +58,7 @@ extension Registry {
     let version = entry.version
     guard version > (forgotten[entry.key.owner] ?? .zero) else { return false }
     guard let entries = owners[entry.key.owner] else { return true }
-    if let stored = entries.rows[entry.key] { return version > stored.entry.version || mutated(.takeOlderRows) }
+    if let stored = entries.byKey[entry.key] { return version > stored.entry.version || mutated(.takeOlderRows) }
     return version >= entries.floor
   }
 
@@ -100,7 +100,7 @@ extension Registry {
     _ candidate: Candidate, chains: [[[UInt8]]], verify: Verify, into result: inout MergeResult
   ) {
     let key = candidate.entry.key
-    guard let stored = owners[key.owner]?.rows[key], stored.entry.version == candidate.entry.version,
+    guard let stored = owners[key.owner]?.byKey[key], stored.entry.version == candidate.entry.version,
       stored.signed.payload != candidate.signed.payload,
       chains.contains(where: { verify(candidate.signed, key.owner, $0) })
     else { return }

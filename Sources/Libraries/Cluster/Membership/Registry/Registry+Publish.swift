@@ -54,7 +54,7 @@ extension Registry {
     into effects: inout [Effect]
   ) throws(PublishError) -> Bool {
     let key = RegistryKey.workload(owner, namespace: namespace, name: name)
-    guard let stored = owners[owner]?.rows[key], !stored.entry.isTombstone else { return false }
+    guard let stored = owners[owner]?.byKey[key], !stored.entry.isTombstone else { return false }
     let tombstone = RegistryEntry.Content.tombstone(deletedAtMilliseconds: deletedAtMilliseconds)
     push([try write(tombstone, key: key, sign: sign, at: now)], into: &effects)
     return true
@@ -113,7 +113,7 @@ extension Registry {
     guard bytes + signed.bytes <= RegistryLimits.registryBytesMax else { return false }
     guard let entries = owners[key.owner] else { return owners.count < RegistryLimits.ownersMax }
     guard entries.bytes(afterStoring: signed, for: key) <= RegistryLimits.bytesPerOwnerMax else { return false }
-    return entries.rows[key] != nil || entries.rows.count < RegistryLimits.entriesPerOwnerMax
+    return entries.byKey[key] != nil || entries.byKey.count < RegistryLimits.entriesPerOwnerMax
   }
 
   /// Pushes the entries to peers at once, which forward them to the remaining nodes.

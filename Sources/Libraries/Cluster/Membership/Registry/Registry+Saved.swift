@@ -4,14 +4,14 @@ extension Registry {
   private static let savedFormat: UInt8 = 1
 
   /// The keys of the entries to persist. This node's own are excluded, since it republishes them at start.
-  public var keysOfOthers: [RegistryKey] { owners.filter { $0.key != owner }.flatMap(\.value.rows.keys) }
+  public var keysOfOthers: [RegistryKey] { owners.filter { $0.key != owner }.flatMap(\.value.byKey.keys) }
 
-  /// Decodes the entries that versions up to 0.3.0 saved as one value. On an error, `rows` keeps those read so far.
-  public static func read(saved: [UInt8], into rows: inout [SignedEntry]) throws(ByteError) {
+  /// Decodes the entries that versions up to 0.3.0 saved as one value. On an error, `entries` keeps those read so far.
+  public static func read(saved: [UInt8], into entries: inout [SignedEntry]) throws(ByteError) {
     var reader = ByteReader(saved)
     guard try reader.uint8() == savedFormat else { throw .malformed }
     for _ in 0..<(try reader.count(max: RegistryLimits.ownersMax)) {
-      for _ in 0..<(try reader.count(max: RegistryLimits.entriesPerOwnerMax)) { rows.append(try SignedEntry(from: &reader)) }
+      for _ in 0..<(try reader.count(max: RegistryLimits.entriesPerOwnerMax)) { entries.append(try SignedEntry(from: &reader)) }
     }
     try reader.finish()
   }
@@ -24,8 +24,8 @@ extension Registry {
   }
 
   /// Restores saved entries in any order, verifying each as if it came from a peer.
-  public mutating func restore(_ rows: [SignedEntry], verify: Verify, at now: Instant) {
-    var ordered: [SignedEntry] = rows
+  public mutating func restore(_ entries: [SignedEntry], verify: Verify, at now: Instant) {
+    var ordered: [SignedEntry] = entries
     // Put node entries first, because they carry the certificates that verify the others.
     _ = ordered.partition { (try? RegistryEntry(payload: $0.payload))?.key.kind != .node }
     for start in stride(from: 0, to: ordered.count, by: RegistryLimits.entriesPerMessageMax) {

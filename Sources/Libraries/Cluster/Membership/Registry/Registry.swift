@@ -190,7 +190,7 @@ public struct Registry: Hashable, Sendable {
     ownerNames.flatMap { name -> [PlacedWorkload] in
       guard let entries = owners[name] else { return [] }
       let port = Self.nodeEntry(of: entries)?.meshPort ?? 15008
-      return entries.rows.values.compactMap { placed($0.entry, meshPort: port, live: live, crashed: crashed) }
+      return entries.byKey.values.compactMap { placed($0.entry, meshPort: port, live: live, crashed: crashed) }
         .sorted { ($0.entry.namespace, $0.entry.name) < ($1.entry.namespace, $1.entry.name) }
     }
   }
@@ -202,10 +202,10 @@ public struct Registry: Hashable, Sendable {
 
   /// All nodes that have registry entries, sorted.
   public var ownersWithEntries: [NodeName] { ownerNames }
-  public func entry(_ key: RegistryKey) -> RegistryEntry? { owners[key.owner]?.rows[key]?.entry }
-  public func signedEntry(_ key: RegistryKey) -> SignedEntry? { owners[key.owner]?.rows[key]?.signed }
+  public func entry(_ key: RegistryKey) -> RegistryEntry? { owners[key.owner]?.byKey[key]?.entry }
+  public func signedEntry(_ key: RegistryKey) -> SignedEntry? { owners[key.owner]?.byKey[key]?.signed }
   /// The total number of entries, including tombstones.
-  package var entryCount: Int { ownerNames.reduce(0) { $0 + (owners[$1]?.rows.count ?? 0) } }
+  package var entryCount: Int { ownerNames.reduce(0) { $0 + (owners[$1]?.byKey.count ?? 0) } }
 
   private static func nodeEntry(of entries: OwnerEntries) -> NodeRegistryEntry? {
     guard case .node(let entry)? = entries.node?.entry.content else { return nil }
@@ -222,7 +222,7 @@ public struct Registry: Hashable, Sendable {
     bytes -= entries.bytes
     if forgotten.count < RegistryLimits.ownersMax { forgotten[name] = entries.version }
     changeCount &+= 1
-    recent.note(entries.rows.keys.sorted())
+    recent.note(entries.byKey.keys.sorted())
     effects.append(.changed(entries.inOrder.map { RegistryChange(old: $0.entry, new: nil) }))
   }
 

@@ -25,8 +25,8 @@ extension GatewayAPI {
       return topology.placements[listener.gateway]?.port(listener.spec.port, at: site) ?? listener.spec.port
     }
 
-    private func movingAddresses(_ index: Int) -> [String] {
-      topology.placements[topology.listeners[index].gateway]?.moving ?? []
+    private func gatewayVIPs(_ index: Int) -> [String] {
+      topology.placements[topology.listeners[index].gateway]?.vips ?? []
     }
 
     /// Groups a port's listeners by bind address, where nil means all of the gateway's addresses. A Gateway that requests one
@@ -40,9 +40,9 @@ extension GatewayAPI {
         }
         return (address, here)
       }
-      let moving = indices.flatMap(movingAddresses).removingRepeats().filter { !site.addresses.contains($0) }
+      let vips = indices.flatMap(gatewayVIPs).removingRepeats().filter { !site.addresses.contains($0) }
       return (places.allSatisfy { $0.indices == indices } ? [(nil, indices)] : places)
-        + moving.map { address in (address, indices.filter { movingAddresses($0).contains(address) }) }
+        + vips.map { address in (address, indices.filter { gatewayVIPs($0).contains(address) }) }
     }
 
     /// An invalid listener still reserves its host name, so that a wildcard listener of another owner cannot serve it.
@@ -91,10 +91,10 @@ extension GatewayAPI {
         }
         let served = here.filter { !excess.contains($0) }
         for (bind, indices) in byAddress(served + closedListeners(among: all, beside: served, port: port)) {
-          let isMoving = indices.contains { movingAddresses($0).contains(bind ?? "") }
+          let isAtVIP = indices.contains { gatewayVIPs($0).contains(bind ?? "") }
           for var listener in listeners(indices, port: port, &findings, destination) {
             listener.bind = bind
-            listener.isAtVIP = isMoving
+            listener.isAtVIP = isAtVIP
             result.append(listener)
           }
         }

@@ -9,7 +9,7 @@ extension GatewayAPI {
     /// The IP addresses that the Gateway requests. Empty means any.
     package let addresses: [String]
     /// The requested addresses that are gateway VIPs, as permitted by an IPAddressPool.
-    package internal(set) var moving: [String] = []
+    package internal(set) var vips: [String] = []
     /// The Services that addresses of type Hostname name (Istio, manual deployment), with their objects where those exist.
     let services: [(key: ObjectKey, spec: KubernetesService?)]
     /// The name that Istio gives the workload and its Service.
@@ -117,7 +117,7 @@ extension GatewayAPI {
     /// The addresses at which a workload would listen for this Gateway. An Envoy cannot hold a VIP.
     func addresses(at site: GatewaySite) -> [String] {
       let own = site.addresses.filter { addresses.isEmpty || addresses.contains($0) }
-      return moving.isEmpty || XDSRole(labels: site.labels) != nil ? own : own + moving.filter { !own.contains($0) }
+      return vips.isEmpty || XDSRole(labels: site.labels) != nil ? own : own + vips.filter { !own.contains($0) }
     }
 
     /// The port that a workload opens for a listener.
@@ -131,7 +131,7 @@ extension GatewayAPI {
     /// Returns the definition of a dedicated gateway workload for this Gateway.
     func definition(for listeners: [Listener]) -> GatewayDefinition {
       let ports = Set(listeners.map(\.port)).sorted().map { GatewayDefinition.Port($0) }
-      let addresses = self.addresses.filter { !moving.contains($0) }
+      let addresses = self.addresses.filter { !vips.contains($0) }
       if let (key, spec) = services.first {
         return GatewayDefinition(
           name: key.name, namespace: key.namespace, labels: spec?.selector ?? [:], addresses: addresses, ports: ports)

@@ -37,7 +37,7 @@ extension GatewayAPI {
       var writer = StatusWriter(
         topology: topology, ownAddresses: own, usable: Set(fleet?.nodes.joined().flatMap(\.addresses) ?? own),
         occupancy: fleet.map { Occupancy(topology, $0, objects: ordered, domain: domain, teams: teams) },
-        holdings: fleet?.holdings,
+        ownerships: fleet?.holdings,
         stamps: Dictionary(objects.map { ($0.key, $0.object.meta.stamp) }) { first, _ in first },
         clock: ConditionClock(before: times, seconds: seconds))
       byKey = writer.all().merging(writer.status(of: ResponsePolicyAttachments(ordered))) { first, _ in first }
@@ -60,7 +60,7 @@ private struct StatusWriter {
   /// The addresses of all gateways.
   let usable: Set<String>
   let occupancy: GatewayAPI.Occupancy?
-  let holdings: [VIPOwnership]?
+  let ownerships: [VIPOwnership]?
   let stamps: [ObjectKey: ObjectStamp]
   var clock: GatewayAPI.ConditionClock
 
@@ -81,8 +81,8 @@ private struct StatusWriter {
     let sets = topology.listenerSets.filter { $0.gateway == key && topology.acceptance(of: $0.key).isTrue }.map(\.key)
     let isServed = ([key] + sets).contains(where: isProgrammed)
     let asked = spec.askedAddresses
-    let moving = topology.placements[key]?.moving ?? []
-    let usable = usable.union(moving)
+    let vips = topology.placements[key]?.vips ?? []
+    let usable = usable.union(vips)
     let missing = asked.filter { !usable.contains($0) }
     let programmed =
       if !accepted.isTrue {
@@ -93,8 +93,8 @@ private struct StatusWriter {
         Condition("Programmed", false, "AddressNotAssigned", "no gateway serves it; see: mesh-node gateway list")
       } else if let displacement = displacement(of: key) {
         displacement
-      } else if isServed, !moving.isEmpty, let holdings {
-        Condition.programmed(at: moving, holdings)
+      } else if isServed, !vips.isEmpty, let ownerships {
+        Condition.programmed(at: vips, ownerships)
       } else {
         isServed ? Condition.programmed : Condition("Programmed", false, "Invalid", "no listener is served")
       }

@@ -132,7 +132,7 @@ extension GatewayAPI {
         gateways.append((stored.key, gateway))
         var placement = Placement(gateway, stored.key, of: stored.object, among: find)
         placement.isOfTeam = teams.contains(stored.key.namespace)
-        placement.moving = pools.moving(of: placement, among: find)
+        placement.vips = pools.vips(of: placement, among: find)
         placements[stored.key] = placement
         created[stored.key] = stored.created
       }

@@ -67,7 +67,7 @@ struct AddressPools: Sendable {
   }
 
   /// The addresses of a Gateway that are VIPs.
-  func moving(of placement: GatewayAPI.Placement, among objects: (ObjectKey) -> MeshObject?) -> [String] {
+  func vips(of placement: GatewayAPI.Placement, among objects: (ObjectKey) -> MeshObject?) -> [String] {
     guard !pools.isEmpty, !placement.addresses.isEmpty else { return [] }
     let namespace = placement.gateway.namespace
     var labels = objects(ObjectKey(kind: .namespace, namespace: "", name: namespace))?.meta.labels ?? [:]
@@ -94,7 +94,7 @@ struct AddressPools: Sendable {
     var found: [GatewayVIP] = []
     var positions: [String: Int] = [:]
     for placement in placements {
-      for address in placement.moving {
+      for address in placement.vips {
         let position = positions[address] ?? found.count
         if positions.updateValue(position, forKey: address) == nil { found.append(GatewayVIP(address: address)) }
         let bytes = AddressForm.parse(address) ?? []

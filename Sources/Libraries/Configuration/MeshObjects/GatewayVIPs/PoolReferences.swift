@@ -24,7 +24,7 @@ extension References {
 
   /// Addresses of a Gateway that lie in a pool which it may not use.
   func withheldAddresses(of placement: GatewayAPI.Placement) -> [Problem] {
-    let fixed = placement.addresses.filter { !placement.moving.contains($0) }
+    let fixed = placement.addresses.filter { !placement.vips.contains($0) }
     if fixed.isEmpty { return [] }
     let pools = AddressPools(among: index.all(.ipAddressPool), teams: settings.teams)
     return fixed.compactMap { address in
@@ -43,6 +43,6 @@ extension GatewayAPI.Placement {
   init(_ gateway: GatewayAPI.Gateway, _ key: ObjectKey, in index: ConfigurationIndex, teams: Set<String>) {
     self.init(gateway, key, in: index)
     if addresses.isEmpty { return }
-    moving = AddressPools(among: index.all(.ipAddressPool), teams: teams).moving(of: self) { index[$0]?.object }
+    vips = AddressPools(among: index.all(.ipAddressPool), teams: teams).vips(of: self) { index[$0]?.object }
   }
 }

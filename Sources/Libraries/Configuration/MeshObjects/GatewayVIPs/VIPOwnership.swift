@@ -28,9 +28,9 @@ public struct VIPOwnership: Codable, Hashable, Sendable {
 
 extension GatewayAPI.Condition {
   /// The `Programmed` condition of a served Gateway, derived from the state of its VIPs.
-  static func programmed(at addresses: [String], _ holdings: [VIPOwnership]) -> Self {
+  static func programmed(at addresses: [String], _ ownerships: [VIPOwnership]) -> Self {
     let own = addresses.map { address in
-      holdings.first { $0.address == address } ?? VIPOwnership(address: address, gateways: [])
+      ownerships.first { $0.address == address } ?? VIPOwnership(address: address, gateways: [])
     }
     let message = own.map(\.text).joined(separator: "; ")
     if own.contains(where: { $0.problem != nil }) { return Self("Programmed", false, "AddressNotUsable", message) }

@@ -27,9 +27,9 @@ public struct ClosedGateway: Sendable, Hashable {
   public static func all(among objects: [StoredObject], at places: [Place], _ settings: ReferenceRules.Settings)
     -> [ClosedGateway]
   {
-    let scene = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
-    let scope = GatewayScope(scene[GatewayScope.key])
-    let ofIstio = scene.all(.gateway).compactMap { stored -> ClosedGateway? in
+    let targets = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
+    let scope = GatewayScope(targets[GatewayScope.key])
+    let ofIstio = targets.all(.gateway).compactMap { stored -> ClosedGateway? in
       guard case .gateway(let gateway) = stored.object.spec else { return nil }
       return closed(stored.key, at: places) { site in
         site.mayBeConfigured(from: stored.key.namespace, teams: settings.teams)
@@ -37,7 +37,7 @@ public struct ClosedGateway: Sendable, Hashable {
       }
     }
     // A Gateway with addresses may be served at a VIP, whose failure is reported as a separate problem.
-    let ofAPI = scene.placements.compactMap { placement -> ClosedGateway? in
+    let ofAPI = targets.placements.compactMap { placement -> ClosedGateway? in
       let serving = placement.serving(among: places.map(\.site))
       if serving.isEmpty, let request = placement.awaitedPrivacy { return waiting(placement.gateway, for: request) }
       return closed(placement.gateway, at: places) { !placement.addresses.isEmpty || serving.contains($0) }

@@ -64,12 +64,12 @@ public struct MigrationVerdict: Encodable, Sendable {
     adopted.names = Set(classes.filter(AdoptedClasses.isClassName))
     let adoption = adopted.names.isEmpty ? [] : [ConfigSource(name: "", text: adopted.yaml)]
     let repository = Repository(sources + adoption, namespace: namespace)
-    var judge = MigrationClassifier(repository, settings: settings)
-    objects = repository.folders.flatMap { judge.objects(of: $0, furtherChecks) }
-    judge.noteGatewaysOfInstallation()
+    var classifier = MigrationClassifier(repository, settings: settings)
+    objects = repository.folders.flatMap { classifier.objects(of: $0, furtherChecks) }
+    classifier.noteGatewaysOfInstallation()
     let adopt = "mesh-node gateway adopt " + adopted.names.sorted().joined(separator: " ")
-    steps = adoption.map { _ in Step(reason: "serve the classes of other controllers", command: adopt) } + judge.steps.all
-    warnings = judge.warnings
+    steps = adoption.map { _ in Step(reason: "serve the classes of other controllers", command: adopt) } + classifier.steps.all
+    warnings = classifier.warnings
     let outcomes = Set(objects.map(\.outcome))
     isWhole = outcomes.contains(.inForce) && outcomes.isDisjoint(with: [.partly, .withoutEffect, .refused])
   }

@@ -58,8 +58,8 @@ final class RouteClients {
     GatewayName.resolve(gateways, namespace: namespace).flatMap { name -> [Client] in
       guard name == GatewayName.mesh else { return gateway(named: name).map { clients(at: $0, seeing: exportTo) } ?? [] }
       let hosts = written.map { HostName.resolve($0, namespace: namespace, domain: settings.domain) }
-      let reach = TeamScope(namespace, among: settings.teams, domain: settings.domain)
-      let isForOthers = reach.map { hosts.allSatisfy($0.owns) } ?? true
+      let teamScope = TeamScope(namespace, among: settings.teams, domain: settings.domain)
+      let isForOthers = teamScope.map { hosts.allSatisfy($0.owns) } ?? true
       return callers(of: hosts, exportTo, in: namespace).filter { isForOthers || $0.namespace == namespace }
         .compactMap { client in
           importing(client) { admits in hosts.contains { $0.hasPrefix("*") || admits($0, namespace) } }

@@ -51,17 +51,17 @@ extension ServiceDirectory.Definition {
     _ host: String, of stored: StoredObject, _ settings: ReferenceRules.Settings, _ defaults: Visibility.Defaults
   ) {
     let key = stored.key
-    let reach = TeamScope(key.namespace, among: settings.teams, domain: settings.domain)
+    let teamScope = TeamScope(key.namespace, among: settings.teams, domain: settings.domain)
     switch stored.object.spec {
     case .service(let service):
       self.init(
         host: host, namespace: key.namespace, origin: .kubernetesService,
-        exportTo: Visibility.of(service, stored.object, reach: reach, defaults),
+        exportTo: Visibility.of(service, stored.object, teamScope: teamScope, defaults),
         ports: service.ports.filter { !$0.isUDP }.map { Int($0.port) },
         udpPorts: service.ports.filter(\.isUDP).map { Int($0.port) }, aliasTarget: service.externalName)
     case .serviceEntry(let written):
-      if reach?.trespasses(host) == true { return nil }
-      let entry = reach?.confined(written) ?? written
+      if teamScope?.trespasses(host) == true { return nil }
+      let entry = teamScope?.confined(written) ?? written
       self.init(
         host: host, namespace: key.namespace, origin: .serviceEntry,
         exportTo: Visibility.resolve(entry.exportTo, own: key.namespace, byDefault: defaults.services),

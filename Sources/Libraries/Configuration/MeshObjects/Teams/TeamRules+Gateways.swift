@@ -14,7 +14,7 @@ extension TeamRules {
     let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
     let sites = placement.serving(among: settings.gatewaySites)
     // A team may use any port on a VIP that an address pool grants to it.
-    let ports = !placement.moving.isEmpty && placement.moving == placement.addresses ? [] : gateway.listeners.map(\.port)
+    let ports = !placement.vips.isEmpty && placement.vips == placement.addresses ? [] : gateway.listeners.map(\.port)
     return problems(at: sites, ports: ports, .spec, adding: "--for \(key.name)")
   }
 

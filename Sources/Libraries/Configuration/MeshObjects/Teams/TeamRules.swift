@@ -6,16 +6,16 @@ import SnapshotModel
 public struct TeamRules {
   typealias Problem = References.Problem
 
-  let reach: TeamScope
+  let teamScope: TeamScope
   let index: ConfigurationIndex
   let settings: ReferenceRules.Settings
   private let mesh: MeshConfiguration?
 
-  var namespace: String { reach.namespace }
+  var namespace: String { teamScope.namespace }
 
   private init?(_ namespace: String, _ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
-    guard let reach = TeamScope(namespace, among: settings.teams, domain: settings.domain) else { return nil }
-    self.reach = reach
+    guard let teamScope = TeamScope(namespace, among: settings.teams, domain: settings.domain) else { return nil }
+    self.teamScope = teamScope
     self.index = index
     self.settings = settings
     mesh = index.mesh
@@ -75,7 +75,7 @@ public struct TeamRules {
     switch object.spec {
     case .virtualService(let rules): return problems(of: rules, object)
     case .destinationRule(let rule):
-      guard rule.namesCredentials, rule.workloadSelector == nil, reach.owns(rule.host),
+      guard rule.namesCredentials, rule.workloadSelector == nil, teamScope.owns(rule.host),
         isExported(rule.exportTo, mesh?.destinationRuleExportTo)
       else { return [] }
       return [refusal(.spec / "exportTo", "choose the credentials of other namespaces' gateways", hint: Self.keepHome)]
@@ -137,21 +137,21 @@ public struct TeamRules {
     var found = (settings.isolatesTenants ? [] : foreign).map {
       refusal($0.path, "direct others' calls to \($0.host), a host of namespace \($0.owner)", hint: Self.keepHome)
     }
-    if isForOthers, foreign.isEmpty, !reach.takesOnlyOwnCalls(rules) {
+    if isForOthers, foreign.isEmpty, !teamScope.takesOnlyOwnCalls(rules) {
       found.append(narrowed(.spec / "hosts", "rules for hosts other than its services"))
     }
-    if let host = reach.foreignDestination(of: rules) {
+    if let host = teamScope.foreignDestination(of: rules) {
       if !shared.isEmpty {
         found.append(refusal(.spec, "lead a shared gateway to \(host)", hint: "route to services of \(namespace)"))
-      } else if isForOthers, reach.takesOnlyOwnCalls(rules) {
+      } else if isForOthers, teamScope.takesOnlyOwnCalls(rules) {
         found.append(refusal(.spec, "lead the callers of other namespaces to \(host)", hint: Self.keepHome))
       }
     }
-    return found + shared.flatMap { ungranted(rules.hosts.filter { !isForMesh || !reach.owns($0) }, at: $0) }
+    return found + shared.flatMap { ungranted(rules.hosts.filter { !isForMesh || !teamScope.owns($0) }, at: $0) }
   }
 
   private func problems(of entry: ServiceEntry) -> [Problem] {
-    let found = entry.hosts.indices.filter { reach.trespasses(entry.hosts[$0]) }.map {
+    let found = entry.hosts.indices.filter { teamScope.trespasses(entry.hosts[$0]) }.map {
       refusal((.spec / "hosts")[$0], "define \(entry.hosts[$0]), a name of another namespace", hint: "use another host")
     }
     return found
@@ -164,7 +164,9 @@ public struct TeamRules {
       found.append(refusal(.spec / "clusterIP", "choose addresses", hint: "leave it out, and the mesh allocates one"))
     }
     guard asksForExport(object) else { return found }
-    if reach.keepsPrivate(service) { return found + [narrowed(.spec, "headless Services and aliases", hint: Self.annotate)] }
+    if teamScope.keepsPrivate(service) {
+      return found + [narrowed(.spec, "headless Services and aliases", hint: Self.annotate)]
+    }
     let hasWrittenEndpoints = index.all(in: namespace).contains { stored in
       if case .workloadEntry(let entry) = stored.object.spec { return service.selects(entry) }
       guard case .endpoints(let written) = stored.object.spec else { return false }
@@ -198,7 +200,7 @@ public struct TeamRules {
 
   private func isExported(_ object: MeshObject) -> Bool {
     guard case .service(let service) = object.spec else { return false }
-    return asksForExport(object) && !reach.keepsPrivate(service)
+    return asksForExport(object) && !teamScope.keepsPrivate(service)
   }
 
   private func asksForExport(_ service: MeshObject) -> Bool {

@@ -25,27 +25,27 @@ public struct OtherRoutes {
     host = table.ports[own.port].virtualHosts[own.virtualHost].compiled
     guard case .forward = host.routes[own.route].action else { return }
     let rewrites = host.routes[own.route].rewrite?.uri != nil
-    guard rewrites || head.withBytes({ Self.hasReadings($0.extracting(head.path)) }) else { return }
+    guard rewrites || head.withBytes({ Self.hasVariants($0.extracting(head.path)) }) else { return }
     var context = RequestContext(port: table.ports[own.port].port, isHTTPS: isHTTPS)
     context.claims = claims
     var search = Search(head: head, context: context, host: host, own: own)
     let path = head.headers.copy(head.path)
-    addLenientReading(of: path, on: own, &search)
+    addLenientVariants(of: path, on: own, &search)
     if isOpenedAsWritten(path) { return }
     for start in [path, pathBehindRewrite(path)].compactMap(\.self) {
-      let readings = PathVariants(of: start)
-      climbs = climbs || readings.climbs
+      let variants = PathVariants(of: start)
+      climbs = climbs || variants.climbs
       // After a rewrite, `..` can reach an application path that has no equivalent at the gateway.
-      if !readings.isComplete || (readings.climbs && rewrites) {
+      if !variants.isComplete || (variants.climbs && rewrites) {
         addAll()
         leavesPublishedPaths = isConfined
         return
       }
-      for reading in readings.paths + (start == path ? [] : [start]) where search.head.setTarget(reading) {
+      for variant in variants.paths + (start == path ? [] : [start]) where search.head.setTarget(variant) {
         let found = search.route()
         add(found)
-        addLenientReading(of: reading, on: found, &search)
-        if readings.climbs, isConfined, !publishesAlike(found) { leavesPublishedPaths = true }
+        addLenientVariants(of: variant, on: found, &search)
+        if variants.climbs, isConfined, !publishesAlike(found) { leavesPublishedPaths = true }
       }
     }
   }
@@ -93,7 +93,7 @@ public struct OtherRoutes {
     }
   }
 
-  private static func hasReadings(_ path: Span<UInt8>) -> Bool {
+  private static func hasVariants(_ path: Span<UInt8>) -> Bool {
     if !PathVariants.isPlain(path) || (path.count > 1 && path[path.count - 1] == ASCII.slash) { return true }
     for index in path.indices where ASCII.lowercased(path[index]) != path[index] { return true }
     return false
@@ -125,12 +125,12 @@ public struct OtherRoutes {
   }
 
   /// Express and ASP.NET ignore letter case and a last slash. Other servers do not, so only a more specific route counts.
-  private mutating func addLenientReading(of path: [UInt8], on route: RouteReference?, _ search: inout Search) {
+  private mutating func addLenientVariants(of path: [UInt8], on route: RouteReference?, _ search: inout Search) {
     let kept = writtenBytes(of: route)
     let lowered = Array(path.prefix(kept)) + path.dropFirst(kept).map(ASCII.lowercased)
     let isOpenEnded = lowered.count > max(1, kept) && lowered.last == ASCII.slash
-    for reading in [lowered] + (isOpenEnded ? [Array(lowered.dropLast())] : []) where reading != path {
-      guard search.head.setTarget(reading), let found = search.route(), found.route < (route?.route ?? .max) else { continue }
+    for variant in [lowered] + (isOpenEnded ? [Array(lowered.dropLast())] : []) where variant != path {
+      guard search.head.setTarget(variant), let found = search.route(), found.route < (route?.route ?? .max) else { continue }
       if case .redirect = host.routes[found.route].action { continue }
       add(found)
     }

@@ -97,22 +97,22 @@ public final class RateLimitAllowance: Sendable {
   public func ask(at now: Instant, waiting: Int) -> QuotaRequest {
     let holding = current(Holding(bits: state.load(ordering: .acquiring)), at: now.milliseconds)
     let endsAt = holding.endsAt
-    var ask = QuotaRequest(budget: budget, limit: limit, seconds: seconds)
+    var request = QuotaRequest(budget: budget, limit: limit, seconds: seconds)
     if let last = last.withLock({ $0 }) {
-      ask.lent = last.loan.lent
-      ask.window = last.loan.window
-      if !isSameWindow(last.endsAt, endsAt) { ask.credit = credit.load(ordering: .relaxed) }
+      request.lent = last.loan.lent
+      request.window = last.loan.window
+      if !isSameWindow(last.endsAt, endsAt) { request.credit = credit.load(ordering: .relaxed) }
     } else {
-      ask.credit = credit.load(ordering: .relaxed)
+      request.credit = credit.load(ordering: .relaxed)
     }
     let told = alone.withLock { own in
       own.told = untold(own, holding)
       return own.told
     }
-    ask.credit = holding.source == .ownShare ? told : ask.credit + told
-    ask.waiting = waiting
+    request.credit = holding.source == .ownShare ? told : request.credit + told
+    request.waiting = waiting
     ownersClock.withLock { $0.askedAt = now.milliseconds }
-    return ask
+    return request
   }
 
   public func received(_ loan: RateLimitLoan, at now: Instant) {

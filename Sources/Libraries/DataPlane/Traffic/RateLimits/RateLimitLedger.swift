@@ -23,13 +23,13 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
 
   init(of keeper: Node) { self.keeper = keeper }
 
-  mutating func lend(_ ask: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool, at now: Int) -> Answer {
-    turn(to: now, seconds: ask.seconds)
+  mutating func lend(_ request: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool, at now: Int) -> Answer {
+    turn(to: now, seconds: request.seconds)
     // Another node owned the budget until now, so continue from the total that the requester last saw.
-    if loans.isEmpty && ask.window == endsAt { lent = max(lent, ask.lent) }
-    lent = min(lent + ask.credit, RateLimitLoan.countMax)
-    loans[node] = min((loans[node] ?? 0) + ask.credit, RateLimitLoan.countMax)
-    let rest = max(0, ask.limit - lent)
+    if loans.isEmpty && request.window == endsAt { lent = max(lent, request.lent) }
+    lent = min(lent + request.credit, RateLimitLoan.countMax)
+    loans[node] = min((loans[node] ?? 0) + request.credit, RateLimitLoan.countMax)
+    let rest = max(0, request.limit - lent)
     let others = holders.subtracting([node])
     if mayRecall && rest == 0 && !others.isEmpty {
       holders.subtract(others)
@@ -37,15 +37,15 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
     }
     let nodes = max(1, count)
     let batches = node == keeper ? RateLimitLimits.ownBatchesMin : RateLimitLimits.batchesMin
-    let usual = min(rest / (2 * nodes), ask.limit / batches)
-    let batch = min(rest, max(1, usual, min(ask.waiting, rest / nodes)), RateLimitLimits.batchMax)
+    let usual = min(rest / (2 * nodes), request.limit / batches)
+    let batch = min(rest, max(1, usual, min(request.waiting, rest / nodes)), RateLimitLimits.batchMax)
     lent += batch
     loans[node] = min((loans[node] ?? 0) + batch, RateLimitLoan.countMax)
     if batch > 0 { holders.insert(node) }
     return .loan(
       RateLimitLoan(
         count: batch, isLast: rest == batch && (others.isEmpty || !mayRecall), window: endsAt, millisecondsLeft: endsAt - now,
-        lent: lent, borrowed: loans[node] ?? 0, share: share(of: node, ask.limit, among: nodes), nodes: nodes))
+        lent: lent, borrowed: loans[node] ?? 0, share: share(of: node, request.limit, among: nodes), nodes: nodes))
   }
 
   /// A node's fallback share: its quota in the previous window, scaled down if the total exceeded the limit.

@@ -12,14 +12,14 @@ public struct RateLimitLedgers<Node: Hashable & Sendable>: Sendable {
 
   /// - Parameters:
   ///   - count: of nodes that may ask.
-  ///   - mayRecall: false once that has been done for this ask.
+  ///   - mayRecall: false once that has been done for this request.
   ///   - now: in milliseconds since 1970.
   public mutating func lend(
-    _ ask: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool = true, at now: Int
+    _ request: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool = true, at now: Int
   ) -> RateLimitLedger<Node>.Answer {
-    let key = key(of: ask.budget, at: now)
+    let key = key(of: request.budget, at: now)
     let new = RateLimitLedger(of: keeper)
-    return ledgers[key, default: new].lend(ask, to: node, among: count, mayRecall: mayRecall, at: now)
+    return ledgers[key, default: new].lend(request, to: node, among: count, mayRecall: mayRecall, at: now)
   }
 
   public mutating func takeBack(_ count: Int, of budget: [UInt8], from node: Node, at now: Int) {

@@ -44,9 +44,9 @@ public struct RateLimitNote: Codable, Sendable, Hashable {
   public var window: Int
   public var lent: Int
 
-  public init(_ ask: QuotaRequest, _ loan: RateLimitLoan) {
-    budget = ask.budget
-    seconds = ask.seconds
+  public init(_ request: QuotaRequest, _ loan: RateLimitLoan) {
+    budget = request.budget
+    seconds = request.seconds
     window = loan.window
     lent = loan.lent
   }

@@ -54,7 +54,7 @@ public struct RateLimitResponse: Sendable, Equatable {
     while let field = try message.next() {
       switch field.number {
       case 1: isOverLimit = field.unsigned == 2
-      case 2: if let standing = try DescriptorStatus(field.message) { standings.append(standing) }
+      case 2: if let status = try DescriptorStatus(field.message) { standings.append(status) }
       case 3: responseFields.append(try Self.field(field.message, .append))
       case 4: requestFields.append(try Self.field(field.message, .overwrite))
       case 5: body = Array(field.bytes ?? [])
@@ -131,18 +131,18 @@ extension RateLimitFilter {
         Admission.Refusal(
           answer: LocalReply(status: failureStatus, body: "", flags: .rateLimitServiceError, details: "rate_limiter_error")))
     }
-    let standing = addsRateLimitHeaders ? Self.fields(of: response.standings) : []
+    let limitFields = addsRateLimitHeaders ? Self.fields(of: response.standings) : []
     guard response.isOverLimit else {
       var changes = CheckResponse.Changes()
       changes.requestFields = response.requestFields
-      changes.responseFields = response.responseFields + standing
+      changes.responseFields = response.responseFields + limitFields
       return .goesOn(changes)
     }
     var reply = LocalReply(status: status, body: "", flags: .rateLimited, details: "request_rate_limited")
     if refusesAsExhausted { reply.grpcStatus = 8 }
     var refusal = Admission.Refusal(answer: reply)
     refusal.body = response.body
-    refusal.fields = (response.responseFields + standing).map { HeaderOperations.Field(name: $0.name, value: $0.value) }
+    refusal.fields = (response.responseFields + limitFields).map { HeaderOperations.Field(name: $0.name, value: $0.value) }
     if marksRefusals { refusal.fields.append(Self.mark) }
     refusal.fields += responseHeaders
     return .refused(refusal)
@@ -151,15 +151,15 @@ extension RateLimitFilter {
   private static let mark = HeaderOperations.Field(name: Array("x-envoy-ratelimited".utf8), value: Array("true".utf8))
 
   /// Builds the rate limit headers: the tightest limit, then every limit's window (draft-polli-ratelimit-headers-03).
-  private static func fields(of standings: [RateLimitResponse.DescriptorStatus]) -> [CheckResponse.Field] {
-    guard let tightest = standings.min(by: { $0.remaining < $1.remaining }) else { return [] }
-    let policies = standings.map { standing in
+  private static func fields(of statuses: [RateLimitResponse.DescriptorStatus]) -> [CheckResponse.Field] {
+    guard let tightest = statuses.min(by: { $0.remaining < $1.remaining }) else { return [] }
+    let policies = statuses.map { status in
       // Keep only the characters that are safe in a quoted header value.
-      let shown = standing.name.filter {
+      let shown = status.name.filter {
         (ASCII.space..<ASCII.delete).contains($0) && $0 != ASCII.quote && $0 != ASCII.backslash
       }
       let name = shown.isEmpty ? "" : ";name=\"\(String(decoding: shown, as: UTF8.self))\""
-      return ", \(standing.limit);w=\(standing.seconds)\(name)"
+      return ", \(status.limit);w=\(status.seconds)\(name)"
     }
     return [
       ("x-ratelimit-limit", "\(tightest.limit)\(policies.joined())"), ("x-ratelimit-remaining", "\(tightest.remaining)"),

@@ -10,18 +10,18 @@ public final class GuardCoverage {
     .service, .serviceEntry, .gateway, .kubernetesGateway, .listenerSet, .gatewayClass, .configMap,
   ]
 
-  private let scene: PolicyTargets
-  private lazy var ports = GuardedPorts(scene)
-  private lazy var shadowed = ShadowedRoutes(scene)
+  private let targets: PolicyTargets
+  private lazy var ports = GuardedPorts(targets)
+  private lazy var shadowed = ShadowedRoutes(targets)
   /// The login policies, resolved without their Secrets, which do not affect what they attach to.
   private lazy var logins: [ObjectKey: LoginAttachments.Policy] = {
-    let written: [StoredObject] = LoginAttachments.kinds.subtracting([.secret]).flatMap(scene.all)
-    let budget: [StoredObject] = [scene.stored(MeshConfiguration.key)].compactMap(\.self)
-    let all: [StoredObject] = CompileBudget.fitting(written + budget, domain: scene.settings.domain)
-    return Dictionary(LoginAttachments(all, teams: scene.settings.teams).policies.map { ($0.key, $0) }) { first, _ in first }
+    let written: [StoredObject] = LoginAttachments.kinds.subtracting([.secret]).flatMap(targets.all)
+    let budget: [StoredObject] = [targets.stored(MeshConfiguration.key)].compactMap(\.self)
+    let all: [StoredObject] = CompileBudget.fitting(written + budget, domain: targets.settings.domain)
+    return Dictionary(LoginAttachments(all, teams: targets.settings.teams).policies.map { ($0.key, $0) }) { first, _ in first }
   }()
 
-  init(_ scene: PolicyTargets) { self.scene = scene }
+  init(_ targets: PolicyTargets) { self.targets = targets }
 
   /// - Parameter objects: at least those of `kinds`.
   public convenience init(_ objects: [StoredObject], settings: ReferenceRules.Settings) {
@@ -33,13 +33,13 @@ public final class GuardCoverage {
   }
 
   /// The coverage gaps of all access controls, in key order.
-  public var all: [GuardGap] { Self.guardKinds.flatMap(scene.all).sorted { $0.key < $1.key }.flatMap { gaps(of: $0.object) } }
+  public var all: [GuardGap] { Self.guardKinds.flatMap(targets.all).sorted { $0.key < $1.key }.flatMap { gaps(of: $0.object) } }
 
   public func gaps(of object: MeshObject) -> [GuardGap] {
-    let reach = PolicyReach(scene, object.key)
+    let reach = PolicyReach(targets, object.key)
     switch object.spec {
     case .securityPolicy(let policy):
-      guard scene.isWhole else { return [] }
+      guard targets.isWhole else { return [] }
       let own: [GuardGap] = (logins[object.key]?.gaps ?? []).filter { $0.effect != .open || !object.isEnforcedElsewhere }
       let keys: [ObjectKey] = policy.targets.map { ObjectKey(kind: $0.kind, namespace: object.key.namespace, name: $0.name) }
       let hidden: [GuardGap] = zip(keys, policy.targets).compactMap { key, target in
@@ -51,8 +51,8 @@ public final class GuardCoverage {
     case .grpcRoute(let route): return gaps(ofRoute: object.key, route.common, route.rules)
     default:
       let unattached: [GuardGap] = reach.gaps(of: object)
-      guard scene.isWhole, let target = object.guardTarget else { return unattached }
-      let unjudged = UnjudgedProtocols(object, scene)
+      guard targets.isWhole, let target = object.guardTarget else { return unattached }
+      let unjudged = UnjudgedProtocols(object, targets)
       let misnumbered = ServicePortValues(object)
       guard unjudged != nil || !misnumbered.isEmpty || object.deniesRemoteAddresses else { return unattached }
       let selected: [GuardedPort] = ports.selected(by: target, in: object.key.namespace)
@@ -62,9 +62,9 @@ public final class GuardCoverage {
   }
 
   private func gaps(ofRoute key: ObjectKey, _ common: GatewayAPI.RouteParents, _ rules: [GatewayAPI.HTTPRule]) -> [GuardGap] {
-    guard scene.isWhole, let guarded = rules.first(where: \.asksAuthorizer) else { return [] }
+    guard targets.isWhole, let guarded = rules.first(where: \.asksAuthorizer) else { return [] }
     let code: String = Code.noMatchingWorkloads
-    return PolicyReach(scene, key).gaps(ofRoute: common)
+    return PolicyReach(targets, key).gaps(ofRoute: common)
       + [shadowed.gap(of: key, on: key, rule: guarded.name, guarded: [], code: code)].compactMap(\.self)
   }
 
@@ -96,7 +96,7 @@ public final class GuardCoverage {
 
   /// Returns findings for the coverage gaps in `later` that the current configuration does not have.
   func findings(ofNew later: [GuardGap]) -> [Finding] {
-    let known: Set<GuardGap> = Set(Set(later.map(\.key)).compactMap { scene[$0] }.flatMap { gaps(of: $0) })
+    let known: Set<GuardGap> = Set(Set(later.map(\.key)).compactMap { targets[$0] }.flatMap { gaps(of: $0) })
     return later.filter { !known.contains($0) }.map(\.finding)
   }
 }

@@ -38,10 +38,10 @@ extension GuardedPort.Traffic {
 /// Lists the ports of the workloads, Services and Gateways that an access control targets.
 final class GuardedPorts {
   private typealias Workload = PolicyTargets.Workload
-  private let scene: PolicyTargets
+  private let targets: PolicyTargets
   private var byWorkload: [Workload: [GuardedPort]] = [:]
 
-  init(_ scene: PolicyTargets) { self.scene = scene }
+  init(_ targets: PolicyTargets) { self.targets = targets }
 
   /// Returns the ports that the target selects, sorted by owner and number.
   func selected(by target: PolicyTarget, in namespace: String) -> [GuardedPort] {
@@ -54,27 +54,27 @@ final class GuardedPorts {
   }
 
   private func ports(selectedBy target: PolicyTarget, in namespace: String) -> [GuardedPort] {
-    let workloads: [Workload] = scene.workloads(seenFrom: namespace).filter { target.selects($0.labels) }
+    let workloads: [Workload] = targets.workloads(seenFrom: namespace).filter { target.selects($0.labels) }
     var found: [GuardedPort] = workloads.flatMap { ports(of: $0) }
     if found.isEmpty {
-      found = scene.services(expecting: target.matchLabels ?? [:], in: namespace).flatMap { ports(declaredBy: $0.object) }
+      found = targets.services(expecting: target.matchLabels ?? [:], in: namespace).flatMap { ports(declaredBy: $0.object) }
     }
-    for gateway in scene.gateways(selectedBy: target, of: namespace) { found += ports(ofGateway: gateway) }
-    return found + scene.placements(selectedBy: target, of: namespace).flatMap { ports(of: $0) }
+    for gateway in targets.gateways(selectedBy: target, of: namespace) { found += ports(ofGateway: gateway) }
+    return found + targets.placements(selectedBy: target, of: namespace).flatMap { ports(of: $0) }
   }
 
   private func ports(of reference: PolicyTarget.Reference, in namespace: String) -> [GuardedPort] {
     switch reference.kind {
     case "GatewayClass":
-      guard namespace == scene.rootNamespace else { return [] }
-      return scene.placements.filter { scene[$0.gateway]?.classKey?.name == reference.name }.flatMap { ports(of: $0) }
+      guard namespace == targets.rootNamespace else { return [] }
+      return targets.placements.filter { targets[$0.gateway]?.classKey?.name == reference.name }.flatMap { ports(of: $0) }
     case "Gateway":
-      return scene.placements.filter { $0.gateway.namespace == namespace && $0.gateway.name == reference.name }.flatMap {
+      return targets.placements.filter { $0.gateway.namespace == namespace && $0.gateway.name == reference.name }.flatMap {
         ports(of: $0)
       }
     case "ServiceEntry":
       let key = ObjectKey(kind: .serviceEntry, namespace: namespace, name: reference.name)
-      guard case .serviceEntry(let entry)? = scene[key]?.spec else { return [] }
+      guard case .serviceEntry(let entry)? = targets[key]?.spec else { return [] }
       return entry.ports.map { port in
         let spoken: PortProtocol = ProtocolSelection.select(appProtocol: port.protocol, name: port.name, number: port.number)
         let traffic: GuardedPort.Traffic =
@@ -82,8 +82,8 @@ final class GuardedPorts {
         return GuardedPort(owner: "the \(key)", number: port.number, servicePort: port.number, traffic: traffic)
       }
     default:
-      let own: [Workload] = scene.workloads(seenFrom: namespace).filter { $0.namespace == namespace }
-      guard let service = scene[ObjectKey(kind: .service, namespace: namespace, name: reference.name)] else {
+      let own: [Workload] = targets.workloads(seenFrom: namespace).filter { $0.namespace == namespace }
+      guard let service = targets[ObjectKey(kind: .service, namespace: namespace, name: reference.name)] else {
         return own.filter { isRegistered($0, for: reference.name) }.flatMap { ports(of: $0) }
       }
       let found: [GuardedPort] = own.flatMap { ports(of: $0, behind: service) }
@@ -95,7 +95,7 @@ final class GuardedPorts {
 
   private func ports(of workload: Workload) -> [GuardedPort] {
     if let known = byWorkload[workload] { return known }
-    var found: [GuardedPort] = scene.services(in: workload.namespace).flatMap { ports(of: workload, behind: $0.object) }
+    var found: [GuardedPort] = targets.services(in: workload.namespace).flatMap { ports(of: workload, behind: $0.object) }
     let described: Set<UInt16> = Set(found.filter { $0.traffic != .datagrams }.map(\.number))
     found += workload.ports.filter { !described.contains($0.port) }.map { port in
       // Registrations default to `http`, so that value does not count as a declared protocol.
@@ -139,17 +139,18 @@ final class GuardedPorts {
   // MARK: Gateways
 
   private func ports(ofGateway workload: Workload) -> [GuardedPort] {
-    let scope = GatewayScope(scene[GatewayScope.key])
+    let scope = GatewayScope(targets[GatewayScope.key])
     let site: GatewaySite = workload.site(at: [])
-    var found: [GuardedPort] = scene.placements.filter { serves(workload, $0) }.flatMap { ports(of: $0, at: workload) }
-    for stored in scene.all(.gateway) {
+    var found: [GuardedPort] = targets.placements.filter { serves(workload, $0) }.flatMap { ports(of: $0, at: workload) }
+    for stored in targets.all(.gateway) {
       guard case .gateway(let gateway) = stored.object.spec,
         scope.selects(gateway, stored.key, namespace: workload.namespace, labels: workload.labels),
-        site.mayBeConfigured(from: stored.key.namespace, teams: scene.settings.teams)
+        site.mayBeConfigured(from: stored.key.namespace, teams: targets.settings.teams)
       else { continue }
       found += gateway.servers.map { server in
         GuardedPort(
-          owner: "the \(stored.key)", number: site.port(ofServer: server.port, behind: scene.services(in: workload.namespace)),
+          owner: "the \(stored.key)",
+          number: site.port(ofServer: server.port, behind: targets.services(in: workload.namespace)),
           servicePort: server.port, traffic: server.carriesRequests ? .requests : .connections, isOfGateway: true)
       }
     }
@@ -157,20 +158,20 @@ final class GuardedPorts {
   }
 
   private func serves(_ workload: Workload, _ placement: GatewayAPI.Placement) -> Bool {
-    let hasOwn: Bool = scene.settings.gateways.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
+    let hasOwn: Bool = targets.settings.gateways.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
     return placement.isServed(by: workload.site(at: placement.addresses), hasOwnGateways: hasOwn)
   }
 
   private func ports(of placement: GatewayAPI.Placement) -> [GuardedPort] {
-    let serving: [Workload] = scene.settings.gateways.filter { serves($0, placement) }
+    let serving: [Workload] = targets.settings.gateways.filter { serves($0, placement) }
     return serving.isEmpty ? ports(of: placement, at: nil) : serving.flatMap { ports(of: placement, at: $0) }
   }
 
   private func ports(of placement: GatewayAPI.Placement, at workload: Workload?) -> [GuardedPort] {
     let key: ObjectKey = placement.gateway
-    guard case .kubernetesGateway(let gateway)? = scene[key]?.spec else { return [] }
+    guard case .kubernetesGateway(let gateway)? = targets[key]?.spec else { return [] }
     var listeners: [GatewayAPI.Listener] = gateway.listeners
-    for stored in scene.all(.listenerSet) {
+    for stored in targets.all(.listenerSet) {
       guard case .listenerSet(let set) = stored.object.spec, set.parentKey(from: stored.key.namespace) == key else { continue }
       listeners += set.listeners
     }
@@ -197,9 +198,10 @@ extension ReferenceRules.Settings.Workload {
   }
 
   fileprivate func site(at hosts: [String]) -> GatewaySite {
-    let targets: [(UInt16, UInt16)] = ports.compactMap { port in port.servicePort.map { ($0, port.port) } }
+    let targetPorts: [(UInt16, UInt16)] = ports.compactMap { port in port.servicePort.map { ($0, port.port) } }
     return GatewaySite(
-      name: service, namespace: namespace, labels: labels, hosts: hosts, targetPorts: Dictionary(targets) { first, _ in first })
+      name: service, namespace: namespace, labels: labels, hosts: hosts,
+      targetPorts: Dictionary(targetPorts) { first, _ in first })
   }
 }
 

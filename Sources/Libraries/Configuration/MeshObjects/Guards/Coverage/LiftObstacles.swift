@@ -16,15 +16,15 @@ public struct LiftObstacles: Codable, Hashable, Sendable {
   public private(set) var shared: [Policy] = []
 
   public init(_ objects: [StoredObject], settings: ReferenceRules.Settings) {
-    let scene = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
-    let ports = GuardedPorts(scene)
+    let targets = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
+    let ports = GuardedPorts(targets)
     var closedWithoutThem: Set<GuardedPort> = []
     var wide: [(key: ObjectKey, policy: AuthorizationPolicy, doors: [GuardedPort])] = []
-    for stored in scene.all(.authorizationPolicy).sorted(by: { $0.key < $1.key }) {
+    for stored in targets.all(.authorizationPolicy).sorted(by: { $0.key < $1.key }) {
       guard case .authorizationPolicy(let policy) = stored.object.spec else { continue }
       let doors = ports.selected(by: policy.target, in: stored.key.namespace).filter(\.isOfGateway)
       let decides = policy.action != .audit && !PolicyRules.isDryRun(stored.object.meta)
-      if !Self.selectsWorkload(policy.target, in: stored.key.namespace, scene) {
+      if !Self.selectsWorkload(policy.target, in: stored.key.namespace, targets) {
         staying.append(Self.policy(stored.key, at: doors))
         if decides, policy.action == .allow { closedWithoutThem.formUnion(doors) }
       } else if decides {
@@ -38,9 +38,9 @@ public struct LiftObstacles: Codable, Hashable, Sendable {
     }
   }
 
-  private static func selectsWorkload(_ target: PolicyTarget, in namespace: String, _ scene: PolicyTargets) -> Bool {
+  private static func selectsWorkload(_ target: PolicyTarget, in namespace: String, _ targets: PolicyTargets) -> Bool {
     target.references.contains { $0.kind == "Service" || $0.kind == "ServiceEntry" }
-      || scene.workloads(seenFrom: namespace).contains { target.selects($0.labels) }
+      || targets.workloads(seenFrom: namespace).contains { target.selects($0.labels) }
   }
 
   private static func policy(_ key: ObjectKey, at doors: [GuardedPort]) -> Policy {

@@ -17,12 +17,12 @@ extension PolicyTarget {
 
 /// Detects access controls that match nothing, since a typo in a selector or target leaves traffic unprotected.
 struct PolicyReach {
-  private let scene: PolicyTargets
+  private let targets: PolicyTargets
   private let key: ObjectKey
   private var namespace: String { key.namespace }
 
-  init(_ scene: PolicyTargets, _ key: ObjectKey) {
-    self.scene = scene
+  init(_ targets: PolicyTargets, _ key: ObjectKey) {
+    self.targets = targets
     self.key = key
   }
 
@@ -31,7 +31,7 @@ struct PolicyReach {
     let workloadSelector = FieldPath.spec / "workloadSelector"
     switch object.spec {
     case .peerAuthentication(let policy):
-      if namespace == scene.rootNamespace, policy.target.matchLabels?.isEmpty == false {
+      if namespace == targets.rootNamespace, policy.target.matchLabels?.isEmpty == false {
         let reason = "a PeerAuthentication with a selector is ignored in the root namespace, as in Istio"
         return [nothing(selector, reason, hint: "write it in the namespace of the workloads")]
       }
@@ -46,9 +46,9 @@ struct PolicyReach {
 
   /// Only the oldest PeerAuthentication of a workload or a namespace counts.
   private func shadowing(of policy: PeerAuthentication) -> GuardGap? {
-    guard scene.isWhole, let own = scene.stored(key) else { return nil }
+    guard targets.isWhole, let own = targets.stored(key) else { return nil }
     let labels: [String: String] = policy.target.matchLabels ?? [:]
-    let older: [StoredObject] = scene.all(.peerAuthentication).filter { other in
+    let older: [StoredObject] = targets.all(.peerAuthentication).filter { other in
       guard other.key.namespace == namespace, StoredObject.isOlder(other, own), let target = other.object.guardTarget else {
         return false
       }
@@ -63,20 +63,20 @@ struct PolicyReach {
 
   private func gaps(of target: PolicyTarget, at path: FieldPath, reachesGateways: Bool = true) -> [GuardGap] {
     guard target.references.isEmpty else {
-      return scene.isWhole ? target.references.enumerated().compactMap { gap(of: $1, at: (.spec / "targetRefs")[$0]) } : []
+      return targets.isWhole ? target.references.enumerated().compactMap { gap(of: $1, at: (.spec / "targetRefs")[$0]) } : []
     }
-    guard let workloads = scene.settings.workloads else { return [] }
+    guard let workloads = targets.settings.workloads else { return [] }
     let labels = target.matchLabels ?? [:]
-    let isOfMesh = namespace == scene.rootNamespace && (reachesGateways || labels.isEmpty)
+    let isOfMesh = namespace == targets.rootNamespace && (reachesGateways || labels.isEmpty)
     if isOfMesh && labels.isEmpty { return [] }
-    if scene.workloads(seenFrom: namespace).contains(where: {
+    if targets.workloads(seenFrom: namespace).contains(where: {
       (isOfMesh || $0.namespace == namespace) && target.selects($0.labels)
     }) {
       return []
     }
     if reachesGateways {
-      if !scene.gateways(selectedBy: target, of: namespace).isEmpty { return [] }
-      if !scene.placements(selectedBy: target, of: namespace).isEmpty { return [] }
+      if !targets.gateways(selectedBy: target, of: namespace).isEmpty { return [] }
+      if !targets.placements(selectedBy: target, of: namespace).isEmpty { return [] }
     }
     let ofNamespace = isOfMesh ? "" : "of the namespace \(namespace) "
     let reason =
@@ -85,7 +85,7 @@ struct PolicyReach {
       : "no workload \(ofNamespace)has the labels \(GatewayAnalysis.text(labels))"
     let place = labels.isEmpty ? FieldPath.spec : path
     // Users apply policies before starting their workloads, so that these are never unprotected.
-    if !scene.services(expecting: labels, in: namespace).isEmpty {
+    if !targets.services(expecting: labels, in: namespace).isEmpty {
       return [nothing(place, reason + " yet", hint: "it holds for those that start later", severity: .info)]
     }
     return [nothing(place, reason, hint: hint(for: target, workloads))]
@@ -93,8 +93,8 @@ struct PolicyReach {
 
   private func hint(for target: PolicyTarget, _ workloads: Set<PolicyTargets.Workload>) -> String {
     let later: String = "it holds for those that start later; mesh-node services lists those that run"
-    let gateways: [PolicyTargets.Workload] = scene.settings.gateways
-    if scene.settings.teams.contains(namespace) { return later }
+    let gateways: [PolicyTargets.Workload] = targets.settings.gateways
+    if targets.settings.teams.contains(namespace) { return later }
     let elsewhere = (workloads + gateways).filter { target.singlesOut($0.labels) }.map(\.namespace)
     if let namespace = elsewhere.min() { return "such workloads are in the namespace \(namespace)" }
     let labels = target.matchLabels ?? [:]
@@ -111,17 +111,18 @@ struct PolicyReach {
     let name = "\(namespace)/\(reference.name)"
     switch reference.kind {
     case "GatewayClass":
-      guard namespace == scene.rootNamespace else {
+      guard namespace == targets.rootNamespace else {
         return nothing(
-          path, "only policies of the root namespace can target a GatewayClass", hint: "write it in \(scene.rootNamespace)")
+          path, "only policies of the root namespace can target a GatewayClass", hint: "write it in \(targets.rootNamespace)")
       }
       let isUsed: Bool =
-        reference.name == "istio-waypoint" || scene.placements.contains { scene[$0.gateway]?.classKey?.name == reference.name }
+        reference.name == "istio-waypoint"
+        || targets.placements.contains { targets[$0.gateway]?.classKey?.name == reference.name }
       return isUsed ? nil : nothing(path, "the mesh serves no Gateway of the class \(reference.name)", hint: nil)
     case "Gateway":
-      guard let gateway = scene[named(.kubernetesGateway)] else {
+      guard let gateway = targets[named(.kubernetesGateway)] else {
         let hint = "the one of this name is Istio's: select its workloads by their labels"
-        return nothing(path, "there is no Gateway \(name)", hint: scene[named(.gateway)] == nil ? nil : hint)
+        return nothing(path, "there is no Gateway \(name)", hint: targets[named(.gateway)] == nil ? nil : hint)
       }
       if isUsedAsWaypoint(gateway.key) { return nil }
       guard !gateway.isWaypoint else {
@@ -129,27 +130,27 @@ struct PolicyReach {
       }
       return refusal(of: gateway).map { nothing(path, $0, hint: nil) }
     case "ServiceEntry":
-      return scene[named(.serviceEntry)] != nil ? nil : nothing(path, "there is no ServiceEntry \(name)", hint: nil)
+      return targets[named(.serviceEntry)] != nil ? nil : nothing(path, "there is no ServiceEntry \(name)", hint: nil)
     default:
       let isKnown =
-        scene[named(.service)] != nil
-        || scene.settings.registeredHosts.contains("\(reference.name).\(namespace).svc.\(scene.settings.domain)")
+        targets[named(.service)] != nil
+        || targets.settings.registeredHosts.contains("\(reference.name).\(namespace).svc.\(targets.settings.domain)")
       return isKnown ? nil : nothing(path, "there is no Service \(name)", hint: nil)
     }
   }
 
   private func isUsedAsWaypoint(_ gateway: ObjectKey) -> Bool {
     [ObjectKind.namespace, .service, .serviceEntry].contains { kind in
-      scene.all(kind).contains { $0.object.meta.labels[IstioKey.waypoint.name] == gateway.name }
+      targets.all(kind).contains { $0.object.meta.labels[IstioKey.waypoint.name] == gateway.name }
     }
   }
 
   /// Returns the reason why a Gateway serves no traffic, or nil if it is served.
   private func refusal(of gateway: MeshObject) -> String? {
-    if let name = gateway.foreignClass(among: { scene[$0] }) {
+    if let name = gateway.foreignClass(among: { targets[$0] }) {
       return "the Gateway \(gateway.key.name) has the class \(name.prefix(80)), which the mesh does not serve"
     }
-    return scene.topology(of: [gateway.key]).refusals[gateway.key].map {
+    return targets.topology(of: [gateway.key]).refusals[gateway.key].map {
       "the Gateway \(gateway.key.name) is not accepted: \($0.message)"
     }
   }
@@ -159,7 +160,7 @@ struct PolicyReach {
   /// Reports targets that exist but receive no requests. `LoginAttachments` reports the other cases.
   func gaps(of policy: LoginPolicy) -> [GuardGap] {
     policy.targets.compactMap { target in
-      guard let object = scene[ObjectKey(kind: target.kind, namespace: namespace, name: target.name)] else { return nil }
+      guard let object = targets[ObjectKey(kind: target.kind, namespace: namespace, name: target.name)] else { return nil }
       let reason: String? =
         switch object.spec {
         case .kubernetesGateway: refusal(of: object)
@@ -185,7 +186,7 @@ struct PolicyReach {
       $0.kind == .kubernetesGateway || $0.kind == .listenerSet
     }
     guard !parents.isEmpty, parents.count == common.parents.count else { return nil }
-    let topology: GatewayAPI.Topology = scene.topology(of: parents + [route])
+    let topology: GatewayAPI.Topology = targets.topology(of: parents + [route])
     if topology.attachments.contains(where: { topology.listeners[$0.listener].isGatewayAccepted }) { return nil }
     let cause: String? = topology.parents.first { !$0.accepted.isTrue }?.accepted.message
     return "no Gateway serves the \(route): \(cause ?? "its parents are missing or not accepted")"

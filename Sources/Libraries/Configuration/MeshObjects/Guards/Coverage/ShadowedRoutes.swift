@@ -8,7 +8,7 @@ final class ShadowedRoutes {
   /// The most rules compared for each VirtualService, as in `RuleReachability`.
   private static let comparedMax: Int = 256
 
-  private let scene: PolicyTargets
+  private let targets: PolicyTargets
   /// The routes indexed by match. Here and in the indexes below, each list is ordered oldest first.
   private lazy var byMatch: [Place: [StoredObject]] = index([.httpRoute, .grpcRoute]) { places(of: $0) }
   private lazy var byHost: [String: [StoredObject]] = index([.virtualService]) { hosts(of: $0) }
@@ -18,13 +18,13 @@ final class ShadowedRoutes {
     let match: GatewayAPI.HTTPMatch
   }
 
-  init(_ scene: PolicyTargets) { self.scene = scene }
+  init(_ targets: PolicyTargets) { self.targets = targets }
 
   /// - Parameters:
   ///   - rule: the name of the guarded one; nil for all.
   ///   - guarded: routes that have the same guard.
   func gap(of owner: ObjectKey, on key: ObjectKey, rule: String? = nil, guarded: Set<ObjectKey>, code: String) -> GuardGap? {
-    guard let own = scene.stored(key) else { return nil }
+    guard let own = targets.stored(key) else { return nil }
     func rivals(_ all: [StoredObject]?) -> [StoredObject] {
       (all ?? []).filter { StoredObject.isOlder($0, own) && !guarded.contains($0.key) }
     }
@@ -37,7 +37,7 @@ final class ShadowedRoutes {
       winner = candidates.filter { seen.insert($0.key).inserted }.prefix(Self.rivalsMax).first { sharesHost($0, with: own) }
     }
     guard let winner else { return nil }
-    let isVisible: Bool = winner.key.namespace == key.namespace || !scene.settings.teams.contains(key.namespace)
+    let isVisible: Bool = winner.key.namespace == key.namespace || !targets.settings.teams.contains(key.namespace)
     return GuardGap(
       .unattached, of: owner, code: code, at: .spec,
       "\(isVisible ? "the older \(winner.key)" : "an older route") takes requests that the \(key) matches, so they do not meet this guard",
@@ -46,7 +46,7 @@ final class ShadowedRoutes {
 
   private func index<Key: Hashable>(_ kinds: [ObjectKind], by keys: (StoredObject) -> [Key]) -> [Key: [StoredObject]] {
     var found: [Key: [StoredObject]] = [:]
-    for stored in kinds.flatMap(scene.all).sorted(by: StoredObject.isOlder) {
+    for stored in kinds.flatMap(targets.all).sorted(by: StoredObject.isOlder) {
       for key in Set(keys(stored)) where found[key, default: []].count < Self.rivalsMax {
         found[key, default: []].append(stored)
       }
@@ -73,7 +73,7 @@ final class ShadowedRoutes {
     let parents: [ObjectKey] = (GatewayAPI.Topology.route(own)?.common.parents ?? []).compactMap {
       $0.key(from: own.key.namespace)
     }
-    let topology: GatewayAPI.Topology = scene.topology(of: parents + [rival.key, own.key])
+    let topology: GatewayAPI.Topology = targets.topology(of: parents + [rival.key, own.key])
     func attached(_ key: ObjectKey) -> Set<String> {
       Set(
         topology.attachments.filter { topology.routes[$0.route].key == key }.flatMap { at in

@@ -22,13 +22,13 @@ struct UnjudgedProtocols {
   private var inboundMatches: [FilterBinding.Match] = []
 
   /// Returns nil for an access control that also checks TCP connections, or that checks nothing.
-  init?(_ object: MeshObject, _ scene: PolicyTargets) {
+  init?(_ object: MeshObject, _ targets: PolicyTargets) {
     self.object = object
     let elsewhere: String =
       "protect such ports with an ALLOW or DENY policy, and then add the annotation \(UnenforcedGuard.waiver): \"true\""
     switch object.spec {
     case .authorizationPolicy(let policy):
-      guard policy.action == .custom, case .http? = scene.mesh?.authorizers[policy.provider ?? ""]?.form else { return nil }
+      guard policy.action == .custom, case .http? = targets.mesh?.authorizers[policy.provider ?? ""]?.form else { return nil }
       subject = "its authorizer"
       remedy = "use an envoyExtAuthzGrpc provider, or give each rule the ports that it is for"
       fate = { port in policy.rules.map { Self.fate(of: port, under: $0, policy.target) }.max() ?? .unselected }

@@ -33,10 +33,10 @@ public enum Visibility {
     (annotations[annotation] ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
   }
 
-  package static func of(_ service: KubernetesService, _ object: MeshObject, reach: TeamScope?, _ defaults: Defaults) -> Set<
-    String
-  > {
-    let exportTo = reach?.keepsPrivate(service) == true ? ["."] : written(in: object.meta.annotations)
+  package static func of(
+    _ service: KubernetesService, _ object: MeshObject, teamScope: TeamScope?, _ defaults: Defaults
+  ) -> Set<String> {
+    let exportTo = teamScope?.keepsPrivate(service) == true ? ["."] : written(in: object.meta.annotations)
     return resolve(exportTo, own: object.key.namespace, byDefault: defaults.services)
   }
 
