@@ -18,7 +18,7 @@ enum InspectionLimits {
   /// The most nodes named in a release's status message.
   static let namedNodesMax: Int = 5
   /// The most records of one request id that are put in order, since that compares every pair.
-  static let storyMax = 500
+  static let requestTreeMax = 500
   /// The most refused calls listed in a table, or in a node's report, which is polled every second.
   static let reportedRefusalsMax = 100
   /// The most refusal problems listed individually. One further entry summarises the rest.

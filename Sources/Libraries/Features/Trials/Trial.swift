@@ -52,7 +52,7 @@ public struct Trial: Hashable, Sendable {
 
   /// An object of the trial that somebody has written or deleted since it began.
   func changedObject(in control: ControlState) -> Object? {
-    objects.first { control.objects[$0.key]?.version ?? .zero != $0.base }
+    objects.first { (control.objects[$0.key]?.version ?? .zero) != $0.base }
   }
 }
 

@@ -50,7 +50,7 @@ struct TrialComparison: Sendable {
     self.past = past.byPair.spread
     latest = past.byPair { $0.latest ?? Tally() }.spread
     silence = TrialSilence(scope: scope, past: past)
-    straddling = Set(past.filter { $0.pace ?? 0 > 0 }.map(\.pair))
+    straddling = Set(past.filter { ($0.pace ?? 0) > 0 }.map(\.pair))
     expected = Set(past.filter { scope.contains($0.pair) && $0.hasToBeTried }.map(\.pair) + uncovered).sorted()
   }
 
@@ -180,7 +180,7 @@ struct TrialComparison: Sendable {
 
   /// - Parameter siblings: pairs whose calls may have become this one's, as a whole or in part.
   private func baselines(of pair: TrialPair, beside siblings: [TrialPair]) -> [(answers: AnswerCounts, place: String)] {
-    let isNew = past[pair]?.answers?.total ?? 0 == 0 && others[pair]?.answers?.total ?? 0 == 0
+    let isNew = (past[pair]?.answers?.total ?? 0) == 0 && (others[pair]?.answers?.total ?? 0) == 0
     let ceased = siblings.filter { !seen.contains($0) }
     if case let former = isNew && ceased.isEmpty ? siblings : ceased, let first = former.first {
       let all = former.reduce(into: AnswerCounts()) { $0.add(past[$1]?.answers ?? AnswerCounts()) }
@@ -202,8 +202,9 @@ struct TrialComparison: Sendable {
     let busy = Set(working.map(\.countingEnd))
     return expected.filter { pair in
       guard !seen.contains(pair) else { return false }
-      return past[pair]?.answers == nil
-        || !(grown.contains(pair.countingEnd) || busy.contains(pair.countingEnd) && silence.hasMoved(pair))
+      if past[pair]?.answers == nil { return true }
+      let succeedsAsAnother = grown.contains(pair.countingEnd) || (busy.contains(pair.countingEnd) && silence.hasMoved(pair))
+      return !succeedsAsAnother
     }
   }
 

@@ -105,10 +105,14 @@ public struct TrialCounters: Sendable {
     let calls = UInt32(clamping: number)
     let outcome = result.outcome
     let isFailed = outcome == .refused || outcome.failure != nil
-    let isCut = result.cause == .idleTimeout || outcome == .failed(.stalled) && result.flags.contains(.upstreamRequestTimeout)
-    let counts = Counts(
-      requests: result.kind == .connectionEnded ? 0 : calls, failures: isFailed ? calls : 0, cuts: isCut ? calls : 0,
-      answers: isFailed ? AnswerCounts(failures: number) : AnswerCounts(comparing: result, count: number, durations: durations))
+    let hasTimedOut = outcome == .failed(.stalled) && result.flags.contains(.upstreamRequestTimeout)
+    let isCut = result.cause == .idleTimeout || hasTimedOut
+    let requests = result.kind == .connectionEnded ? 0 : calls
+    let failures = isFailed ? calls : 0
+    let cuts = isCut ? calls : 0
+    let answers =
+      isFailed ? AnswerCounts(failures: number) : AnswerCounts(comparing: result, count: number, durations: durations)
+    let counts = Counts(requests: requests, failures: failures, cuts: cuts, answers: answers)
     add(counts, to: pair, at: now)
   }
 

@@ -80,8 +80,8 @@ public struct TrialScope: Hashable, Sendable {
     func matches(_ pair: TrialPair) -> Bool {
       guard side == pair.side, callerNamespace.isEmpty || callerNamespace == pair.caller.namespace else { return false }
       // Also match requests that reach no service, since the route may respond directly or no longer match.
-      return pair.called == TrialPair.nowhere
-        || (namespace.isEmpty || namespace == pair.called.namespace) && (name.isEmpty || name == pair.called.name)
+      if pair.called == TrialPair.nowhere { return true }
+      return (namespace.isEmpty || namespace == pair.called.namespace) && (name.isEmpty || name == pair.called.name)
     }
   }
 

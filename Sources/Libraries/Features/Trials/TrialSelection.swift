@@ -86,11 +86,13 @@ public struct TrialSelection: Sendable {
     guard !requests.isEmpty else { return [] }
     let median = requests.values.sorted()[requests.count / 2]
     func rank(_ node: NodeName, _ count: UInt64) -> (Int, Int, Int, Int, UInt64, NodeName) {
-      (
-        count < median / 2 ? 1 : 0, control.rights.isWorker(node) ? 1 : 0,
-        control.roles[.configuration].holder == node ? 2 : control.roles[.discovery].holder == node ? 1 : 0,
-        control.configuration.isVoter(node) ? 1 : 0, max(count, median) - min(count, median), node
-      )
+      let quiet = count < median / 2 ? 1 : 0
+      let worker = control.rights.isWorker(node) ? 1 : 0
+      let role =
+        if control.roles[.configuration].holder == node { 2 } else if control.roles[.discovery].holder == node { 1 } else { 0 }
+      let voter = control.configuration.isVoter(node) ? 1 : 0
+      let distanceFromMedian = max(count, median) - min(count, median)
+      return (quiet, worker, role, voter, distanceFromMedian, node)
     }
     return requests.sorted { rank($0.key, $0.value) < rank($1.key, $1.value) }.map(\.key)
   }

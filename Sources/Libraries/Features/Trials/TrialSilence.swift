@@ -47,7 +47,7 @@ struct TrialSilence: Sendable {
 
   /// Whether the pair's calls have moved to another pair. A quarter suffices, since `usual` is an overestimate.
   func hasMoved(_ pair: TrialPair) -> Bool {
-    guard usual[pair] ?? 0 >= TrialLimits.busyRequestsMin else { return false }
+    guard (usual[pair] ?? 0) >= TrialLimits.busyRequestsMin else { return false }
     let siblings = Set(steps.flatMap { $0.keys }).filter { $0.isSibling(of: pair) }.sorted()
     var gain: Double = 0
     for sibling in siblings { gain += max(0, pace(of: sibling) - Double(usual[sibling] ?? 0)) }

@@ -37,7 +37,8 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
     let isCall =
       result.kind == .connectionEnded
       ? result.answer != .success : [.request, .retriedAttempt, .connectionOpened].contains(result.kind)
-    self.init(result.answer, count: isCall ? count : 0, durations: result.kind == .request ? durations : DurationCounts())
+    let requestDurations = result.kind == .request ? durations : DurationCounts()
+    self.init(result.answer, count: isCall ? count : 0, durations: requestDurations)
   }
 
   /// Creates counts from a tally that distinguishes only successes and failures.
@@ -58,7 +59,7 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
   public var total: UInt64 { successes &+ redirects &+ rejections &+ failures }
 
   func isTwiceAsSlow(as other: AnswerCounts) -> Bool {
-    durations.percentile(0.5) ?? 0 >= 2 * (other.durations.percentile(0.5) ?? .infinity)
+    (durations.percentile(0.5) ?? 0) >= 2 * (other.durations.percentile(0.5) ?? .infinity)
   }
 
   /// - Parameter milliseconds: a bucket bound.
@@ -91,9 +92,9 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
   public func differences(_ place: String, beside baseline: AnswerCounts, _ otherPlace: String) -> String {
     var sentences: [String] = []
     for kind in Regression.allCases {
-      let (own, usual) = kind.tallies(self, baseline)
-      let sentence = "; \(kind.sentence(self, place, beside: baseline, otherPlace))"
-      if own.evidence(beside: usual) >= Tally.weakEvidence, !sentences.contains(sentence) { sentences.append(sentence) }
+      let comparison = Regression.Comparison(kind, self, beside: baseline)
+      let sentence = "; \(comparison.sentence(place, otherPlace))"
+      if comparison.evidence >= Tally.weakEvidence, !sentences.contains(sentence) { sentences.append(sentence) }
     }
     return sentences.joined()
   }

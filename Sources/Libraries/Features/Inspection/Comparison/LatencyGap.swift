@@ -23,7 +23,7 @@ struct LatencyGap {
       let ofDifference: Double = worse.evidence(beside: better)
       let ofExcess: Double =
         worse.exceeds(better, by: gap.margin) ? min(ofDifference, worse.evidence(beside: Tally(share: gap.margin))) : 0
-      if (ofExcess, ofDifference) > best?.rank ?? (0, 0) { best = (gap, (ofExcess, ofDifference)) }
+      if (ofExcess, ofDifference) > (best?.rank ?? (0, 0)) { best = (gap, (ofExcess, ofDifference)) }
     }
     self = best?.gap ?? LatencyGap(milliseconds: Self.longMilliseconds, baselineMilliseconds: Self.longMilliseconds)
   }

@@ -17,12 +17,6 @@ public enum Regression: CaseIterable, Sendable {
   /// The smallest difference between the two rates that counts as a regression. A `LatencyGap` may ask for more.
   var margin: Double { self == .lostSuccesses ? Self.tolerance : Judge.defaultLimit }
 
-  /// Tallies both sets, counting the calls that show this regression as `failures`. `worse` is the candidate's tally.
-  public func tallies(_ candidate: AnswerCounts, _ baseline: AnswerCounts) -> (worse: Tally, better: Tally) {
-    guard isAboutTime else { return (tally(of: candidate), tally(of: baseline)) }
-    return LatencyGap(of: candidate, beside: baseline).tallies(candidate, baseline)
-  }
-
   /// The calls whose response shows this regression.
   func tally(of side: AnswerCounts) -> Tally {
     Tally(requests: side.total, failures: side.failures &+ side.rejections &+ (self == .errors ? 0 : side.redirects))
@@ -30,8 +24,7 @@ public enum Regression: CaseIterable, Sendable {
 
   /// Whether the difference is both large and statistically significant.
   public func isClear(_ candidate: AnswerCounts, beside baseline: AnswerCounts) -> Bool {
-    let (worse, better) = tallies(candidate, baseline)
-    return worse.evidence(beside: better) >= Tally.clearEvidence && isLarge(candidate, beside: baseline)
+    Comparison(self, candidate, beside: baseline).isClear
   }
 
   public func isClear(_ candidate: Tally, beside baseline: Tally) -> Bool {
@@ -42,17 +35,12 @@ public enum Regression: CaseIterable, Sendable {
   ///
   /// - Parameter allowed: a share that may differ in any case.
   public func isLikely(_ candidate: AnswerCounts, beside baseline: AnswerCounts, allowing allowed: Double = 0) -> Bool {
-    let (worse, better) = tallies(candidate, baseline)
-    return worse.share - better.share >= allowed && worse.evidence(beside: better) >= Tally.notableEvidence
-      && isLarge(candidate, beside: baseline)
+    Comparison(self, candidate, beside: baseline).isLikely(allowing: allowed)
   }
 
   /// Whether the difference is large enough to matter, regardless of statistical significance.
   public func isLarge(_ candidate: AnswerCounts, beside baseline: AnswerCounts) -> Bool {
-    guard isAboutTime else { return tally(of: candidate).exceeds(tally(of: baseline), by: margin) }
-    let gap = LatencyGap(of: candidate, beside: baseline)
-    let (worse, better) = gap.tallies(candidate, baseline)
-    return worse.exceeds(better, by: gap.margin)
+    Comparison(self, candidate, beside: baseline).isLarge
   }
 
   /// Describes the response class that has grown most, or the latency.
@@ -61,21 +49,57 @@ public enum Regression: CaseIterable, Sendable {
   public func sentence(_ candidate: AnswerCounts, _ place: String, beside baseline: AnswerCounts, _ otherPlace: String)
     -> String
   {
-    func counts(_ words: String, _ count: (AnswerCounts) -> UInt64) -> (words: String, own: Tally, usual: Tally) {
-      (
-        words, Tally(requests: candidate.total, failures: count(candidate)),
-        Tally(requests: baseline.total, failures: count(baseline))
-      )
+    Comparison(self, candidate, beside: baseline).sentence(place, otherPlace)
+  }
+}
+
+extension Regression {
+  /// Two sets of calls, compared for one regression. It searches for their `LatencyGap` once, and all its answers use that gap.
+  struct Comparison {
+    /// Both sets, with the calls that show the regression as `failures`. `worse` is the candidate's tally.
+    let tallies: (worse: Tally, better: Tally)
+    /// The smallest difference between the two rates that counts.
+    let margin: Double
+    private let candidate: AnswerCounts
+    private let baseline: AnswerCounts
+    /// Nil unless the regression is about time.
+    private let gap: LatencyGap?
+
+    init(_ regression: Regression, _ candidate: AnswerCounts, beside baseline: AnswerCounts) {
+      self.candidate = candidate
+      self.baseline = baseline
+      gap = regression.isAboutTime ? LatencyGap(of: candidate, beside: baseline) : nil
+      tallies = gap?.tallies(candidate, baseline) ?? (regression.tally(of: candidate), regression.tally(of: baseline))
+      margin = gap?.margin ?? regression.margin
     }
-    var named = counts("got 4xx", \.rejections)
-    for other in [counts("got 3xx", \.redirects), counts("failed", \.failures)]
-    where other.own.share - other.usual.share > named.own.share - named.usual.share {
-      named = other
+
+    var evidence: Double { tallies.worse.evidence(beside: tallies.better) }
+
+    /// By how much the candidate's share of such calls is higher.
+    var excess: Double { tallies.worse.share - tallies.better.share }
+
+    var isLarge: Bool { tallies.worse.exceeds(tallies.better, by: margin) }
+
+    var isClear: Bool { evidence >= Tally.clearEvidence && isLarge }
+
+    func isLikely(allowing allowed: Double = 0) -> Bool { excess >= allowed && evidence >= Tally.notableEvidence && isLarge }
+
+    func sentence(_ place: String, _ otherPlace: String) -> String {
+      func counts(_ words: String, _ count: (AnswerCounts) -> UInt64) -> (words: String, own: Tally, usual: Tally) {
+        (
+          words, Tally(requests: candidate.total, failures: count(candidate)),
+          Tally(requests: baseline.total, failures: count(baseline))
+        )
+      }
+      var named = counts("got 4xx", \.rejections)
+      for other in [counts("got 3xx", \.redirects), counts("failed", \.failures)]
+      where other.own.share - other.usual.share > named.own.share - named.usual.share {
+        named = other
+      }
+      if let bound = gap?.milliseconds {
+        named = ("took more than \(Int(bound)) ms", candidate.tally(slowerThan: bound), baseline.tally(slowerThan: bound))
+      }
+      return "\(named.own.failedText) requests \(named.words) \(place), \(named.usual.failedText) \(otherPlace)"
     }
-    if isAboutTime {
-      let bound: Double = LatencyGap(of: candidate, beside: baseline).milliseconds
-      named = ("took more than \(Int(bound)) ms", candidate.tally(slowerThan: bound), baseline.tally(slowerThan: bound))
-    }
-    return "\(named.own.failedText) requests \(named.words) \(place), \(named.usual.failedText) \(otherPlace)"
   }
 }

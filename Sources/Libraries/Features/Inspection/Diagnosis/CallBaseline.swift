@@ -71,9 +71,8 @@ struct BaselineEstimator: Sendable {
 
   private var isPendingDoubtful: Bool {
     Regression.ofPairs.contains { regression in
-      let (now, before) = regression.tallies(pending, good)
-      return now.share - before.share >= Regression.tolerance && now.evidence(beside: before) >= Tally.weakEvidence / 2
-        && regression.isLarge(pending, beside: good)
+      let comparison = Regression.Comparison(regression, pending, beside: good)
+      return comparison.excess >= Regression.tolerance && comparison.evidence >= Tally.weakEvidence / 2 && comparison.isLarge
     }
   }
 
@@ -95,8 +94,9 @@ struct BaselineEstimator: Sendable {
     pendingSteps += 1
     guard pending.total > 0 else { return }
     let isWorse = Regression.ofPairs.contains { regression in
-      let (now, before) = regression.tallies(pending, good)
-      return regression.isClear(now, after: before) && regression.isLarge(pending, beside: good)
+      let comparison = Regression.Comparison(regression, pending, beside: good)
+      let (now, before) = comparison.tallies
+      return regression.isClear(now, after: before) && comparison.isLarge
     }
     if isWorse {
       let since = worseSince ?? milliseconds - min(milliseconds, CallSeriesSteps.milliseconds)

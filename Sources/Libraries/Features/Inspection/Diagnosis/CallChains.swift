@@ -9,13 +9,13 @@ import Traffic
 /// very calls that it makes.
 struct CallChains {
   private(set) var findings: [CallFinding]
-  private let circumstances: CallCircumstances
-  private let byService: [String: [Int]]
+  private let onsets: Onsets
+  private let lookup: FindingLookup
 
-  init(_ found: [CallFinding], _ circumstances: CallCircumstances) {
+  init(_ found: [CallFinding], _ onsets: Onsets) {
     findings = found
-    self.circumstances = circumstances
-    byService = Dictionary(grouping: found.indices) { found[$0].service.id }
+    self.onsets = onsets
+    lookup = FindingLookup(found)
     var byCaller: [CallParty: [Int]] = [:]
     for index in findings.indices {
       findings[index].cause = nil
@@ -38,7 +38,7 @@ struct CallChains {
     if finding.service.kind == .gateway {
       return findings[index].cause = possible.max { findings[$0].tally.failures < findings[$1].tally.failures }
     }
-    let trails: [FailedRequests.Trail] = circumstances.trails(of: finding)
+    let trails: [FailedRequests.Trail] = finding.trails
     let ends: [Int: [Int]] = Dictionary(grouping: trails.compactMap { cause(of: $0, among: isOpen) }, by: \.self)
     if let (cause, votes) = ends.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) }),
       2 * votes.count >= trails.count
@@ -55,12 +55,11 @@ struct CallChains {
   /// The first open finding that the trail passes below its first call. Nil if several dependencies have failed the request,
   /// because the later call may only have been an attempt to report the earlier failure.
   private func cause(of trail: FailedRequests.Trail, among isOpen: (Int) -> Bool) -> Int? {
-    func finding(with hop: RequestTree.Hop) -> Int? { byService[hop.serviceID]?.first { findings[$0].includes(hop) } }
     guard trail.hops.count > 1 else { return nil }
     let answeredBadly: [RequestTree.Hop] = trail.children.filter { $0.request.hasFailed && $0.request.status != 0 }
-    let failed = Set(answeredBadly.compactMap(finding).filter(isOpen))
+    let failed = Set(answeredBadly.compactMap(lookup.index).filter(isOpen))
     if answeredBadly.contains(trail.hops[1]), !failed.isEmpty { return failed.count == 1 ? failed.first : nil }
-    return trail.hops.dropFirst().lazy.compactMap(finding).first.flatMap { isOpen($0) ? $0 : nil }
+    return trail.hops.dropFirst().lazy.compactMap(lookup.index).first.flatMap { isOpen($0) ? $0 : nil }
   }
 
   /// The bad calls of a dependency that the replicas with the finding have made.
@@ -83,7 +82,6 @@ struct CallChains {
   /// Whether the dependency was in the same state while its caller still worked.
   private func wasHarmless(_ dependency: CallFinding, to finding: CallFinding) -> Bool {
     if dependency.result.isWaiting {
-      let onsets: Onsets = circumstances.onsets
       return onsets.start(of: dependency) + 2 * CallSeriesSteps.milliseconds <= onsets.start(of: finding)
     }
     let cut: Int = finding.periods.count

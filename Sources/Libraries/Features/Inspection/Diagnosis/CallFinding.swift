@@ -40,6 +40,8 @@ struct CallFinding: Sendable {
   /// Its only caller has a problem too, but worked for a while beside this one.
   var wasHarmless: Bool = false
   var impact: Impact = .loss
+  /// A sample of the requests among the bad calls, each followed through the calls that it caused.
+  var trails: [FailedRequests.Trail] = []
 
   /// Returns nil if too few calls show the symptom, or if it has stopped.
   init?(_ symptom: Symptom, at place: FaultScope?, among all: [JudgedRow]) {

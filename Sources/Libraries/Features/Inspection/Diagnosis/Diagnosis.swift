@@ -20,8 +20,11 @@ struct Diagnosis: Sendable {
 
   init(_ breakdown: CallBreakdown, _ circumstances: CallCircumstances) {
     let services = Dictionary(grouping: breakdown.rows, by: \.source.called).filter { $0.key != .nowhere }
-    let all = services.sorted { $0.key < $1.key }.flatMap { ServiceDiagnosis($1, of: breakdown, circumstances).findings }
-    findings = CallChains(Self.reported(among: CallChains(all, circumstances).findings), circumstances).findings
+    var all = services.sorted { $0.key < $1.key }.flatMap { ServiceDiagnosis($1, of: breakdown, circumstances).findings }
+    for index in all.indices { all[index].trails = circumstances.trails(of: all[index]) }
+    // Only the chains show which findings are reported. A dropped finding may have hidden a cause, so the rest is related again.
+    let reported = Self.reported(among: CallChains(all, circumstances.onsets).findings)
+    findings = CallChains(reported, circumstances.onsets).findings
     joinLinks()
     joinNodes(breakdown.rows.filter { !$0.source.isReceived })
     foldWithinServices()
@@ -44,7 +47,8 @@ struct Diagnosis: Sendable {
     func rank(_ index: Int) -> (Int, Int, HealthLevel, UInt64) {
       let finding = findings[index]
       let isExplained = joined.contains(index) || !finding.isOwnFault
-      return (finding.result.reason == .overflow ? 0 : 1, isExplained ? 1 : 0, finding.level, finding.tally.failures)
+      let overflowLast = finding.result.reason == .overflow ? 0 : 1
+      return (overflowLast, isExplained ? 1 : 0, finding.level, finding.tally.failures)
     }
     let told = findings.indices.filter { findings[$0].symptom != .refusal }
     for own in Dictionary(grouping: told, by: { findings[$0].service }).values {
@@ -52,8 +56,8 @@ struct Diagnosis: Sendable {
         let finding = findings[index]
         let causes = own.filter { other in
           let isTogether = findings[other].badCalls { finding.place?.contains($0.source) ?? true } > 0
-          let isOfTime =
-            finding.milliseconds != nil || finding.result.reason == .overflow && findings[other].milliseconds != nil
+          let overflowsFromDelay = finding.result.reason == .overflow && findings[other].milliseconds != nil
+          let isOfTime = overflowsFromDelay || finding.milliseconds != nil
           return findings[other].symptom != finding.symptom && isTogether && isOfTime && rank(other) >= rank(index)
             && findings.root(of: other) != index
         }
@@ -110,10 +114,9 @@ struct Diagnosis: Sendable {
       for (value, group) in groups.sorted(by: { $0.key < $1.key }) where !value.isEmpty {
         guard let there = calls[value], isShared(by: group.map { findings[$0] }, among: there) else { continue }
         let ends = there[0].source
-        shared.append(
-          Shared(
-            from: dimension == .node ? [] : [ends.fromNode], to: dimension == .callersNode ? [] : [ends.toNode], findings: group
-          ))
+        let from: Set<String> = dimension == .node ? [] : [ends.fromNode]
+        let to: Set<String> = dimension == .callersNode ? [] : [ends.toNode]
+        shared.append(Shared(from: from, to: to, findings: group))
         for index in group { detach(index) }
         open.removeAll(where: Set(group).contains)
       }

@@ -44,6 +44,20 @@ extension RequestTree.Hop {
   var replica: String { String(target.split(separator: "/").last ?? "") }
 }
 
+/// Looks up the finding to which a call of a failed request belongs.
+struct FindingLookup {
+  private let findings: [CallFinding]
+  private let byService: [String: [Int]]
+
+  init(_ findings: [CallFinding]) {
+    self.findings = findings
+    byService = Dictionary(grouping: findings.indices) { findings[$0].service.id }
+  }
+
+  /// The index of the first finding that has the call among its bad calls.
+  func index(including hop: RequestTree.Hop) -> Int? { byService[hop.serviceID]?.first { findings[$0].includes(hop) } }
+}
+
 extension CallFinding {
   /// Whether the call is one of this finding's bad calls.
   func includes(_ hop: RequestTree.Hop) -> Bool {

@@ -67,7 +67,7 @@ extension FaultScope {
       choices += Tally.logarithm(Double(sorted.count - index)) - Tally.logarithm(Double(index + 1))
       let outside = Tally(requests: all.requests - inside.requests, failures: all.failures - inside.failures)
       let score = inside.evidence(beside: outside) - choices
-      if inside.share >= contrast * outside.share, score > best?.score ?? 0 { best = (index + 1, inside, score) }
+      if inside.share >= contrast * outside.share, score > (best?.score ?? 0) { best = (index + 1, inside, score) }
     }
     return best.map { count, inside, score in
       FaultScope(

@@ -9,14 +9,13 @@ struct FindingText {
   /// The service's display name.
   let name: String
   let hasEjected: Bool
-  /// A sample of the bad requests.
-  let trails: [FailedRequests.Trail]
 
   private var values: String { MeshHealth.list(finding.place?.values.sorted() ?? []) }
   private var isPlural: Bool { finding.place.map { $0.dimension == .replica && $0.values.count > 1 } ?? false }
   private var retried: UInt64 { finding.rows.filter { $0.result.kind == .retriedAttempt }.tally(finding.periods).requests }
   private var unit: String {
-    finding.result.kind == .handshake ? "TLS handshakes" : finding.isOpaque ? "connections" : "requests"
+    if finding.result.kind == .handshake { return "TLS handshakes" }
+    return finding.isOpaque ? "connections" : "requests"
   }
 
   private var subject: String {
@@ -66,7 +65,7 @@ struct FindingText {
     let result = finding.result
     let source = finding.badRows.first { $0.result == result }?.source
     var words = CauseText(result: result, workload: isPlural ? "each" : "it", service: name, host: name)
-    let alike: [PastRequest] = trails.map(\.hops[0].request).filter { $0.result.reason == result.reason }
+    let alike: [PastRequest] = finding.trails.map(\.hops[0].request).filter { $0.result.reason == result.reason }
     if let routing = alike.lazy.compactMap(\.routing).first {
       words.subset = ClusterName(routing.cluster)?.subset ?? ""
       words.obstacles = routing.obstacles
@@ -82,7 +81,7 @@ struct FindingText {
   /// - Parameter since: `, since revision 13`, or empty.
   func sentence(since: String) -> String {
     guard finding.symptom.isSlowness, finding.result.kind != .connectionEnded else {
-      let verb = finding.hasPaused ? "failed" : isPlural ? "fail" : "fails"
+      let verb = if finding.hasPaused { "failed" } else if isPlural { "fail" } else { "fails" }
       let pause = finding.hasPaused ? ", but none in the last seconds" : ""
       return "\(subject) \(verb) \(calls)\(comparison)\(since)\(pause): \(hanging ?? Self.clause(cause.sentence))\(retries)"
     }
@@ -91,13 +90,13 @@ struct FindingText {
     // Most connections of a pool are idle, so their total would only make the waiting ones look rare.
     let counted = finding.result.isOpaque && finding.result.isWaiting ? "\(finding.tally.failures) connections" : calls
     let held = finding.result.cause == .heldByNode ? ": \(Self.clause(cause.sentence))" : ""
-    return
-      "\(subject) \(isPlural ? "are" : "is") slow: \(counted) \(seen)\(finding.place == nil ? "" : comparison)\(since)\(held)"
+    let compared = finding.place == nil ? "" : comparison
+    return "\(subject) \(isPlural ? "are" : "is") slow: \(counted) \(seen)\(compared)\(since)\(held)"
   }
 
   /// Says where the followed requests end, if they all end at one replica that the sentence does not name yet.
   var ends: String {
-    let last: [RequestTree.Hop] = trails.compactMap(\.hops.last)
+    let last: [RequestTree.Hop] = finding.trails.compactMap(\.hops.last)
     guard let end = last.first, !end.replica.isEmpty, last.count >= HealthRules.failuresMin,
       last.allSatisfy({ $0.target == end.target && $0.targetNode == end.targetNode })
     else { return "" }
@@ -134,9 +133,10 @@ struct FindingText {
     let isKnown = finding.symptom.isSlowness ? finding.result.cause == .heldByNode : hanging == nil && cause.isKnown
     if isKnown { return Self.clause(cause.next) }
     let service = finding.service
-    let operand = service.kind != .service ? "" : service.namespace == "default" ? service.name : service.id
+    let shortName = service.namespace == "default" ? service.name : service.id
+    let operand = service.kind == .service ? shortName : ""
     let isKept = !finding.symptom.isSlowness && !finding.isOpaque && finding.noticed > 0 && finding.result.answer != .redirect
-    let command = isKept ? "explain --latest" : operand.isEmpty ? "tap" : "tap --service"
+    let command = if isKept { "explain --latest" } else if operand.isEmpty { "tap" } else { "tap --service" }
     return "to see such calls: mesh-node \(command)\(operand.isEmpty ? "" : " \(operand)")"
   }
 

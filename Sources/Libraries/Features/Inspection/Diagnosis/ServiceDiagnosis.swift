@@ -80,7 +80,8 @@ struct ServiceDiagnosis: Sendable {
     case .refusal: finding.service.kind != .gateway || costsSuccesses(refusals: finding, among: all) ? .loss : .unproven
     case .noEndpoint where finding.hasPaused && finding.tally.share < 1: nil
     case .failure, .networkFailure, .noEndpoint: finding.noticed >= HealthRules.failuresMin || finding.isLasting ? .loss : nil
-    case .silence: hasNoSuccess(finding) || hasFallenSilent(finding) ? .loss : finding.result.isOpaque ? .unproven : nil
+    case .silence where hasNoSuccess(finding) || hasFallenSilent(finding): .loss
+    case .silence: finding.result.isOpaque ? .unproven : nil
     case .lostSuccesses: impact(ofUnsuccessful: finding, among: all)
     case .slowMajority where !finding.isLasting || finding.tally.share < HealthRules.majority: nil
     case .slowTail, .slowMajority: finding.usual == nil ? nil : .degraded
@@ -122,9 +123,8 @@ struct ServiceDiagnosis: Sendable {
       // If the bad calls are confined to a few servers or to paths that used to succeed, half the usual evidence is enough.
       let isLocated: Bool = finding.place?.dimension.isOfServers == true || (!regression.isAboutTime && hasLostPaths(finding))
       let isConfined: Bool = isLocated && regression.isClear(finding.tally, after: before)
-      guard regression.isClear(now, after: before) || isConfined && now.evidence(beside: before) >= Tally.notableEvidence else {
-        continue
-      }
+      let isNotableThere: Bool = isConfined && now.evidence(beside: before) >= Tally.notableEvidence
+      guard isNotableThere || regression.isClear(now, after: before) else { continue }
       sum.add(before)
     }
     return sum.requests > 0 ? sum : nil
@@ -168,7 +168,7 @@ struct ServiceDiagnosis: Sendable {
       finding.rows.allSatisfy({ $0.result.answer != .success || $0.tally(finding.periods).requests == 0 })
     else { return false }
     if let place = finding.place { return place.dimension.isOfServers }
-    guard finding.rows.allSatisfy({ breakdown.usual[$0.source.pair]?.answers.successes ?? 0 == 0 }) else { return false }
+    guard finding.rows.allSatisfy({ (breakdown.usual[$0.source.pair]?.answers.successes ?? 0) == 0 }) else { return false }
     guard finding.symptom != .silence else {
       return finding.badRows.contains { $0.row.periods[0].count(above: Self.patienceSeconds * 1000) > 0 }
     }

@@ -98,9 +98,8 @@ extension [JudgedRow] {
     func sum(_ periods: Range<Int>) -> Tally { tallies[periods].reduce(into: Tally()) { $0.add($1) } }
     // Exclude calls from before the fault, which would dilute it. For a rare fault, older calls stabilise the rate.
     let recent = sum(0..<minute)
-    let isRare =
-      recent.failures < HealthRules.failuresMin
-      || recent.failures < HealthRules.requestsMin && recent.share < tallies[minute].share
+    let isFewAndFading = recent.failures < HealthRules.requestsMin && recent.share < tallies[minute].share
+    let isRare = recent.failures < HealthRules.failuresMin || isFewAndFading
     let oldest = tallies.lastIndex { $0.failures > 0 } ?? 0
     var end = Swift.max(CallBreakdown.Row.latest.count, Swift.min(oldest + 1, isRare ? tallies.count : minute))
     while true {
@@ -119,5 +118,5 @@ extension [JudgedRow] {
 }
 
 extension CallResult {
-  var isWaiting: Bool { kind == .waiting || kind == .roundTrip && status == 0 }
+  var isWaiting: Bool { kind == .waiting || (kind == .roundTrip && status == 0) }
 }

@@ -33,7 +33,11 @@ final class HostEntrance {
   /// A sample host name. For a wildcard, it is a name that no more specific host matches.
   private static func sample(of host: String) -> [UInt8] { Array((host.hasPrefix("*") ? "_" + host.dropFirst() : host).utf8) }
 
-  private var authority: String { listener.port == (listener.role.isTLS ? 443 : 80) ? host : "\(host):\(listener.port)" }
+  private var authority: String {
+    let defaultPort: UInt16 = listener.role.isTLS ? 443 : 80
+    return listener.port == defaultPort ? host : "\(host):\(listener.port)"
+  }
+
   func url(_ path: [UInt8]) -> String {
     "\(listener.role.isTLS ? "https" : "http")://\(authority)\(String(decoding: path, as: UTF8.self))"
   }
@@ -196,9 +200,8 @@ final class HostEntrance {
   /// Nil for a test that depends on the request or its client.
   private func outcome(of test: AttributeTest) -> Bool? {
     if test.attribute == .destinationPort { return test.holds { $0.covers(port: listener.port) } }
-    guard !host.hasPrefix("*"), test.attribute == .host || test.attribute == .serverName && listener.role.isTLS else {
-      return nil
-    }
+    let testsHost = test.attribute == .host || (test.attribute == .serverName && listener.role.isTLS)
+    guard !host.hasPrefix("*"), testsHost else { return nil }
     let name = Array((test.attribute == .host ? authority : host).utf8)
     return test.holds { $0.matches(name.span) }
   }

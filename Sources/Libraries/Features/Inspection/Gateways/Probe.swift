@@ -90,7 +90,8 @@ extension RouteMatch {
   private static func literalStart(of expression: String) -> [UInt8] {
     var depth = 0
     for character in expression {
-      depth += character == "(" ? 1 : character == ")" ? -1 : 0
+      if character == "(" { depth += 1 }
+      if character == ")" { depth -= 1 }
       if character == "|", depth <= 0 { return [] }
     }
     let text = expression.drop { $0 == "^" }
@@ -101,8 +102,8 @@ extension RouteMatch {
 
   /// This match reduced to its path, for a request that meets only `condition`; nil if such a request cannot match.
   func assuming(_ condition: RouteMatch) -> RouteMatch? {
-    guard method ?? condition.method == condition.method, scheme ?? condition.scheme == condition.scheme,
-      authority ?? condition.authority == condition.authority, headers.allSatisfy(condition.headers.contains),
+    guard method == nil || method == condition.method, scheme == nil || scheme == condition.scheme,
+      authority == nil || authority == condition.authority, headers.allSatisfy(condition.headers.contains),
       withoutHeaders.allSatisfy(condition.withoutHeaders.contains),
       queryParameters.allSatisfy(condition.queryParameters.contains)
     else { return nil }

@@ -60,7 +60,9 @@ public struct ReachComparer {
     addHolders(of: host, old, new)
     // Access controls without routes matter if the host moves to another Gateway, whose routes they would have covered.
     let unrouted = old.filter { $0.value.listener.gateways != new[$0.key]?.listener.gateways }.compactMapValues(\.unroutedPage)
-    let earlier = old.filter { $0.value.routes.contains(where: counts) || $0.value.routes.isEmpty && unrouted[$0.key] != nil }
+    let earlier = old.filter { key, entrance in
+      entrance.routes.isEmpty ? unrouted[key] != nil : entrance.routes.contains(where: counts)
+    }
     if earlier.isEmpty { return }
     let oldRoutes = routes(at: earlier.values)
     let newRoutes = routes(at: new.values)

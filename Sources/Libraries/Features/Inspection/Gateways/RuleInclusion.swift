@@ -59,8 +59,8 @@ extension AuthorizationRule {
       others.allSatisfy { wider in tests.contains { $0.isWithin(wider) } }
     }
     func implies(anyOf own: [[AttributeTest]], _ others: [[AttributeTest]]) -> Bool {
-      others.isEmpty
-        || !own.isEmpty && Set(own).subtracting(others).allSatisfy { tests in others.contains { implies(tests, $0) } }
+      if others.isEmpty { return true }
+      return !own.isEmpty && Set(own).subtracting(others).allSatisfy { tests in others.contains { implies(tests, $0) } }
     }
     return implies(conditions, other.conditions) && implies(anyOf: sources, other.sources)
       && implies(anyOf: operations, other.operations)
@@ -76,8 +76,9 @@ extension AttributeTest {
     func includes(_ wider: [ValueMatch], _ values: [ValueMatch]) -> Bool {
       Set(values).subtracting(wider).allSatisfy { value in wider.contains(where: value.isWithin) }
     }
-    return attribute == other.attribute && (other.any.isEmpty || !any.isEmpty && includes(other.any, any))
-      && includes(none, other.none)
+    guard attribute == other.attribute else { return false }
+    let acceptsNoMore = other.any.isEmpty || (!any.isEmpty && includes(other.any, any))
+    return acceptsNoMore && includes(none, other.none)
   }
 }
 

@@ -40,7 +40,7 @@ public struct CallFlow: Sendable {
     minuteRate += other.minuteRate
     requests &+= other.requests
     failures &+= other.failures
-    if let since = other.failingSince, since < failingSince ?? .max { failingSince = since }
+    if let since = other.failingSince, since < (failingSince ?? .max) { failingSince = since }
     // Keeps the fault of the call that fails most often.
     if let fault = other.fault, self.fault == nil || other.minute.failures > minute.failures / 2 { self.fault = fault }
   }

@@ -10,7 +10,8 @@ struct CallProblems {
   private let tcpPairsByCaller: [CallParty: [CallPair]]
   /// Maps the index of each suspect to the indices of the findings that it may cause.
   private let bySuspect: [Int: [Int]]
-  private let circumstances: CallCircumstances
+  private let lookup: FindingLookup
+  let onsets: Onsets
   private let graph: MeshGraph
   private let facts: MeshHealth.Facts
 
@@ -28,9 +29,11 @@ struct CallProblems {
     }
     tcpPairsByCaller = Dictionary(
       grouping: breakdown.rows.filter { $0.result.kind == .roundTrip }.map(\.source.pair), by: \.caller)
-    circumstances = CallCircumstances(graph, facts)
+    let circumstances = CallCircumstances(graph, facts)
+    onsets = circumstances.onsets
     diagnosis = Diagnosis(breakdown, circumstances)
     let findings = diagnosis.findings
+    lookup = FindingLookup(findings)
     byCause = Dictionary(grouping: findings.indices) { findings[$0].cause }
     bySuspect = findings.indices.reduce(into: [:]) { found, index in
       for suspect in findings[index].suspects { found[suspect, default: []].append(index) }
@@ -62,9 +65,9 @@ struct CallProblems {
     let host = party.kind == .outside ? node(called: party.name) : nil
     let words = FindingText(
       finding: finding, name: host.map { "\(party.name) (the host of \($0))" } ?? party.name,
-      hasEjected: facts.ejected.keys.contains { $0.service == party.id }, trails: circumstances.trails(of: finding))
-    let since = start(of: finding)
-    let change = change(before: finding)
+      hasEjected: facts.ejected.keys.contains { $0.service == party.id })
+    let since = onsets.start(of: finding)
+    let change = onsets.change(before: finding)
     var problem = MeshProblem(
       code: finding.symptom.isSlowness ? .serviceSlow : .serviceFailing, level: finding.level, since: since,
       text: words.sentence(since: change.map { ", since revision \($0.revision)" } ?? ""), remedy: words.remedy,
@@ -79,8 +82,8 @@ struct CallProblems {
     problem.callers = Set(finding.callers.map(\.id))
     problem.holdsPromotions = finding.impact == .innerLoss
     // Requests may also end at a dependency that has a line of its own, and is ruled out as the cause.
-    let isEndReported: Bool = words.trails.contains { trail in
-      trail.hops.dropFirst().contains { hop in diagnosis.findings.contains { $0.includes(hop) } }
+    let isEndReported: Bool = finding.trails.contains { trail in
+      trail.hops.dropFirst().contains { hop in lookup.index(including: hop) != nil }
     }
     if finding.cause == nil, finding.place?.dimension != .replica, !isEndReported { problem.text += words.ends }
     if finding.isOwnFault, finding.mayBeInherited {
@@ -135,7 +138,7 @@ struct CallProblems {
     let isOfNetwork = findings[0].isOfNetwork
     let text: String
     if !isOfNetwork {
-      let place = to.isEmpty ? "from \(from)" : from.isEmpty ? "to \(to)" : "from \(from) to \(to)"
+      let place = if to.isEmpty { "from \(from)" } else if from.isEmpty { "to \(to)" } else { "from \(from) to \(to)" }
       text = "Calls \(place) are worse than others: \(seen) there"
     } else if findings.contains(where: { $0.symptom == .networkFailure }) {
       text = "The network from \(from) to \(to) loses connections: \(seen)"
@@ -150,10 +153,11 @@ struct CallProblems {
       isOfNetwork
       ? " tests the ports and the MTU; also look at firewalls, conntrack, and the load of the link and both hosts"
       : " may say more"
+    let code: Problem.Code = if isOfNetwork { .networkFailing } else if isSlow { .serviceSlow } else { .serviceFailing }
     var problem = MeshProblem(
-      code: isOfNetwork ? .networkFailing : isSlow ? .serviceSlow : .serviceFailing,
+      code: code,
       level: findings.map(\.level).max() ?? .atRisk,
-      since: findings.map(start).min() ?? facts.now, text: text,
+      since: findings.map(onsets.start).min() ?? facts.now, text: text,
       remedy: "mesh-node check on \(from.isEmpty ? to : from)\(tests)",
       link: MeshHealth.link("nodes", "node", nodes[0]), nodes: nodes)
     if let near = shared.from.min(), let far = shared.to.min() { problem.networkLink = NodeLink(from: near, to: far) }
@@ -167,8 +171,4 @@ struct CallProblems {
     let label = String(name.prefix { $0 != "." })
     return facts.addresses[name] ?? (facts.addresses.values.contains(label) ? label : nil)
   }
-
-  private func start(of finding: CallFinding) -> UInt64 { circumstances.onsets.start(of: finding) }
-
-  func change(before finding: CallFinding) -> MeshHealth.Facts.Change? { circumstances.onsets.change(before: finding) }
 }

@@ -56,9 +56,8 @@ extension MeshGraph {
       for (calls, ends) in zip(names, ends) {
         let found = zip(calls, ends).map { call, pair -> Slot? in
           guard let call, let pair, let line = numbers[pair] else { return nil }
-          if call.protection == .none || call.called.kind == .outside && call.protection == .unknown {
-            lines[line].isOpen = true
-          }
+          let mayLeaveUnprotected = call.called.kind == .outside && call.protection == .unknown
+          if call.protection == .none || mayLeaveUnprotected { lines[line].isOpen = true }
           if call.isTLS != true { lines[line].isTLS = false }
           let version = services[pair.y].versions.firstIndex { $0.name == call.version }
           return Slot(line: line, version: version.map { versionStarts[pair.y] + $0 })

@@ -89,9 +89,8 @@ public struct MeshHealth: Sendable {
       alone.map(Self.short) + stranded.map { "subset \($0.subset) of \(Self.short($0.service))" }.sorted()
     let closed = facts.closedGateways.filter { $0.deadNodes.contains(node.name) }.map(\.object)
     let lost = destinations + closed
-    var rest =
-      lost.isEmpty
-      ? "the others have taken over" : "\(Self.list(lost)) had no other \(destinations.isEmpty ? "gateway" : "endpoint")"
+    let lacking = destinations.isEmpty ? "gateway" : "endpoint"
+    var rest = lost.isEmpty ? "the others have taken over" : "\(Self.list(lost)) had no other \(lacking)"
     if case let waiting = facts.breakdown.requests(awaiting: node.name), waiting > 0 {
       rest += ", and \(waiting) \(waiting == 1 ? "request waits" : "requests wait") for it"
     }
@@ -127,9 +126,8 @@ public struct MeshHealth: Sendable {
         $0.nodes = names
       }
     }
-    let state =
-      (names.count == 1 ? "is " : "are ")
-      + (facts.hasRefusedVoters ? "refused or down" : facts.absentVoters.isEmpty ? "dead" : "down")
+    let absence = if facts.hasRefusedVoters { "refused or down" } else if facts.absentVoters.isEmpty { "dead" } else { "down" }
+    let state = (names.count == 1 ? "is " : "are ") + absence
     say(
       .noQuorum, .failing, since: dead.compactMap(\.deadSince).max(),
       names.isEmpty
@@ -192,11 +190,11 @@ public struct MeshHealth: Sendable {
       let party = service.party
       let crash = facts.crashedReplicas[party.id].map { ": \(Self.list($0)) crashed" }
       // A service without endpoints is drained or was removed, and a young one is starting. That matters only while its calls fail.
-      let shouldServe = crash != nil || service.endpoints > 0 && !facts.youngServices.contains(party.id)
-      guard shouldServe || isCalled(index) && flow.numbers.failures > 0 else { continue }
+      let shouldServe = crash != nil || (service.endpoints > 0 && !facts.youngServices.contains(party.id))
+      guard shouldServe || (isCalled(index) && flow.numbers.failures > 0) else { continue }
       // A caller without endpoints is a client that nobody can call.
       if service.callers.isEmpty, !service.calls.isEmpty, crash == nil { continue }
-      let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.change)
+      let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.onsets.change)
       let since = change.map { ", since revision \($0.revision)" } ?? ""
       let selector = facts.emptySelectors[party.id].map { ": its selector \($0) matches no workload" }
       let former = facts.stoppedServices.filter { $0.value.contains(party.id) }.keys.sorted()
@@ -205,7 +203,8 @@ public struct MeshHealth: Sendable {
         selector == nil ? "find out why its health check fails" : "correct the selector, or start such a workload"
       if hasStopped { advice = former.isEmpty ? "start it again" : "start it again on \(Self.list(former))" }
       let state = hasStopped ? "has no workload any more" : "has no healthy endpoint\(since)"
-      let nodes = hasStopped ? former.isEmpty ? stoppedNodes : former : []
+      let lastNodes = former.isEmpty ? stoppedNodes : former
+      let nodes = hasStopped ? lastNodes : []
       let remedy = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node node undrain \($0)" }
       say(
         .noEndpoint, isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
@@ -221,9 +220,10 @@ public struct MeshHealth: Sendable {
       let count = graph.index(of: id).map { graph.services[$0].endpoints } ?? 0
       let names = Set(ejected.map { facts.ejectedReplicas[$0.key] ?? $0.key.name }).sorted()
       let replicas = count > 1 && names.count >= count ? "all \(count) replicas" : Self.list(names)
+      let verb = nodes.count == 1 ? "sends" : "send"
       say(
         .endpointEjected, .atRisk,
-        "\(Self.list(nodes)) \(nodes.count == 1 ? "sends" : "send") nothing to \(replicas) of \(Self.short(id)) for a while: "
+        "\(Self.list(nodes)) \(verb) nothing to \(replicas) of \(Self.short(id)) for a while: "
           + "outlier detection has ejected \(names.count == 1 ? "it" : "them") after too many failures",
         Self.link("service", "name", id), service: graph.index(of: id))
     }
@@ -328,8 +328,10 @@ public struct MeshHealth: Sendable {
     // Anybody can be refused at a gateway. That matters only if it costs successes, or has begun with a change.
     let losses = calls.diagnosis.findings.filter { $0.symptom == .refusal && $0.service.kind == .gateway }
     let gateways = Set(losses.map(\.service.id))
-    let outages = losses.filter { facts.breakdown.usual[$0.badRows[0].source.pair]?.answers.successes ?? 0 > 0 }.map(
-      \.service.id)
+    func usedToSucceed(_ finding: CallFinding) -> Bool {
+      (facts.breakdown.usual[finding.badRows[0].source.pair]?.answers.successes ?? 0) > 0
+    }
+    let outages = losses.filter(usedToSucceed).map(\.service.id)
     let refusals = facts.refusals.filter { $0.lastMinute > 0 && $0.sinceLast <= HealthRules.refusalMilliseconds }
       .filter { !$0.isOfStrangers || gateways.contains($0.call.service.id) || hasBegunWithChange($0) }
       .filter { !hasEndedWithChange($0) && !judgeAsEffectOfStop($0) }

@@ -86,11 +86,12 @@ public struct MeshProblem: Sendable, Hashable {
     case .workloadStopped: return isAtSameNode && isOutOfReach
     case .clockSkew: return isAtSameNode && [.certificateInvalid, .certificateExpiring].contains(other.code)
     case .diskFull: return isAtSameNode && [.auditLog, .logOutput].contains(other.code)
-    case .outOfFiles: return isOutOfReach || other.code == .serviceFailing || isAtSameNode && other.code == .hostSetup
+    case .outOfFiles: return isOutOfReach || other.code == .serviceFailing || (isAtSameNode && other.code == .hostSetup)
     case .shortOfMemory: return other.code == .serviceFailing
     case .proxyStalled: return isOutOfReach || [.serviceFailing, .serviceSlow].contains(other.code)
     case .nodeUnreachable:
-      return isOutOfReach && !Set(nodes).isDisjoint(with: other.nodes + other.hosts) || other.failure == .connect
+      let isAboutTheseNodes = isOutOfReach && !Set(nodes).isDisjoint(with: other.nodes + other.hosts)
+      return isAboutTheseNodes || other.failure == .connect
     case .tlsFiles: return other.failure?.isOfConnecting == true
     case .siteLink: return other.service?.contains("@") == true || other.networkLink?.to.contains(".") == true
     case .compilerFailure: return other.refusal == .denied || other.refusal == .filterFailed
@@ -143,10 +144,9 @@ extension [MeshProblem] {
       all[cause].callers.formUnion(consequence.callers)
     }
     func rank(_ index: Int) -> (HealthLevel, UInt64, Int) {
-      (
-        all[index].level, index < leading || all[index].service == nil && !all[index].nodes.isEmpty ? .max : all[index].weight,
-        -index
-      )
+      let isOfNodes = all[index].service == nil && !all[index].nodes.isEmpty
+      let comesFirst = index < leading || isOfNodes
+      return (all[index].level, comesFirst ? .max : all[index].weight, -index)
     }
     let roots = indices.filter { causes[$0] == nil }.sorted { rank($0) > rank($1) }
     let callees = Dictionary(roots.flatMap { index in all[index].callers.map { ($0, [index]) } }, uniquingKeysWith: +)

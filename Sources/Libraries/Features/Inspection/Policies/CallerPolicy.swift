@@ -28,7 +28,7 @@ public struct CallerPolicy: Sendable {
   /// Continues a stored policy. False where that has another action or selector, so that a rule in it would mean something else.
   public mutating func adopt(_ stored: JSONValue) -> Bool {
     guard case .object(let fields) = stored, case .object(let written)? = fields["spec"],
-      written["action"] ?? .string("ALLOW") == spec["action"], written["selector"] == spec["selector"],
+      (written["action"] ?? .string("ALLOW")) == spec["action"], written["selector"] == spec["selector"],
       written["targetRef"] == nil, written["targetRefs"] == nil
     else { return false }
     object = fields

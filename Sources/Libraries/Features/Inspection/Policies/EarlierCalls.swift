@@ -54,7 +54,10 @@ public struct EarlierCalls: Sendable {
     for (address, last) in sources {
       let candidates = (attachments[address] ?? []).filter { $0.workload != called }
       // A systemd unit is registered before it restarts, and its calls stay plaintext until then.
-      let callers = candidates.filter { firstCalls[Pair(caller: $0.principal, workload: called, port: call.port)] ?? 0 >= last }
+      let callers = candidates.filter { candidate in
+        let firstCall = firstCalls[Pair(caller: candidate.principal, workload: called, port: call.port)] ?? 0
+        return firstCall >= last
+      }
       let later = callers.isEmpty ? candidates.filter { $0.time > last } : callers
       if later.isEmpty { return nil }
       joined.formUnion(later.map(\.workload))

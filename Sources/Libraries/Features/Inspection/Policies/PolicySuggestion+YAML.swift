@@ -45,8 +45,9 @@ extension PolicySuggestion {
       && text.utf8.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == ASCII.hyphen || $0 == ASCII.dot || $0 == ASCII.slash }
       && !["true", "false", "null", "yes", "no", "on", "off", "y", "n"].contains(text)
     if isPlain { return text }
-    let escaped = text.unicodeScalars.map { scalar in
-      scalar == "\"" || scalar == "\\" ? "\\\(scalar)" : scalar.steersTerminals ? "?" : "\(scalar)"
+    let escaped = text.unicodeScalars.map { scalar -> String in
+      if scalar == "\"" || scalar == "\\" { return "\\\(scalar)" }
+      return scalar.steersTerminals ? "?" : "\(scalar)"
     }
     return "\"\(escaped.joined())\""
   }

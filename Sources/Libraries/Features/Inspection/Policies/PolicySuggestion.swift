@@ -163,9 +163,9 @@ public struct PolicySuggestion: Hashable, Sendable {
     let others = path.split(separator: "/", omittingEmptySubsequences: false)
     for (index, part) in parts.enumerated() {
       if part == "{**}" { return others.count > index }
-      guard others.indices.contains(index),
-        part == others[index] || part == "{*}" && !others[index].isEmpty && others[index] != "{**}"
-      else {
+      guard others.indices.contains(index) else { return false }
+      let fitsWildcard = part == "{*}" && !others[index].isEmpty && others[index] != "{**}"
+      guard part == others[index] || fitsWildcard else {
         return false
       }
     }

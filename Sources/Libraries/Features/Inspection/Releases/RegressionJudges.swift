@@ -26,8 +26,10 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
       // The tolerance for any kind of regression is at least the fraction of calls that may fail.
       judge.observe(candidate: tallies.worse, baseline: tallies.better, limit: max(failureLimit, margin))
     }
-    observe(&errors, Regression.errors.tallies(candidate, baseline), margin: Regression.errors.margin)
-    observe(&lostSuccesses, Regression.lostSuccesses.tallies(candidate, baseline), margin: Regression.lostSuccesses.margin)
+    let ofErrors = Regression.Comparison(.errors, candidate, beside: baseline)
+    observe(&errors, ofErrors.tallies, margin: ofErrors.margin)
+    let ofSuccesses = Regression.Comparison(.lostSuccesses, candidate, beside: baseline)
+    observe(&lostSuccesses, ofSuccesses.tallies, margin: ofSuccesses.margin)
     let gap = LatencyGap(of: self.candidate, beside: self.baseline)
     let slow: (worse: Tally, better: Tally) = gap.tallies(candidate, baseline)
     observe(&slowness, slow, margin: gap.margin)
@@ -59,9 +61,10 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
       case .errors: return objects(errors, margin: kind.margin)
       case .lostSuccesses: return objects(lostSuccesses, margin: kind.margin)
       case .slowness:
-        let isMostlySlow: Bool = candidate.isTwiceAsSlow(as: baseline) && kind.isLikely(candidate, beside: baseline)
-        let margin: Double = LatencyGap(of: candidate, beside: baseline).margin
-        return slowness.doubt >= Tally.weakEvidence || (isLast && isMostlySlow) || objects(slownessWhenWarm, margin: margin)
+        let comparison = Regression.Comparison(kind, candidate, beside: baseline)
+        let isMostlySlow: Bool = candidate.isTwiceAsSlow(as: baseline) && comparison.isLikely()
+        return slowness.doubt >= Tally.weakEvidence || (isLast && isMostlySlow)
+          || objects(slownessWhenWarm, margin: comparison.margin)
       }
     }
   }

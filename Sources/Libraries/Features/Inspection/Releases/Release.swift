@@ -113,7 +113,8 @@ public struct Release: Hashable, Sendable {
     if selector == primary { return .returns }
     if selector == candidate { return phase.isUnderWay ? .nothing : .begins }
     func includes(_ other: Selector) -> Bool { selector.allSatisfy { other[$0.key] == $0.value } }
-    return includes(primary) || phase == .failed && includes(candidate) ? .isHeldBack : .begins
+    let isHeldBack = includes(primary) || (phase == .failed && includes(candidate))
+    return isHeldBack ? .isHeldBack : .begins
   }
 
   // MARK: Transitions

@@ -153,8 +153,9 @@ public struct ReleaseDecision: Sendable {
   /// A new error in a dependency may be the candidate's fault, unless it shows in calls on which the versions were compared.
   private func concernsCandidate(_ error: ActiveError) -> Bool {
     let compared = release.judges.peers.sharedServices.union([facts.service])
-    return !error.workloads.isEmpty && error.workloads.isSubset(of: facts.candidates)
-      || error.follows(release.began, at: [facts.service]) && error.failing.isDisjoint(with: compared)
+    let isOnlyAtCandidates = !error.workloads.isEmpty && error.workloads.isSubset(of: facts.candidates)
+    if isOnlyAtCandidates { return true }
+    return error.follows(release.began, at: [facts.service]) && error.failing.isDisjoint(with: compared)
   }
 
   /// Describes the differences too small to block the release, and what was not compared.

@@ -128,7 +128,7 @@ public struct ReleaseCounters: Sendable {
   public init() {}
 
   public mutating func close(_ step: ReleaseStep, failureLimit: Double) {
-    guard step.attempts > 0 || step.peers?.count ?? 0 > 0 else { return }
+    guard step.attempts > 0 || (step.peers?.count ?? 0) > 0 else { return }
     steps = steps.suffix(CallSeriesSteps.count - 1) + [step]
     judges.observe(step, failureLimit: failureLimit)
     if judges.takesBack { hasStopped = true }

@@ -83,7 +83,7 @@ struct CauseText {
     case .noEndpoint where obstacles == []:
       (
         .noEndpoint,
-        "No workload stands behind \(subset.isEmpty ? service : "subset \(subset) of \(service)")\(requestLine.isEmpty ? " for \(rule)" : "").",
+        "No workload stands behind \(part("subset ", subset, " of "))\(service)\(requestLine.isEmpty ? " for \(rule)" : "").",
         "Start one (mesh-node run), or compare the labels of the workloads with those that the Service and the subset select."
       )
     case .noEndpoint:

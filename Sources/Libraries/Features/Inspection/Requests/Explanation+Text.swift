@@ -5,12 +5,11 @@ import Traffic
 extension Explanation {
   /// Lines for a terminal: the request, each rule with its verdict, the split, the policies and the endpoints.
   public var text: String {
+    let isOpaque = [Self.connectionMethod, Self.flowMethod].contains(method) && target.isEmpty
+    let traffic = method == Self.flowMethod ? "datagrams" : "a connection"
     var lines =
-      [Self.connectionMethod, Self.flowMethod].contains(method) && target.isEmpty
-      ? [
-        "\(method == Self.flowMethod ? "datagrams" : "a connection") to \(authority), port \(port)",
-        "service       \(virtualHost ?? "none")",
-      ]
+      isOpaque
+      ? ["\(traffic) to \(authority), port \(port)", "service       \(virtualHost ?? "none")"]
       : ["\(method) \(target) for \(authority), port \(port)", "virtual host  \(virtualHost ?? "none")"]
     lines += rules.flatMap(Self.lines(of:))
     if rulesNotReached > 0 { lines.append("    \(rulesNotReached) more not reached") }

@@ -16,18 +16,18 @@ public struct RequestCause: Hashable, Sendable, Codable {
   public var hop: Int
 
   /// nil where nothing went wrong.
-  public init?(of story: RequestTree) {
-    guard let first = story.firstBadCall else { return nil }
-    let trail: [Int] = story.trail(from: first)
-    let index: Int = trail.first { story.hops[$0].hasRunOutOfTime } ?? trail[trail.count - 1]
-    let words = HopWords(story.hops[index], story.hops[index].failing)
+  public init?(of requestTree: RequestTree) {
+    guard let first = requestTree.firstBadCall else { return nil }
+    let trail: [Int] = requestTree.trail(from: first)
+    let index: Int = trail.first { requestTree.hops[$0].hasRunOutOfTime } ?? trail[trail.count - 1]
+    let words = HopWords(requestTree.hops[index], requestTree.hops[index].failing)
     guard let slow = trail.last, slow != index else {
       (kind, sentence, next) = words.request.hasFailed ? words.failure : words.delay
       hop = index
       return
     }
     let above = words.failure
-    let below = HopWords(story.hops[slow], story.hops[slow].request).delay
+    let below = HopWords(requestTree.hops[slow], requestTree.hops[slow].request).delay
     kind = above.kind
     sentence = "\(below.sentence) As a result: \(above.sentence)"
     next = below.next
@@ -112,7 +112,8 @@ private struct HopWords {
     func short(_ name: String) -> String { String(name.split(separator: "/").last ?? "") }
     let known = request.service.isEmpty ? hop.request.service : request.service
     service = known.isEmpty ? request.host : short(known)
-    workload = hop.target.isEmpty ? service : short(hop.target) + (hop.targetNode.isEmpty ? "" : " on \(hop.targetNode)")
+    let onNode = hop.targetNode.isEmpty ? "" : " on \(hop.targetNode)"
+    workload = hop.target.isEmpty ? service : short(hop.target) + onNode
     caller = request.source.isEmpty ? "the caller" : short(request.source)
     took = MicrosecondText.text(hop.request.duration)
   }

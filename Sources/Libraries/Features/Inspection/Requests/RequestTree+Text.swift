@@ -51,8 +51,9 @@ extension RequestTree {
   private static func line(_ hop: Hop) -> [String] {
     let request = hop.request
     let source = short(request.source)
-    let from = request.side == .gateway ? "client at \(source)" : source.isEmpty ? "unknown" : source
-    let place = hop.target.isEmpty ? "" : " (\(short(hop.target))\(hop.targetNode.isEmpty ? "" : " on \(hop.targetNode)"))"
+    let from = if request.side == .gateway { "client at \(source)" } else if source.isEmpty { "unknown" } else { source }
+    let onNode = hop.targetNode.isEmpty ? "" : " on \(hop.targetNode)"
+    let place = hop.target.isEmpty ? "" : " (\(short(hop.target))\(onNode))"
     func row(_ side: PastRequest, start: String, _ words: String) -> String {
       let took = MicrosecondText.text(side.duration).rightAligned(to: 8)
       let status = (side.status == 0 ? "-" : "\(side.status)").rightAligned(to: 6)

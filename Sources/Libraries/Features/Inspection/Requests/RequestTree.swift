@@ -20,7 +20,7 @@ public struct RequestTree: Hashable, Sendable, Codable {
 
   public init(_ seen: [SeenRequest]) {
     let sorted = Set(seen).sorted { ($0.request.began, $0.node) < ($1.request.began, $1.node) }
-      .prefix(InspectionLimits.storyMax)
+      .prefix(InspectionLimits.requestTreeMax)
     var hops = sorted.filter { $0.request.side != .workload }.map { Hop(caller: $0) }
     for sight in sorted where sight.request.side == .workload {
       let fitting = hops.indices.filter { hops[$0].isSeen(by: sight) }
@@ -38,7 +38,7 @@ public struct RequestTree: Hashable, Sendable, Codable {
     for index in all.indices {
       var best: (parent: Int, origin: UInt64)?
       for parent in all.indices where parent != index && !Self.leads(from: parent, to: index, parents) {
-        guard let origin = all[parent].origin(of: all[index]), origin >= best?.origin ?? 0 else { continue }
+        guard let origin = all[parent].origin(of: all[index]), origin >= (best?.origin ?? 0) else { continue }
         best = (parent, origin)
       }
       parents[index] = best?.parent
@@ -87,7 +87,8 @@ extension RequestTree.Hop {
   fileprivate func distance(to sight: SeenRequest) -> UInt64 {
     let from = request.began
     let to = request.ended
-    return sight.request.began < from ? from - sight.request.began : sight.request.began > to ? sight.request.began - to : 0
+    if sight.request.began < from { return from - sight.request.began }
+    return sight.request.began > to ? sight.request.began - to : 0
   }
 
   /// The record of this call on the node that made `child`.
