@@ -15,7 +15,7 @@ struct ListenerSearch {
     pause = min(pause * 2, .seconds(60))
     let open = ProcessSockets.listeners(below: process)
     // If the port is right and only the address differs, the node reports that itself.
-    guard !open.contains(where: { $0.port == request.port }), let first = open.min(by: { $0.port ?? 0 < $1.port ?? 0 }),
+    guard !open.contains(where: { $0.port == request.port }), let first = open.min(by: { ($0.port ?? 0) < ($1.port ?? 0) }),
       let port = first.port, let ip = first.ip
     else { return nil }
     let address = ip.isUnspecified || "\(ip)" == request.address ? "" : " --address \(ip)"

@@ -69,7 +69,7 @@ extension ClusterFile {
       let needed = path == data ? R_OK | W_OK : R_OK
       guard let id = Self.owner(of: path), id != geteuid(), !Self.mayUse(path, needed) else { continue }
       let isOfPackage = path.hasPrefix("\(InstalledNode.stateDirectory)/")
-      let tree = isOfPackage ? InstalledNode.stateDirectory : contents.contains(path) ? data : path
+      let tree = if isOfPackage { InstalledNode.stateDirectory } else if contents.contains(path) { data } else { path }
       return (path, (try? HostUser("\(id)").name) ?? "another user", "sudo chown -R \(HostUser.current) \(tree)")
     }
     return nil

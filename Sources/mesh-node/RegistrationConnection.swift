@@ -56,7 +56,8 @@ final class RegistrationConnection {
       return []
     }
     for event in events where event.event == "registered" {
-      guard network == nil && request.hostCapture == nil || event.isCaptured == true else {
+      let wantsCapture = network != nil || request.hostCapture != nil
+      guard !wantsCapture || event.isCaptured == true else {
         throw CommandFailure("node \(event.node) is of an earlier version that captures no calls: upgrade it first")
       }
       registration = event

@@ -78,7 +78,8 @@ final class WorkloadSupervisor {
       for event in try connection.events() { try handle(event) }
       try maintainDataPlane()
       tellOfOtherPort()
-      let pollsFast = connection.descriptor == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
+      let awaitsDataPlane = xds != nil && child == nil && !command.isEmpty
+      let pollsFast = connection.descriptor == nil || stopping || isRestarting || awaitsDataPlane
       let watched = [connection.descriptor].compactMap(\.self) + (container?.descriptors ?? [])
       Signals.wait(on: watched, timeout: .milliseconds(pollsFast ? 100 : 1000))
     }

@@ -34,7 +34,8 @@ struct NetworkBackend: Backend {
   /// Serialises the request in origin form, or in absolute form for a proxy (RFC 9112 3.2.2). A default port is omitted.
   private func request(for call: BackendCall) throws(CallError) -> [UInt8] {
     let host = call.host.contains(":") ? "[\(call.host)]" : call.host
-    let authority = call.port == (call.isEncrypted ? 443 : 80) ? host : "\(host):\(call.port)"
+    let defaultPort: UInt16 = call.isEncrypted ? 443 : 80
+    let authority = call.port == defaultPort ? host : "\(host):\(call.port)"
     let parts = call.target.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
     var request = HTTPRequest(
       "GET", parts[0], query: parts.count > 1 ? parts[1] : nil, authority: authority,

@@ -24,7 +24,8 @@ struct Proxies: Hashable, Sendable {
 
   /// The proxy for a call; nil to connect directly.
   func proxy(host: String, isEncrypted: Bool) -> Endpoint? {
-    isException(host.lowercased()) ? nil : isEncrypted ? encrypted : plain
+    guard !isException(host.lowercased()) else { return nil }
+    return isEncrypted ? encrypted : plain
   }
 
   private func isException(_ host: String) -> Bool {

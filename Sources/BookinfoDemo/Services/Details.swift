@@ -79,10 +79,12 @@ extension Details {
     else {
       throw ExternalError(description: "the book service at \(ExternalBookService.host) does not know the book")
     }
+    let type: JSON = book["printType"] == "BOOK" ? "paperback" : "unknown"
+    let language: JSON = book["language"] == "en" ? "English" : "unknown"
     return [
       "id": id, "author": author, "year": book["publishedDate"] ?? .null,
-      "type": book["printType"] == "BOOK" ? "paperback" : "unknown", "pages": book["pageCount"] ?? .null,
-      "publisher": book["publisher"] ?? .null, "language": book["language"] == "en" ? "English" : "unknown",
+      "type": type, "pages": book["pageCount"] ?? .null,
+      "publisher": book["publisher"] ?? .null, "language": language,
       "ISBN-10": isbn10, "ISBN-13": isbn13,
     ]
   }

@@ -16,8 +16,9 @@ public distributed actor CertificateAuthorityActor: MeshActor {
     MeshTarget("issueNodeCertificate(request:)") { (actor: CertificateAuthorityActor, request: [UInt8]) in
       try await actor.issueNodeCertificate(request: request)
     },
-    MeshTarget("issueWorkloadCertificate(request:row:)") { (actor: CertificateAuthorityActor, request: [UInt8], row: [UInt8]) in
-      try await actor.issueWorkloadCertificate(request: request, row: row)
+    MeshTarget("issueWorkloadCertificate(request:row:)") {
+      (actor: CertificateAuthorityActor, request: [UInt8], entry: [UInt8]) in
+      try await actor.issueWorkloadCertificate(request: request, row: entry)
     },
   ]
 
@@ -45,11 +46,11 @@ public distributed actor CertificateAuthorityActor: MeshActor {
     return try await issue(request, for: identity, of: node, lifetime: lifetime)
   }
 
-  /// Certifies a workload's key. `row` is the workload's registry entry, signed by the calling node. It must be at least as new
+  /// Certifies a workload's key. `entry` is the workload's registry entry, signed by the calling node. It must be at least as new
   /// as the entry known here, so that an account gets no certificates after its last workload is gone.
-  public distributed func issueWorkloadCertificate(request: [UInt8], row: [UInt8]) async throws -> IssuedCertificate {
+  public distributed func issueWorkloadCertificate(request: [UInt8], row entry: [UInt8]) async throws -> IssuedCertificate {
     let node = RemoteCall.caller ?? cluster.local.name
-    let workload = try await cluster.grantedWorkload(row, of: node)
+    let workload = try await cluster.grantedWorkload(entry, of: node)
     // Withdrawn workloads and those on a drained node are marked as leaving, but still need certificates to make calls.
     guard workload.health != .leaving || [.active, .draining].contains(cluster.view.control.desiredState(of: node)) else {
       throw MeshError(.unauthorized, "the workload \(workload.namespace)/\(workload.name) of \(node) is leaving")

@@ -14,8 +14,8 @@ public distributed actor ProxyActor: MeshActor {
     MeshTarget("awaitServing(revision:)", order: .concurrent) { (actor: ProxyActor, revision: UInt64) in
       try await actor.awaitServing(revision: revision)
     },
-    MeshTarget("awaitRouting(row:)", order: .concurrent) { (actor: ProxyActor, row: [UInt8]) in
-      try await actor.awaitRouting(row: row)
+    MeshTarget("awaitRouting(row:)", order: .concurrent) { (actor: ProxyActor, entry: [UInt8]) in
+      try await actor.awaitRouting(row: entry)
     },
     MeshTarget("portOwner(at:)", order: .concurrent) { (actor: ProxyActor, address: String) in
       try await actor.portOwner(at: address)
@@ -61,9 +61,9 @@ public distributed actor ProxyActor: MeshActor {
   }
 
   /// Returns once this node's proxy routes by the signed registry entry, or by a later version of it.
-  public distributed func awaitRouting(row: [UInt8]) async throws {
-    guard case .rows(let rows, _)? = try? RegistryMessage(decoding: row), rows.count == 1,
-      let signed = rows.first, let named = try? RegistryEntry(payload: signed.payload)
+  public distributed func awaitRouting(row entry: [UInt8]) async throws {
+    guard case .rows(let entries, _)? = try? RegistryMessage(decoding: entry), entries.count == 1,
+      let signed = entries.first, let named = try? RegistryEntry(payload: signed.payload)
     else { throw MeshError(.invalid, "not a registry entry") }
     try await publisher.awaitRouting(named.key, named.version)
   }

@@ -4,28 +4,28 @@ import SnapshotModel
 
 extension WorkloadRecord {
   public init(_ placed: Registry.PlacedWorkload, meshAddress: String, outboundPort: UInt16?) {
-    let row = placed.entry
+    let entry = placed.entry
     let health: EndpointHealth =
-      switch row.health {
+      switch entry.health {
       case .starting: .starting
       // Only a workload that was healthy when its node was last seen is used as a last resort.
       case .healthy: placed.isReachable ? .healthy : .unreachable
       case .unhealthy: .unhealthy
       case .leaving: .leaving
       }
-    let labels = row.selectableLabels
-    let hasPorts = !row.ports.isEmpty || OtherPorts.areReached(byLabels: labels)
-    let hasService = hasPorts && !(row.isGateway && XDSRole(labels: labels) != nil)
+    let labels = entry.selectableLabels
+    let hasPorts = !entry.ports.isEmpty || OtherPorts.areReached(byLabels: labels)
+    let hasService = hasPorts && !(entry.isGateway && XDSRole(labels: labels) != nil)
     self.init(
-      node: placed.owner, name: row.name.string, namespace: row.namespace.string,
-      service: hasService ? row.service.string : nil, serviceAccount: row.serviceAccount.string,
-      labels: labels, address: row.address,
+      node: placed.owner, name: entry.name.string, namespace: entry.namespace.string,
+      service: hasService ? entry.service.string : nil, serviceAccount: entry.serviceAccount.string,
+      labels: labels, address: entry.address,
       meshAddress: meshAddress, meshPort: placed.meshPort,
-      ports: row.ports.map {
+      ports: entry.ports.map {
         WorkloadRecord.Port(
           name: $0.name, servicePort: $0.servicePort, port: $0.port, protocol: PortProtocol(rawValue: $0.appProtocol) ?? .auto)
       },
-      locality: Locality(parsing: row.locality), weight: row.weight, health: health, isGateway: row.isGateway,
+      locality: Locality(parsing: entry.locality), weight: entry.weight, health: health, isGateway: entry.isGateway,
       outboundPort: outboundPort)
     checkedServices = FailoverLabels.results(in: labels).filter { (try? DNSLabel($0.key)) != nil }
   }

@@ -16,7 +16,10 @@ public struct WorkloadUsers: Sendable, Hashable {
   /// The users that may call through the workload's ports in a hardened cluster; nil means all.
   ///
   /// Root is one of them, unless the node runs as root: the node connects to the ports that others register.
-  public var ofPorts: Set<uid_t>? { admitsAll ? nil : geteuid() == 0 ? own : own.union([0]) }
+  public var ofPorts: Set<uid_t>? {
+    if admitsAll { return nil }
+    return geteuid() == 0 ? own : own.union([0])
+  }
 
   /// Whether a process of the workload may have its keys and configuration in a hardened cluster.
   public func admits(_ user: uid_t) -> Bool { admitsAll || user == 0 || user == registrar || own.contains(user) }

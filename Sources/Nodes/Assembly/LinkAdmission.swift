@@ -78,7 +78,8 @@ struct LinkAdmission {
     }
     // A forgotten node's certificate stays valid after another node takes its name. Anybody can offer another node's CA, so if
     // nodes have different rights, a CA counts only with proof of its key.
-    let own = control.rights.demandsSignatures ? Array(authorities.prefix(ownsFirst ? 1 : 0)) : authorities
+    let proven = authorities.prefix(ownsFirst ? 1 : 0)
+    let own = control.rights.demandsSignatures ? Array(proven) : authorities
     guard !known.isEmpty, !Self.isAnyKnown(own, known.map(\.certificate)) else { return nil }
     return """
       the cluster knows \(node) with another certificate authority; give it back the pki folder of its data directory, \

@@ -61,7 +61,7 @@ extension NodeParts {
     local.beginsHardened = InitialHardening(file: file, storage: storage).isDue
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
-      rememberedRows: rememberedRows, clock: clock, seed: seed, denied: denials.report)
+      rememberedRows: rememberedEntries, clock: clock, seed: seed, denied: denials.report)
   }
 
   /// The proxy's settings that do not depend on the configuration.
@@ -192,12 +192,12 @@ extension NodeParts {
   }
 
   func keySets(
-    for snapshots: SnapshotPublisher, _ servers: KeyServers, _ reach: EgressAllowlist, resolvingBy proxy: ProxyRuntime,
+    for snapshots: SnapshotPublisher, _ servers: KeyServers, _ allowlist: EgressAllowlist, resolvingBy proxy: ProxyRuntime,
     on loop: EventLoop, seed: UInt64
   ) -> JWKSCache {
     JWKSCache(
       client: Self.client(resolvingBy: proxy, on: loop),
-      mesh: KeyServerClient(snapshots: snapshots, servers: servers, proxy: proxy), reach: reach,
+      mesh: KeyServerClient(snapshots: snapshots, servers: servers, proxy: proxy), reach: allowlist,
       allowedHosts: Set(file.keySetHosts),
       directory: "\(directory)/key-sets", seed: seed,
       unixSeconds: { [clock] in clock.seconds }, tell: { [log] in log.note($0) },
@@ -205,12 +205,13 @@ extension NodeParts {
   }
 
   func logins(
-    _ access: ConnectedCluster, _ served: ServedLogins, _ reach: EgressAllowlist, for proxy: ProxyRuntime, on loop: EventLoop
+    _ access: ConnectedCluster, _ served: ServedLogins, _ allowlist: EgressAllowlist, for proxy: ProxyRuntime,
+    on loop: EventLoop
   ) -> LoginController {
     LoginController(
       cluster: access, served: served, desk: proxy.logins,
       client: Self.client(resolvingBy: proxy, on: loop),
-      reach: reach, allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
+      reach: allowlist, allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
       warn: { [log] in log.warning($0) })
   }
 
@@ -218,18 +219,18 @@ extension NodeParts {
     CertificateController(
       on: OrderingNode(
         cluster: node.access, loop: node.loop, lookUp: { [proxy = node.proxy] in proxy.lookUp($0, $1) },
-        http: Self.client(resolvingBy: node.proxy, on: node.loop), reach: node.reach,
+        http: Self.client(resolvingBy: node.proxy, on: node.loop), reach: node.allowlist,
         hooks: file.dnsHooks.programs,
         tell: { [log] in log.note($0) }))
   }
 
   func modules(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ reach: EgressAllowlist, for proxy: ProxyRuntime,
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ allowlist: EgressAllowlist, for proxy: ProxyRuntime,
     on loop: EventLoop
   ) -> WasmModuleLoader {
     for problem in Self.forwardProxies.problems { log.warning(problem) }
     let fetcher = ModuleFetcher(
-      client: Self.client(resolvingBy: proxy, on: loop), reach: reach, allowedHosts: file.moduleHosts,
+      client: Self.client(resolvingBy: proxy, on: loop), reach: allowlist, allowedHosts: file.moduleHosts,
       insecureRegistries: file.insecureRegistries)
     return WasmModuleLoader(
       cluster: cluster, system: system, proxy: proxy, fetcher: fetcher, directory: "\(directory)/modules",

@@ -25,7 +25,7 @@ struct NodeParts {
   let operatorRoots: [Certificate]
   let incarnation: UInt64
   let remembered: ControlState?
-  let rememberedRows: SavedRegistry?
+  let rememberedEntries: SavedRegistry?
   let clock: WallClock
   /// Nil if the node has no audit log.
   let audit: AuditLog?
@@ -85,7 +85,7 @@ struct NodeParts {
       secrets = ClusterSecrets(
         cluster: file.cluster, joinSecret: found?.secret, key: SecretsKeyFile(in: pki).key, prepared: secretFiles.prepared,
         mark: remembered?.identity?.secret)
-      rememberedRows = try storage.savedEntries()
+      rememberedEntries = try storage.savedEntries()
       audit = try Self.auditLog(file, node, clock, orWarnIn: options.isService ? log : nil)
       denials = DenialLog(audit)
     } catch let error as Departed {

@@ -23,10 +23,10 @@ extension NodeRuntime {
   func makeComponents() -> [any NodeComponent] {
     [
       ClusterProblems(
-        parts: parts, cluster: cluster, identities: identities, gateways: gateways, borrowedSecrets: borrowedSecrets),
+        parts: parts, cluster: cluster, identities: identities, gateways: gateways, secretFetcher: secretFetcher),
       FencingController(parts: parts, cluster: cluster, access: access, restart: { await self.restart(with: $0) }),
       identities,
-      borrowedSecrets,
+      secretFetcher,
       logins,
       BackgroundJob { await self.followCluster() },
       firstConfiguration,

@@ -29,7 +29,9 @@ extension NodeRuntime {
   /// Whether this node reports the problems that all nodes see. That needs no quorum, unlike a role.
   nonisolated var isReporter: Bool {
     let view = cluster.view
-    return !cluster.isWorker && view.aliveNodes.first(where: view.isControlNode) ?? node.name == node.name
+    guard !cluster.isWorker else { return false }
+    let reporter = view.aliveNodes.first(where: view.isControlNode) ?? node.name
+    return reporter == node.name
   }
 
   var reasonsNotReady: [String] { get async { await readinessProblems.map(\.text) } }

@@ -23,7 +23,7 @@ actor NodeRuntime {
   nonisolated let proxy: ProxyRuntime
   nonisolated let snapshots: SnapshotPublisher
   nonisolated let features: ServedFeatures
-  nonisolated let reach: EgressAllowlist
+  nonisolated let allowlist: EgressAllowlist
   nonisolated let discoveryWakeup = Wakeup()
   var gatewayCertificates = GatewayCertificates()
   private nonisolated let xdsWakeup = Wakeup()
@@ -36,7 +36,7 @@ actor NodeRuntime {
   nonisolated let gateways: LocalGateways
   nonisolated let sites: SiteController
   nonisolated let identities: CertificateManager
-  nonisolated let borrowedSecrets: SecretFetcher
+  nonisolated let secretFetcher: SecretFetcher
   nonisolated let configuration: ConfigurationClient
   nonisolated let firstConfiguration: FirstConfiguration
   nonisolated let serving: RevisionPropagation
@@ -96,7 +96,7 @@ actor NodeRuntime {
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
-    reach = EgressAllowlist(cluster: cluster, snapshots: snapshots, served: features.confinement) {
+    allowlist = EgressAllowlist(cluster: cluster, snapshots: snapshots, served: features.confinement) {
       ClusterFile.addressesOfThisHost()
     }
     ownTraffic = TrafficRecorder(proxy: proxy, capture: features.hostCapture, clock: clock) { [releases = features.releases] in
@@ -106,16 +106,16 @@ actor NodeRuntime {
     adminState = AdminState(
       meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, features: features,
       directory: parts.directory, demoDirectory: file.isRunByDemo ? file.demoDirectory : nil)
-    modules = parts.modules(system, cluster, reach, for: proxy, on: loop)
-    borrowedSecrets = SecretFetcher(
+    modules = parts.modules(system, cluster, allowlist, for: proxy, on: loop)
+    secretFetcher = SecretFetcher(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
-    keySets = parts.keySets(for: snapshots, features.keyServers, reach, resolvingBy: proxy, on: loop, seed: seeds.next())
+    keySets = parts.keySets(for: snapshots, features.keyServers, allowlist, resolvingBy: proxy, on: loop, seed: seeds.next())
     let access = ConnectedCluster(cluster, system: system, clock: clock)
-    logins = parts.logins(access, features.logins, reach, for: proxy, on: loop)
+    logins = parts.logins(access, features.logins, allowlist, for: proxy, on: loop)
     actors =
-      parts.actors(system, cluster, snapshots, features, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
+      parts.actors(system, cluster, snapshots, features, ownTraffic, secretFetcher, keySets, borrowingFor: proxy) + [
         LoginActor(sessions: logins, served: features.logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
-        ChallengeActor(cluster: cluster, snapshots: snapshots, secrets: borrowedSecrets, actorSystem: system),
+        ChallengeActor(cluster: cluster, snapshots: snapshots, secrets: secretFetcher, actorSystem: system),
         ModuleActor(loader: modules, actorSystem: system),
         RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
       ]
@@ -124,7 +124,7 @@ actor NodeRuntime {
     catchingUp = StartupCatchUp(configuration, cluster: cluster, hasEarlierData: !UnusedMark(in: parts.directory).exists)
     kubernetes = KubernetesEndpoint(
       parts: parts, cluster: cluster, configuration: configuration, snapshots: snapshots,
-      movingAddresses: features.movingAddresses, catchingUp: catchingUp)
+      gatewayVIPs: features.movingAddresses, catchingUp: catchingUp)
     firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
     serving = RevisionPropagation(cluster: cluster, system: system)
     discovery = DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system)
@@ -239,7 +239,7 @@ actor NodeRuntime {
     let ofGateways = await gateways.needs
     let accounts = needs.accounts.merging(ofGateways.accounts) { $1 }
     await identities.want(accounts, version: needs.version &+ ofGateways.version, within: isStopping ? .zero : .seconds(10))
-    if !isStopping { await borrowedSecrets.settle() }
+    if !isStopping { await secretFetcher.settle() }
     // Open ports after getting the certificates, since a port without one could make no calls.
     await snapshots.use(needs)
   }

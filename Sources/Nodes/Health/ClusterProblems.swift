@@ -15,7 +15,7 @@ struct ClusterProblems: NodeComponent {
   let cluster: ClusterRuntime
   let identities: CertificateManager
   let gateways: LocalGateways
-  let borrowedSecrets: SecretFetcher
+  let secretFetcher: SecretFetcher
 
   private static let noticeableGraceSeconds: Int64 = 3
 
@@ -96,7 +96,7 @@ struct ClusterProblems: NodeComponent {
   private func ofCredentials(_ view: ClusterView) async -> [Problem] {
     // An evicted node may know that the join secret was rotated, but is not supposed to have the new one.
     guard view.exclusion == nil else { return [] }
-    var problems = await (gateways.notes + borrowedSecrets.notes).map { Problem(.credentialsMissing, $0) }
+    var problems = await (gateways.notes + secretFetcher.notes).map { Problem(.credentialsMissing, $0) }
     if !cluster.secrets.isShared, !cluster.isWorker {
       let text = "no member has given this node the key of the Secrets yet: what needs a Secret is not served"
       problems.append(Problem(.credentialsMissing, text, remedy: "start a control node that has it"))

@@ -40,9 +40,13 @@ actor StoppedUnitWatch: NodeComponent {
     return stopped.flatMap { unit in
       unit.ports.filter(open.contains).map { port in
         let effect =
-          unit.isRegistered
-          ? "it gets the calls that the unit's policies admit"
-          : unit.closedPorts.contains(port) ? "other hosts are refused there" : "other hosts reach it in plain text"
+          if unit.isRegistered {
+            "it gets the calls that the unit's policies admit"
+          } else if unit.closedPorts.contains(port) {
+            "other hosts are refused there"
+          } else {
+            "other hosts reach it in plain text"
+          }
         return Problem(.strangerOnPort, "\(unit.unit) does not run, and a program listens on its port \(port); \(effect)")
       }
     }

@@ -20,13 +20,13 @@ actor KubernetesEndpoint {
 
   init(
     parts: NodeParts, cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher,
-    movingAddresses: GatewayVIPs, catchingUp: StartupCatchUp
+    gatewayVIPs: GatewayVIPs, catchingUp: StartupCatchUp
   ) {
     self.parts = parts
     self.cluster = cluster
     self.catchingUp = catchingUp
     node = KubernetesServer.Node(
-      cluster: cluster, configuration: configuration, snapshots: snapshots, movingAddresses: movingAddresses,
+      cluster: cluster, configuration: configuration, snapshots: snapshots, movingAddresses: gatewayVIPs,
       domain: parts.file.domain, clock: parts.clock
     ) { [audit = parts.audit] change, reply, user in
       audit?.note(change, reply) { line in
@@ -41,7 +41,7 @@ actor KubernetesEndpoint {
 
   func openIfWanted() {
     let listening = parts.file.kubernetesAPI.listening
-    guard listening == .node || listening == .onRequest && fileExists(marker) else { return }
+    guard listening == .node || (listening == .onRequest && fileExists(marker)) else { return }
     do { _ = try open() } catch {
       parts.log.warning("no Kubernetes API: \((error as? AdminFailure)?.message ?? "\(error)")")
     }

@@ -44,7 +44,8 @@ struct ClusterEventLog {
     }
     return later.map { revision in
       let named = revision.changes.prefix(LogLimits.objectsNamedMax).map { change in
-        let action = change.before == nil ? "created" : control.objects[change.key] == nil ? "deleted" : "configured"
+        let action =
+          if change.before == nil { "created" } else if control.objects[change.key] == nil { "deleted" } else { "configured" }
         let place = change.key.namespace.isEmpty ? "" : "\(change.key.namespace)/"
         return "\(change.key.kind) \(place)\(change.key.name) \(action)"
       }

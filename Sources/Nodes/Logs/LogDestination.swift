@@ -45,7 +45,7 @@ final class LogDestination: Sendable {
   var descriptor: Int32? { opened.withLock { $0 } }
 
   /// Zero for standard output.
-  var size: Int { descriptor ?? 0 > STDERR_FILENO ? Int(status.st_size) : 0 }
+  var size: Int { (descriptor ?? 0) > STDERR_FILENO ? Int(status.st_size) : 0 }
 
   private var status: stat {
     var status = stat()

@@ -67,7 +67,10 @@ public final class NodeLog: Sendable {
 
   /// Sanitises text from other hosts, so that it cannot break a line or send escape sequences to a terminal.
   private static func oneLine(_ text: String) -> String {
-    text.unicodeScalars.map { $0 == "\n" ? " " : $0.steersTerminals ? $0.escaped(asASCII: true) : String($0) }.joined()
+    text.unicodeScalars.map { scalar -> String in
+      if scalar == "\n" { return " " }
+      return scalar.steersTerminals ? scalar.escaped(asASCII: true) : String(scalar)
+    }.joined()
   }
 
   static func clock(_ unixSeconds: Double) -> String { UTCTime.preciseText(milliseconds: UInt64(max(0, unixSeconds * 1000))) }

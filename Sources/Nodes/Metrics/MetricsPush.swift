@@ -76,7 +76,8 @@ actor MetricsPush: NodeComponent {
     }
     proxy.count(pushed: counts, to: receiver)
     if sender == nil { return "no workload of this node can call that service" }
-    return counts.dropped > 0 ? "it does not answer, or is overloaded" : counts.refused > 0 ? "it refuses them" : nil
+    if counts.dropped > 0 { return "it does not answer, or is overloaded" }
+    return counts.refused > 0 ? "it refuses them" : nil
   }
 
   private var nanoseconds: UInt64 { parts.clock.milliseconds() * 1_000_000 }

@@ -118,11 +118,10 @@ struct NodeMetrics {
   }
 
   private func host(isReady: Bool) -> [MetricFamily] {
-    [
+    let storageFailed: Double = cluster.view.failure?.stopsVoting == true ? 1 : 0
+    return [
       .gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
-      .gauge(
-        "mesh_storage_failed", "1 while the node cannot write its Raft log.", [],
-        [([], cluster.view.failure?.stopsVoting == true ? 1 : 0)]),
+      .gauge("mesh_storage_failed", "1 while the node cannot write its Raft log.", [], [([], storageFailed)]),
       .gauge("mesh_time_seconds", "The node's wall clock, in Unix time.", [], [([], Double(parts.clock.seconds))]),
     ]
   }

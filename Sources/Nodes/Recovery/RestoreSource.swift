@@ -40,8 +40,8 @@ public struct RestoreSource: Sendable {
   public var domains: RestoredDomains {
     let standard = JoinTokenText.Common().domain
     let endings = serviceDomains
-    return RestoredDomains(
-      trustDomain: trustDomain == standard ? nil : trustDomain, domain: endings.contains(standard) ? nil : endings.min())
+    let domain = endings.contains(standard) ? nil : endings.min()
+    return RestoredDomains(trustDomain: trustDomain == standard ? nil : trustDomain, domain: domain)
   }
 
   /// The trust domain, read from the organisation field of a node's CA.

@@ -105,7 +105,7 @@ actor ReplacedProcess {
       state.workloads = new.workloads
       await snapshots.follow(state, trusting: identities.trustBundle(in: state.control))
       await sites.endRemovedSites(openingKeysWith: state.secrets)
-      let isStricter = await snapshots.serving?.openGuardCount ?? 0 > openGuards
+      let isStricter = (await snapshots.serving?.openGuardCount ?? 0) > openGuards
       trouble = isStricter ? "it cannot enforce a policy of revision \(state.control.revision.number)" : nil
       Allocator.returnFreePages(keeping: 0)
     }

@@ -38,7 +38,8 @@ actor FirstConfiguration: NodeComponent {
   func problems() async -> [Problem] {
     let view = cluster.view
     guard view.control.revision == .zero, let lastProblem else { return [] }
-    let isApplying = view.control.roles[.configuration].holder ?? view.aliveNodes.min() == cluster.local.name
+    let applier = view.control.roles[.configuration].holder ?? view.aliveNodes.min()
+    let isApplying = applier == cluster.local.name
     return [Problem(.firstConfiguration, lastProblem, scope: isApplying ? .node : .local)]
   }
 

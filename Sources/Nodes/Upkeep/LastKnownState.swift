@@ -34,14 +34,14 @@ actor LastKnownState: NodeComponent {
   /// Follows the cluster until cancelled. Operators' changes are saved at once; bursty registry changes may lag a second.
   func run() async {
     async let records: Void = followRecords()
-    async let rows: Void = followRegistry()
+    async let entries: Void = followRegistry()
     for await _ in cluster.changes(of: [.objects, .trust, .roles, .addresses]) where !Task.isCancelled {
       let before = kept
       await saveControl()
       // Pause only after a write. Nothing is written at the start, and a pause then would delay saving the catch-up.
       if kept != before { try? await Task.sleep(for: .milliseconds(250)) }
     }
-    _ = await (records, rows)
+    _ = await (records, entries)
   }
 
   /// Saves the auxiliary records for `recover-quorum`. It does so rarely, since Leases are renewed constantly.
@@ -57,7 +57,7 @@ actor LastKnownState: NodeComponent {
       saveWorkloads()
       // Wait, since a new workload's entry changes after its first health check, and one write can cover both.
       try? await Task.sleep(for: .milliseconds(500))
-      await saveRows()
+      await saveEntries()
       try? await Task.sleep(for: .milliseconds(500))
     }
   }
@@ -66,7 +66,7 @@ actor LastKnownState: NodeComponent {
   func save() async {
     await saveControl()
     saveWorkloads()
-    await saveRows()
+    await saveEntries()
   }
 
   private func saveControl() async {
@@ -99,7 +99,7 @@ actor LastKnownState: NodeComponent {
     keptWorkloads = workloads
   }
 
-  private func saveRows() async {
+  private func saveEntries() async {
     await storage.keep(cluster.view.registry, wallSeconds: clock.seconds)
   }
 }

@@ -58,7 +58,10 @@ struct SettingsProposer: NodeComponent {
     let decided = view.control.settings
     // A joined node's cluster file is generated, and reflects the settings at the time of the join.
     let overruled = ClusterSettings.Key.allCases.compactMap { key in
-      decided[key].flatMap { $0 == file.settings[key] ?? $0 ? nil : (key, $0) }
+      decided[key].flatMap { value in
+        let inFile = file.settings[key] ?? value
+        return inFile == value ? nil : (key, value)
+      }
     }
     guard !file.hasJoined, !overruled.isEmpty else { return nil }
     let words = ClusterSettings(Dictionary(uniqueKeysWithValues: overruled)).words

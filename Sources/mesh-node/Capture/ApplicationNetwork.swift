@@ -191,7 +191,14 @@ private final class SocketMaker: @unchecked Sendable {
   private func make(_ kind: InsideSocketKind) -> Int32? {
     let family = kind == .streamV6 || kind == .datagramV6 ? AF_INET6 : AF_INET
     let isStream = kind == .streamV4 || kind == .streamV6
-    let socket = kind == .netfilter ? cl_queue_socket() : isStream ? cl_socket_stream(family) : cl_socket_datagram(family)
+    let socket =
+      if kind == .netfilter {
+        cl_queue_socket()
+      } else if isStream {
+        cl_socket_stream(family)
+      } else {
+        cl_socket_datagram(family)
+      }
     guard socket >= 0 else { return nil }
     if kind == .netfilter { return socket }
     // A transparent socket lets the node connect with the original client's source address.

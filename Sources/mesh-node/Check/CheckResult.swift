@@ -45,7 +45,8 @@ struct CheckResult: Encodable {
     }
     func count(_ outcome: Outcome) -> Int { results.count { $0.outcome == outcome } }
     let sum = "\(count(.ok)) passed, \(count(.warning)) with a warning, \(count(.error)) failed"
-    return sections + (sections.isEmpty ? [] : [""]) + [listsPasses ? sum : "\(sum); --verbose lists them all"]
+    let lastLine = listsPasses ? sum : "\(sum); --verbose lists them all"
+    return sections.isEmpty ? [lastLine] : sections + ["", lastLine]
   }
 
   private var lines: [String] {

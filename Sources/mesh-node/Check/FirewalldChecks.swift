@@ -57,10 +57,10 @@ struct FirewalldChecks {
     let found = now.isEmpty ? closed(in: permanentZones) : now
     guard !found.isEmpty else { return nil }
     let command = "firewall-cmd --zone=\(names[0]) \(found.map { "--add-port=\($0)" }.joined(separator: " "))"
+    let when = now.isEmpty ? " at its next reload or start" : ""
+    let fix = now.isEmpty ? "\(command) --permanent" : "\(command) && \(command) --permanent"
     return .warning(
-      .firewall,
-      "firewalld closes \(found.joined(separator: ", ")) in the zone \(names[0])\(now.isEmpty ? " at its next reload or start" : "")",
-      why: why, fix: (now.isEmpty ? "" : "\(command) && ") + "\(command) --permanent")
+      .firewall, "firewalld closes \(found.joined(separator: ", ")) in the zone \(names[0])\(when)", why: why, fix: fix)
   }
 
   private func zone(of address: IPAddress) -> String {

@@ -15,8 +15,8 @@ enum HardeningChecks {
           .map { "\($0.subject): \($0.reason)" }.joined(separator: "; "),
         fix: "mesh-node cluster harden")
     let named = report.findings.filter { finding in
-      finding.effect == .remains
-        || finding.effect == .stops && report.hardened && !others.contains { $0.finding.hasPrefix(finding.subject + " ") }
+      if finding.effect == .remains { return true }
+      return finding.effect == .stops && report.hardened && !others.contains { $0.finding.hasPrefix(finding.subject + " ") }
     }
     return others + [state] + named.map { .warning(.rights, "\($0.subject): \($0.reason)", fix: $0.remedy) }
   }

@@ -24,7 +24,7 @@ enum NodeChecks {
     }
     let mask = capabilityMask(client)
     var results = [readiness(status), leader(status), version(status), mask.map(capabilities)].compactMap(\.self)
-    results += movingAddresses(status, capabilities: mask) + replacedProcesses(status) + ReplacedProgramCheck.results
+    results += gatewayVIPs(status, capabilities: mask) + replacedProcesses(status) + ReplacedProgramCheck.results
     results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results +=
       membership(others, hasQuorum: status.consensus.leader != nil) + versions(of: others, comparedTo: status.version)
@@ -83,17 +83,18 @@ enum NodeChecks {
     return line.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0, radix: 16) }
   }
 
-  private static func movingAddresses(_ status: NodeStatus, capabilities mask: UInt64?) -> [CheckResult] {
+  private static func gatewayVIPs(_ status: NodeStatus, capabilities mask: UInt64?) -> [CheckResult] {
     (status.movingAddresses ?? []).compactMap { holding in
       if let own = holding.obstacles.first(where: { $0.hasPrefix("\(status.node): ") }) {
         let needed = netAdminCapability | netRawCapability
         let lacksRights = status.problems?.contains { $0.code == .missingPrivileges } ?? own.contains("CAP_NET")
         let grant = mask.map { $0 & needed == needed } == true ? "" : "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW and "
+        let fix =
+          lacksRights
+          ? "run it as the package does, with \(grant)AF_PACKET among RestrictAddressFamilies" : "see: mesh-node status"
         return .warning(
           lacksRights ? .rights : .node, "\(holding.address) cannot move to \(own)",
-          why: "this node does not stand in for its holder",
-          fix: lacksRights
-            ? "run it as the package does, with \(grant)AF_PACKET among RestrictAddressFamilies" : "see: mesh-node status")
+          why: "this node does not stand in for its holder", fix: fix)
       }
       // A problem with the VIP is already reported in the node's notes.
       guard holding.holder != nil, holding.problem == nil else { return nil }
@@ -151,10 +152,11 @@ enum NodeChecks {
 
   private static func membership(_ members: [MemberInfo], hasQuorum: Bool) -> [CheckResult] {
     members.filter { $0.state != "alive" && $0.state != MemberInfo.unseen && $0.health?.refusal == nil }.map { member in
-      CheckResult.warning(
+      let forgetting = hasQuorum ? "; when it is gone for good: mesh-node node forget \(member.name)" : ""
+      return CheckResult.warning(
         .peers, "the state of \(member.name) is '\(member.shownState)'",
         why: member.state == "left" ? "its workloads get no requests" : "its workloads are called only when no others are left",
-        fix: "run mesh-node check there" + (hasQuorum ? "; when it is gone for good: mesh-node node forget \(member.name)" : "")
+        fix: "run mesh-node check there\(forgetting)"
       ).coded(.nodeDown)
     }
   }

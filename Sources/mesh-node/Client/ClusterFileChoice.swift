@@ -40,7 +40,7 @@ final class ClusterFileChoice: Sendable {
     switch choice {
     case .only: break
     case .local: Terminal.errorLine("note: using \(local); for this host's installed node, add --config \(installed)")
-    case .installed where command.fitsEitherCluster || DemoFiles.isDemos(local) && !mayMeanDemo:
+    case .installed where command.fitsEitherCluster || (DemoFiles.isDemos(local) && !mayMeanDemo):
       Terminal.errorLine("note: using \(installed), because no node of \(local) runs")
     case .installed:
       // A command that cleans up after a finished demo must not fall back to the installed cluster.

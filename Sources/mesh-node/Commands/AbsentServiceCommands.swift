@@ -6,7 +6,9 @@ extension Command {
     let operands = arguments.operands
     if operands == ["absent"] {
       let namespace = arguments.namespaceFilter
-      let absent = try AdminClient(arguments).call(AdminAPI.absentServices).filter { namespace ?? $0.namespace == $0.namespace }
+      let absent = try AdminClient(arguments).call(AdminAPI.absentServices).filter {
+        namespace == nil || $0.namespace == namespace
+      }
       try show(absent, as: arguments.format) { absent in
         if absent.isEmpty { return ["no name is without workloads"] }
         var table = Table("SERVICE", "NAMESPACE", "ADDRESS")

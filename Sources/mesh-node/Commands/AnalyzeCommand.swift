@@ -92,7 +92,7 @@ private struct AnalysisLine: Encodable {
 
   /// `Warning [IST0132] (VirtualService default/reviews routes.yaml:7) text`
   var text: String {
-    let place = file.isEmpty ? "" : line > 0 ? " \(file):\(line)" : " \(file)"
+    let place = if file.isEmpty { "" } else if line > 0 { " \(file):\(line)" } else { " \(file)" }
     let subject = object + place
     let head = Terminal.state(level, shownAs: level.prefix(1).uppercased() + level.dropFirst())
     return "\(head) [\(code)]" + (subject.isEmpty ? "" : " (\(Terminal.clean(subject)))") + " \(Terminal.clean(message))"

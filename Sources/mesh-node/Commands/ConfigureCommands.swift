@@ -228,7 +228,13 @@ func findingLines(_ findings: [FindingInfo], isStyled: Bool = true) -> [String] 
   }
   return sorted.map { _, finding in
     let place =
-      finding.line > 0 ? "\(finding.file):\(finding.line):\(finding.column): " : finding.file.isEmpty ? "" : "\(finding.file): "
+      if finding.line > 0 {
+        "\(finding.file):\(finding.line):\(finding.column): "
+      } else if finding.file.isEmpty {
+        ""
+      } else {
+        "\(finding.file): "
+      }
     let field = finding.field.isEmpty ? "" : "\(finding.field): "
     let hint = finding.hint.map { " (\($0))" } ?? ""
     let head = "\(isStyled ? Terminal.state(finding.level) : finding.level) [\(finding.code)]"

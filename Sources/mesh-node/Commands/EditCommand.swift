@@ -76,7 +76,8 @@ struct ObjectDraft {
   ]
 
   var text: String {
-    (Self.head + (wasRefused ? [""] + reasons : [])).map { $0.isEmpty ? "#\n" : "# \($0)\n" }.joined() + body
+    let comments = wasRefused ? Self.head + [""] + reasons : Self.head
+    return comments.map { $0.isEmpty ? "#\n" : "# \($0)\n" }.joined() + body
   }
 
   /// Accepts the text saved in the editor; false if it is unchanged.

@@ -70,7 +70,7 @@ private struct GatewayCommand {
 
   func list() throws -> ExitStatus {
     let namespace = arguments.namespaceFilter
-    try show(client.call(AdminAPI.gateways).filter { namespace ?? $0.namespace == $0.namespace }, as: format) { gateways in
+    try show(client.call(AdminAPI.gateways).filter { namespace == nil || $0.namespace == namespace }, as: format) { gateways in
       var table = Table("GATEWAY", "NAMESPACE", "NODE", "ADDRESSES", "HEALTH", "LABELS", states: [4])
       for gateway in gateways {
         table.row(
@@ -143,8 +143,9 @@ private struct GatewayCommand {
       }
       return port
     }
+    let namespace = arguments.value("namespace") ?? (served == nil ? nil : "default")
     return GatewayDefinition(
-      name: name, namespace: arguments.value("namespace") ?? (served == nil ? nil : "default"),
+      name: name, namespace: namespace,
       serviceAccount: arguments.value("service-account") ?? asked?.serviceAccount, labels: labels,
       addresses: arguments.allValues("address"),
       ports: ports.isEmpty ? asked?.ports : ports)

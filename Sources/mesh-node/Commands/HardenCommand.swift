@@ -24,10 +24,11 @@ extension Command {
     if hardens, opens { throw UsageError("--yes hardens the cluster and --undo opens it; give one of them") }
     let client = try AdminClient(arguments)
     let format = try arguments.format
-    let route = hardens ? AdminAPI.harden : opens ? AdminAPI.undoHardening : AdminAPI.hardening
+    let route = if hardens { AdminAPI.harden } else if opens { AdminAPI.undoHardening } else { AdminAPI.hardening }
     let report = try client.call(route, timeout: .seconds(120))
     try show(report, as: format) { opens ? ["The cluster is not hardened."] : $0.lines }
-    return hardens || opens || report.missing.isEmpty && !report.stopsAnything ? .done : .found
+    if hardens || opens { return .done }
+    return report.missing.isEmpty && !report.stopsAnything ? .done : .found
   }
 }
 
@@ -35,12 +36,12 @@ extension HardeningReport {
   fileprivate var stopsAnything: Bool { findings.contains { $0.effect == .stops } }
 
   fileprivate var lines: [String] {
-    let sections = [
-      section("Open now, closed by hardening:", .closes), section(hardened ? "Refused:" : "Would stop working:", .stops),
-      section(hardened ? "Still open:" : "Stays open:", .remains),
+    let stopping = section(hardened ? "Refused:" : "Would stop working:", .stops)
+    let remaining = section(hardened ? "Still open:" : "Stays open:", .remains)
+    let unjudged: [String] =
       missing.isEmpty
-        ? [] : [Terminal.styled("Not judged:", .bold)] + missing.map { Terminal.clean("  \($0.name) \($0.problem)") },
-    ]
+      ? [] : [Terminal.styled("Not judged:", .bold)] + missing.map { Terminal.clean("  \($0.name) \($0.problem)") }
+    let sections = [section("Open now, closed by hardening:", .closes), stopping, remaining, unjudged]
     return sections.filter { !$0.isEmpty }.flatMap { $0 + [""] } + conclusion
   }
 
@@ -51,11 +52,13 @@ extension HardeningReport {
       return advice + ["The cluster is hardened." + (stopsAnything ? " To open it again: mesh-node cluster harden --undo" : "")]
     }
     let next =
-      !blockedBy.isEmpty
-      ? "It cannot be hardened without \(Terminal.clean(blockedBy.joined(separator: ", ")))."
-      : stopsAnything
-        ? "Follow the remedies first, or accept the loss: mesh-node cluster harden --yes"
-        : "Nothing that it runs now would stop. To harden it: mesh-node cluster harden --yes"
+      if !blockedBy.isEmpty {
+        "It cannot be hardened without \(Terminal.clean(blockedBy.joined(separator: ", ")))."
+      } else if stopsAnything {
+        "Follow the remedies first, or accept the loss: mesh-node cluster harden --yes"
+      } else {
+        "Nothing that it runs now would stop. To harden it: mesh-node cluster harden --yes"
+      }
     return advice + ["The cluster is not hardened. \(next)"]
   }
 

@@ -135,7 +135,10 @@ func roleLines(_ roles: [RoleInfo], withMoves: Bool) -> [String] {
   }
   let note = "this node knows no leader with a quorum, so these holders are only the last that it knows; see: mesh-node status"
   let isStale = roles.contains { $0.hasLeader == false }
-  return table.lines + (isStale ? [""] + Terminal.wrapped(note) : []) + (moves.isEmpty || !withMoves ? [] : [""] + moves.lines)
+  var lines = table.lines
+  if isStale { lines += [""] + Terminal.wrapped(note) }
+  if withMoves, !moves.isEmpty { lines += [""] + moves.lines }
+  return lines
 }
 
 func serviceLines(_ services: [ServiceInfo]) -> [String] {
@@ -148,10 +151,10 @@ func serviceLines(_ services: [ServiceInfo]) -> [String] {
       table.row(name, service.namespace, ports, service.address ?? "-", "-", "-", "-", "-", "no endpoints")
     }
     for (index, endpoint) in service.endpoints.enumerated() {
+      func ifFirst(_ cell: String) -> String { index == 0 ? cell : " " }
       table.row(
-        index == 0 ? name : " ", index == 0 ? service.namespace : " ", index == 0 ? ports : " ",
-        index == 0 ? service.address ?? "-" : " ", endpoint.workload, endpoint.version, endpoint.node, endpoint.address,
-        endpoint.health)
+        ifFirst(name), ifFirst(service.namespace), ifFirst(ports), ifFirst(service.address ?? "-"), endpoint.workload,
+        endpoint.version, endpoint.node, endpoint.address, endpoint.health)
     }
   }
   return table.isEmpty ? ["No services. Apply Kubernetes Service documents, or start one with: mesh-node run"] : table.lines
@@ -167,14 +170,16 @@ func workloadLines(_ workloads: [WorkloadInfo]) -> [String] {
   let reasons = workloads.compactMap { workload in
     workload.reason.map { Terminal.clean("\(workload.name) on \(workload.node): \($0)") }
   }
-  return table.isEmpty ? ["No workloads."] : table.lines + (reasons.isEmpty ? [] : [""] + reasons)
+  if table.isEmpty { return ["No workloads."] }
+  return reasons.isEmpty ? table.lines : table.lines + [""] + reasons
 }
 
 func statusLines(_ status: NodeStatus) -> [String] {
   let consensus = status.consensus
+  let readiness = status.ready ? Terminal.state("ready") : Terminal.styled("not ready", .red)
   var lines = [
     "\(Terminal.styled(status.node, .bold)) at \(status.address)\(status.secondAddress.map { " and " + $0 } ?? ""), cluster \(status.cluster), version \(status.version)",
-    "  ready        \(status.ready ? Terminal.state("ready") : Terminal.styled("not ready", .red)), up \(age(status.uptimeSeconds))",
+    "  ready        \(readiness), up \(age(status.uptimeSeconds))",
     "  consensus    \(consensus.shownState), term \(consensus.term), leader \(consensus.leader ?? "none"), commit \(consensus.commitIndex), "
       + "voters \(consensus.voters.joined(separator: " "))",
     "  revision     \(status.servedRevision) served, \(status.revision) known",
@@ -200,7 +205,7 @@ func statusLines(_ status: NodeStatus) -> [String] {
     }
     lines += [""] + links.lines
   }
-  lines += movingAddressLines(status.movingAddresses ?? [])
+  lines += gatewayVIPLines(status.movingAddresses ?? [])
   lines += lastingConnectionLines(status)
   lines += xdsClientLines(status.xdsClients ?? [])
   if !status.notEnforced.isEmpty {

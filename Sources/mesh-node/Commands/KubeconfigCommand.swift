@@ -79,9 +79,9 @@ private func manageKubeconfigs(_ arguments: Arguments, _ client: AdminClient) th
     try show(client.call(AdminAPI.kubeconfigs), as: arguments.format) { list in
       var table = Table("KUBECONFIG", "STATE", "USER", "ROLE", "NAMESPACES", "EXPIRES", "MADE AT", states: [1])
       for item in list.kubeconfigs {
-        table.row(
-          item.id, item.state, item.user, item.role + (item.readsSecrets ? ",secrets" : ""),
-          item.namespaces.isEmpty ? "all" : item.namespaces.joined(separator: ","), item.expires ?? "never", item.node)
+        let role = item.role + (item.readsSecrets ? ",secrets" : "")
+        let namespaces = item.namespaces.isEmpty ? "all" : item.namespaces.joined(separator: ",")
+        table.row(item.id, item.state, item.user, role, namespaces, item.expires ?? "never", item.node)
       }
       let teams =
         list.teamNamespaces.isEmpty ? [] : ["", "Namespaces of teams: \(list.teamNamespaces.joined(separator: ", "))"]
@@ -138,7 +138,8 @@ private struct Kubeconfig {
     request.needsRecord = arguments.flag("record")
     self.request = request
     access = try client.call(AdminAPI.kubernetesAccess, request, timeout: .seconds(60))
-    guard namespaces.isEmpty && !arguments.flag("record") || access.id != nil else {
+    let needsRecord = !namespaces.isEmpty || arguments.flag("record")
+    guard !needsRecord || access.id != nil else {
       throw CommandFailure("\(client.node) runs a version that knows neither teams nor records; upgrade all nodes first")
     }
     if let warning = access.warning { Terminal.errorLine("warning: \(warning)") }

@@ -65,9 +65,9 @@ private func voterMargin(of members: [MemberInfo]) -> String? {
   let margin = votes.count
   let couldHaveMore = votes.spares.count - votes.down.count >= 2
   guard margin >= 0, members.count > 1, Terminal.isInteractive || couldHaveMore else { return nil }
-  return
-    "\(voters.count) of \(members.count) nodes vote; \(margin == 0 ? "no running voter" : "\(margin) of the running voters") may fail "
-    + "without stopping changes\(couldHaveMore ? "; for more, raise \"voters\" in the cluster file" : "")"
+  let dispensable = margin == 0 ? "no running voter" : "\(margin) of the running voters"
+  let advice = couldHaveMore ? "; for more, raise \"voters\" in the cluster file" : ""
+  return "\(voters.count) of \(members.count) nodes vote; \(dispensable) may fail without stopping changes\(advice)"
 }
 
 func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
@@ -76,9 +76,9 @@ func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
   table.gap = 2
   for member in members {
     func ifSeen(_ text: String) -> String { member.state == MemberInfo.unseen ? "" : text }
+    let name = member.isLocal ? member.name + "*" : member.name
     let cells: [String] = [
-      member.isLocal ? member.name + "*" : member.name,
-      [member.address, member.secondAddress].compactMap(\.self).joined(separator: ","), member.shownState,
+      name, [member.address, member.secondAddress].compactMap(\.self).joined(separator: ","), member.shownState,
       ifSeen(age(member.since)), member.allow == nil ? member.consensus : "worker", member.roles.joined(separator: ","),
       ifSeen("\(member.workloads)"), member.revision.map { "\($0)" } ?? "-", member.locality,
     ]

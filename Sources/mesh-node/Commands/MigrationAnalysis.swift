@@ -30,7 +30,9 @@ struct MigrationAnalysis {
     var bytes = 0
     for file in try paths.flatMap({ try $0 == "-" ? [$0] : ConfigSources.folder($0, true) }) {
       do {
-        let source = try ConfigSources.source(file == "-" ? "standard input" : file, reading: file == "-" ? "/dev/stdin" : file)
+        let name = file == "-" ? "standard input" : file
+        let path = file == "-" ? "/dev/stdin" : file
+        let source = try ConfigSources.source(name, reading: path)
         guard file.contains("kustomization") || source.bytes.firstRange(of: "apiVersion".utf8) != nil else { continue }
         sources.append(source)
         bytes += source.bytes.count

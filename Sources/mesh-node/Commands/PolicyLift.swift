@@ -15,7 +15,9 @@ struct PolicyLift {
     let isDryRun = arguments.flag("dry-run")
     let revision = try client.call(AdminAPI.status).revision
     let all = try client.objects("kind=AuthorizationPolicy,PeerAuthentication")
-    func isChosen(_ object: StoredObjectInfo) -> Bool { arguments.namespaceFilter ?? object.namespace == object.namespace }
+    func isChosen(_ object: StoredObjectInfo) -> Bool {
+      arguments.namespaceFilter == nil || object.namespace == arguments.namespaceFilter
+    }
     let obstacles = try client.call(AdminAPI.liftObstacles)
     var mayStillRefuse = false
     for object in all where isChosen(object) {

@@ -60,7 +60,7 @@ extension Command {
   ) { arguments in
     let verb = arguments.operands.first ?? "status"
     let names = Array(arguments.operands.dropFirst())
-    guard rollout.subcommand(in: [verb]) != nil, names.count == 1 || names.isEmpty && verb == "status" else {
+    guard rollout.subcommand(in: [verb]) != nil, names.count == 1 || (names.isEmpty && verb == "status") else {
       throw UsageError(
         "expected rollout start SERVICE --to VERSION, status [SERVICE], promote SERVICE, abort SERVICE or undo SERVICE")
     }

@@ -254,7 +254,7 @@ extension WorkloadRequest {
     var numbers = [port]
     for port in ports {
       let name = port.name ?? (self.protocol == "auto" ? "port" : self.protocol) + "-\(port.number)"
-      guard named[name] == nil, name != portName ?? self.protocol, !numbers.contains(port.number) else {
+      guard named[name] == nil, name != (portName ?? self.protocol), !numbers.contains(port.number) else {
         throw UsageError(
           "--port \(port.name.map { "\($0)=" } ?? "")\(port.number): each port and each name may be given only once")
       }

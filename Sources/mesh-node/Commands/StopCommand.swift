@@ -36,7 +36,7 @@ private struct StopCommand {
   init(_ given: Arguments) throws {
     var arguments = given
     if let name = given.operands.first {
-      guard given.operands.count == 1, given.value("node") ?? name == name else { throw UsageError("specify one node") }
+      guard given.operands.count == 1, (given.value("node") ?? name) == name else { throw UsageError("specify one node") }
       arguments.values["node"] = [name]
     }
     let file = try ClusterFile.load(arguments)

@@ -53,7 +53,10 @@ extension RequestLine {
   /// The time of day, UTC.
   var clock: String { String(time.dropFirst(11).prefix(12)) }
   var callerName: String { Self.short(caller) }
-  var target: String { service.isEmpty ? workload.isEmpty ? host : Self.short(workload) : Self.short(service) }
+  var target: String {
+    if !service.isEmpty { return Self.short(service) }
+    return workload.isEmpty ? host : Self.short(workload)
+  }
   var took: String {
     milliseconds < 10_000 ? "\((milliseconds * 10).rounded() / 10) ms" : "\((milliseconds / 100).rounded() / 10) s"
   }
@@ -73,10 +76,11 @@ extension RequestLine {
     var call = "\(callerName.isEmpty ? "-" : callerName) → \(target)"
     width = max(width, min(call.count, Self.alignedMax))
     call += String(repeating: " ", count: max(0, width - call.count))
+    let mirrorNote = detail == "mirror" ? "  (mirror)" : ""
     let rest =
       `protocol` == "tcp"
       ? "TCP \(detail), \(requestBytes) bytes there, \(responseBytes) back"
-      : "\(method) \(path)  \(id)\(detail == "mirror" ? "  (mirror)" : "")"
+      : "\(method) \(path)  \(id)\(mirrorNote)"
     let note = hasFailed && `protocol` != "tcp" && flags != "-" ? "  \(flags)" : ""
     return "\(clock)  \(hasFailed ? Terminal.styled(outcome, .red) : outcome)  \(took.rightAligned(to: 8))  "
       + Terminal.clean("\(call)  \(rest)\(note)")

@@ -100,7 +100,8 @@ struct TrialFollower {
     }
     report.trial = trial
     try show(report, as: follower.format) { _ in trial.outcomeLines }
-    return trial.revision != nil && trial.lagging ?? [] == [] ? .done : .failed
+    let isServedEverywhere = trial.revision != nil && (trial.lagging ?? []).isEmpty
+    return isServedEverywhere ? .done : .failed
   }
 
   /// Prints progress. With JSON or YAML output it goes to standard error, so that standard output has one value.

@@ -137,8 +137,9 @@ struct BookinfoOnRunningNodes {
   private var applicationUser: String? {
     let isOpenToAll = sequence(first: options.programs.bookinfo[...]) { path in path.lastIndex(of: "/").map { path[..<$0] } }
       .allSatisfy { path in
+        if path.isEmpty { return true }
         var status = stat()
-        return path.isEmpty || stat(String(path), &status) == 0 && status.st_mode & S_IXOTH != 0
+        return stat(String(path), &status) == 0 && status.st_mode & S_IXOTH != 0
       }
     return geteuid() == 0 && isOpenToAll && (try? HostUser("nobody")) != nil ? "nobody" : nil
   }

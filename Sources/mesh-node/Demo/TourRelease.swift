@@ -28,7 +28,7 @@ extension Tour {
     }
     func describe() -> String { (try? release { _ in true })?.headline ?? "" }
     let first = try eventually(
-      within: .seconds(60), "\(version) gets requests", { try release { $0.canary?.weight ?? 0 > 0 } }, describe: describe)
+      within: .seconds(60), "\(version) gets requests", { try release { ($0.canary?.weight ?? 0) > 0 } }, describe: describe)
     let began = ContinuousClock.now
     saw("mesh-node rollout start reviews --from v1 --to \(version): \(first.canary?.weight ?? 0) % of the requests go there")
     let last = try eventually(within: .seconds(120), "the release ends", { try release { !$0.isUnderWay } }, describe: describe)

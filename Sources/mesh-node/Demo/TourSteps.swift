@@ -44,7 +44,7 @@ extension Tour {
       }
     }
     for version in [ReviewsSeen.noStars, .blackStars, .redStars] {
-      try expect(seen[version] ?? 0 > 0, "\(version.rawValue) never answered: \(describe(seen))")
+      try expect((seen[version] ?? 0) > 0, "\(version.rawValue) never answered: \(describe(seen))")
     }
     saw("60 pages, all 200: \(describe(seen))")
   }
@@ -161,7 +161,7 @@ extension Tour {
     try restoreAll()
     let revision = try demo.client(victim)?.call(AdminAPI.status)
     try expect(
-      revision?.servedRevision ?? 0 >= report.revision,
+      (revision?.servedRevision ?? 0) >= report.revision,
       "\(victim) catches up with revision \(report.revision), but serves \(revision?.servedRevision ?? 0)")
     saw(
       "\(victim) came back with its data after \(oneDecimal((ContinuousClock.now - restarted).inSeconds)) s and serves revision \(revision?.servedRevision ?? 0)"

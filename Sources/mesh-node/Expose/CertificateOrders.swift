@@ -58,7 +58,8 @@ struct CertificateOrders {
     let all = try issuers()
     let named = arguments.value("issuer")
     let isAsked = named == "none" && !all.contains { $0.name == named }
-    guard isAsked || named == nil && (all.isEmpty || areExposed) else { return try issuer(among: all) }
+    let isImplied = named == nil && (all.isEmpty || areExposed)
+    guard isAsked || isImplied else { return try issuer(among: all) }
     guard try reports().isEmpty else {
       if isAsked { throw CommandFailure("the cluster orders these certificates; delete their Certificate objects first") }
       return try issuer(among: all)
@@ -91,7 +92,8 @@ struct CertificateOrders {
       throw CommandFailure("there is no issuer '\(name)' of type acme\(all.isEmpty ? "" : "; there is \(known)")")
     }
     let used = Set(try reports().map(\.issuer)).filter(all.contains)
-    if let only = used.count == 1 ? used.first : all.count == 1 ? all.first : nil { return only }
+    if used.count == 1, let only = used.first { return only }
+    if all.count == 1, let only = all.first { return only }
     throw CommandFailure(all.isEmpty ? Self.firstIssuer : "choose an issuer with --issuer: \(known)")
   }
 
@@ -119,7 +121,8 @@ struct CertificateOrders {
       for report in reports where shown.updateValue(report.summary, forKey: report.name) != report.summary {
         Terminal.errorLine(Terminal.clean("\(report.names.joined(separator: ", ")): \(report.summary)"))
       }
-      let isSettled = reports.count == names.count && reports.allSatisfy { $0.ready || $0.problem != nil && $0.progress == nil }
+      let isSettled =
+        reports.count == names.count && reports.allSatisfy { $0.ready || ($0.problem != nil && $0.progress == nil) }
       if isSettled { return reports }
       guard ContinuousClock.now < deadline else {
         throw CommandFailure("no certificate yet; the order goes on, see: mesh-node cert list --acme")

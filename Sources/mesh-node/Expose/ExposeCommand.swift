@@ -72,7 +72,8 @@ private struct ExposeCommand {
     }
     let served = Set(try arguments.operands.dropFirst().map { try ExposeOperands.host($0) }).sorted()
     let second = Set(try arguments.allValues("redirect-from").map { try ExposeOperands.host($0) }).sorted()
-    guard second.isEmpty || served.count == 1 && !second.contains(served[0]) && !served[0].hasPrefix("*") else {
+    let hasRedirectTarget = served.count == 1 && !second.contains(served[0]) && !served[0].hasPrefix("*")
+    guard second.isEmpty || hasRedirectTarget else {
       throw UsageError("--redirect-from needs one other host to redirect to, and no wildcard")
     }
     try CertificateOrders.validate(arguments)

@@ -14,7 +14,7 @@ struct ExposedHostsCommand {
     let client = try AdminClient(arguments)
     let reports = try client.call(AdminAPI.orderedCertificates)
     let hosts = try ExposureState(asking: client).hosts.filter {
-      arguments.namespaceFilter ?? $0.namespace == $0.namespace
+      arguments.namespaceFilter == nil || $0.namespace == arguments.namespaceFilter
     }
     try show(hosts, as: try arguments.format) { hosts in
       var table = Table("HOST", "NAMESPACE", "TARGET", "CERTIFICATE", "OPTIONS")

@@ -44,7 +44,7 @@ private struct KeepCertificateCommand {
       throw UsageError("specify a host and a directory: mesh-node cert keep mail.example --directory /etc/postfix/tls")
     }
     try CertificateOrders.validate(arguments)
-    guard !arguments.flag("install") || geteuid() == 0 && Systemctl.isRunning else {
+    guard !arguments.flag("install") || (geteuid() == 0 && Systemctl.isRunning) else {
       throw CommandFailure("--install needs root and systemd; without them, run this with --once from cron")
     }
     hosts = try arguments.operands.map { try ExposeOperands.host($0) }

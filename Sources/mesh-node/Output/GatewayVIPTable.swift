@@ -1,7 +1,7 @@
 import MeshObjects
 
 /// The gateway VIPs in `status`, with the reasons why nodes cannot hold them.
-func movingAddressLines(_ holdings: [VIPOwnership]) -> [String] {
+func gatewayVIPLines(_ holdings: [VIPOwnership]) -> [String] {
   if holdings.isEmpty { return [] }
   var table = Table("MOVING ADDRESS", "HOLDER", "STANDBY", "GATEWAYS")
   for holding in holdings {

@@ -26,7 +26,7 @@ func lastingConnectionLines(_ status: NodeStatus) -> [String] {
   if let count = status.leftoverConnections, count > 0 {
     lines += ["", "Detached applications still have \(count) \(count == 1 ? "connection" : "connections") through this node."]
   }
-  let hasConnections = status.leftoverConnections ?? 0 > 0 || status.replacedProcesses?.isEmpty == false
+  let hasConnections = (status.leftoverConnections ?? 0) > 0 || status.replacedProcesses?.isEmpty == false
   if hasConnections, let units = status.unitsToRestart, !units.isEmpty {
     lines.append("These detached units may keep connections until they are restarted: \(units.joined(separator: ", ")).")
   }

@@ -114,11 +114,11 @@ func siteLines(_ info: SitesInfo) -> [String] {
       site.via.isEmpty ? "-" : site.via.joined(separator: ","))
     for service in site.imports { services.row(service.name, site.name, "\(service.healthy)/\(service.workloads)") }
   }
+  let borderList = borders.isEmpty ? "none" : borders.joined(separator: ", ")
+  let siteLines = sites.isEmpty ? ["No other sites. Invite one with: mesh-node site invite NAME"] : sites.lines
   let parts: [[String]] = [
-    [
-      "This site is \(info.site), trust domain \(info.trustDomain). Borders: \(borders.isEmpty ? "none" : borders.joined(separator: ", "))"
-    ],
-    sites.isEmpty ? ["No other sites. Invite one with: mesh-node site invite NAME"] : sites.lines,
+    ["This site is \(info.site), trust domain \(info.trustDomain). Borders: \(borderList)"],
+    siteLines,
     services.isEmpty ? [] : services.lines,
     info.problems.map { "warning: \(Terminal.clean($0))" },
   ]

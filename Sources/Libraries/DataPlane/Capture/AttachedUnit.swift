@@ -62,7 +62,8 @@ public struct AttachedUnit: Hashable, Sendable {
 
   /// Whether `other` is this unit, or an instance of it if it is a template.
   public func covers(_ other: some StringProtocol) -> Bool {
-    unit == other || kind == .service && isTemplate && other.hasPrefix(name) && other.hasSuffix(Self.suffix)
+    if unit == other { return true }
+    return kind == .service && isTemplate && other.hasPrefix(name) && other.hasSuffix(Self.suffix)
   }
 
   /// Whether a cgroup path belongs to this unit, in any slice. Units of a user's systemd instance never match.
@@ -174,8 +175,15 @@ public struct AttachedUnit: Hashable, Sendable {
 
   /// The slices from the outermost down to the unit's own. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
   private func slices(below parent: String) -> [String] {
+    func escaped(_ character: Character) -> String {
+      switch character {
+      case "-": #"\x2d"#
+      case "@": #"\x40"#
+      default: String(character)
+      }
+    }
     let stem = service.dropLast(Self.suffix.count + (isTemplate ? 1 : 0))
-    let own = "mesh_" + stem.map { $0 == "-" ? #"\x2d"# : $0 == "@" ? #"\x40"# : String($0) }.joined()
+    let own = "mesh_" + stem.map(escaped).joined()
     var parts = parent.dropLast(Self.sliceSuffix.count).split(separator: "-").map(String.init)
     if parts.last != own { parts.append(own) }
     return parts.indices.map { parts[...$0].joined(separator: "-") + Self.sliceSuffix }

@@ -7,6 +7,7 @@ public struct DockerVersion: Sendable, CustomStringConvertible {
   /// Whether this version loses its `host-gateway` address on a reload, until it is restarted (moby 52057).
   public var isSpoiledByReload: Bool {
     let numbers = description.split(separator: ".").prefix(2).compactMap { Int($0.prefix(while: \.isNumber)) }
-    return numbers.count == 2 && (numbers[0] == 28 || numbers[0] == 29 && numbers[1] <= 2)
+    guard numbers.count == 2 else { return false }
+    return numbers[0] == 28 || (numbers[0] == 29 && numbers[1] <= 2)
   }
 }

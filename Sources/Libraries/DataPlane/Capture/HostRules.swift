@@ -35,7 +35,9 @@ public struct CapturedWorkload: Hashable, Sendable {
 
   var strict: [InboundScope] {
     let owned = group.flatMap {
-      InboundScope(listenersOf: $0, only: isStrict ? nil : exceptions, except: isStrict ? exceptions : [], settings.exclusions)
+      isStrict
+        ? InboundScope(listenersOf: $0, only: nil, except: exceptions, settings.exclusions)
+        : InboundScope(listenersOf: $0, only: exceptions, except: [], settings.exclusions)
     }
     return scopes(declared: settings.inboundPorts.filter { isStrict != exceptions.contains($0) }, owned)
   }
@@ -88,14 +90,16 @@ public struct HostRules: Sendable {
     let inbound = InboundRules(
       workloads.flatMap(\.inbound), refusing: workloads.flatMap(\.strict), v4: Self.inboundPort, v6: Self.inboundPort)
     let replies = callsApplications ? ClientAddressRules.replies : []
+    let restoredReplies = callsApplications ? ClientAddressRules.restoredReplies : []
+    let sources = callsApplications ? ClientAddressRules.sources : []
+    let outbound = workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]
+    let untagging = workloads.isEmpty ? [] : [HoldRules.untagDirect]
     let hooked = [
-      Chain(
-        "outbound", .redirect,
-        workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports", RedirectProbe.rule]),
-      inbound.prerouting(after: callsApplications ? ClientAddressRules.restoredReplies : []),
+      Chain("outbound", .redirect, outbound),
+      inbound.prerouting(after: restoredReplies),
       inboundRefusals,
-      Chain("keep_source", .beforeMasquerade, callsApplications ? ClientAddressRules.sources : []),
-      Chain("replies", .reroute, inbound.output + replies + (workloads.isEmpty ? [] : [HoldRules.untagDirect])),
+      Chain("keep_source", .beforeMasquerade, sources),
+      Chain("replies", .reroute, inbound.output + replies + untagging),
     ]
     let table = PacketTable(
       name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked,

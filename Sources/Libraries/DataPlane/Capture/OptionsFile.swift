@@ -28,7 +28,8 @@ public struct OptionsFile: Sendable {
     var isEscaped = false
     var inner = String.UnicodeScalarView()
     for scalar in line.drop(while: { $0 != "=" }).dropFirst().unicodeScalars {
-      if isEscaped || scalar != "\\" && scalar != "\"" { inner.append(scalar) }
+      let isQuoting = scalar == "\\" || scalar == "\""
+      if isEscaped || !isQuoting { inner.append(scalar) }
       isEscaped = !isEscaped && scalar == "\\"
     }
     for scalar in inner {

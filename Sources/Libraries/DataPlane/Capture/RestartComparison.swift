@@ -44,5 +44,8 @@ public struct RestartComparison: Sendable {
 
 extension IPAddress {
   /// Whether a socket that listens at this address takes connections to the other one.
-  func accepts(at other: IPAddress) -> Bool { self == other || isUnspecified && (isV6 || !other.isV6) }
+  func accepts(at other: IPAddress) -> Bool {
+    let coversFamily = isV6 || !other.isV6
+    return self == other || (isUnspecified && coversFamily)
+  }
 }

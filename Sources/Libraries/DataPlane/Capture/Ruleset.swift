@@ -116,7 +116,8 @@ enum Rule {
   /// Matches connections to a listener of this host; nil for a Unix socket.
   static func match(listener: SocketAddress) -> String? {
     guard let address = listener.ip, let port = listener.port else { return nil }
-    let destination = address.isUnspecified ? "fib daddr type local" : "\(address.isV6 ? "ip6" : "ip") daddr \(address)"
+    let family = address.isV6 ? "ip6" : "ip"
+    let destination = address.isUnspecified ? "fib daddr type local" : "\(family) daddr \(address)"
     return "\(destination) tcp dport \(port)"
   }
 

@@ -110,10 +110,13 @@ public struct UnitFacts: Sendable {
       if isOnHost, options.contains("--cgroups=split") || options.contains("--cgroups=disabled") { continue }
       let inspect = "\(engine.prefix { $0 != "-" }) inspect -f"
       let instead =
-        isOnHost
-        ? "run --capture host --cgroup PATH, with the path in /proc/$(\(inspect) '{{.State.Pid}}' CONTAINER)/cgroup"
-        : engine == "nerdctl"
-          ? "attach --pid $(\(inspect) '{{.State.Pid}}' CONTAINER) --service NAME --port PORT" : "attach --container NAME"
+        if isOnHost {
+          "run --capture host --cgroup PATH, with the path in /proc/$(\(inspect) '{{.State.Pid}}' CONTAINER)/cgroup"
+        } else if engine == "nerdctl" {
+          "attach --pid $(\(inspect) '{{.State.Pid}}' CONTAINER) --service NAME --port PORT"
+        } else {
+          "attach --container NAME"
+        }
       return "\(service) starts a container, which runs outside the unit; capture the container: mesh-node \(instead)"
     }
     return nil

@@ -24,7 +24,10 @@ public struct UnitFilters: Sendable {
   public var warnings: [String] {
     var warnings: [String] = []
     if let setting = place(of: "IPAddressDeny") {
-      let reachesServices = AddressBlock.virtual.allSatisfy { !denies($0.address) || $0.address.count == 16 && !usesIPv6 }
+      let reachesServices = AddressBlock.virtual.allSatisfy { block in
+        let isUnusedIPv6 = block.address.count == 16 && !usesIPv6
+        return isUnusedIPv6 || !denies(block.address)
+      }
       let advice = "forbids calls to the names of services; for those, add IPAddressAllow=\(Self.virtualBlocks), after which it"
       warnings.append("\(setting) \(reachesServices ? "" : "\(advice) ")\(Self.lostAddressLimit)")
     }
@@ -51,9 +54,8 @@ public struct UnitFilters: Sendable {
   }
 
   private var addressObstacle: String? {
-    guard denies(Self.loopbackV4) || usesIPv6 && denies(Self.loopbackV6), let setting = place(of: "IPAddressDeny") else {
-      return nil
-    }
+    let deniesLoopback = denies(Self.loopbackV4) || (usesIPv6 && denies(Self.loopbackV6))
+    guard deniesLoopback, let setting = place(of: "IPAddressDeny") else { return nil }
     return refusal(
       setting, remedy: "add IPAddressAllow=localhost \(Self.virtualBlocks) to \(units[0]["Id"])", Self.lostAddressLimit)
   }

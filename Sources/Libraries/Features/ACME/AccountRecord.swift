@@ -14,7 +14,7 @@ public struct AccountRecord: Hashable, Sendable {
 
   /// False if the issuer's settings have changed, or if a Certificate has changed since registration failed.
   public func isCurrent(for wanted: String, certificateVersion latest: UInt64) -> Bool {
-    wanted == request && (url != nil || latest <= certificateVersion ?? .max)
+    wanted == request && (url != nil || latest <= (certificateVersion ?? .max))
   }
 
   /// When to register; nil when the account is there.

@@ -120,7 +120,7 @@ public struct DNSReply: Hashable, Sendable {
   }
 
   public func values(_ type: DNSRequest.RecordType, of name: String? = nil) -> [String] {
-    records.filter { $0.type == type && $0.name == name ?? $0.name }.map(\.value)
+    records.filter { $0.type == type && (name == nil || $0.name == name) }.map(\.value)
   }
 
   /// Whether the response is definitive: NOERROR or NXDOMAIN.

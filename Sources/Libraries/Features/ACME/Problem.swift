@@ -33,7 +33,9 @@ public struct ACMEProblem: Error, Hashable, Sendable {
   /// Whether to retry the step shortly. One of the CA's replicas may not know a new order yet.
   func mayPass(ofPlacedOrder isPlaced: Bool) -> Bool {
     if let retryAfter, retryAfter > ACMELimits.shortRetryMax { return false }
-    return isTransient || status == 429 && retryAfter != nil || isPlaced && (status == 404 || status == 429)
+    let isToldToWait = status == 429 && retryAfter != nil
+    let mayBeUnknownToReplica = isPlaced && (status == 404 || status == 429)
+    return isTransient || isToldToWait || mayBeUnknownToReplica
   }
 
   /// Whether the CA is working and has rejected the request.

@@ -82,7 +82,7 @@ final class NodeConnections {
       let seconds = Int64(clamping: driver.surroundings.wallMilliseconds() / 1000)
       let identity: SPIFFEID? = try? driver.plan.trust.verifyNode(
         chain: wire.session?.peerChain ?? [], at: seconds, as: role == .server ? .client : .server)
-      guard let node = identity?.node, node == expected ?? node else { return wire.close("no node of this site") }
+      guard let node = identity?.node, expected == nil || node == expected else { return wire.close("no node of this site") }
       wires[ObjectIdentifier(wire)] = (wire, node)
     }
     lanes.append(lane)

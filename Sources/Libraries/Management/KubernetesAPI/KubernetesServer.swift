@@ -24,20 +24,20 @@ public struct KubernetesServer: Sendable {
     let cluster: ClusterRuntime
     let configuration: ConfigurationClient
     let snapshots: SnapshotPublisher
-    let movingAddresses: GatewayVIPs
+    let gatewayVIPs: GatewayVIPs
     let domain: String
     let clock: WallClock
     let audit: Audit
 
     public init(
       cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher,
-      movingAddresses: GatewayVIPs,
+      movingAddresses gatewayVIPs: GatewayVIPs,
       domain: String, clock: WallClock, audit: @escaping Audit
     ) {
       self.cluster = cluster
       self.configuration = configuration
       self.snapshots = snapshots
-      self.movingAddresses = movingAddresses
+      self.gatewayVIPs = gatewayVIPs
       self.domain = domain
       self.clock = clock
       self.audit = audit
@@ -82,7 +82,8 @@ public struct KubernetesServer: Sendable {
       let warnings = try await catchUp(for: http, needsQuorum: known.needsQuorum(node.cluster.view.control.rights))
       var user = try self.user(of: credential)
       let control = node.cluster.view.control
-      if user.isTeam || user.role == .canary && control.rights.isHardened { user.meshNamespaces = control.meshNamespaces }
+      let isConfined = user.isTeam || (user.role == .canary && control.rights.isHardened)
+      if isConfined { user.meshNamespaces = control.meshNamespaces }
       let catalog = await store.catalog()
       guard let request = try ResourceRequest(http, in: catalog) else {
         return channel.respond(try Self.document(at: http, catalog))
@@ -119,7 +120,8 @@ public struct KubernetesServer: Sendable {
       do { try await node.catchUp() } catch { throw StatusError.unconfirmed(at: node.cluster.local.name) }
       return []
     }
-    let isRead = http.method == "GET" || http.path.hasSuffix("reviews") && http.path.contains(".k8s.io/v1/selfsubject")
+    let isSelfReview = http.path.hasSuffix("reviews") && http.path.contains(".k8s.io/v1/selfsubject")
+    let isRead = http.method == "GET" || isSelfReview
     let version = isRead ? try ResourceRequest.Query(http.query)["resourceVersion"].map(ResourceVersion.init(parsing:)) : nil
     let known = node.cluster.view.control.storeRevision
     if let version, version.index <= known, known != .zero { return [] }

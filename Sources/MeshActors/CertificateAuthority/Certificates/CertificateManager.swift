@@ -234,7 +234,7 @@ public actor CertificateManager {
     // Keep the trust bundle saved by an earlier run until the Raft log has caught up with it.
     let version: UInt64 = cluster.view.control.trust.version.number
     let hasNewName: Bool = cluster.workloadDomains.all.count > trust.aliases.count + 1
-    if version > trust.version || version == trust.version && hasNewName { await renewTrust() }
+    if version > trust.version || (version == trust.version && hasNewName) { await renewTrust() }
   }
 
   private func isOfFormerDomain(_ identity: WorkloadIdentity) -> Bool {
@@ -354,7 +354,8 @@ public actor CertificateManager {
     // A certificate that this node has signed itself is replaced by one from the holder of the role.
     if isSelfIssued, !source.standsIn { await once(Self.nodeName) { await self.renewNode() } }
     for key in wanted.keys.sorted() where denial(of: key) == nil {
-      let isReplaced = workloads[key].map(isOfFormerDomain) == true || selfSigned.contains(key) && !source.isUnanswered
+      let canReplaceSelfSigned = selfSigned.contains(key) && !source.isUnanswered
+      let isReplaced = workloads[key].map(isOfFormerDomain) == true || canReplaceSelfSigned
       guard isReplaced || isDue("\(key)", workloads[key]?.chain ?? [], at: now) else {
         // A stored certificate becomes good again when its CA is back in the bundle.
         if !selfSigned.contains(key) { troubles.end("\(key)") }
@@ -362,7 +363,7 @@ public actor CertificateManager {
       }
       await once("\(key)") { await self.renewWorkload(key) }
     }
-    guard isDue(Self.nodeName, node.chain, at: now) || node.hasLapsed && source.standsIn else { return }
+    guard isDue(Self.nodeName, node.chain, at: now) || (node.hasLapsed && source.standsIn) else { return }
     await once(Self.nodeName) { await self.renewNode(byItself: source.standsIn) }
   }
 
@@ -399,9 +400,9 @@ public actor CertificateManager {
     if workloads[key] == nil { load(key) }
     guard var identity = workloads[key], let workload = wanted[key] else { return }
     do {
-      guard let row = await cluster.signedEntry(namespace: workload.namespace, name: workload.name) else { return }
+      guard let entry = await cluster.signedEntry(namespace: workload.namespace, name: workload.name) else { return }
       let byItself = source.standsIn
-      let chain = try await byItself ? source.sign(identity.key, of: key) : source.request(for: identity.key, shownBy: row)
+      let chain = try await byItself ? source.sign(identity.key, of: key) : source.request(for: identity.key, shownBy: entry)
       try identity.renew(verified(chain))
       // The account may have been withdrawn meanwhile.
       guard wanted[key] != nil else { return }

@@ -80,10 +80,10 @@ final class CertificateSource: Sendable {
     return try await ask { try await $0.issueNodeCertificate(request: request) }
   }
 
-  /// - Parameter row: the signed registry row of a workload with that key's account.
-  func request(for key: PrivateKey, shownBy row: [UInt8]) async throws -> [Certificate] {
+  /// - Parameter entry: the signed registry entry of a workload with that key's account.
+  func request(for key: PrivateKey, shownBy entry: [UInt8]) async throws -> [Certificate] {
     let request = try CertificateSigningRequest.make(key: key).der
-    return try await ask { try await $0.issueWorkloadCertificate(request: request, row: row) }
+    return try await ask { try await $0.issueWorkloadCertificate(request: request, row: entry) }
   }
 
   private func ask(_ call: @Sendable (CertificateAuthorityActor) async throws -> IssuedCertificate) async throws

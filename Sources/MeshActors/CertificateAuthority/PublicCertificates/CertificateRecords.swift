@@ -123,8 +123,12 @@ public struct CertificateRecords: Sendable {
   /// The challenges that gateways can answer. CAs call ports 80 and 443; without those, a router may forward to other ports.
   private func gatewayKinds(for certificate: CertificatePlan.Certificate) -> [ChallengeKind] {
     let ports: CertificatePlan.Ports = plan.ports(for: certificate)
-    let usual: [ChallengeKind] = (ports.plain.contains(80) ? [.http] : []) + (ports.secure.contains(443) ? [.tls] : [])
-    let others: [ChallengeKind] = (ports.plain.isEmpty ? [] : [.http]) + (ports.secure.isEmpty ? [] : [.tls])
+    var usual: [ChallengeKind] = []
+    if ports.plain.contains(80) { usual.append(.http) }
+    if ports.secure.contains(443) { usual.append(.tls) }
+    var others: [ChallengeKind] = []
+    if !ports.plain.isEmpty { others.append(.http) }
+    if !ports.secure.isEmpty { others.append(.tls) }
     return usual.isEmpty ? others : usual
   }
 
@@ -168,6 +172,7 @@ extension CertificatePlan.Certificate {
 
 extension ClusterView {
   package func gatewayNodes(for certificate: CertificatePlan.Certificate) -> [NodeName] {
-    Set(gateways.filter { certificate.gatewayNamespace ?? $0.namespace == $0.namespace }.map(\.node)).sorted()
+    let namespace = certificate.gatewayNamespace
+    return Set(gateways.filter { namespace == nil || $0.namespace == namespace }.map(\.node)).sorted()
   }
 }

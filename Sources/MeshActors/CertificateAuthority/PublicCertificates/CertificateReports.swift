@@ -68,7 +68,7 @@ public struct CertificateReports: Sendable {
     let stored = ledger.issuances[key] ?? Issuance()
     let issuance = stored.request == goal.request ? stored : Issuance()
     let version = ledger.version(of: certificate.secret)
-    if let held = issuance.held, issuance.secretVersion ?? version == version {
+    if let held = issuance.held, issuance.secretVersion == nil || issuance.secretVersion == version {
       report.notBefore = held.notBefore
       report.notAfter = held.notAfter
       report.renewalTime = issuance.renewalTime(goal.renewal)
@@ -76,7 +76,7 @@ public struct CertificateReports: Sendable {
     }
     report.failures = issuance.failures
     report.problem = issuance.problem
-    guard issuance.order != nil || report.renewalTime ?? 0 <= now else { return report }
+    guard issuance.order != nil || (report.renewalTime ?? 0) <= now else { return report }
     if let reason = standstill ?? ledger.hindrance(to: certificate, in: view) {
       // A pending account registration is not reported as a problem, since it takes only moments.
       let account = ledger.plan.issuers[certificate.issuer].map(ledger.currentRegistration)

@@ -75,7 +75,8 @@ package struct IssuedSecrets {
       let leaf = secret.certificateChain.flatMap({ try? Certificate.parse(pem: $0) })?.first, certificate.fits(leaf, key)
     else { return nil }
     let origin = meta.annotations[Self.mark]
-    guard origin == server || origin == nil && meta.annotations[Self.issuerName] == certificate.issuer.name else { return nil }
+    let namesSameIssuer = meta.annotations[Self.issuerName] == certificate.issuer.name
+    guard origin == server || (origin == nil && namesSameIssuer) else { return nil }
     let identifier = leaf.authorityKeyIdentifier.map { RenewalInformation.identifier(authorityKey: $0, serial: leaf.serial) }
     return Issuance.Held(notBefore: leaf.notBefore, notAfter: leaf.notAfter, identifier: origin == nil ? nil : identifier)
   }

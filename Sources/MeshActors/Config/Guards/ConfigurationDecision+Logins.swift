@@ -33,7 +33,7 @@ extension ConfigurationDecision {
       if reply.findings.contains(where: { $0.object == finding.object && $0.reason == finding.reason }) { return false }
       // A team learns nothing about the policies of others.
       let isVisible: Bool = namespaces.contains(key.namespace) || namespaces.isDisjoint(with: teams)
-      return written.contains(RecordKey(key)) || isVisible && !known.contains(finding)
+      return written.contains(RecordKey(key)) || (isVisible && !known.contains(finding))
     }
     return adding(found, to: change)
   }

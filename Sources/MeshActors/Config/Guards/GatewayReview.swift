@@ -54,10 +54,11 @@ struct GatewayReview {
           severity: .error, code: Finding.Code.widenedAccess, reason: "this would open \(gain.pages) to \(audience)\(lacking)",
           hint: "a hardened cluster permits that only if you delete \(login.owner) too, or first")
       }
+      let hint: String? =
+        unasked.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same guard"
       return Finding(
         severity: unasked.isEmpty ? .info : .warning, code: Finding.Code.widenedAccess,
-        reason: "this opens \(gain.pages) to \(audience)\(lacking)",
-        hint: unasked.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same guard")
+        reason: "this opens \(gain.pages) to \(audience)\(lacking)", hint: hint)
     }.removingRepeats().sorted { $0.severity > $1.severity }
     if findings.count > Self.gainsShownMax {
       let reason = "this opens further pages"

@@ -105,17 +105,21 @@ struct CanaryAdmission {
     let selector = selector(of: record.service)
     // Once the Service is deleted, all workloads of that name receive requests.
     let isImplied = decision.deletes.contains(RecordKey(record.service)) && !record.release.candidate.isEmpty
-    guard isImplied || !selector.isEmpty && selector != record.release.primary else { return }
+    let selectsUnpromoted = !selector.isEmpty && selector != record.release.primary
+    guard isImplied || selectsUnpromoted else { return }
     let (old, new) = record.release.names
+    let reason: String
+    let hint: String
+    if isImplied {
+      reason = "without it and \(record.service), every running version gets requests, \(old) and \(new) alike"
+      hint = "stop the version that should get none"
+    } else {
+      reason = "without it, all requests go by the selector of \(record.service), which was not promoted"
+      hint = "let the Service select \(record.release.phase == .succeeded ? new : old) again"
+    }
     findings.append(
       Finding(
-        severity: .warning, code: Finding.Code.schemaWarning, object: record.canary.description,
-        reason: isImplied
-          ? "without it and \(record.service), every running version gets requests, \(old) and \(new) alike"
-          : "without it, all requests go by the selector of \(record.service), which was not promoted",
-        hint: isImplied
-          ? "stop the version that should get none"
-          : "let the Service select \(record.release.phase == .succeeded ? new : old) again"))
+        severity: .warning, code: Finding.Code.schemaWarning, object: record.canary.description, reason: reason, hint: hint))
   }
 
   /// The Service's selector after the change.

@@ -105,7 +105,9 @@ public struct SelectorForecast: Sendable {
   public var bypasses: [String] {
     let all = routes.all
     let ofRoutes = "routes that name a subset bypass the release, and their requests are not analyzed: \(Self.list(all))"
-    return (all.isEmpty ? [] : [ofRoutes]) + (isExported ? [Self.otherSites] : [])
+    var notes: [String] = all.isEmpty ? [] : [ofRoutes]
+    if isExported { notes.append(Self.otherSites) }
+    return notes
   }
 
   static let otherSites: String =

@@ -37,8 +37,8 @@ struct SubsetRoutes: Sendable {
   private mutating func add(_ canonical: [UInt8]) {
     guard Self.mayName(service, in: canonical), let object = try? MeshObject.decode(canonical: canonical) else { return }
     func isService(_ host: String) -> Bool {
-      host == service.name && object.key.namespace == service.namespace
-        || host.hasPrefix("\(service.name).\(service.namespace).svc.")
+      let isShortName = host == service.name && object.key.namespace == service.namespace
+      return isShortName || host.hasPrefix("\(service.name).\(service.namespace).svc.")
     }
     switch object.spec {
     case .virtualService(let written):

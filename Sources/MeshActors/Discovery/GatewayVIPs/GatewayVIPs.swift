@@ -80,8 +80,8 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
   public func holdings(in view: ClusterView) -> [VIPOwnership] {
     let (entries, excess) = state.withLock { ($0.entries, $0.excess) }
     if entries.isEmpty { return [] }
-    let rows = VIPEntries(view)
-    return entries.map { Self.holding($0.definition, among: rows.peers(for: $0)) }
+    let registryEntries = VIPEntries(view)
+    return entries.map { Self.holding($0.definition, among: registryEntries.peers(for: $0)) }
       + excess.map { definition in
         var holding = VIPOwnership(address: definition.address, gateways: definition.gateways)
         holding.problem = "a cluster has at most \(ElectionLimits.addressesMax) moving addresses; let Gateways share one"
@@ -112,13 +112,13 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
 /// The nodes' VIP claims in the registry, without the claims that a node has no right to make.
 package struct VIPEntries {
   private let view: ClusterView
-  private let rows: [(owner: NodeName, stances: [VIPClaim])]
+  private let registryEntries: [(owner: NodeName, stances: [VIPClaim])]
   /// Each node's gateways in the registry, which omits those outside a worker node's grant.
   private let gateways: [NodeName: [WorkloadRecord]]
 
   package init(_ view: ClusterView) {
     self.view = view
-    rows = view.registry.addressStances
+    registryEntries = view.registry.addressStances
     gateways = view.registry.classes == nil ? [:] : Dictionary(grouping: view.gateways, by: \.node)
   }
 
@@ -133,10 +133,10 @@ package struct VIPEntries {
   /// Returns the nodes that take part in the election for an address, including this one.
   package func peers(for entry: GatewayVIPs.Entry) -> [VIPElection.Peer] {
     let bytes = entry.address.bytes
-    return rows.compactMap { owner, stances in
-      guard let stance = stances.first(where: { $0.address == bytes }),
-        stance.phase == .unable && owner == view.raft.local || admits(owner, to: entry.definition)
-      else { return nil }
+    return registryEntries.compactMap { owner, stances in
+      guard let stance = stances.first(where: { $0.address == bytes }) else { return nil }
+      let isOwnInability = stance.phase == .unable && owner == view.raft.local
+      guard isOwnInability || admits(owner, to: entry.definition) else { return nil }
       return VIPElection.Peer(name: owner, state: view.member(owner)?.state ?? .dead, stance: stance)
     }
   }

@@ -43,6 +43,10 @@ enum GRPCHealth {
     // HealthCheckResponse { status = 1: an enum }; an absent field is UNKNOWN.
     let fields = body[5...]
     guard fields.first == 0x08, let status = fields.dropFirst().first else { return .unhealthy("status UNKNOWN") }
-    return status == 1 ? .healthy : .unhealthy(status == 2 ? "status NOT_SERVING" : "status \(status)")
+    return switch status {
+    case 1: .healthy
+    case 2: .unhealthy("status NOT_SERVING")
+    default: .unhealthy("status \(status)")
+    }
   }
 }

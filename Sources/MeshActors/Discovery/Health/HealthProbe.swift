@@ -45,10 +45,11 @@ struct HealthProbe {
     let deadline = ContinuousClock.now + limit
     var first: HealthVerdict?
     for isSecure in [speaksTLS, !speaksTLS] where ContinuousClock.now < deadline {
+      let scheme = isSecure ? "https" : "http"
+      let slash = path.hasPrefix("/") ? "" : "/"
       let url: HTTPURL
       do throws(NameError) {
-        url = try HTTPURL(
-          parsing: "\(isSecure ? "https" : "http")://\(address)\(path.hasPrefix("/") ? "" : "/")\(HTTPURL.escaped(path))")
+        url = try HTTPURL(parsing: "\(scheme)://\(address)\(slash)\(HTTPURL.escaped(path))")
       } catch { return .unhealthy("cannot be asked: \(error)") }
       var (question, rules) = request(url)
       // As in Kubernetes, the certificate is not verified, since it rarely names an IP address.

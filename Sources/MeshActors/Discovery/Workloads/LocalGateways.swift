@@ -54,9 +54,9 @@ public actor LocalGateways {
   /// The identities of the gateways. The version grows with every change.
   public var needs: (version: UInt64, accounts: [AccountKey: WorkloadKey]) {
     var accounts: [AccountKey: WorkloadKey] = [:]
-    for case let row? in all.map({ try? row(of: $0, .healthy) }) {
-      let account = AccountKey(namespace: row.namespace, serviceAccount: row.serviceAccount)
-      accounts[account] = WorkloadKey(namespace: row.namespace, name: row.name)
+    for case let entry? in all.map({ try? registryEntry(of: $0, .healthy) }) {
+      let account = AccountKey(namespace: entry.namespace, serviceAccount: entry.serviceAccount)
+      accounts[account] = WorkloadKey(namespace: entry.namespace, name: entry.name)
     }
     return (version, accounts)
   }
@@ -71,7 +71,7 @@ public actor LocalGateways {
   private func publishAll() async throws {
     var failures: [String] = []
     for gateway in all {
-      do { try await cluster.publish(workload: row(of: gateway, .healthy)) } catch {
+      do { try await cluster.publish(workload: registryEntry(of: gateway, .healthy)) } catch {
         failures.append("\(gateway.key): \(error)")
       }
     }
@@ -82,17 +82,18 @@ public actor LocalGateways {
   private var denials: [String: DeniedAction] {
     var denials: [String: DeniedAction] = [:]
     for gateway in defined {
-      guard let row = try? row(of: gateway, .healthy) else { continue }
-      denials[gateway.key] = denial(of: row)
+      guard let entry = try? registryEntry(of: gateway, .healthy) else { continue }
+      denials[gateway.key] = denial(of: entry)
     }
     return denials
   }
 
-  private func denial(of row: WorkloadRegistryEntry) -> DeniedAction? {
-    cluster.view.control.rights.denial(toHost: row.namespace, account: row.serviceAccount, on: cluster.local.name).map {
+  private func denial(of entry: WorkloadRegistryEntry) -> DeniedAction? {
+    cluster.view.control.rights.denial(toHost: entry.namespace, account: entry.serviceAccount, on: cluster.local.name).map {
       DeniedAction(
         $0.asker, mayNot: $0.act, needs: $0.right,
-        remedy: "\($0.remedy); if the gateway uses a Secret, as for TLS, end that command with --allow \(row.namespace) instead"
+        remedy:
+          "\($0.remedy); if the gateway uses a Secret, as for TLS, end that command with --allow \(entry.namespace) instead"
       )
     }
   }
@@ -105,8 +106,8 @@ public actor LocalGateways {
     withheld = now
     guard before != Set(now.keys) else { return }
     version &+= 1
-    for case let row? in defined.filter({ now[$0.key] != nil }).map({ try? row(of: $0, .leaving) }) {
-      try? await cluster.withdraw(namespace: row.namespace, name: row.name)
+    for case let entry? in defined.filter({ now[$0.key] != nil }).map({ try? registryEntry(of: $0, .leaving) }) {
+      try? await cluster.withdraw(namespace: entry.namespace, name: entry.name)
     }
     try await publishAll()
   }
@@ -116,7 +117,7 @@ public actor LocalGateways {
 
   /// Adds a gateway, or changes the one of its name. Returns when its ports are open.
   public func add(_ gateway: GatewayDefinition) async throws {
-    let wanted = try row(of: gateway, .healthy)
+    let wanted = try registryEntry(of: gateway, .healthy)
     if let denial = denial(of: wanted) { throw cluster.localRefusal(denial) }
     for address in gateway.addresses where !Self.isOfThisHost(address) {
       throw MeshError(
@@ -136,7 +137,7 @@ public actor LocalGateways {
         ? MeshError(.conflict, "the gateway \(key) is in the cluster file; take it out there, then: mesh-node node reload")
         : MeshError(.notFound, "\(cluster.local.name) has no gateway \(key); see: mesh-node gateway list")
     }
-    try await change(try row(of: gateway, .healthy), to: added.filter { $0.key != key })
+    try await change(try registryEntry(of: gateway, .healthy), to: added.filter { $0.key != key })
     return isInFile
   }
 
@@ -163,7 +164,7 @@ public actor LocalGateways {
     withheld = denials
     version &+= 1
     if let gateway = all.first(where: { $0.key == "\(changed.namespace)/\(changed.name)" }) {
-      try await cluster.publish(workload: row(of: gateway, .healthy))
+      try await cluster.publish(workload: registryEntry(of: gateway, .healthy))
     } else {
       try await cluster.withdraw(namespace: changed.namespace, name: changed.name)
     }
@@ -172,18 +173,23 @@ public actor LocalGateways {
   /// Tells callers in the mesh to choose other gateways, as the node stops. The ports stay open.
   public func leave() async {
     isClosed = true
-    for gateway in all { try? await cluster.publish(workload: row(of: gateway, .leaving)) }
+    for gateway in all { try? await cluster.publish(workload: registryEntry(of: gateway, .leaving)) }
   }
 
   public func close() async {
-    for case let row? in all.reversed().map({ try? row(of: $0, .leaving) }) {
-      try? await cluster.withdraw(namespace: row.namespace, name: row.name)
+    for case let entry? in all.reversed().map({ try? registryEntry(of: $0, .leaving) }) {
+      try? await cluster.withdraw(namespace: entry.namespace, name: entry.name)
     }
   }
 
-  private func row(of gateway: GatewayDefinition, _ health: WorkloadHealth) throws -> WorkloadRegistryEntry {
+  private func registryEntry(of gateway: GatewayDefinition, _ health: WorkloadHealth) throws -> WorkloadRegistryEntry {
     let ports = gateway.ports.map { port in
-      let spoken: PortProtocol = port.port == 80 ? .http : port.port == 443 ? .https : .auto
+      let spoken: PortProtocol =
+        switch port.port {
+        case 80: .http
+        case 443: .https
+        default: .auto
+        }
       return WorkloadRegistryEntry.Port(
         name: "\(spoken.rawValue)-\(port.port)", servicePort: port.port, port: port.targetPort, appProtocol: spoken.rawValue)
     }
@@ -212,14 +218,17 @@ extension ClusterView {
   }
 
   /// The gateways that can serve, for the status of the Gateway API's objects.
-  public func fleet(seenFrom local: NodeName, _ snapshot: MeshSnapshot?, _ moving: GatewayVIPs) -> GatewayAPI.Fleet {
+  public func fleet(seenFrom local: NodeName, _ snapshot: MeshSnapshot?, _ gatewayVIPs: GatewayVIPs) -> GatewayAPI.Fleet {
     let byNode = Dictionary(grouping: gateways, by: \.node)
-    func rank(_ node: NodeName) -> Int { node == local ? 0 : byNode[node]?.first?.health == .healthy ? 1 : 2 }
+    func rank(_ node: NodeName) -> Int {
+      if node == local { return 0 }
+      return byNode[node]?.first?.health == .healthy ? 1 : 2
+    }
     let nodes = byNode.sorted { (rank($0.key), $0.key.string) < (rank($1.key), $1.key.string) }
     var fleet = GatewayAPI.Fleet(
       nodes: nodes.map { $0.value.map { GatewaySite($0, hosts: $0.nodeAddresses) } },
       absentHosts: snapshot?.names.absentGatewayHosts ?? [])
-    fleet.holdings = moving.holdings(in: self)
+    fleet.holdings = gatewayVIPs.holdings(in: self)
     return fleet
   }
 }

@@ -147,7 +147,7 @@ public actor LocalWorkloads {
     // An application that has run all along keeps its traffic until a health check says otherwise.
     let isStillHealthy =
       registration.outboundPort != nil && previous.health[registration.key] == .healthy && registration.notReady == nil
-    let health: WorkloadHealth = registration.isWithdrawn ? .leaving : isStillHealthy ? .healthy : .starting
+    let health: WorkloadHealth = if registration.isWithdrawn { .leaving } else if isStillHealthy { .healthy } else { .starting }
     crashed.remove(registration.key)
     entries[registration.key] = Entry(
       registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink,
@@ -254,7 +254,7 @@ public actor LocalWorkloads {
     if entry.endsByCrash, !isClosed {
       if entry.health != .unhealthy { lapses.note(entry.registration, at: .now) }
       crashed.add(key, of: entry.registration.service, in: cluster.view)
-      try? await cluster.publish(workload: entry.row(in: cluster.local.locality).crashed)
+      try? await cluster.publish(workload: entry.registryEntry(in: cluster.local.locality).crashed)
       crashReview = crashReview ?? Task { await reviewCrashes() }
     } else {
       try? await cluster.withdraw(namespace: key.namespace, name: key.name)
@@ -425,7 +425,7 @@ public actor LocalWorkloads {
 
   private func publish(_ key: WorkloadKey) async throws {
     guard let entry = entries[key] else { return }
-    try await cluster.publish(workload: entry.row(in: cluster.local.locality))
+    try await cluster.publish(workload: entry.registryEntry(in: cluster.local.locality))
   }
 
   // MARK: Ports

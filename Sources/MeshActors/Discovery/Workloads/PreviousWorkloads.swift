@@ -9,8 +9,8 @@ public struct PreviousWorkloads: Sendable {
 
   public init(of node: NodeName, in registry: Registry) {
     for key in registry.workloadKeys(of: node) {
-      guard let row = registry.workload(key, live: [])?.entry, !row.isGateway, row.health != .leaving else { continue }
-      health[WorkloadKey(namespace: row.namespace, name: row.name)] = row.health
+      guard let entry = registry.workload(key, live: [])?.entry, !entry.isGateway, entry.health != .leaving else { continue }
+      health[WorkloadKey(namespace: entry.namespace, name: entry.name)] = entry.health
     }
   }
 

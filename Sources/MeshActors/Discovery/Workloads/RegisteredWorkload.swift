@@ -36,7 +36,7 @@ struct RegisteredWorkload {
   /// Whether the registration ending now would mean that the workload has crashed.
   var endsByCrash: Bool { registration.announcesEnd && health != .leaving && watch != nil }
 
-  func row(in locality: String) -> WorkloadRegistryEntry {
+  func registryEntry(in locality: String) -> WorkloadRegistryEntry {
     WorkloadRegistryEntry(
       name: registration.name, namespace: registration.namespace, service: registration.service,
       serviceAccount: registration.serviceAccount, labels: labels, address: registration.address, ports: registration.ports,

@@ -90,7 +90,8 @@ extension WorkloadRegistration {
   public static let keysOfNode: [String] = [OtherPorts.label, ContainerLabels.replacement, ContainerLabels.lastResort]
 
   func labelsOfNode(isLastResort: Bool) -> [WorkloadRegistryEntry.Label] {
-    let values = [otherPortKind?.rawValue, isInReplacement ? "true" : nil, isLastResort ? "true" : nil]
+    func value(ofFlag isSet: Bool) -> String? { isSet ? "true" : nil }
+    let values = [otherPortKind?.rawValue, value(ofFlag: isInReplacement), value(ofFlag: isLastResort)]
     return zip(Self.keysOfNode, values).compactMap { key, value in
       value.map { WorkloadRegistryEntry.Label(key: key, value: $0) }
     }

@@ -135,8 +135,9 @@ public actor HostCapture {
     for index in wanted.indices where wanted[index].settings.selector.controlGroup != nil && groupIDs[index] == nil {
       next.workloads[index].hasProcesses = false
     }
+    let needsRules = !wanted.isEmpty || !next.closedPorts.isEmpty || (keepsLeftovers && !next.isTakingOver)
     do {
-      if !wanted.isEmpty || !next.closedPorts.isEmpty || keepsLeftovers && !next.isTakingOver {
+      if needsRules {
         if next != loaded { try load(next) }
       } else if !next.isTakingOver {
         try clear()

@@ -16,7 +16,7 @@ package struct FloatingClaims: Sendable {
   /// The claims to each address, the holder's first. The latest wins, since a host without power cannot withdraw its claim.
   package private(set) var byAddress: [String: [Claim]] = [:]
   private var version: LogIndex?
-  private var rows: [RegistryKey: UInt64] = [:]
+  private var entries: [RegistryKey: UInt64] = [:]
   private var mark: UInt64?
 
   package init() {}
@@ -45,7 +45,7 @@ package struct FloatingClaims: Sendable {
     }
     read(view.registry)
     byAddress = [:]
-    for (key, since) in rows where view.isTrusted(key.owner) {
+    for (key, since) in entries where view.isTrusted(key.owner) {
       let workerNode = view.control.rights.isWorker(key.owner) ? key.owner.string : nil
       if allowed.allows(key.name, onWorkerNode: workerNode) {
         byAddress[key.name, default: []].append(Claim(node: key.owner, since: since))
@@ -60,12 +60,12 @@ package struct FloatingClaims: Sendable {
   private mutating func read(_ registry: Registry) {
     let changed = mark.flatMap(registry.keysChanged(since:))
     mark = registry.changeMark
-    if changed == nil { rows = [:] }
+    if changed == nil { entries = [:] }
     for key in changed.map(Array.init) ?? registry.keys(of: .floatingAddress) where key.kind == .floatingAddress {
-      rows[key] = nil
+      entries[key] = nil
       guard case .opaque(let body)? = registry.entry(key)?.content, key.namespace.isEmpty else { continue }
       var reader = ByteReader(body)
-      rows[key] = try? reader.uint64()
+      entries[key] = try? reader.uint64()
     }
   }
 }

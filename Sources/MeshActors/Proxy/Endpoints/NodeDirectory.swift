@@ -44,7 +44,7 @@ struct NodeDirectory {
       peers.follow(Dictionary(others) { $0.isLive ? $0 : $1 })
     }
     let before = exchange(&unreached, with: peers.unreached)
-    guard followRows(view) || hasOtherMembers || unreached != before else { return }
+    guard followEntries(view) || hasOtherMembers || unreached != before else { return }
     live = Set(view.aliveNodes.filter { $0 == local.name || unreached[addresses[$0] ?? ""] == nil }).subtracting(unreachable)
   }
 
@@ -74,7 +74,7 @@ struct NodeDirectory {
   }
 
   /// Reads the changed node entries. Returns whether the set of unreachable nodes has changed.
-  private mutating func followRows(_ view: ClusterView) -> Bool {
+  private mutating func followEntries(_ view: ClusterView) -> Bool {
     let before: Set<NodeName> = unreachable
     if let changed = registryMark.flatMap(view.registry.keysChanged(since:)) {
       for key in changed where key.kind == .node {

@@ -76,7 +76,7 @@ struct WorkloadFeed {
     // A node's registry entry is rewritten often, but its port information rarely changes.
     for key in changed where key.kind == .node {
       var port: UInt16?
-      if case .node(let row)? = registry.entry(key)?.content { port = row.meshPort }
+      if case .node(let entry)? = registry.entry(key)?.content { port = entry.meshPort }
       if meshPorts[key.owner] != port { owners.insert(key.owner) }
       meshPorts[key.owner] = port
     }

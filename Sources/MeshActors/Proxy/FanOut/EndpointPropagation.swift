@@ -16,11 +16,11 @@ public struct EndpointPropagation: Sendable {
   /// Waits for all live nodes, at most for `limit`. Returns the nodes that have not confirmed by then.
   public func wait(for workloads: [WorkloadKey], within limit: Duration) async -> [NodeName] {
     let deadline = ContinuousClock.now + limit
-    var rows: [[UInt8]] = []
+    var entries: [[UInt8]] = []
     for key in workloads {
-      if let row = await cluster.signedEntry(namespace: key.namespace, name: key.name) { rows.append(row) }
+      if let entry = await cluster.signedEntry(namespace: key.namespace, name: key.name) { entries.append(entry) }
     }
-    let wanted = rows
+    let wanted = entries
     let replies = await Relays(cluster: cluster, system: system).wait(for: cluster.view.aliveNodes, until: deadline) {
       relay, request in
       var request: RelayRequest = request
@@ -35,10 +35,12 @@ public struct EndpointPropagation: Sendable {
   }
 
   /// On a relay, returns the nodes that confirm the registry entries in time. The caller decides whether the rest are gone.
-  func routing(by rows: [[UInt8]], among nodes: [NodeName], until deadline: ContinuousClock.Instant) async -> [NodeName] {
+  func routing(by entries: [[UInt8]], among nodes: [NodeName], until deadline: ContinuousClock.Instant) async -> [NodeName] {
     let replies = await askAll(nodes) { node -> Bool? in
       await result(by: deadline) {
-        for row in rows where (try? await ProxyActor.on(node, using: system).awaitRouting(row: row)) == nil { return nil }
+        for entry in entries where (try? await ProxyActor.on(node, using: system).awaitRouting(row: entry)) == nil {
+          return nil
+        }
         return true
       }
     }
@@ -47,21 +49,21 @@ public struct EndpointPropagation: Sendable {
 
   /// Waits up to `limit` until this node routes by the workload's current registry entry.
   func waitForThisNode(_ key: WorkloadKey, within limit: Duration) async {
-    guard let row = await cluster.signedEntry(namespace: key.namespace, name: key.name) else { return }
-    _ = await agreesInTime(cluster.local.name, [row], .now + limit)
+    guard let entry = await cluster.signedEntry(namespace: key.namespace, name: key.name) else { return }
+    _ = await agreesInTime(cluster.local.name, [entry], .now + limit)
   }
 
-  private func agreesInTime(_ node: NodeName, _ rows: [[UInt8]], _ deadline: ContinuousClock.Instant) async -> Bool {
-    await result(by: deadline) { await agrees(node, rows, deadline) } ?? false
+  private func agreesInTime(_ node: NodeName, _ entries: [[UInt8]], _ deadline: ContinuousClock.Instant) async -> Bool {
+    await result(by: deadline) { await agrees(node, entries, deadline) } ?? false
   }
 
-  private func agrees(_ node: NodeName, _ rows: [[UInt8]], _ deadline: ContinuousClock.Instant) async -> Bool {
-    for row in rows {
+  private func agrees(_ node: NodeName, _ entries: [[UInt8]], _ deadline: ContinuousClock.Instant) async -> Bool {
+    for entry in entries {
       while true {
         let left = ContinuousClock.now.duration(to: deadline)
         guard left > .zero, !Task.isCancelled else { return false }
         do {
-          try await RemoteCall.with(timeout: left) { try await ProxyActor.on(node, using: system).awaitRouting(row: row) }
+          try await RemoteCall.with(timeout: left) { try await ProxyActor.on(node, using: system).awaitRouting(row: entry) }
           break
         } catch {
           // A node that is no longer live routes no traffic, so it counts as confirmed.

@@ -47,9 +47,10 @@ public distributed actor RelayActor: MeshActor {
     let deadline: ContinuousClock.Instant = .now + request.time
     let propagation = EndpointPropagation(cluster: cluster, system: actorSystem)
     // Confirm the registry entries locally first, since nonexistent ones would leave calls waiting on all other nodes.
-    guard let rows = request.rows, await propagation.routing(by: rows, among: [cluster.local.name], until: deadline).count == 1
+    guard let entries = request.rows,
+      await propagation.routing(by: entries, among: [cluster.local.name], until: deadline).count == 1
     else { return RelayReply() }
-    return RelayReply(answered: await propagation.routing(by: rows, among: nodes, until: deadline))
+    return RelayReply(answered: await propagation.routing(by: entries, among: nodes, until: deadline))
   }
 
   /// Returns the requested nodes that are alive and in this node's log, so that their rights are known.

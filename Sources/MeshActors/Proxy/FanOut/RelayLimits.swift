@@ -9,5 +9,5 @@ enum RelayLimits {
   /// The most rounds before the remaining nodes are asked directly, since it may be the relay that cannot reach them.
   static let roundsMax: Int = 4
   /// The most registry entries in a control node's call. A worker node's call is already limited by its size.
-  static let rowsMax: Int = 2_048
+  static let entriesMax: Int = 2_048
 }

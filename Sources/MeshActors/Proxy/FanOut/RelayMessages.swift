@@ -37,14 +37,17 @@ public struct RelayReply: Sendable, Codable {
 
 extension RelayRequest: CheckedValue {
   package var isWithinLimits: Bool {
-    nodes.count <= TopologyLimits.relayedMax && Set(nodes).count == nodes.count && rows?.count ?? 0 <= RelayLimits.rowsMax
-      && (0...Int(RelayLimits.roundMax.inMilliseconds)).contains(milliseconds) && questions?.count ?? nodes.count == nodes.count
+    guard nodes.count <= TopologyLimits.relayedMax, Set(nodes).count == nodes.count else { return false }
+    let hasQuestionForEach = questions == nil || questions?.count == nodes.count
+    let endsInTime = (0...Int(RelayLimits.roundMax.inMilliseconds)).contains(milliseconds)
+    return (rows?.count ?? 0) <= RelayLimits.entriesMax && endsInTime && hasQuestionForEach
   }
 }
 
 extension RelayReply: CheckedValue {
   package var isWithinLimits: Bool {
-    answered.count <= TopologyLimits.relayedMax && reports?.count ?? answered.count == answered.count
-      && reports?.allSatisfy(\.isWithinLimits) ?? true && traffic?.isWithinLimits ?? true
+    let hasReportOfEach = reports == nil || reports?.count == answered.count
+    guard answered.count <= TopologyLimits.relayedMax, hasReportOfEach else { return false }
+    return (reports?.allSatisfy(\.isWithinLimits) ?? true) && (traffic?.isWithinLimits ?? true)
   }
 }

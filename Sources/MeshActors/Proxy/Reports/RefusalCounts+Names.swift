@@ -25,8 +25,9 @@ extension RefusalCounts {
 extension MeshSnapshot {
   fileprivate func service(named host: String, in namespace: String) -> RefusedCall.Party? {
     firstService { service in
-      service.host == host || service.name == host && service.namespace == namespace
-        || service.host.hasPrefix(host + ".") && host.hasPrefix("\(service.name).\(service.namespace)")
+      let isShortName = service.name == host && service.namespace == namespace
+      if service.host == host || isShortName { return true }
+      return service.host.hasPrefix(host + ".") && host.hasPrefix("\(service.name).\(service.namespace)")
     }.map(party(ofService:))
   }
 

@@ -31,7 +31,7 @@ struct TrafficNames {
       return Flow(call: call, receiver: receiver, isAnonymous: isAnonymous)
     }
     let protection: ServiceCall.Protection =
-      target.workload.isEmpty ? .unknown : target.principal.isEmpty ? .none : .mutualTLS
+      if target.workload.isEmpty { .unknown } else if target.principal.isEmpty { .none } else { .mutualTLS }
     return Flow(
       call: ServiceCall(
         party(labels.source),
@@ -54,7 +54,8 @@ struct TrafficNames {
   }
 
   private func otherSite(of labels: WorkloadLabels) -> String? {
-    labels.cluster.isEmpty || labels.cluster == snapshot?.settings.cluster ?? labels.cluster ? nil : labels.cluster
+    guard !labels.cluster.isEmpty, let ownSite = snapshot?.settings.cluster, labels.cluster != ownSite else { return nil }
+    return labels.cluster
   }
 
   /// The service or gateway that a local workload belongs to.
@@ -88,11 +89,11 @@ extension MeshSnapshot {
       for destination in destinations where destination.cluster == nil {
         let name = ClusterName.parts(of: destination.clusterName)
         let service = services.first { $0.host == name.host }
+        let missingPart = name.subset.isEmpty ? "port \(name.port) of \(name.host)" : "subset \(name.subset)"
         found.insert(
           MeshHealth.Facts.MissingDestination(
             service: service.map { "\($0.namespace)/\($0.name)" } ?? name.host,
-            destination: service == nil
-              ? name.host : name.subset.isEmpty ? "port \(name.port) of \(name.host)" : "subset \(name.subset)",
+            destination: service == nil ? name.host : missingPart,
             object: "\(origin.kind) \(origin.namespace)/\(origin.name)",
             percent: destination.percent(of: destinations)))
       }

@@ -93,7 +93,7 @@ extension TrafficReport {
       ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, suspects?.services.count, flapping?.count,
       unreached?.count, returned?.count, stranded?.count, crashing?.count,
     ]
-    guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
+    guard counts.contains(where: { ($0 ?? 0) > 0 }) else { return nil }
     var kept = TrafficReport()
     kept.ejected = ejected
     kept.missing = missing

@@ -22,7 +22,8 @@ package final class TrialCounts: Sendable {
 
   private static func pair(of calls: CountedCalls) -> TrialPair {
     let source = calls.source
-    let side: TrialPair.Side = calls.receiver != nil ? .received : source.caller.kind == .gateway ? .gateway : .sent
+    let side: TrialPair.Side =
+      if calls.receiver != nil { .received } else if source.caller.kind == .gateway { .gateway } else { .sent }
     if let labels = calls.labels { return pair(side, labels) }
     guard let workload = calls.receiver else {
       return TrialPair(

@@ -26,7 +26,7 @@ public final class CrashWatch: Sendable {
     /// The timer for the next check while the node is idle. A new revision cancels it.
     var restingLook: TimerToken?
 
-    var isStuck: Bool { roundAge ?? .zero >= SafeStartLimits.notReadyAfter }
+    var isStuck: Bool { (roundAge ?? .zero) >= SafeStartLimits.notReadyAfter }
   }
 
   let safeStart: SafeStart?
@@ -167,7 +167,8 @@ public final class CrashWatch: Sendable {
     var own = CrashRecord(
       kind: .memory, revision: state.revision, previous: state.previous, filter: filter,
       cause: "killed by the kernel (out of memory)", kills: kills)
-    guard state.roundAge ?? .zero >= SafeStartLimits.stuckAfter else { return record(kills == nil ? nil : own, &state) }
+    let isStuck = (state.roundAge ?? .zero) >= SafeStartLimits.stuckAfter
+    guard isStuck else { return record(kills == nil ? nil : own, &state) }
     own.kind = .stuck
     own.filter = state.roundFilter
     own.cause = "the compiler was stuck"

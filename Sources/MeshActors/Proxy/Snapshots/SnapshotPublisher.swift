@@ -51,7 +51,7 @@ public actor SnapshotPublisher {
 
   private enum Awaited {
     case revision(UInt64)
-    case row(RegistryKey, EntryVersion)
+    case entry(RegistryKey, EntryVersion)
     case gateways
   }
   private var nextWaiter: UInt64 = 0
@@ -95,7 +95,9 @@ public actor SnapshotPublisher {
   }
 
   /// Returns once the proxy routes by this version of a registry entry, or a later one.
-  public func awaitRouting(_ key: RegistryKey, _ version: EntryVersion) async throws { try await wait(for: .row(key, version)) }
+  public func awaitRouting(_ key: RegistryKey, _ version: EntryVersion) async throws {
+    try await wait(for: .entry(key, version))
+  }
 
   /// The ports that are not open. For a newly started gateway, it first allows time for the certificate to arrive.
   func unopenedPorts() async -> [UnopenedPort] {
@@ -107,7 +109,7 @@ public actor SnapshotPublisher {
     switch awaited {
     case .revision(let revision): servedRevision >= revision
     case .gateways: served?.withheld.isEmpty == true
-    case .row(let key, let version): servedRegistry?.entry(key).map { $0.version >= version } ?? false
+    case .entry(let key, let version): servedRegistry?.entry(key).map { $0.version >= version } ?? false
     }
   }
 
@@ -268,7 +270,7 @@ public actor SnapshotPublisher {
     next.withheld = isDraining ? [] : plan.withheld.map { UnopenedPort(withheld: $0, state.snapshot) }
     next.followed = FollowedState(control, secrets: secrets, endings: state.endings, workloads: registeredKeys)
     for subscriber in subscribers { await subscriber.willAnnounce(&next, round, compiler) }
-    if next.unopened != served?.unopened ?? [] {
+    if next.unopened != (served?.unopened ?? []) {
       report(next.unopened, Set(listeners.filter { $0.error == nil }.map(\.listener.name)))
     }
     if listeners.contains(where: { $0.error != nil }) || endpoints.endings.awaitsDeadNode { refreshLater() }

@@ -9,12 +9,12 @@ import Transport
 
 /// Signs JWT-SVIDs and decrypts Secrets for worker nodes, which lack the keys. Any control node can serve this.
 ///
-/// Each request shows a workload by the caller's signed row, which has to be within the caller's grant.
+/// Each request shows a workload by the caller's signed entry, which has to be within the caller's grant.
 public distributed actor CredentialActor: MeshActor {
   public static let name = "credentials"
   public static let targets = [
-    MeshTarget("token(_:_:)") { (actor: CredentialActor, audiences: [String], row: [UInt8]) in
-      try await actor.token(audiences, row)
+    MeshTarget("token(_:_:)") { (actor: CredentialActor, audiences: [String], entry: [UInt8]) in
+      try await actor.token(audiences, entry)
     },
     MeshTarget("secrets(_:)", order: .concurrent) { (actor: CredentialActor, request: SecretRequest) in
       try await actor.secrets(request)
@@ -38,12 +38,12 @@ public distributed actor CredentialActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// Issues a JWT-SVID for the workload in the registry entry `row`.
-  public distributed func token(_ audiences: [String], _ row: [UInt8]) async throws -> [UInt8] {
+  /// Issues a JWT-SVID for the workload in the signed registry entry.
+  public distributed func token(_ audiences: [String], _ entry: [UInt8]) async throws -> [UInt8] {
     guard !audiences.isEmpty, audiences.reduce(0, { $0 + $1.utf8.count + 1 }) <= CredentialLimits.audienceBytesMax else {
       throw MeshError(.invalid, "a token has audiences of 1 to \(CredentialLimits.audienceBytesMax) bytes in all")
     }
-    let workload = try await cluster.grantedWorkload(row, of: caller())
+    let workload = try await cluster.grantedWorkload(entry, of: caller())
     let identity = try SPIFFEID.workload(
       trustDomain: cluster.workloadDomains.current, namespace: workload.namespace.string,
       serviceAccount: workload.serviceAccount.string)
@@ -117,10 +117,10 @@ public struct SecretRequest: Codable, Sendable, CheckedValue {
 }
 
 extension ClusterView {
-  func secrets(of row: WorkloadRegistryEntry, on node: NodeName, by catalog: SecretCatalog)
+  func secrets(of entry: WorkloadRegistryEntry, on node: NodeName, by catalog: SecretCatalog)
     -> (granted: Set<RecordKey>, withheld: Set<RecordKey>)
   {
-    let record = WorkloadRecord(row, on: node)
+    let record = WorkloadRecord(entry, on: node)
     return catalog.secrets(of: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
   }
 
@@ -132,12 +132,12 @@ extension ClusterView {
 
 extension WorkloadRecord {
   /// Makes a record with only the fields that selectors look at.
-  fileprivate init(_ row: WorkloadRegistryEntry, on node: NodeName) {
+  fileprivate init(_ entry: WorkloadRegistryEntry, on node: NodeName) {
     self.init(
-      node: node, name: row.name.string, namespace: row.namespace.string, service: nil,
-      serviceAccount: row.serviceAccount.string,
-      labels: row.selectableLabels, address: row.address, meshAddress: "",
-      meshPort: 0, ports: [], locality: Locality(parsing: ""), weight: 1, health: .healthy, isGateway: row.isGateway,
+      node: node, name: entry.name.string, namespace: entry.namespace.string, service: nil,
+      serviceAccount: entry.serviceAccount.string,
+      labels: entry.selectableLabels, address: entry.address, meshAddress: "",
+      meshPort: 0, ports: [], locality: Locality(parsing: ""), weight: 1, health: .healthy, isGateway: entry.isGateway,
       outboundPort: nil)
   }
 }

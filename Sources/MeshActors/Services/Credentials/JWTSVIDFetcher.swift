@@ -16,11 +16,11 @@ public struct JWTSVIDFetcher: Sendable {
   var isNeeded: Bool { cluster.isWorker }
 
   func token(of workload: WorkloadKey?, for audiences: [String]) async throws(WorkloadAPI.Refusal) -> [UInt8] {
-    guard let workload, let row = await cluster.signedEntry(namespace: workload.namespace, name: workload.name) else {
+    guard let workload, let entry = await cluster.signedEntry(namespace: workload.namespace, name: workload.name) else {
       throw WorkloadAPI.Refusal(.unavailable, "the workload is not registered")
     }
     do {
-      return try await CredentialActor.ask(cluster, system) { try await $0.token(audiences, row) }
+      return try await CredentialActor.ask(cluster, system) { try await $0.token(audiences, entry) }
     } catch let error as MeshError where error.code == .invalid {
       throw WorkloadAPI.Refusal(.invalidArgument, error.message)
     } catch {

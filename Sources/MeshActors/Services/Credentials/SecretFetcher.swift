@@ -88,12 +88,12 @@ public actor SecretFetcher {
     var wanted = Dictionary(catalog.authorities.map { ($0, WorkloadKey?.none) }) { $1 }
     withheld = []
     for key in view.registry.workloadKeys(of: node).sorted() {
-      guard let row = view.registry.workload(key, live: [])?.entry,
-        view.control.rights.mayHost(node, namespace: row.namespace, account: row.serviceAccount)
+      guard let entry = view.registry.workload(key, live: [])?.entry,
+        view.control.rights.mayHost(node, namespace: entry.namespace, account: entry.serviceAccount)
       else { continue }
-      let secrets = view.secrets(of: row, on: node, by: catalog)
+      let secrets = view.secrets(of: entry, on: node, by: catalog)
       withheld.formUnion(secrets.withheld)
-      for secret in secrets.granted { wanted[secret] = WorkloadKey(namespace: row.namespace, name: row.name) }
+      for secret in secrets.granted { wanted[secret] = WorkloadKey(namespace: entry.namespace, name: entry.name) }
     }
     withheld.subtract(wanted.filter { $0.value != nil }.keys)
     return wanted
@@ -120,7 +120,7 @@ public actor SecretFetcher {
     func lacking() -> [RecordKey: WorkloadKey?] {
       wanted.filter { key, user in
         guard let secret = held[key], secret.isWhole || user == nil else { return true }
-        return secret.version < view.control.objects[key]?.version.number ?? 0
+        return secret.version < (view.control.objects[key]?.version.number ?? 0)
       }
     }
     var failure = "the control node that was asked does not have its values"
@@ -140,15 +140,15 @@ public actor SecretFetcher {
   }
 
   private func fetch(_ keys: [RecordKey], for user: WorkloadKey?, at revision: LogIndex) async throws -> [FetchedSecret] {
-    var row: [UInt8] = []
+    var entry: [UInt8] = []
     if let user {
       guard let signed = await cluster.signedEntry(namespace: user.namespace, name: user.name) else { return [] }
-      row = signed
+      entry = signed
     }
     let named = keys.prefix(CredentialLimits.secretsMax).map {
       ObjectKey(kind: .secret, namespace: $0.namespace, name: $0.name)
     }
-    let request = SecretRequest(secrets: named, row: row, revision: revision.number)
+    let request = SecretRequest(secrets: named, row: entry, revision: revision.number)
     return try await CredentialActor.ask(cluster, system) { try await $0.secrets(request) }
   }
 

@@ -74,7 +74,7 @@ public struct WorkloadAPI: Sendable {
     let identity = caller.identity.id
     let audiences = try TokenIssuer.audiences(in: call.request, of: identity)
     let workload = await workloads.needs.accounts.first {
-      identity.workload ?? ("", "") == ($0.key.namespace.string, $0.key.serviceAccount.string)
+      (identity.workload ?? ("", "")) == ($0.key.namespace.string, $0.key.serviceAccount.string)
     }
     return TokenIssuer.response(try await borrower.token(of: workload?.value, for: audiences), of: identity)
   }

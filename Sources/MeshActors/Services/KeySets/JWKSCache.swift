@@ -19,7 +19,7 @@ public struct JWKSCache: Sendable {
   }
 
   private let documents: DocumentFetcher<JSONWebKeySet>
-  private let reach: EgressAllowlist
+  private let allowlist: EgressAllowlist
   private let servers: KeyServers?
 
   /// - Parameters:
@@ -28,18 +28,19 @@ public struct JWKSCache: Sendable {
   ///   - directory: where key sets are kept for the next start.
   ///   - changed: is told all key sets whenever some are others than before; calls may overtake each other.
   public init(
-    client: HTTPClient, mesh: KeyServerClient? = nil, reach: EgressAllowlist, allowedHosts: Set<String>, directory: String,
+    client: HTTPClient, mesh: KeyServerClient? = nil, reach allowlist: EgressAllowlist, allowedHosts: Set<String>,
+    directory: String,
     seed: UInt64,
     unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (Notice) -> Void,
     changed: @escaping @Sendable (Holdings) async -> Void
   ) {
-    self.reach = reach
+    self.allowlist = allowlist
     servers = mesh?.servers
     documents = DocumentFetcher(
       Self.kind, files: DocumentFiles(in: directory, bytesMax: JSONWebKeySet.limits.bytes), seed: seed,
       fetch: { url, source, limit throws(HTTPClientError) in
         var rules = HTTPClient.Rules(bodyBytesMax: JSONWebKeySet.limits.bytes)
-        rules.addresses = await reach.rule(in: source.namespace, allowing: allowedHosts)
+        rules.addresses = await allowlist.rule(in: source.namespace, allowing: allowedHosts)
         if let document = try await mesh?.document(at: url, of: TokenRule.KeySource(source), rules.addresses, within: limit) {
           return document
         }
@@ -100,7 +101,7 @@ public struct JWKSCache: Sendable {
   }
 
   /// Returns once each new key set has been fetched and published, or has failed once. False if there are no key sets.
-  package func settle() async -> Bool { await documents.settle { [reach] in reach.isTeam($0.namespace) } }
+  package func settle() async -> Bool { await documents.settle { [allowlist] in allowlist.isTeam($0.namespace) } }
 
   /// Fetches a key set early because it lacks a token's key. Anybody can send such a token, so at most once a minute.
   public func refreshNow(_ source: TokenRule.KeySource) async {

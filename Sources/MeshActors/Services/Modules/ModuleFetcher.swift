@@ -10,17 +10,17 @@ import WebAssembly
 /// Gets a module, perhaps packed, from its origin: a file, an HTTP server or an OCI registry.
 public struct ModuleFetcher: Sendable {
   private let client: HTTPClient
-  private let reach: EgressAllowlist
+  private let allowlist: EgressAllowlist
   private let allowedHosts: Set<String>
   let insecureRegistries: [String]
 
   /// - Parameters:
   ///   - allowedHosts: may be at any address, loopback included.
   ///   - insecureRegistries: are asked without TLS.
-  public init(client: HTTPClient, reach: EgressAllowlist, allowedHosts: [String], insecureRegistries: [String]) {
+  public init(client: HTTPClient, reach allowlist: EgressAllowlist, allowedHosts: [String], insecureRegistries: [String]) {
     self.client = client
     self.insecureRegistries = insecureRegistries
-    self.reach = reach
+    self.allowlist = allowlist
     self.allowedHosts = Set(allowedHosts)
   }
 
@@ -44,7 +44,7 @@ public struct ModuleFetcher: Sendable {
   {
     let url = request.url
     var rules = HTTPClient.Rules(bodyBytesMax: bytesMax)
-    let addresses: AddressRule = await reach.rule(in: source.team, allowing: allowedHosts)
+    let addresses: AddressRule = await allowlist.rule(in: source.team, allowing: allowedHosts)
     rules.addresses = mustBePublic ? addresses.withoutPrivateNetworks : addresses
     rules.redirectsMax = ModuleLimits.redirects
     if let address = IPAddress(url.host), let refusal = rules.addresses.refusal(of: address, port: url.port, for: url.host) {
@@ -69,7 +69,8 @@ struct BusyOrigin: Error, CustomStringConvertible {
   /// Returns nil unless the response asks for a pause.
   init?(_ response: HTTPClient.Response) {
     let asked = response.header("retry-after")
-    guard response.status == 429 || response.status == 503 && asked != nil else { return nil }
+    let asksForPause = response.status == 429 || (response.status == 503 && asked != nil)
+    guard asksForPause else { return nil }
     status = response.status
     var seconds = asked.flatMap { parseDecimal($0.utf8) }
     // A date is compared with the server's own clock, which may differ from this node's.

@@ -17,7 +17,7 @@ package struct SiteFeed: SnapshotInput {
   private let clock: WallClock
   private var siteBundles = SiteBundles()
   /// The borders' registry entries, keyed by border, site and name.
-  private var rows: [NodeName: [String: [String: BorderEntry]]] = [:]
+  private var entries: [NodeName: [String: [String: BorderEntry]]] = [:]
   private var stale: Set<String> = []
   private var mark: UInt64?
 
@@ -41,10 +41,10 @@ package struct SiteFeed: SnapshotInput {
 
   package mutating func follow(_ view: ClusterView, _ control: ControlState, _ compiler: inout SnapshotCompiler) -> Bool {
     read(view.registry)
-    if rows.isEmpty, stale.isEmpty { return false }
+    if entries.isEmpty, stale.isEmpty { return false }
     var borders: [NodeName: SiteSnapshot.Border] = [:]
     // Only control nodes count as borders, or a worker node could draw the calls for any other site's service to itself.
-    for (node, sites) in rows where control.trust.nodes.contains(node) && !control.rights.isWorker(node) {
+    for (node, sites) in entries where control.trust.nodes.contains(node) && !control.rights.isWorker(node) {
       guard case .border(let status)? = sites[""]?[""] else { continue }
       borders[node] = SiteSnapshot.Border(status: status, isLive: view.member(node)?.state.isLive == true)
     }
@@ -79,7 +79,7 @@ package struct SiteFeed: SnapshotInput {
     current.borders.sorted { FNV1a.hash("\($0.key)/\(local)/".utf8) < FNV1a.hash("\($1.key)/\(local)/".utf8) }.map {
       node, border in
       SiteView.Report(
-        of: node, isLive: border.isLive, rows: (rows[node]?[site.string] ?? [:]).sorted { $0.key < $1.key }.map(\.value))
+        of: node, isLive: border.isLive, rows: (entries[node]?[site.string] ?? [:]).sorted { $0.key < $1.key }.map(\.value))
     }
   }
 
@@ -87,16 +87,16 @@ package struct SiteFeed: SnapshotInput {
     let changed: Set<RegistryKey>? = mark.flatMap(registry.keysChanged(since:))
     mark = registry.changeMark
     if changed == nil {
-      stale.formUnion(rows.values.flatMap(\.keys))
-      rows = [:]
+      stale.formUnion(entries.values.flatMap(\.keys))
+      entries = [:]
     }
     for key in changed.map(Array.init) ?? registry.keys(of: .border) where key.kind == .border {
-      var row: BorderEntry?
+      var entry: BorderEntry?
       if case .opaque(let body)? = registry.entry(key)?.content {
-        row = try? BorderEntry(decoding: body, at: BorderEntry.Key(site: key.namespace, name: key.name))
+        entry = try? BorderEntry(decoding: body, at: BorderEntry.Key(site: key.namespace, name: key.name))
       }
-      rows[key.owner, default: [:]][key.namespace, default: [:]][key.name] = row
-      if rows[key.owner]?[key.namespace]?.isEmpty == true { rows[key.owner]?[key.namespace] = nil }
+      entries[key.owner, default: [:]][key.namespace, default: [:]][key.name] = entry
+      if entries[key.owner]?[key.namespace]?.isEmpty == true { entries[key.owner]?[key.namespace] = nil }
       stale.insert(key.namespace)
     }
   }

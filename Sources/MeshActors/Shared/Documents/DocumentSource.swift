@@ -48,11 +48,13 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
 
   /// Compares two issuers without regard to a final slash, which people often add or forget.
   private static func isSame(_ a: String, _ b: String) -> Bool {
-    (a.hasSuffix("/") ? a : a + "/") == (b.hasSuffix("/") ? b : b + "/")
+    func withFinalSlash(_ issuer: String) -> String { issuer.hasSuffix("/") ? issuer : issuer + "/" }
+    return withFinalSlash(a) == withFinalSlash(b)
   }
 
   public static func < (a: DocumentSource, b: DocumentSource) -> Bool {
-    (a.description, a.isDiscovered ? 1 : 0) < (b.description, b.isDiscovered ? 1 : 0)
+    func rank(_ source: DocumentSource) -> (String, Int) { (source.description, source.isDiscovered ? 1 : 0) }
+    return rank(a) < rank(b)
   }
   public var description: String { namespace.map { "\(name) in \($0)" } ?? name }
 }

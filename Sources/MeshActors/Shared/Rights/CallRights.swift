@@ -86,7 +86,8 @@ public enum CallRights {
         guard peerClass != .joiningControl else { return .refused(MeshError(.unavailable, denied.description)) }
         return .refused(cluster.refusal(denied))
       }
-      return peerClass.speaksForTheLog ? .inSharedMailbox : peerClass == .worker ? .inOwnMailbox : .inStrangersMailbox
+      if peerClass.speaksForTheLog { return .inSharedMailbox }
+      return peerClass == .worker ? .inOwnMailbox : .inStrangersMailbox
     }
   }
 }

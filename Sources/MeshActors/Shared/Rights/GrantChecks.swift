@@ -6,8 +6,8 @@ import Transport
 
 extension ClusterRuntime {
   /// Returns the workload in a registry entry. Throws unless the node signed the entry, still has it, and may host it.
-  nonisolated func grantedWorkload(_ row: [UInt8], of node: NodeName) async throws(MeshError) -> WorkloadRegistryEntry {
-    guard let workload = await verifiedWorkload(row, of: node)
+  nonisolated func grantedWorkload(_ entry: [UInt8], of node: NodeName) async throws(MeshError) -> WorkloadRegistryEntry {
+    guard let workload = await verifiedWorkload(entry, of: node)
     else {
       guard !view.control.rights.isWorker(node) else {
         throw refusal(

@@ -55,9 +55,10 @@ extension AttachedContainers {
     try Systemctl.run("restart", unit)
     if plan.guardRules == nil { ContainerGuard.lift(selector) }
     try await comparison.requireSame(unit: unit)
+    let absence = containers.isEmpty ? "there is none yet" : "none runs"
     let state =
       running.isEmpty
-      ? "\(containers.isEmpty ? "there is none yet" : "none runs"); capture begins when one starts"
+      ? "\(absence); capture begins when one starts"
       : "captured: \(running.map(\.name).sorted().joined(separator: ", "))"
     var warnings = running.filter { $0.isGuestInNetwork && !NomadTask.isOfNomad($0.labels) }.map {
       "\($0.name) shares the network of others, whose ports are open while it is stopped; mesh-node adopt names the owner to attach instead"

@@ -127,7 +127,8 @@ final class ContainerFollower {
       }
       // The PID of an exited process may soon be reused.
       let isListed = news.containers?.contains { $0.process == process } ?? true
-      guard one.child == nil, one.container.network == nil || !isListed && one.waiting == nil else { continue }
+      let hasEnded = one.container.network == nil || (!isListed && one.waiting == nil)
+      guard one.child == nil, hasEnded else { continue }
       predecessors.note(one.container, hasEnded: true)
       followed[process] = nil
     }

@@ -189,7 +189,7 @@ struct ContainerPlan {
 
   /// How undeclared ports are handled. Earlier versions protected them in Compose projects unless a label listed the ports.
   private func otherPorts(of container: EngineContainer) -> OtherPorts? {
-    guard guardsAllPorts || isOfProject && container.labels[ComposeLabel.ports] == nil else { return nil }
+    guard guardsAllPorts || (isOfProject && container.labels[ComposeLabel.ports] == nil) else { return nil }
     let hasName = if case .alike(let request) = workloads { request.port != 0 } else { !ComposeProject.isOneOff(container) }
     return hasName ? .named : .guarded
   }
@@ -209,7 +209,8 @@ extension ContainerSelector {
     do {
       let labels = arguments.allValues("container-label")
       let single = try labels.map { try ContainerSelector(label: $0) }
-      let together = labels.count > 1 ? (try? ContainerSelector(labels: labels)).flatMap { areLabelsOne($0) ? $0 : nil } : nil
+      let joint: ContainerSelector? = labels.count > 1 ? try? ContainerSelector(labels: labels) : nil
+      let together = joint.flatMap { areLabelsOne($0) ? $0 : nil }
       return try arguments.allValues("compose").map { try ContainerSelector(project: $0) }
         + arguments.allValues("container").map { try ContainerSelector(name: $0) } + (together.map { [$0] } ?? single)
     } catch { throw UsageError("\(error)") }

@@ -30,12 +30,17 @@ struct ContainerProblems {
     let names = containers.filter { isPodman ? !hasHook || isUnheld($0) : $0.runtime != DockerDaemonFile.runtime }.map(\.name)
     guard !names.isEmpty else { return nil }
     let remedy =
-      isPodman && hasHook
-      ? "restart them; hooks_dir in containers.conf has to have the folder of \(PodmanHook.path)"
-      : "mesh-node workload container-runtime install\(isPodman ? "" : ", and make them anew")"
+      if !isPodman {
+        "mesh-node workload container-runtime install, and make them anew"
+      } else if hasHook {
+        "restart them; hooks_dir in containers.conf has to have the folder of \(PodmanHook.path)"
+      } else {
+        "mesh-node workload container-runtime install"
+      }
+    let verb = names.count == 1 ? "starts" : "start"
     return Problem(
       .attachedContainer,
-      "\(names.sorted().joined(separator: ", ")) \(names.count == 1 ? "starts" : "start") without the mesh's "
+      "\(names.sorted().joined(separator: ", ")) \(verb) without the mesh's "
         + "\(isPodman ? "hook" : "runtime"), so the first calls after a start pass the mesh by", severity: .info, remedy: remedy
     )
   }

@@ -75,9 +75,10 @@ struct ContainerRuntime {
       if !isInUse { unlink(Self.scriptPath) }
     }
     if let due { return [due, "new containers get runc after that; \(Self.scriptPath) stays until you run this again then"] }
+    let removal = isDryRun ? "would be removed" : "is removed"
     let rest =
       users.isEmpty
-      ? "\(Self.scriptPath) \(isDryRun ? "would be" : "is") removed"
+      ? "\(Self.scriptPath) \(removal)"
       : "\(Self.scriptPath) stays for \(users.joined(separator: ", ")); run this again when they have been made anew"
     return ["new containers of Docker \(isDryRun ? "would get" : "get") runc", rest]
   }

@@ -71,7 +71,7 @@ final class EngineWatch: @unchecked Sendable {
     guard let descriptor = events?.descriptor else { return false }
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)
     let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))
-    if count == 0 || count < 0 && errno != EAGAIN {
+    if count == 0 || (count < 0 && errno != EAGAIN) {
       events = nil
       unread = []
       nextLook = min(nextLook, .now + Self.tick)

@@ -107,7 +107,7 @@ final class FollowerSocket {
       let size = recv(descriptor, nil, 0, Int32(MSG_DONTWAIT) | Int32(MSG_PEEK) | Int32(MSG_TRUNC))
       var buffer = [UInt8](repeating: 0, count: max(0, size))
       let count = size > 0 ? recv(descriptor, &buffer, size, Int32(MSG_DONTWAIT)) : size
-      if count == 0 || count < 0 && errno != EAGAIN { hasEnded = true }
+      if count == 0 || (count < 0 && errno != EAGAIN) { hasEnded = true }
       guard count > 0 else { return latest }
       latest = try? JSONDecoder().decode(Message.self, from: Data(buffer[..<count]))
     }

@@ -23,14 +23,15 @@ struct ProjectAddresses {
     guard plan.isOfProject else { return nil }
     let services = Dictionary(grouping: containers.filter { !ComposeProject.isOneOff($0) }, by: plan.service)
     let hasNewWorkload = exchange(&self.registered, with: registered) < registered
-    if !wanted.isSuperset(of: services.keys) || hasNewWorkload && !wanted.isSubset(of: addresses.keys) {
+    if !wanted.isSuperset(of: services.keys) || (hasNewWorkload && !wanted.isSubset(of: addresses.keys)) {
       interval = Self.intervals.lowerBound
       nextLook = .now
     }
     wanted = Set(services.keys)
     if !wanted.isEmpty, .now >= nextLook { look(plan) }
+    func rank(_ replica: EngineContainer) -> (Int, String) { (replica.condition == nil ? 0 : 1, replica.name) }
     let known = services.compactMap { name, replicas in
-      let readyFirst = replicas.sorted { ($0.condition == nil ? 0 : 1, $0.name) < ($1.condition == nil ? 0 : 1, $1.name) }
+      let readyFirst = replicas.sorted { rank($0) < rank($1) }
       return addresses[name].map { ($0, readyFirst.flatMap(\.extras.addresses)) }
     }
     return Dictionary(known, uniquingKeysWith: +)

@@ -25,7 +25,9 @@ struct DemoScreen {
     // Assume the classic size if the terminal reports none. The last row holds the cursor.
     let columns = Int(cl_terminal_columns(STDOUT_FILENO))
     let rows = Int(cl_terminal_rows(STDOUT_FILENO))
-    let layout = DemoLayout(view: view, columns: columns > 0 ? max(20, columns) : 80, rows: (rows > 0 ? rows : 24) - 1)
+    let width = columns > 0 ? max(20, columns) : 80
+    let height = rows > 0 ? rows : 24
+    let layout = DemoLayout(view: view, columns: width, rows: height - 1)
     // Scroll the window's contents into the scrollback instead of overwriting them.
     if !hasBegun { Terminal.write(String(repeating: "\n", count: layout.rows)) }
     Terminal.redraw(layout.lines(commands: commands, events: events))

@@ -126,14 +126,15 @@ public struct AdoptionPlanner {
     }
     if program.kind == .service {
       return survey.programs.first { other in
-        other.starts(program) && (other.isAttached || isConsidered(other) && !hasOwnPorts(program, besides: other))
+        guard other.starts(program) else { return false }
+        return other.isAttached || (isConsidered(other) && !hasOwnPorts(program, besides: other))
       }
     }
     return survey.programs.first { other in
       if program.starts(other) { return other.isAttached || hasOwnPorts(other, besides: program) }
       guard program.starts != nil, other.starts == program.starts, other.id != program.id else { return false }
       let isFirst = (program.listeners.count, other.id) < (other.listeners.count, program.id)
-      return other.isAttached || isConsidered(other) && isFirst
+      return other.isAttached || (isConsidered(other) && isFirst)
     }
   }
 
@@ -240,8 +241,8 @@ public struct AdoptionPlanner {
     arguments += ["--service", name, "--service-account", name]
     for port in ports {
       // An unnamed further port inherits the first port's protocol. An unknown protocol gets the default, as for a first port.
-      let portName =
-        port.protocol == ports[0].protocol ? "" : "\(port.protocol == "auto" ? "http" : port.protocol)-\(port.number)="
+      let protocolName = port.protocol == "auto" ? "http" : port.protocol
+      let portName = port.protocol == ports[0].protocol ? "" : "\(protocolName)-\(port.number)="
       arguments += ["--port", "\(portName)\(port.number)"]
     }
     if let first = ports.first {
@@ -331,12 +332,13 @@ extension HostSurvey.Program {
   fileprivate var defaultName: String { KnownSoftware(self).name(isPackaged: !isLocal && kind != .container) }
 
   fileprivate func isCalled(_ word: String) -> Bool {
-    word == id || word == attachName || word == project || selector != nil && word == alias
+    word == id || word == attachName || word == project || (selector != nil && word == alias)
   }
 
   /// Whether this unit starts the other program, which may be an instance of a template.
   fileprivate func starts(_ other: HostSurvey.Program) -> Bool {
     guard let starts, other.kind == .service else { return false }
-    return starts == other.id || starts.hasSuffix("@.service") && other.id.hasPrefix(starts.dropLast(".service".count))
+    let isTemplate = starts.hasSuffix("@.service")
+    return starts == other.id || (isTemplate && other.id.hasPrefix(starts.dropLast(".service".count)))
   }
 }

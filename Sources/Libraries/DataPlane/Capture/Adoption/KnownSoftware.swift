@@ -60,7 +60,7 @@ struct KnownSoftware {
 
   /// The value of `--protocol`; nil leaves the node to look at each connection's first bytes.
   func protocolName(of port: UInt16) -> String? {
-    if Self.opaquePorts.contains(port) || port == 9000 && isOne(of: "php") { return "tcp" }
+    if Self.opaquePorts.contains(port) || (port == 9000 && isOne(of: "php")) { return "tcp" }
     if Self.tlsPorts.contains(port) { return "tls" }
     return (isDataStore || isClustered) && !stem.contains("exporter") ? "tcp" : nil
   }

@@ -13,7 +13,7 @@ struct PatroniRoles {
   init(of service: String, ports: [UInt16], isFree: (String) -> Bool) {
     let takesUsualNames = service == Self.members && isFree("db") && isFree("db-replicas")
     self.service = service
-    api = ports.contains(Self.usualPort) ? Self.usualPort : ports.count == 2 ? ports.max() : nil
+    api = if ports.contains(Self.usualPort) { Self.usualPort } else if ports.count == 2 { ports.max() } else { nil }
     primary = takesUsualNames ? "db" : "\(service)-primary"
     replicas = takesUsualNames ? "db-replicas" : "\(service)-replicas"
   }

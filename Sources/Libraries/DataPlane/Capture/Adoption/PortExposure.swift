@@ -16,7 +16,8 @@ public struct PortExposure: Sendable {
   public init() {}
 
   func arguments(for port: UInt16) -> [String] {
-    isClosedToAllNodes ? ["--label", "\(PrivatePortLabel.prefix)\(port)=\(isOpenToContainers ? "containers" : "host")"] : []
+    guard isClosedToAllNodes else { return [] }
+    return ["--label", "\(PrivatePortLabel.prefix)\(port)=\(isOpenToContainers ? "containers" : "host")"]
   }
 
   /// Each warning completes a sentence that begins like "port 80".
@@ -28,7 +29,14 @@ public struct PortExposure: Sendable {
     } else if !isOpenToAllNodes, closedToNodes.isEmpty {
       warnings.append("could not be tried from all other nodes; the mesh leads all workloads there, past any firewall")
     }
-    let gaining = isClosedToAllNodes ? (isOpenToContainers ? closedToContainers : []) : closedToNodes + closedToContainers
+    let gaining: [String] =
+      if !isClosedToAllNodes {
+        closedToNodes + closedToContainers
+      } else if isOpenToContainers {
+        closedToContainers
+      } else {
+        []
+      }
     if !gaining.isEmpty {
       warnings.append("is closed to \(AdoptionPlanner.list(gaining)) today; the mesh leads their workloads past the firewall")
     }

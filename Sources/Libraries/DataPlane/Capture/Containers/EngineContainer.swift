@@ -195,9 +195,10 @@ public struct EngineContainer: Sendable, Codable {
     let completed = NomadTask.adding(to: PodmanPod.adding(to: labels, of: name, hostname: details.config?.hostname)) { name in
       details.config?.environment?.last { $0.hasPrefix("\(name)=") }.map { String($0.dropFirst(name.count + 1)) }
     }
+    let condition: Condition? = details.state.isPaused == true ? .paused : details.state.health?.status.flatMap(Condition.init)
     self.init(
       name: name, labels: completed, process: details.state.process > 0 ? details.state.process : nil,
-      condition: details.state.isPaused == true ? .paused : details.state.health?.status.flatMap(Condition.init),
+      condition: condition,
       networkMode: details.hostConfig?.networkMode ?? "", bindings: bindings, exposed: exposed,
       runtime: details.hostConfig?.runtime, stopSignal: details.config?.stopSignal)
     // The engine may bind a requested port to loopback by its own default, and binds none on an internal network.
@@ -205,7 +206,7 @@ public struct EngineContainer: Sendable, Codable {
     extras.addresses = details.networks?.addresses ?? []
     extras.aliases = details.networks?.aliases ?? []
     extras.isPending = ["created", "restarting"].contains(details.state.status)
-    extras.hasFailedProbe = details.state.health?.failingStreak ?? 0 > 0
+    extras.hasFailedProbe = (details.state.health?.failingStreak ?? 0) > 0
   }
 
   /// Reads Docker's files for a container that waits to be started, since the engine answers no queries about it then.
@@ -296,7 +297,8 @@ public struct EngineContainer: Sendable, Codable {
 extension [EngineContainer] {
   /// The containers sorted by name, with those that share another container's network namespace last.
   public var ownersFirst: [EngineContainer] {
-    sorted { ($0.isGuestInNetwork ? 1 : 0, $0.name) < ($1.isGuestInNetwork ? 1 : 0, $1.name) }
+    func rank(_ container: EngineContainer) -> (Int, String) { (container.isGuestInNetwork ? 1 : 0, container.name) }
+    return sorted { rank($0) < rank($1) }
   }
 
   /// One running container per network namespace, to become its workload: the namespace's owner, or else the first.

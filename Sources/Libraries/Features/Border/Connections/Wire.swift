@@ -162,7 +162,10 @@ final class Wire: EventHandler, TurnHandler {
         owner?.wireHasRoom(in: &more, for: min(room, BorderLimits.readBytes))
         backlog.wrote(more.count)
         output = output.isEmpty ? more : output + more
-        guard phase == .open, !output.isEmpty else { return isFinishing ? close("the connection has ended") : () }
+        guard phase == .open, !output.isEmpty else {
+          if isFinishing { close("the connection has ended") }
+          return
+        }
       }
       let result: IOResult = output[written...].withUnsafeBytes { session?.write($0) ?? Socket.write(descriptor, $0) }
       switch result {
@@ -174,7 +177,8 @@ final class Wire: EventHandler, TurnHandler {
         written = 0
         mayRead = true
         hasPeerClosed = true
-        return isPaused ? () : flush()
+        if !isPaused { flush() }
+        return
       }
     }
   }

@@ -28,7 +28,7 @@ final class BorderDialler {
       for (lane, role) in [(BorderHello.Lane.callsOfDialler, HTTP2Role.client), (.callsOfListener, .server)] {
         for _ in 0..<max(0, BorderLimits.lanes - link.count(role) - underWay[lane, default: 0]) {
           dial(lane, of: link.id, at: resolved) {
-            link.isClosed ? $0.close("its link has ended") : link.addLane(role, over: $0)
+            if link.isClosed { $0.close("its link has ended") } else { link.addLane(role, over: $0) }
           }
         }
       }

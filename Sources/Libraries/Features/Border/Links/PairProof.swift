@@ -36,9 +36,8 @@ struct PairProof {
 
   /// Authenticates a remote border's hello. The joining site picks the shared key, so a used token is worthless.
   func judge(_ hello: BorderHello, of peer: BorderPlan.Peer, takenDomains: Set<String>, atMilliseconds now: UInt64) -> Verdict {
-    guard peer.record.addresses.isEmpty, peer.record.trustDomain ?? hello.trustDomain == hello.trustDomain else {
-      return .refused(.unknownSite)
-    }
+    let fitsTrustDomain = peer.record.trustDomain == nil || peer.record.trustDomain == hello.trustDomain
+    guard peer.record.addresses.isEmpty, fitsTrustDomain else { return .refused(.unknownSite) }
     if let key = peer.key {
       let isProved: Bool = constantTimeEqual(hello.proof, proof(by: "dialler", of: hello, key))
       return isProved ? .accepted(proof: proof(by: "listener", of: hello, key)) : .refused(.unknownSite)

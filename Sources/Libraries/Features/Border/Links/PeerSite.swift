@@ -89,7 +89,8 @@ final class PeerSite {
   func ways(to route: SiteRoute) -> [Relay.Way] {
     func rank(_ link: SiteLink) -> (Int, Int, Int) {
       let isLate: Bool = driver.loop.now - link.channel.heardAt > SiteLimits.silence / 2
-      return (link.channel.isPeerLeaving ? 2 : link.channel.isPeerDraining ? 1 : 0, isLate ? 1 : 0, link.streamCount)
+      let departure = if link.channel.isPeerLeaving { 2 } else if link.channel.isPeerDraining { 1 } else { 0 }
+      return (departure, isLate ? 1 : 0, link.streamCount)
     }
     return links.filter { $0.count(.client) > 0 }.sorted { rank($0) < rank($1) }.map { [driver] link in
       { driver.isClosed ? nil : link.open(route) }

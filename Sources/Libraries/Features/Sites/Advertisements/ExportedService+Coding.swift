@@ -36,7 +36,7 @@ extension ExportedService {
   /// Splits the service into copies, each with as many of its workloads as fit into one registry entry.
   var parts: [ExportedService] {
     let empty = ExportedService(namespace: namespace, name: name, ports: ports, workloads: [])
-    let capacity: Int = SiteLimits.rowBytesMax - empty.bytes.count
+    let capacity: Int = SiteLimits.entryBytesMax - empty.bytes.count
     var parts: [ExportedService] = [empty]
     var room = capacity
     for workload in workloads {

@@ -81,16 +81,16 @@ public struct BorderEntries: Sendable {
   /// Serialises the entries as if all links had been lost at the given time.
   public func saved(atMilliseconds now: UInt64) -> [UInt8] {
     ByteWriter.bytes { writer in
-      for (key, var row) in rows where key != .border {
-        if case .link(let status) = row {
+      for (key, var entry) in rows where key != .border {
+        if case .link(let status) = entry {
           var silent = LinkStatus()
           silent.roundTrip = status.roundTrip
           silent.heardAt = status.isConnected ? now : status.heardAt
-          row = .link(silent)
+          entry = .link(silent)
         }
         writer.string(key.site)
         writer.string(key.name)
-        writer.lengthPrefixed(row.bytes)
+        writer.lengthPrefixed(entry.bytes)
       }
     }
   }
@@ -100,7 +100,7 @@ public struct BorderEntries: Sendable {
     while !reader.isAtEnd {
       let key = BorderEntry.Key(
         site: try reader.dnsLabel().string, name: try reader.plainText(max: DNSLabel.bytesMax))
-      let body: [UInt8] = Array(try reader.lengthPrefixed(max: 2 * SiteLimits.rowBytesMax))
+      let body: [UInt8] = Array(try reader.lengthPrefixed(max: 2 * SiteLimits.entryBytesMax))
       rows[key] = try BorderEntry(decoding: body, at: key)
       if !key.name.isEmpty { sizes[key] = body.count }
     }

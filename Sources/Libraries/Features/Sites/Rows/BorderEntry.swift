@@ -8,7 +8,7 @@ public enum BorderEntry: Sendable, Equatable {
   /// A large service spans several registry entries.
   case service(ExportedService)
 
-  /// The namespace and name of the row's key: both empty for `border`, the name empty for `link`.
+  /// The namespace and name of the entry's key: both empty for `border`, the name empty for `link`.
   public struct Key: Sendable, Hashable, Comparable {
     public let site: String
     public let name: String

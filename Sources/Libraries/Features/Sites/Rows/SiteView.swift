@@ -12,12 +12,12 @@ public struct SiteView: Sendable, Equatable {
     var status = LinkStatus()
     var services: [String: ExportedService] = [:]
 
-    /// - Parameter rows: in the order of their keys.
-    public init(of border: NodeName, isLive: Bool, rows: [BorderEntry]) {
+    /// - Parameter entries: in the order of their keys.
+    public init(of border: NodeName, isLive: Bool, rows entries: [BorderEntry]) {
       self.border = border
       self.isLive = isLive
-      for row in rows {
-        switch row {
+      for entry in entries {
+        switch entry {
         case .link(let status): self.status = status
         case .service(let part) where services[part.id] == nil: services[part.id] = part
         // The parts of a changed service arrive one by one.
@@ -44,7 +44,7 @@ public struct SiteView: Sendable, Equatable {
 
   /// - Parameters:
   ///   - reports: in the order in which this node prefers the borders.
-  ///   - old: bridges the moment in which the only border starts again, and has no rows.
+  ///   - old: bridges the moment in which the only border starts again, and has no entries.
   public init(_ record: SiteRecord, _ reports: [Report], after old: SiteView?, atMilliseconds now: UInt64) {
     let connected: [Report] = reports.filter { $0.isLive && $0.status.isConnected }
     self.record = record
@@ -68,12 +68,15 @@ public struct SiteView: Sendable, Equatable {
 
   public func state(atMilliseconds now: UInt64) -> State {
     if record.isInvited { return now < record.expiresAt ? .invited : .expired }
-    return status.isConnected ? .connected : status.isRefused ? .refused : record.hasJoined ? .silent : .joining
+    if status.isConnected { return .connected }
+    if status.isRefused { return .refused }
+    return record.hasJoined ? .silent : .joining
   }
 
   /// Nil if nothing was ever received from the site.
   public func newsAge(atMilliseconds now: UInt64) -> Duration? {
-    status.isConnected ? .zero : status.heardAt == 0 ? nil : .milliseconds(now - min(now, status.heardAt))
+    if status.isConnected { return .zero }
+    return status.heardAt == 0 ? nil : .milliseconds(now - min(now, status.heardAt))
   }
 
   public var imports: [ImportedService] {
@@ -92,7 +95,8 @@ public struct SiteView: Sendable, Equatable {
     case .invited, .expired: return []
     case .connected:
       let idle: [String] = idleBorders.sorted { $0.key < $1.key }.map { "the border \($0) does not reach site \(name): \($1)" }
-      return (reason.isEmpty ? [] : ["site \(name)\(reason)"]) + (record.relation == .guest ? [] : idle)
+      let ofLink: [String] = reason.isEmpty ? [] : ["site \(name)\(reason)"]
+      return record.relation == .guest ? ofLink : ofLink + idle
     case .joining: return ["this site has not joined \(name) yet\(reason)"]
     case .refused: return ["site \(name) refuses this site\(reason); to give it up: mesh-node site remove \(name)"]
     case .silent:
@@ -103,6 +107,10 @@ public struct SiteView: Sendable, Equatable {
 
   private static func words(_ age: Duration) -> String {
     let seconds: Int64 = age.components.seconds
-    return seconds < 120 ? "\(seconds) s" : seconds < 7200 ? "\(seconds / 60) min" : "\(seconds / 3600) h"
+    return switch seconds {
+    case ..<120: "\(seconds) s"
+    case ..<7200: "\(seconds / 60) min"
+    default: "\(seconds / 3600) h"
+    }
   }
 }

@@ -56,7 +56,7 @@ struct AnalysisSource {
         Self.mapping(workload.labels))
     }
     let services = snapshot.services.filter { !$0.isUnlisted && !$0.isBareName }.filter {
-      $0.origin == .registration || $0.origin == .serviceImport && ExportedService.wholeHost(of: $0.host) == nil
+      $0.origin == .registration || ($0.origin == .serviceImport && ExportedService.wholeHost(of: $0.host) == nil)
     }.sorted {
       $0.precedes($1)
     }.map { document(of: $0, imported: imported[$0.host] ?? []) }
@@ -95,9 +95,11 @@ struct AnalysisSource {
     let isImport: Bool = service.origin == .serviceImport && service.host.hasSuffix(ExportedService.suffix)
     let status: String =
       "status: {site: '\(node.cluster.siteName)', workloads: [\(imported.sorted().joined(separator: ", "))]}\n"
+    let apiVersion = isImport ? "multicluster.x-k8s.io/v1beta1" : "v1"
+    let kind = isImport ? "ServiceImport" : "Service"
     return """
-      apiVersion: \(isImport ? "multicluster.x-k8s.io/v1beta1" : "v1")
-      kind: \(isImport ? "ServiceImport" : "Service")
+      apiVersion: \(apiVersion)
+      kind: \(kind)
       metadata: {name: \(JSONText.quoted(service.name)), namespace: \(JSONText.quoted(service.namespace))}
       spec: {ports: [\(ports.joined(separator: ", "))]}
       \(isImport ? status : "")

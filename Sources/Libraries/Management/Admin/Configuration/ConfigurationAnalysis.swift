@@ -50,7 +50,13 @@ public struct ConfigurationAnalysis {
     if names.isEmpty {
       let hasWorkloads = input.hasWorkloads
       found = known + others
-      found += run { $0.scope == .workloads ? hasWorkloads : $0.scope == .kubernetes ? withKubernetes : $0.scope != .rest }
+      found += run { analyzer in
+        switch analyzer.scope {
+        case .workloads: hasWorkloads
+        case .kubernetes: withKubernetes
+        default: analyzer.scope != .rest
+        }
+      }
       found += run { $0.scope == .rest }.beyond(found)
       found += compiled.beyond(found)
     }

@@ -67,7 +67,9 @@ struct ConfigurationChanges {
       let isStrict = if case .apply(_, isStrict: true) = change.operation { true } else { false }
       let counts = [Finding.Severity.error, .warning].compactMap { level -> String? in
         let count = reply.findings.filter { $0.severity == level }.count
-        return count == 0 || level == .warning && !isStrict ? nil : "\(count) \(level)\(count == 1 ? "" : "s")"
+        let isTolerated = level == .warning && !isStrict
+        guard count > 0, !isTolerated else { return nil }
+        return "\(count) \(level)\(count == 1 ? "" : "s")"
       }
       let isConflict = reply.findings.contains { $0.code == Finding.Code.conflict }
       throw AdminFailure(
@@ -97,7 +99,8 @@ extension FindingInfo {
   public var isOfSkipped: Bool { code == Finding.Code.skipped }
 
   init(_ finding: Finding) {
-    let object = finding.object.isEmpty ? "" : finding.object + (finding.path.isEmpty ? "" : " ")
+    let separator = finding.path.isEmpty ? "" : " "
+    let object = finding.object.isEmpty ? "" : finding.object + separator
     self.init(
       level: finding.severity.rawValue, code: finding.code, file: finding.source, line: finding.line, column: finding.column,
       field: object + finding.path.description,

@@ -100,7 +100,8 @@ struct ConfigurationReader {
     var exists = Set(control.objects.keys)
     return control.revisions.all.reversed().map { revision in
       let changes = revision.changes.map { change in
-        let action = change.before == nil ? "created" : exists.contains(change.key) ? "configured" : "deleted"
+        let action =
+          if change.before == nil { "created" } else if exists.contains(change.key) { "configured" } else { "deleted" }
         return RevisionInfo.Change(
           action: action, kind: change.key.kind, namespace: change.key.namespace, name: change.key.name)
       }

@@ -42,14 +42,15 @@ extension StoredObjectInfo {
     let name = ObjectKey(kind: kind, namespace: key.namespace, name: key.name)
     let status = all.gateways?.status(of: name) ?? all.certificates?.status(of: name) ?? .status(of: allocated)
     let isEnforced: Bool = object.map { $0.isEnforced && !all.isOfForeignClass($0) } ?? kind.isAlwaysEnforced
+    let yaml = form == nil || form == .yaml ? shown.yaml(status: status) : ""
+    let document = form == nil || form == .json ? shown.json(status: status) : ""
+    let addresses = allocated.isEmpty ? nil : allocated.map(\.value)
     self.init(
       kind: kind.documentKind, apiVersion: kind.apiVersion, namespace: key.namespace, name: key.name, labels: shown.labels,
       creationIndex: stored.created.number, resourceVersion: stored.version.number,
-      yaml: form == nil || form == .yaml ? shown.yaml(status: status) : "",
-      json: form == nil || form == .json ? shown.json(status: status) : "",
+      yaml: yaml, json: document,
       enforced: isEnforced && all.gateways?.displaced.contains(name) != true && !all.guardsWithGaps.contains(name),
-      addresses: allocated.isEmpty ? nil : allocated.map(\.value),
-      generation: kind.group.isEmpty ? nil : shown.generation)
+      addresses: addresses, generation: kind.group.isEmpty ? nil : shown.generation)
     if form == .columns { json = KindColumns.document(shown.json(status: status), of: stored) }
   }
 }

@@ -26,7 +26,7 @@ public enum ClusterEvents {
   static func roles(_ new: ControlState, after old: ControlState? = nil) -> [ClusterEvent] {
     Role.allCases.compactMap { role in
       let state = new.roles[role]
-      guard state.epoch != old?.roles[role].epoch ?? .zero else { return nil }
+      guard state.epoch != (old?.roles[role].epoch ?? .zero) else { return nil }
       return .role("\(role)", to: state.holder?.string, epoch: state.epoch.number, because: state.reason, at: state.assignedAt)
     }
   }

@@ -120,9 +120,10 @@ actor OverviewCache {
       member in
       let isDead = member.state == .dead
       let age = UInt64(max(0, (now - member.since).inMilliseconds))
+      let deadSince = isDead ? facts.now - min(facts.now, age) : nil
       return MeshHealth.Facts.Node(
         member.name.string, isVoter: view.raft.configuration.isVoter(member.name),
-        deadSince: isDead ? facts.now - min(facts.now, age) : nil, orphans: isDead ? endpoints.orphans(of: member.name) : [],
+        deadSince: deadSince, orphans: isDead ? endpoints.orphans(of: member.name) : [],
         silence: traffic.silent[member.name])
     }
     facts.deadHosts = endpoints.hosts { view.member($0)?.state == .dead }

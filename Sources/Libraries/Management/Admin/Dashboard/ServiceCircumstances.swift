@@ -33,17 +33,22 @@ struct ServiceCircumstances {
           ServiceSelector(namespace: service.party.namespace, name: service.party.name, in: view.control)?.description
       }
       facts.hosts[id] = places.compactMap(\.node?.string)
-      let rows = places.compactMap { place in row(of: place).map { (place: place, entry: $0) } }
+      let entries = places.compactMap { place in registryEntry(of: place).map { (place: place, entry: $0) } }
       let now = facts.now
-      func isYoung(_ row: WorkloadRegistryEntry) -> Bool { now - min(now, row.createdAtMilliseconds) < Self.startMilliseconds }
-      for (place, row) in rows where place.health != .unreachable {
-        let name = "\(row.name) on \(place.node?.string ?? "")"
-        if row.health == .unhealthy || row.health == .starting && !isYoung(row) {
+      func isYoung(_ entry: WorkloadRegistryEntry) -> Bool {
+        now - min(now, entry.createdAtMilliseconds) < Self.startMilliseconds
+      }
+      for (place, entry) in entries where place.health != .unreachable {
+        let name = "\(entry.name) on \(place.node?.string ?? "")"
+        let isSlowToStart = entry.health == .starting && !isYoung(entry)
+        if entry.health == .unhealthy || isSlowToStart {
           facts.unhealthyReplicas[id, default: []].append(name)
         }
         if flapping.contains(place.workload) { facts.flappingReplicas[id, default: []].append(name) }
       }
-      if !rows.isEmpty, rows.allSatisfy({ isYoung($0.entry) && $0.entry.health != .healthy }) { facts.youngServices.insert(id) }
+      if !entries.isEmpty, entries.allSatisfy({ isYoung($0.entry) && $0.entry.health != .healthy }) {
+        facts.youngServices.insert(id)
+      }
     }
   }
 
@@ -68,7 +73,7 @@ struct ServiceCircumstances {
     return "\(found[0].name) on \(node)"
   }
 
-  private func row(of place: ServiceEndpoints.Place) -> WorkloadRegistryEntry? {
+  private func registryEntry(of place: ServiceEndpoints.Place) -> WorkloadRegistryEntry? {
     guard let node = place.node, let namespace = try? DNSLabel(place.namespace), let name = try? DNSLabel(place.name) else {
       return nil
     }

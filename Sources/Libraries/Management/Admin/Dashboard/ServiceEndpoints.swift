@@ -55,9 +55,9 @@ struct ServiceEndpoints {
   }
 
   private mutating func addGateways(_ view: ClusterView) {
-    let rows = view.registry.workloads(live: view.callableNodes).filter(\.entry.isGateway)
-    for (party, rows) in Dictionary(
-      grouping: rows,
+    let entries = view.registry.workloads(live: view.callableNodes).filter(\.entry.isGateway)
+    for (party, entries) in Dictionary(
+      grouping: entries,
       by: { placed in
         CallParty(.gateway, namespace: placed.entry.namespace.string, name: placed.entry.name.string)
       })
@@ -66,7 +66,7 @@ struct ServiceEndpoints {
       services.removeAll { $0.party == party }
       add(
         party,
-        rows.map { placed in
+        entries.map { placed in
           Place(
             address: placed.entry.address, node: placed.owner, workload: "\(party.id)@\(placed.owner)",
             namespace: party.namespace, name: party.name, version: "", health: placed.isReachable ? .healthy : .unreachable,
@@ -109,10 +109,11 @@ struct ServiceEndpoints {
 extension ServiceEndpoints.Place {
   fileprivate init(_ endpoint: Endpoint, _ snapshot: MeshSnapshot) {
     let facts = endpoint.workload.map { snapshot.workloads[$0] }
+    let via = if endpoint.isLocal { "in process" } else if endpoint.mesh == nil { "direct" } else { "mutual TLS" }
     self.init(
       address: AddressForm.hostPort(endpoint.address, endpoint.port), node: facts?.site == nil ? facts?.node : nil,
       workload: facts?.key ?? "", namespace: facts?.namespace ?? "", name: facts?.name ?? "",
       version: facts?.version ?? "", health: endpoint.health,
-      via: endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mutual TLS", site: facts?.site?.string)
+      via: via, site: facts?.site?.string)
   }
 }

@@ -20,7 +20,7 @@ struct ObjectDescriber {
     switch query["kind"] {
     case "service", "svc", "services":
       let found = snapshot.firstService { service in
-        service.host == name || service.name == name && service.namespace == namespace
+        service.host == name || (service.name == name && service.namespace == namespace)
       }.map { snapshot.services[$0] }
       guard let found else {
         throw AdminFailure(code: .notFound, message: "there is no service '\(name)' in namespace \(namespace)")
@@ -119,7 +119,7 @@ struct ObjectDescriber {
       let name =
         workload.map { "\($0.name) on \($0.node)" + ($0.version.isEmpty ? "" : ", version \($0.version)") }
         ?? "outside the mesh"
-      let way = endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mTLS"
+      let way = if endpoint.isLocal { "in process" } else if endpoint.mesh == nil { "direct" } else { "mTLS" }
       let line = "\(AddressForm.hostPort(endpoint.address, endpoint.port)) \(name), \(endpoint.health.rawValue), \(way)"
       guard let remark = workload.flatMap({ problems.remark(on: $0.key) }) else { return (1, line) }
       return (0, "\(line); \(remark)")
@@ -150,8 +150,9 @@ struct ObjectDescriber {
           guard let origin = route.origin else { return nil }
           let leads = destinations(of: route)
           let match = RouteText.match(route)
-          return "port \(port.port): \(origin)" + (match == "*" ? "" : ", \(match)")
-            + (leads.isEmpty ? "" : " → \(leads.joined(separator: ", "))")
+          let condition = match == "*" ? "" : ", \(match)"
+          let arrow = leads.isEmpty ? "" : " → \(leads.joined(separator: ", "))"
+          return "port \(port.port): \(origin)\(condition)\(arrow)"
         }
       }
     }

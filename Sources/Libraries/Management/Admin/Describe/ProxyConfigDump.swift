@@ -61,8 +61,9 @@ struct ProxyConfigDump {
     let clusters = try await node.snapshot().clusters
     return clusters.indices.map { index in
       let cluster = clusters.peek(index)
+      let host = cluster.host.isEmpty ? cluster.name : cluster.host
       return ClusterConfigInfo(
-        host: cluster.host.isEmpty ? cluster.name : cluster.host, port: cluster.port, subset: cluster.subset ?? "",
+        host: host, port: cluster.port, subset: cluster.subset ?? "",
         direction: cluster.isUDP ? "outbound-udp" : "outbound",
         discovery: RouteText.discovery(cluster.discovery), loadBalancer: RouteText.algorithm(cluster.loadBalancer.algorithm),
         tls: RouteText.tls(cluster.tls), endpoints: cluster.endpoints.count, destinationRule: cluster.destinationRule ?? "",

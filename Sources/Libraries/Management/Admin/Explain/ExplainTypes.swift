@@ -86,7 +86,7 @@ struct ExplainTarget {
     }
     isHTTPS = scheme == "https"
     isUDP = scheme == "udp"
-    isOpaque = scheme == "tcp" || isUDP || isHTTPS && request.gatewayPort == nil
+    isOpaque = scheme == "tcp" || isUDP || (isHTTPS && request.gatewayPort == nil)
     let authority = rest.prefix { $0 != "/" && $0 != "?" }
     var path = String(rest.dropFirst(authority.count))
     if !path.hasPrefix("/") { path = "/" + path }
@@ -105,7 +105,8 @@ struct ExplainTarget {
     }
     self.head = head
     host = String(decoding: head.headers.copy(head.host), as: UTF8.self).lowercased()
-    guard let port = head.port ?? (scheme == "tcp" || isUDP ? request.gatewayPort : isHTTPS ? 443 : 80) else {
+    let defaultPort: UInt16? = if scheme == "tcp" || isUDP { request.gatewayPort } else if isHTTPS { 443 } else { 80 }
+    guard let port = head.port ?? defaultPort else {
       let known = ports(host).map { "; \($0.words)" } ?? ""
       throw AdminFailure.invalid("say which port: tcp://\(host):PORT\(known)")
     }

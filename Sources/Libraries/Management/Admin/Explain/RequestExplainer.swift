@@ -119,12 +119,12 @@ struct RequestExplainer {
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
     let trial = await TrialHandlers(node: node).note()
     let sites: [String] = SiteExplainer(node: node).ways(of: explanation, from: caller.identity)
+    var notes: [String] = await node.notes(about: host)
+    if request.gatewayPort != nil { notes += node.certificateReports.notes(about: target.host) }
+    let identity: String? = request.caller == nil ? nil : "\(caller.identity)"
     return ExplainAnswer(
       text: explanation.text + sites.map { "other site    \($0)\n" }.joined() + (trial.map { "trial         \($0)\n" } ?? ""),
-      explanation: explanation,
-      notes: await node.notes(about: host)
-        + (request.gatewayPort == nil ? [] : node.certificateReports.notes(about: target.host)),
-      caller: request.caller == nil ? nil : "\(caller.identity)", sites: sites.isEmpty ? nil : sites)
+      explanation: explanation, notes: notes, caller: identity, sites: sites.isEmpty ? nil : sites)
   }
 
   private func place(

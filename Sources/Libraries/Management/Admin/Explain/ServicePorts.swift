@@ -9,9 +9,9 @@ struct ServicePorts {
   /// - Parameter namespace: of the caller, in which a short name is looked up.
   init?(of host: String, in namespace: String, _ snapshot: MeshSnapshot) {
     let name = host.hasSuffix(".") ? String(host.dropLast()) : host
-    let beginnings =
-      ["\(name).\(namespace).svc."] + (name.contains(".") ? ["\(name).svc."] : [])
-      + (name.hasSuffix(".svc") ? ["\(name)."] : [])
+    var beginnings = ["\(name).\(namespace).svc."]
+    if name.contains(".") { beginnings.append("\(name).svc.") }
+    if name.hasSuffix(".svc") { beginnings.append("\(name).") }
     let found = snapshot.firstService { service in
       service.host == name || service.addresses.contains(name) || beginnings.contains(where: service.host.hasPrefix)
     }

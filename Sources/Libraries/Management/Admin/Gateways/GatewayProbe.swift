@@ -87,9 +87,8 @@ struct GatewayProbe {
     do throws(Failure) {
       if let port = serving.unopened.first(where: { $0.gateways.contains(request.gateway) }) {
         let isHeld: Bool = serving.listeners.contains { $0.listener.name == port.address && $0.error?.code == EADDRINUSE }
-        throw Failure(
-          isHeld ? .heldPort : .listener,
-          isHeld ? "another program holds \(port.address)" : "\(port.address) is not open: \(port.reason)")
+        if isHeld { throw Failure(.heldPort, "another program holds \(port.address)") }
+        throw Failure(.listener, "\(port.address) is not open: \(port.reason)")
       }
       guard let url = request.url.flatMap({ try? HTTPURL(parsing: $0, onlySecure: true) }) else { return result }
       let isListener: @Sendable (GatewayListener) -> Bool = { listener in
@@ -154,7 +153,7 @@ struct GatewayProbe {
     case .failure(let reason): throw Failure(.backend, reason)
     case .status(let status):
       guard status >= 500 else { return status }
-      let cause: RequestCause? = RequestCause(of: await RequestSearch(node: node).story(of: id).0)
+      let cause: RequestCause? = RequestCause(of: await RequestSearch(node: node).requestTree(of: id).0)
       throw Failure(.backend, cause.map { "\($0.sentence) \($0.next)" } ?? "it answers \(status)")
     }
   }

@@ -45,7 +45,8 @@ struct ClusterHardening {
       for finding in Set(findings) { nodes[finding, default: []].append(name.string) }
     }
     func rank(_ finding: HardeningFinding) -> (Int, String, String) {
-      (finding.effect == .stops ? 0 : finding.effect == .closes ? 1 : 2, finding.subject, finding.reason)
+      let urgency = if finding.effect == .stops { 0 } else if finding.effect == .closes { 1 } else { 2 }
+      return (urgency, finding.subject, finding.reason)
     }
     return nodes.sorted { rank($0.key) < rank($1.key) }.map { finding, names in
       var finding = finding

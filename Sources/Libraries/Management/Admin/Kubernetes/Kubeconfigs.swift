@@ -12,8 +12,9 @@ struct Kubeconfigs {
   func list() -> KubeconfigList {
     let now = node.clock.milliseconds()
     let records = rights.kubeconfigs.map { record in
-      KubeconfigInfo(
-        id: record.id, state: record.isRevoked ? "revoked" : record.hasExpired(at: now) ? "expired" : "valid",
+      let state = if record.isRevoked { "revoked" } else if record.hasExpired(at: now) { "expired" } else { "valid" }
+      return KubeconfigInfo(
+        id: record.id, state: state,
         user: record.user, role: record.role, readsSecrets: record.readsSecrets, namespaces: record.namespaces.map(\.string),
         node: record.node.string, created: UTCTime.text(milliseconds: record.createdAt),
         expires: record.expiresAt.map { UTCTime.text(milliseconds: $0) })

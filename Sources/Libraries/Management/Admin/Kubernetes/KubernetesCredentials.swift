@@ -113,7 +113,8 @@ struct KubernetesCredentials {
     guard let user = APIUser(name: record?.user ?? request.user ?? client.user, role: role, readsSecrets: readsSecrets) else {
       throw AdminFailure.invalid(APIUser.nameRule)
     }
-    guard isOwner || user.name == client.user && !user.readsSecrets else {
+    let asksOnlyForItself = user.name == client.user && !user.readsSecrets
+    guard isOwner || asksOnlyForItself else {
       throw AdminFailure.invalid("only root and the node's own user may use --user and --secrets")
     }
     return user

@@ -98,9 +98,8 @@ struct NodeMembership {
     }
     let late = try await remove(name)
     let rights = cluster.view.control.rights
-    var forgotten =
-      "\(name) is forgotten; it may come back as a new node with a \(rights.isWorker(name) ? "worker " : "")token"
-      + (rights.isWorker(name) || rights.isHardened ? "" : ", or with the join secret if all cluster files list it")
+    var forgotten = "\(name) is forgotten; it may come back as a new node with a \(rights.isWorker(name) ? "worker " : "")token"
+    if !rights.isWorker(name), !rights.isHardened { forgotten += ", or with the join secret if all cluster files list it" }
     if !late.isEmpty {
       forgotten +=
         "\nwarning: \(late.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "

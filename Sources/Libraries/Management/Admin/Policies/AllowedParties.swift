@@ -70,8 +70,8 @@ struct AllowedCallers {
   /// - Parameter others: identities of callers that do not run now, such as timers. Asked for only where no workload has the name.
   func identities(of text: String, others: () async -> Set<String>) async throws(AdminFailure) -> Set<String> {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
-    var running =
-      parts.count > 2 ? [] : snapshot.workloads(named: parts.last ?? "", in: parts.count == 2 ? parts[0] : namespace)
+    let namedNamespace = parts.count == 2 ? parts[0] : namespace
+    var running = parts.count > 2 ? [] : snapshot.workloads(named: parts.last ?? "", in: namedNamespace)
     if running.isEmpty, parts.count == 1 {
       let accounts = AttachedUnit.accounts(of: text, in: namespace)
       if !accounts.isEmpty { return Set(accounts.map { "spiffe://\(trustDomain)/ns/\(namespace)/sa/\($0)" }) }

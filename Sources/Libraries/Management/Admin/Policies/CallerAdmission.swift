@@ -102,9 +102,14 @@ struct CallerAdmission {
       access.before.policies(for: target.call(from: "", port: 0, to: workload)).allSatisfy { $0.requests.allow == nil }
     }
     var notes: [String] = []
-    let open =
-      target.label == nil
-      ? Set(target.workloads.filter(isOpen).map(\.canonicalService)).sorted() : isOpen(target.workloads.first) ? [name] : []
+    let open: [String] =
+      if target.label == nil {
+        Set(target.workloads.filter(isOpen).map(\.canonicalService)).sorted()
+      } else if isOpen(target.workloads.first) {
+        [name]
+      } else {
+        []
+      }
     if !open.isEmpty {
       notes.append(
         "this is the first ALLOW policy of \(MeshHealth.list(open)): it shuts out every caller that it does not name, also gateways and clients "

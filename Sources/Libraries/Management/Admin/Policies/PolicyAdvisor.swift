@@ -33,10 +33,10 @@ struct PolicyAdvisor {
     let labels = Dictionary(snapshot.workloads.ofThisSite.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first
     }
     let members = Self.members(in: snapshot)
-    let rows = node.cluster.view.registry.workloads(live: []).map(\.entry).filter { row in
-      row.labels.contains { $0.key == OtherPorts.label }
+    let entries = node.cluster.view.registry.workloads(live: []).map(\.entry).filter { entry in
+      entry.labels.contains { $0.key == OtherPorts.label }
     }
-    let declared = Dictionary(rows.map { ("\($0.namespace)/\($0.name)", $0.ports.map(\.port)) }, uniquingKeysWith: +)
+    let declared = Dictionary(entries.map { ("\($0.namespace)/\($0.name)", $0.ports.map(\.port)) }, uniquingKeysWith: +)
     let suggestion = PolicySuggestion(calls.map(detail.reduced), declaredPorts: declared) { call in
       guard let known = labels["\(call.namespace)/\(call.workload)"] else { return call.app.isEmpty ? nil : ["app": call.app] }
       return Self.selectingLabels.first { known[$0] != nil }.map { [$0: known[$0] ?? ""] }
@@ -136,12 +136,12 @@ struct PolicyAdvisor {
 
   func earlierCalls(among calls: [RecordedCall]) -> EarlierCalls {
     let view = node.cluster.view
-    let rows = view.registry.workloads(live: []).filter {
+    let entries = view.registry.workloads(live: []).filter {
       !$0.entry.isGateway && $0.entry.service.string != WorkloadFacts.commandService
     }
     let hosts = Dictionary(view.members.map { ($0.name, $0.hosts.all) }) { first, _ in first }
     let domain = node.settings.trustDomain
-    let attachments = rows.map { placed in
+    let attachments = entries.map { placed in
       EarlierCalls.Attachment(
         workload: "\(placed.entry.namespace)/\(placed.entry.name)",
         principal: "spiffe://\(domain)/ns/\(placed.entry.namespace)/sa/\(placed.entry.serviceAccount)",
@@ -154,12 +154,9 @@ struct PolicyAdvisor {
     let outcome = await CallCollection(cluster: node.cluster, system: node.system).collect(within: timeout)
     var nodes = outcome.missing.map { RecordingNode(name: $0.string, since: nil, problem: $1, missed: 0) }
     for (name, report) in outcome.reports {
-      let off = "its cluster file sets callRecord to false"
-      nodes.append(
-        RecordingNode(
-          name: name.string, since: report.isOff ? nil : UTCTime.text(milliseconds: report.since),
-          problem: report.isOff ? off : nil,
-          missed: report.missed))
+      let since: String? = report.isOff ? nil : UTCTime.text(milliseconds: report.since)
+      let problem: String? = report.isOff ? "its cluster file sets callRecord to false" : nil
+      nodes.append(RecordingNode(name: name.string, since: since, problem: problem, missed: report.missed))
     }
     return (outcome, nodes.sorted { $0.name < $1.name })
   }

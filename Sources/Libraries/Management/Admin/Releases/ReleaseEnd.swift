@@ -28,9 +28,13 @@ struct ReleaseEnd {
     let forecast = SelectorForecast(
       of: record.service, in: view.control, workloads: view.workloadRecords(in: record.service.namespace))
     let harm =
-      isPromoted
-      ? forecast.harm(ofPromoting: release, workloadsMin: record.plan(in: view.control)?.workloadsMin)
-      : isUndone ? forecast.harm(ofUndoing: release) : forecast.harm(ofAborting: release)
+      if isPromoted {
+        forecast.harm(ofPromoting: release, workloadsMin: record.plan(in: view.control)?.workloadsMin)
+      } else if isUndone {
+        forecast.harm(ofUndoing: release)
+      } else {
+        forecast.harm(ofAborting: release)
+      }
     if let harm, request.force != true { throw AdminFailure.invalid("\(harm); nothing was changed, and --force goes ahead") }
     if isUndone {
       release.undo(because: "undone by \(author)", at: now)

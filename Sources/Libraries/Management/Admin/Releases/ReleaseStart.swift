@@ -101,7 +101,7 @@ struct ReleaseStart {
   private func primary(within promoted: Release.Selector) throws(AdminFailure) -> Release.Selector {
     if let version = promoted[Self.label] {
       guard version != request.to else { throw AdminFailure.invalid("\(request.service) serves \(version) already") }
-      guard request.from ?? version == version else {
+      guard request.from == nil || request.from == version else {
         throw AdminFailure.invalid("\(request.service) serves \(version); leave --from out")
       }
       return promoted
@@ -122,7 +122,8 @@ struct ReleaseStart {
     let ports = compiled.declaredPorts.map { port -> JSONValue in
       // A name such as the default `http` would declare a protocol that nobody has stated.
       let isNeutral = !port.name.isEmpty && (port.protocol != .auto || PortProtocol(portName: port.name, number: 0) == .auto)
-      return JSONValue.object(["name": .string(isNeutral ? port.name : "port-\(port.number)"), "port": number(port.number)])
+      let name = isNeutral ? port.name : "port-\(port.number)"
+      return JSONValue.object(["name": .string(name), "port": number(port.number)])
         .setting(["appProtocol"], to: port.protocol == .auto ? nil : .string(port.protocol.rawValue))
     }
     return head(of: service).setting(["spec", "ports"], to: .array(ports))

@@ -39,7 +39,7 @@ struct Releases {
   }
 
   private static func records(named name: String?, in namespace: String?, _ control: ControlState) -> [ReleaseRecord] {
-    let all = ReleaseRecord.all(in: control).filter { namespace ?? $0.service.namespace == $0.service.namespace }
+    let all = ReleaseRecord.all(in: control).filter { namespace == nil || $0.service.namespace == namespace }
     guard let name else { return all }
     let ofService = all.filter { $0.service.name == name }
     return ofService.isEmpty ? all.filter { $0.release.canary == name } : ofService
@@ -62,7 +62,7 @@ struct Releases {
     let sides = ServiceRelease(primary: release.baseline, candidate: release.candidate)
     let workloads = view.workloadRecords(in: record.service.namespace)
     let healthy = workloads.filter { $0.health == .healthy }.map { sides.side(of: $0, behind: record.service.name) }
-    let weight = release.phase == .succeeded ? 100 : healthy.contains(.canary) ? release.weight : 0
+    let weight = if release.phase == .succeeded { 100 } else if healthy.contains(.canary) { release.weight } else { 0 }
     func side(_ side: ReleaseSide, _ name: String, _ selector: Release.Selector, _ tally: (Judge) -> Tally) -> ReleaseInfo.Side
     {
       let answers = side == .canary ? release.judges.regressions.candidate : release.judges.regressions.baseline
@@ -88,16 +88,18 @@ struct Releases {
     } else if let remedy = release.remedy(forSelector: ReleaseRecord.selector(of: record.service, in: view.control)) {
       notes = [remedy]
     }
+    let canary = release.candidate.isEmpty ? nil : side(.canary, release.names.candidate, release.candidate, \.candidate)
+    let began = release.began == 0 ? nil : release.began
+    let isReverted: Bool? = release.isReverted ? true : nil
     return ReleaseInfo(
       namespace: record.service.namespace, service: record.service.name, name: release.canary, phase: release.phase.rawValue,
       isUnderWay: release.phase.isUnderWay,
       message: message,
       primary: side(.primary, release.names.baseline, release.baseline, \.baseline),
-      canary: release.candidate.isEmpty ? nil : side(.canary, release.names.candidate, release.candidate, \.candidate),
+      canary: canary,
       weights: plan?.weights ?? [], doubt: Self.doubtMax * release.judges.doubt / Tally.clearEvidence, doubtMax: Self.doubtMax,
       slowMilliseconds: plan?.slowAfter?.inMilliseconds, failedRequest: release.failedRequest,
-      began: release.began == 0 ? nil : release.began, isReverted: release.isReverted ? true : nil,
-      notes: notes.isEmpty ? nil : notes)
+      began: began, isReverted: isReverted, notes: notes.isEmpty ? nil : notes)
   }
 
   // MARK: Changing

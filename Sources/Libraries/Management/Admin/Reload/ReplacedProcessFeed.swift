@@ -49,7 +49,9 @@ struct ReplacedProcessFeed {
             borrowedSecrets: state.secrets.borrowed.map { Array($0.values) }, openGuards: serving.openGuardCount)
         }
       }
-      let isNews = update.mark ?? report.mark != report.mark || update.drainSeconds != nil && report.status.drainSeconds == nil
+      let hasNewMark = update.mark != nil && update.mark != report.mark
+      let mustBeginDraining = update.drainSeconds != nil && report.status.drainSeconds == nil
+      let isNews = hasNewMark || mustBeginDraining
       if isNews || ContinuousClock.now >= deadline {
         // A process that has just started does not know all members yet.
         guard isSettled, report.followsGossip == true else { return update }

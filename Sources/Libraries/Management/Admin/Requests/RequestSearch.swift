@@ -18,8 +18,8 @@ struct RequestSearch {
   /// - Parameter query: `id` of the request, or of its trace.
   func pastRequest(_ query: QueryParameters) async throws -> PastRequestAnswer {
     guard let id = query["id"], !id.isEmpty else { throw AdminFailure.invalid("say which request: id=ID") }
-    let (story, missing) = await self.story(of: id)
-    guard !story.hops.isEmpty else {
+    let (requestTree, missing) = await self.requestTree(of: id)
+    guard !requestTree.hops.isEmpty else {
       let gaps = missing.map { "; \($0.name) did not answer: \($0.problem)" }.joined()
       throw AdminFailure(
         code: .notFound,
@@ -27,7 +27,7 @@ struct RequestSearch {
           "no node has kept a request \(id): they keep those that failed or were slow, and some others, for minutes\(gaps)")
     }
     return PastRequestAnswer(
-      id: id, text: story.text(of: id), cause: RequestCause(of: story), hops: story.hops, missing: missing)
+      id: id, text: requestTree.text(of: id), cause: RequestCause(of: requestTree), hops: requestTree.hops, missing: missing)
   }
 
   /// - Parameter query: `service`, and `all=true` for those that have not failed, too.
@@ -51,7 +51,7 @@ struct RequestSearch {
     return RecentRefusal.merged(wanted).map { RefusalInfo($0, at: clock.milliseconds()) }
   }
 
-  func story(of id: String) async -> (RequestTree, missing: [MissingNode]) {
+  func requestTree(of id: String) async -> (RequestTree, missing: [MissingNode]) {
     let (seen, missing) = await latest(PastRequestQuestion(id: id, limit: PastRequestLimits.toldOfOneMax))
     return (RequestTree(seen), missing)
   }

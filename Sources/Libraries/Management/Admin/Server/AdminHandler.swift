@@ -14,7 +14,8 @@ struct AdminCall: Sendable {
 
   /// The client's credentials, if its rights are limited to its grants.
   var grantee: PeerCredentials? {
-    permissions.contains(.administer) ? nil : exchange.peer.flatMap { LocalUsers.ownsNode($0.user) ? nil : $0 }
+    guard !permissions.contains(.administer), let peer = exchange.peer, !LocalUsers.ownsNode(peer.user) else { return nil }
+    return peer
   }
 }
 

@@ -39,6 +39,7 @@ struct SiteExplainer {
     let isExported: Bool = await node.snapshots.exports.contains { service in
       service.workloads.contains { $0.ports.contains(port) && key == "\(service.namespace)/\($0.name)@\($0.node)" }
     }
-    return !isExported ? .notExported : caller.peer.isGuest && !access.name(guest: caller.peer) ? .guestNotNamed : nil
+    guard isExported else { return .notExported }
+    return caller.peer.isGuest && !access.name(guest: caller.peer) ? .guestNotNamed : nil
   }
 }

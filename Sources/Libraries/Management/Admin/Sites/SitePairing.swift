@@ -15,7 +15,7 @@ public struct SitePairing: Sendable {
 
   private static let lifetimeSeconds: ClosedRange<UInt64> = 1...(30 * 24 * 3600)
   /// The time for the borders' registry entries to reflect a new site record rather than the one it replaced.
-  private static let rowTime: Duration = .seconds(2)
+  private static let entryTime: Duration = .seconds(2)
 
   public init(node: NodeServices) { self.node = node }
 
@@ -64,7 +64,8 @@ public struct SitePairing: Sendable {
       let ledger = SiteRecords(control)
       if let old = ledger.records[token.host] {
         // The other site may have the key of the first attempt already.
-        if old.hasJoined && old.trustDomain == token.hostDomain || seal.open(old.sealedSecret) == token.secret { return nil }
+        let isJoinedAlready = old.hasJoined && old.trustDomain == token.hostDomain
+        if isJoinedAlready || seal.open(old.sealedSecret) == token.secret { return nil }
         if old.hasJoined { throw Self.known(token.host) }
       }
       let others: [String] = ledger.records.values.filter { $0.name != token.host }.compactMap(\.trustDomain)
@@ -134,7 +135,8 @@ public struct SitePairing: Sendable {
     let began: ContinuousClock.Instant = .now
     try? await ControlLog(node: node).eventually("site \(name)") { _ in
       let status: LinkStatus? = siteSnapshot.sites[name]?.status
-      return status?.isConnected == true || status?.isRefused == true && began.duration(to: .now) > Self.rowTime
+      if status?.isConnected == true { return true }
+      return status?.isRefused == true && began.duration(to: .now) > Self.entryTime
     }
     guard let site = siteSnapshot.sites[name] else {
       throw AdminFailure(code: .conflict, message: "site \(name) was removed meanwhile")

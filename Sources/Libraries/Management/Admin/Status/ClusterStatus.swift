@@ -27,7 +27,9 @@ struct ClusterStatus {
     // A node that left for good is no longer a member; one that only stopped has the state `left`.
     let staying = view.shownMembers(at: now).filter { $0.state != .left || view.control.desiredState(of: $0.name) != .leaving }
     let seen = staying.map { member in
-      MemberInfo(
+      let desired = view.control.desiredState(of: member.name)
+      let posture: String? = desired == .active ? nil : "\(desired)"
+      return MemberInfo(
         name: member.name.string, address: member.address.host, secondAddress: member.hosts.second, state: "\(member.state)",
         incarnation: member.incarnation,
         locality: member.locality, since: age(of: member, view, at: now), consensus: duty(of: member.name, view),
@@ -35,7 +37,7 @@ struct ClusterStatus {
         workloads: workloads[member.name]?.count { !$0.entry.isGateway } ?? 0, revision: served[member.name],
         gateway: workloads[member.name]?.contains { $0.entry.isGateway } ?? false, isLocal: member.name == node.name,
         health: MemberHealthInfo(of: member.name, in: view),
-        posture: view.control.desiredState(of: member.name) == .active ? nil : "\(view.control.desiredState(of: member.name))",
+        posture: posture,
         nodeClass: nodeClass(of: member.name, view), allow: grant(of: member.name, view),
         maintenance: view.isInMaintenance(member.name) ? true : nil, version: version(of: member.name, view))
     }
@@ -64,9 +66,9 @@ struct ClusterStatus {
   }
 
   private func version(of node: NodeName, _ view: ClusterView) -> String? {
-    guard case .node(let row)? = view.registry.entry(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
+    guard case .node(let entry)? = view.registry.entry(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
     // Nodes report their version since 0.4.0. Remove the default when support for 0.3 ends.
-    return row.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0 or earlier" : nil)
+    return entry.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0 or earlier" : nil)
   }
 
   /// The nodes of the cluster file and of the Raft log that are not among the members.
@@ -104,6 +106,8 @@ struct ClusterStatus {
     // Gateway faults are also among the node's problems; the notes keep the wording of their findings.
     let faults = Set((serving?.gatewayFaults ?? []).map(Self.note))
     let ofGateways = Set(serving?.gatewayProblems ?? [])
+    let consensusState = node.cluster.isWorker ? "observer" : view.raft.state.rawValue
+    let awaitedFounders: [String]? = view.awaitedFounders.isEmpty ? nil : view.awaitedFounders.map(\.string)
     return NodeStatus(
       cluster: node.settings.cluster.string, node: node.name.string, version: node.settings.version.version,
       address: node.cluster.local.address.host,
@@ -113,7 +117,7 @@ struct ClusterStatus {
       problems: own + openGuards.map { Problem(.openGuard, $0, scope: .local) }
         + findings.filter { !faults.contains($0) }.map { Problem(.configuration, $0) } + starting,
       consensus: ConsensusInfo(
-        state: node.cluster.isWorker ? "observer" : view.raft.state.rawValue, term: view.raft.term.number,
+        state: consensusState, term: view.raft.term.number,
         leader: view.raft.leader?.string,
         commitIndex: view.raft.commitIndex.number, voters: view.raft.configuration.voters.map(\.string),
         learners: view.raft.configuration.learners.map(\.string)),
@@ -123,7 +127,7 @@ struct ClusterStatus {
       joinSecretFile: node.cluster.joinSecrets.joinSecret.map { _ in node.settings.joinSecretPath },
       members: MemberCount(alive: counts[0], suspect: counts[1], dead: counts[2], left: counts[3]),
       stoppedNodes: members.filter(view.isStopped).map(\.name.string), unseenNodes: unseenNodes(view, at: now).map(\.string),
-      waitingFor: view.awaitedFounders.isEmpty ? nil : view.awaitedFounders.map(\.string),
+      waitingFor: awaitedFounders,
       listeners: (serving?.listeners ?? []).map { ListenerInfo($0) }, certificates: await firstToEnd(),
       requests: RequestCount(
         total: statistics.counters.requests, serverErrors: Self.serverErrors(statistics.metrics),

@@ -16,7 +16,7 @@ public struct DurationRange: CustomStringConvertible {
   public var description: String {
     let (unit, size): (String, Double) = (high ?? .infinity) < 1000 ? ("ms", 1) : ("s", 1000)
     let ends = [low, high].compactMap(\.self).map { $0 / size }.map { $0 == $0.rounded() ? "\(Int($0))" : "\($0)" }
-    let sign = low == nil ? "<" : high == nil ? ">" : ""
+    let sign = if low == nil { "<" } else if high == nil { ">" } else { "" }
     return sign + ends.joined(separator: "-") + unit
   }
 }

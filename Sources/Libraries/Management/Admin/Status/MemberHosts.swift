@@ -9,7 +9,8 @@ struct MemberHosts {
 
   /// Stopped members count too, since that is when their hosts are called by address.
   init(_ view: ClusterView) {
-    let members = view.members.sorted { ($0.state.isLive ? 0 : 1, $0.name) < ($1.state.isLive ? 0 : 1, $1.name) }
+    func rank(_ member: Member) -> (Int, NodeName) { (member.state.isLive ? 0 : 1, member.name) }
+    let members = view.members.sorted { rank($0) < rank($1) }
     let pairs = members.flatMap { member in member.hosts.all.map { ($0, member.name.string) } }
     nodesByAddress = Dictionary(pairs) { first, _ in first }
   }

@@ -30,25 +30,27 @@ struct RoleDirectory {
     let events: [ClusterEvent] = asksOthers ? await node.meshTraffic.events(within: Self.eventsTimeout) : []
     let confirmedHere: [Role] = await node.cluster.confirmedRoles()
     let view = node.cluster.view
-    let story = ClusterEvent.merged([events, ClusterEvents.roles(view.control)])
+    let timeline = ClusterEvent.merged([events, ClusterEvents.roles(view.control)])
     let hasLeader = view.raft.leader != nil && view.quorum.isReachable
     return Role.allCases.map { role in
       let state = view.control.roles[role]
       let liveness: MemberState? = state.holder.flatMap { view.member($0)?.state }
       let posture = state.holder.map { view.control.desiredState(of: $0) } ?? .active
+      let holderState: String = state.holder == nil ? "-" : (liveness.map { "\($0)" } ?? "unknown")
+      let holderPosture: String? = posture == .active ? nil : "\(posture)"
+      let assignedAt: String? = state.assignedAt == 0 ? nil : UTCTime.text(milliseconds: state.assignedAt)
+      let isConfirmed = state.holder == node.name ? confirmedHere.contains(role) : hasLeader && liveness?.isLive == true
       return RoleInfo(
         role: "\(role)", holder: state.holder?.string, epoch: state.epoch.number,
-        holderState: state.holder == nil ? "-" : liveness.map { "\($0)" } ?? "unknown",
-        holderPosture: posture == .active ? nil : "\(posture)",
-        assignedAt: state.assignedAt == 0 ? nil : UTCTime.text(milliseconds: state.assignedAt), reason: state.reason,
-        isConfirmed: state.holder == node.name ? confirmedHere.contains(role) : hasLeader && liveness?.isLive == true,
-        hasLeader: hasLeader, moves: withMoves ? Self.moves(of: "\(role)", in: story) : nil)
+        holderState: holderState, holderPosture: holderPosture, assignedAt: assignedAt, reason: state.reason,
+        isConfirmed: isConfirmed,
+        hasLeader: hasLeader, moves: withMoves ? Self.moves(of: "\(role)", in: timeline) : nil)
     }
   }
 
   /// Newest first, without the role's very first assignment.
-  private static func moves(of role: String, in story: [ClusterEvent]) -> [RoleMove] {
-    let byEpoch = Dictionary(story.filter { $0.role == role }.map { ($0.epoch ?? 0, $0) }) { first, _ in first }
+  private static func moves(of role: String, in timeline: [ClusterEvent]) -> [RoleMove] {
+    let byEpoch = Dictionary(timeline.filter { $0.role == role }.map { ($0.epoch ?? 0, $0) }) { first, _ in first }
     return byEpoch.keys.filter { $0 > 1 }.sorted(by: >).prefix(movesMax).compactMap { epoch in
       byEpoch[epoch].map { event in
         RoleMove(

@@ -100,11 +100,12 @@ private struct MinuteCounts {
 
 extension ProblemInfo {
   init(_ problem: MeshProblem) {
+    func unlessEmpty<Element>(_ list: [Element]) -> [Element]? { list.isEmpty ? nil : list }
     self.init(
       level: TrafficSummary.word(problem.level), since: UTCTime.text(milliseconds: problem.since), message: problem.text,
       service: problem.service, code: problem.code.rawValue, remedy: problem.remedy,
-      consequences: problem.consequences.isEmpty ? nil : problem.consequences.map(ProblemInfo.init),
-      nodes: problem.nodes.isEmpty ? nil : problem.nodes, unjudged: problem.unjudged.isEmpty ? nil : problem.unjudged)
+      consequences: unlessEmpty(problem.consequences.map(ProblemInfo.init)), nodes: unlessEmpty(problem.nodes),
+      unjudged: unlessEmpty(problem.unjudged))
   }
 }
 

@@ -113,7 +113,8 @@ struct TrialHandlers {
   var news: String? {
     guard let last = records.statuses.last else { return nil }
     let now = node.clock.milliseconds()
-    let isNews = last.phase == .running || last.phase == .dropped && now - min(now, last.ended) < Self.newsMilliseconds
+    let wasDroppedLately = last.phase == .dropped && now - min(now, last.ended) < Self.newsMilliseconds
+    let isNews = last.phase == .running || wasDroppedLately
     return isNews ? last.sentence : nil
   }
 }

@@ -68,7 +68,9 @@ public struct WorkloadGrant: Sendable, Hashable {
     var words = ["sudo mesh-node workload grant-user", user, "--namespace", namespace]
     words += accounts.map { "--service-account \($0)" } + services.map { "--service \($0)" }
     words += labels.filter { $0.key != "version" }.map { "--label \($0.key)=\($0.value)" }.sorted()
-    words += ports.map { "--port \($0)" } + (capture ? ["--capture"] : []) + (gateway ? ["--gateway"] : [])
+    words += ports.map { "--port \($0)" }
+    if capture { words.append("--capture") }
+    if gateway { words.append("--gateway") }
     return words.joined(separator: " ")
   }
 }

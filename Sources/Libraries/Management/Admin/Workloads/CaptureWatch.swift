@@ -66,7 +66,7 @@ package actor CaptureWatch: NodeComponent {
 
   /// Reports workloads that are unexpectedly open to all callers: alongside a default deny, or on unpublished ports.
   private static func openNamespaces(of captured: [WorkloadRegistration], in served: ServedSnapshot) -> [Problem] {
-    let callable = captured.filter { !$0.ports.isEmpty || $0.otherPortKind ?? .guarded != .guarded }
+    let callable = captured.filter { !$0.ports.isEmpty || ($0.otherPortKind ?? .guarded) != .guarded }
     let servers = Dictionary(callable.map { ("\($0.key)", $0) }) { first, _ in first }
     let open = served.snapshot.localWorkloads.compactMap { local -> WorkloadFacts? in
       let facts = served.snapshot.workloads[local.workload]

@@ -90,6 +90,7 @@ extension FailedCheck {
     guard !isInOwnNetwork, let address else { return nil }
     let open = listening.filter { $0.port == address.port }
     guard !open.contains(address), !open.contains(where: { $0.ip?.isUnspecified == true }) else { return nil }
-    return open.min { ($0.ip?.isLoopback == true ? 0 : 1, "\($0)") < ($1.ip?.isLoopback == true ? 0 : 1, "\($1)") }
+    func rank(_ address: SocketAddress) -> (Int, String) { (address.ip?.isLoopback == true ? 0 : 1, "\(address)") }
+    return open.min { rank($0) < rank($1) }
   }
 }

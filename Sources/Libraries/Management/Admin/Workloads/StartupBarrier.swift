@@ -22,26 +22,26 @@ struct StartupBarrier {
     // The workload's outbound port stays closed until the node has finished resuming after a reload.
     await wait { await !node.control.isResuming }
     let age = node.settings.startedAt.duration(to: .now)
-    if age < (hasPeersRows ? Self.absentPeersTimeout : Self.busyPeersTimeout) {
-      await waitForPeersRows()
+    if age < (hasPeersEntries ? Self.absentPeersTimeout : Self.busyPeersTimeout) {
+      await waitForPeersEntries()
       _ = await node.catchingUp.isDone()
       await node.snapshots.refresh()
     }
     await wait(until: .now + Self.entryTimeout) { await isServed(workload) }
   }
 
-  private func waitForPeersRows() async {
+  private func waitForPeersEntries() async {
     let start = node.settings.startedAt
-    await wait(until: start + Self.absentPeersTimeout) { hasPeersRows }
-    while !hasPeersRows, !Task.isCancelled, ContinuousClock.now < start + Self.busyPeersTimeout,
+    await wait(until: start + Self.absentPeersTimeout) { hasPeersEntries }
+    while !hasPeersEntries, !Task.isCancelled, ContinuousClock.now < start + Self.busyPeersTimeout,
       await ReachabilityActor.anyPeerListens(node.cluster)
     {
-      await wait(until: .now + Self.probeInterval) { hasPeersRows }
+      await wait(until: .now + Self.probeInterval) { hasPeersEntries }
     }
   }
 
   /// Whether the peers' registry entries have arrived. The saved ones miss endpoints added or moved during the downtime.
-  private var hasPeersRows: Bool {
+  private var hasPeersEntries: Bool {
     let registry = node.cluster.view.registry
     return registry.hasSynchronised || registry.ownersWithEntries.allSatisfy { $0 == node.name }
   }

@@ -83,7 +83,8 @@ struct WorkloadRegistrar {
     var asked = try WorkloadRegistration(body, nodeAddress: node.settings.address, from: check.peer)
     asked.access.isGranted = true
     if let port = asked.outboundPort, !check.keeps(outboundPort: port) { asked.outboundPort = nil }
-    let capture: GrantCheck.CaptureMode? = body.network != nil ? .ownNetwork : body.hostCapture != nil ? .host : nil
+    let capture: GrantCheck.CaptureMode? =
+      if body.network != nil { .ownNetwork } else if body.hostCapture != nil { .host } else { nil }
     if let denial = check.denial(of: asked, capture, ListeningSockets()) { throw node.refuse(denial) }
     guard node.state.registrations.admits(check.peer.user, at: EventLoop.monotonicNow()) else {
       throw AdminFailure(

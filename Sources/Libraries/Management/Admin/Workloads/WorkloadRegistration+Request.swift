@@ -195,7 +195,7 @@ extension HealthCheck {
         )
       }
       self.init(.command(command))
-    } else if isListening || ways == 0 && (request.hostCapture != nil || request.network != nil) {
+    } else if isListening || (ways == 0 && (request.hostCapture != nil || request.network != nil)) {
       self.init(.listening)
     } else {
       self.init(request.healthGRPC.map { .grpc(service: $0) } ?? request.healthPath.map { .http(path: $0) } ?? .tcp)

@@ -134,10 +134,9 @@ package actor CertificateController: NodeComponent {
     let now = node.clock.seconds
     let validating = ledger.issuances.filter { !$0.value.validations.isEmpty }
     let wanted = ledger.plan.certificates.filter { $0.value.obstacle == nil }.keys
+    func rank(_ key: ObjectKey) -> (Int, ObjectKey) { (ledger.issuances[key]?.order == nil ? 1 : 0, key) }
     // Orders in progress come first, so that their challenges do not wait for a thousand others to generate keys.
-    let keys = Set(wanted).union(ledger.issuances.keys).filter { steps[$0] == nil }.sorted {
-      (ledger.issuances[$0]?.order == nil ? 1 : 0, $0) < (ledger.issuances[$1]?.order == nil ? 1 : 0, $1)
-    }
+    let keys = Set(wanted).union(ledger.issuances.keys).filter { steps[$0] == nil }.sorted { rank($0) < rank($1) }
     var open: Set<String> = Set(
       ledger.issuances.compactMap { key, issuance in
         guard let phase = issuance.order?.phase, phase != .issued, phase != .keyed || steps[key] != nil else { return nil }

@@ -51,7 +51,9 @@ struct OrderStep: Sendable {
     } else if case .cleanUp = step, case .failed(let problem) = outcome {
       node.tell(.bad("\(key): a TXT value stays in the DNS: \(problem.text)"))
     }
-    return next.order?.phase != issuance.order?.phase || next != issuance && next.order == nil
+    let hasNewPhase = next.order?.phase != issuance.order?.phase
+    let hasChangedWithoutOrder = next.order == nil && next != issuance
+    return hasNewPhase || hasChangedWithoutOrder
   }
 
   private func state(after outcome: Issuance.Outcome) -> Issuance {

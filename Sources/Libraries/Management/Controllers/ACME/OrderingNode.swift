@@ -17,20 +17,20 @@ package struct OrderingNode: Sendable {
   let loop: EventLoop
   let lookUp: LookUp
   let http: HTTPClient
-  let reach: EgressAllowlist
+  let allowlist: EgressAllowlist
   /// The DNS-01 hook programs, keyed by `solverName`.
   let hooks: [String: String]
   let tell: @Sendable (Notice) -> Void
 
   package init(
-    cluster: any ClusterAccess, loop: EventLoop, lookUp: @escaping LookUp, http: HTTPClient, reach: EgressAllowlist,
+    cluster: any ClusterAccess, loop: EventLoop, lookUp: @escaping LookUp, http: HTTPClient, reach allowlist: EgressAllowlist,
     hooks: [String: String], tell: @escaping @Sendable (Notice) -> Void
   ) {
     self.cluster = cluster
     self.loop = loop
     self.lookUp = lookUp
     self.http = http
-    self.reach = reach
+    self.allowlist = allowlist
     self.hooks = hooks
     self.tell = tell
   }
@@ -56,7 +56,7 @@ package struct OrderingNode: Sendable {
 
   /// - Parameter host: that the issuer calls.
   func addressRule(of issuer: ObjectKey, calling host: String) async -> AddressRule {
-    await reach.rule(ofIssuerIn: issuer.kind == .clusterIssuer ? nil : issuer.namespace, calling: host)
+    await allowlist.rule(ofIssuerIn: issuer.kind == .clusterIssuer ? nil : issuer.namespace, calling: host)
   }
 
   func addresses(of host: String) async -> [IPAddress] {

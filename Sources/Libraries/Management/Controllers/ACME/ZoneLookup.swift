@@ -44,7 +44,7 @@ struct ZoneLookup: Sendable {
       do {
         var found: [DNSReply.Record] = []
         for type in types { found += try await ask(type, of: name, at: servers).records }
-        if !found.contains(where: { value ?? $0.value == $0.value }) { return host }
+        if !found.contains(where: { value == nil || $0.value == value }) { return host }
       } catch { failure = error }
     }
     if let failure { throw failure }

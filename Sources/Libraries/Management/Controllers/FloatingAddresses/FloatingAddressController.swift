@@ -45,12 +45,12 @@ package actor FloatingAddressController: NodeComponent {
     let claimed = claims.byAddress.compactMapValues { $0.first { $0.node == local.name }?.since }
     // Keep an existing claim's timestamp: a newer one would take the calls from another host that also has the address.
     let now = cluster.clock.milliseconds()
-    let rows: [(String, [UInt8]?)] =
+    let entries: [(String, [UInt8]?)] =
       published.union(claimed.keys).subtracting(held).map { ($0, nil) }
       + held.subtracting(published).map { ($0, FloatingClaims.body(since: claimed[$0] ?? now)) }
     do {
-      if !rows.isEmpty {
-        try await publish(rows.map { (RegistryKey(owner: local.name, kind: .floatingAddress, namespace: "", name: $0), $1) })
+      if !entries.isEmpty {
+        try await publish(entries.map { (RegistryKey(owner: local.name, kind: .floatingAddress, namespace: "", name: $0), $1) })
       }
     } catch { return .retry(atLatest: .seconds(1)) }
     published = held

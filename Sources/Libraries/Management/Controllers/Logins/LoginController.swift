@@ -39,7 +39,8 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
   ///   - allowedHosts: providers that may be at any address.
   ///   - directory: where logouts are kept for the next start.
   package init(
-    cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient, reach: EgressAllowlist,
+    cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient,
+    reach allowlist: EgressAllowlist,
     allowedHosts: Set<String>, directory: String, warn: @escaping @Sendable (String) -> Void
   ) {
     self.cluster = cluster
@@ -47,7 +48,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     self.desk = desk
     self.warn = warn
     clock = cluster.clock
-    providers = ProviderClient(client: client, reach: reach, allowedHosts: allowedHosts, clock: clock)
+    providers = ProviderClient(client: client, allowlist: allowlist, allowedHosts: allowedHosts, clock: clock)
     refresher = SessionRefresher(providers: providers, clock: clock)
     logouts = Logouts(cluster: cluster, desk: desk, directory: directory)
     desk.change { [self] in $0.service = self }
@@ -201,7 +202,8 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     }
     let own: Int = waiting[login.policy] ?? 0
     let inNamespace: Int = waiting[login.namespace] ?? 0
-    guard own == 0 || own < LoginServiceLimits.waitingMax && inNamespace < LoginServiceLimits.waitingInNamespaceMax else {
+    let hasRoom = own < LoginServiceLimits.waitingMax && inNamespace < LoginServiceLimits.waitingInNamespaceMax
+    guard own == 0 || hasRoom else {
       return .failed(.unavailable("too many requests wait for this login"))
     }
     let names: [String] = [login.policy, login.namespace]

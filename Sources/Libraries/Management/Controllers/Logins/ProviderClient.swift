@@ -35,23 +35,23 @@ actor ProviderClient {
   }
 
   private let client: HTTPClient
-  private let reach: EgressAllowlist
+  private let allowlist: EgressAllowlist
   private let allowedHosts: Set<String>
   private let clock: WallClock
   /// By policy.
   private var entries: [String: Entry] = [:]
   private var histories: [String: History] = [:]
 
-  init(client: HTTPClient, reach: EgressAllowlist, allowedHosts: Set<String>, clock: WallClock) {
+  init(client: HTTPClient, allowlist: EgressAllowlist, allowedHosts: Set<String>, clock: WallClock) {
     self.client = client
-    self.reach = reach
+    self.allowlist = allowlist
     self.allowedHosts = allowedHosts
     self.clock = clock
   }
 
   private func rules(of login: Login, for url: HTTPURL) async -> HTTPClient.Rules {
     var rules = HTTPClient.Rules(bodyBytesMax: JSONWebKeySet.limits.bytes)
-    rules.addresses = await reach.rule(in: login.namespace, allowing: allowedHosts)
+    rules.addresses = await allowlist.rule(in: login.namespace, allowing: allowedHosts)
     if let pem = login.oidc?.authorities[url.host] { rules.trust = .authorities((try? Certificate.parse(pem: pem)) ?? []) }
     return rules
   }
@@ -111,7 +111,8 @@ actor ProviderClient {
     let keys: JSONWebKeySet? = try? JSONWebKeySet(
       parsing: try await document(at: provider.keys, for: login), allowsSecrets: false)
     // Keep the cached keys if the JWKS server fails.
-    guard keys != nil || provider.signsWithSecret && entries[login.policy]?.known?.keys == nil else {
+    let needsNoKeys = provider.signsWithSecret && entries[login.policy]?.known?.keys == nil
+    guard keys != nil || needsNoKeys else {
       throw .unavailable("the provider's keys cannot be read from \(provider.keys)")
     }
     return Known(provider: provider, keys: keys)

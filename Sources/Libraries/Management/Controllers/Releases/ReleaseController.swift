@@ -137,8 +137,9 @@ package actor ReleaseController: NodeComponent {
     let isNewStep = exchange(&judgedStep, with: step) != step
     let services = Set(all.map(\.service))
     judged = judged.filter { services.contains($0.key) }
-    var due = all.filter {
-      isNewStep && $0.release.phase.isUnderWay || judged[$0.service]?.versions != $0.versions(in: view.control)
+    var due = all.filter { record in
+      if isNewStep, record.release.phase.isUnderWay { return true }
+      return judged[record.service]?.versions != record.versions(in: view.control)
     }[...]
     while !due.isEmpty {
       _ = await askAll(Array(due.prefix(ReleaseLimits.concurrentMax))) { await self.judge($0, in: view) }

@@ -65,7 +65,8 @@ public struct ReleaseEntry: Sendable {
   /// `v2 rolled back`
   public var event: String {
     let release = next.release
-    let word = release.phase.isUnderWay ? "started" : release.phase == .succeeded ? "promoted" : "rolled back"
+    let word =
+      if release.phase.isUnderWay { "started" } else if release.phase == .succeeded { "promoted" } else { "rolled back" }
     return "\(String(decoding: release.names.candidate.utf8.prefix(ReleaseLimits.authorNameMax), as: UTF8.self)) \(word)"
   }
 

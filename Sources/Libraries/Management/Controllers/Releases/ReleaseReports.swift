@@ -13,7 +13,7 @@ struct ReleaseReports {
   /// Reports releases in progress, and failed ones whose selector the Service still has.
   func problems(stoppedHere: [ReleaseRecord]) -> [Problem] {
     let open = records.filter {
-      $0.release.phase.isUnderWay || $0.release.phase == .failed && $0.release.written != $0.release.primary
+      $0.release.phase.isUnderWay || ($0.release.phase == .failed && $0.release.written != $0.release.primary)
     }
     let states = open.map { record -> String in
       let release = record.release

@@ -19,7 +19,7 @@ package actor SiteController: NodeComponent {
     /// Returns once the proxy threads route by these registry entries, or after a short timeout.
     let serve: @Sendable ([RegistryKey]) async -> Void
     let savedEntries: [UInt8]
-    let saveRows: @Sendable ([UInt8]) -> Void
+    let saveEntries: @Sendable ([UInt8]) -> Void
     let tell: @Sendable (Notice) -> Void
 
     package init(
@@ -37,7 +37,7 @@ package actor SiteController: NodeComponent {
         await snapshots.refresh()
       }
       savedEntries = (try? storage.value(StoredFact.borderEntries)) ?? []
-      saveRows = { storage.set(StoredFact.borderEntries, $0) }
+      saveEntries = { storage.set(StoredFact.borderEntries, $0) }
       self.tell = tell
     }
   }
@@ -50,7 +50,7 @@ package actor SiteController: NodeComponent {
 
   private var planner: BorderPlanner
   private var markers: SiteMarkers
-  private var rows = BorderEntries()
+  private var entries = BorderEntries()
   private var published: [BorderEntry.Key: BorderEntry] = [:]
   private var savedAt: ContinuousClock.Instant = .now
   private var plannedKeys: [DNSLabel: [UInt8]] = [:]
@@ -61,7 +61,7 @@ package actor SiteController: NodeComponent {
   /// After a crash, the age of a site's last update is too high by at most this.
   private static let saveInterval: Duration = .seconds(600)
   /// Bounds the work that another site can cause by changing its advertisement without end.
-  private static let pausePerRow: Duration = .milliseconds(5)
+  private static let pausePerEntry: Duration = .milliseconds(5)
   /// The time from a process's start until its predecessor stops accepting connections.
   private static let handoverTime: Duration = .seconds(2)
 
@@ -82,16 +82,20 @@ package actor SiteController: NodeComponent {
 
   /// Returns once the proxy threads know the services that this border node had saved.
   package func start() async {
-    if settings != nil { rows = (try? BorderEntries(saved: node.savedEntries)) ?? rows }
+    if settings != nil { entries = (try? BorderEntries(saved: node.savedEntries)) ?? entries }
     await step()
-    if published.count > 1 { await node.serve(published.keys.map(rowKey)) }
+    if published.count > 1 { await node.serve(published.keys.map(registryKey)) }
+  }
+
+  private nonisolated func runWriterOnBorder() async {
+    if settings != nil { await writer.run() }
   }
 
   /// Runs two loops, so that a Raft write awaiting a quorum does not delay registry updates for an unreachable site.
   package func run() async {
-    async let writing: Void = settings == nil ? () : writer.run()
+    async let writing: Void = runWriterOnBorder()
     await Reconciler(cluster, on: [.members, .trust], wakeup: sites.changes).run {
-      if case let count = await step(), count > 0 { try? await Task.sleep(for: Self.pausePerRow * count) }
+      if case let count = await step(), count > 0 { try? await Task.sleep(for: Self.pausePerEntry * count) }
       if trouble != nil { return .retry(atLatest: .seconds(1)) }
       return runtime == nil ? .never : .after(Self.saveInterval)
     }
@@ -147,7 +151,7 @@ package actor SiteController: NodeComponent {
   /// Returns the number of cross-site streams through this node. If that is 0, it stops accepting new ones.
   package func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
 
-  // MARK: Plans and rows
+  // MARK: Plans and entries
 
   /// Returns the number of registry entries written.
   @discardableResult private func step() async -> Int {
@@ -158,7 +162,7 @@ package actor SiteController: NodeComponent {
       let siteSnapshot: SiteSnapshot = sites.current
       markers.keepOnly(Set(siteSnapshot.joined.map(\.string)))
       try use(planner.plan(as: border, siteSnapshot, cluster.view, holdings, cluster.secrets))
-      let count: Int = try await publishRows(siteSnapshot.ledger)
+      let count: Int = try await publishEntries(siteSnapshot.ledger)
       trouble = nil
       return count
     } catch {
@@ -180,32 +184,33 @@ package actor SiteController: NodeComponent {
     sites.runtime.withLock { $0 = made }
   }
 
-  private func publishRows(_ ledger: SiteRecords) async throws -> Int {
+  private func publishEntries(_ ledger: SiteRecords) async throws -> Int {
     guard let border else { return 0 }
     let seen: BorderObservation = writer.observation.withLock { $0 }
     writer.wake()
-    rows.set(
+    entries.set(
       BorderStatus(
         address: border.address,
         problem: ([seen.problem].compactMap(\.self) + planner.problems.prefix(3)).joined(separator: "; ")))
     let joined: [DNSLabel: SiteRecord] = ledger.records.filter { !$1.isInvited }
-    rows.keep(sites: Set(joined.keys.map(\.string)))
+    entries.keep(sites: Set(joined.keys.map(\.string)))
     var hasOtherStates: Bool = false
     for (name, record) in joined.sorted(by: { $0.key < $1.key }) {
       let status: LinkStatus = status(of: name, seen.sites[name]?.status ?? LinkStatus(), ledger)
-      if status.isConnected != rows.status(of: name)?.isConnected ?? false {
+      let wasConnected: Bool = entries.status(of: name)?.isConnected ?? false
+      if status.isConnected != wasConnected {
         hasOtherStates = true
         let text: String = "site \(name) is " + (status.isConnected ? "connected" : "not connected any more: \(status.problem)")
         if record.relation != .guest { node.tell(status.isConnected ? .good(text) : .bad(text)) }
       }
-      rows.set(status, news: seen.sites[name]?.news, of: record)
+      entries.set(status, news: seen.sites[name]?.news, of: record)
     }
-    let next: [BorderEntry.Key: BorderEntry] = rows.rows
+    let next: [BorderEntry.Key: BorderEntry] = entries.rows
     // Write removals first to make room, and a site's services before the entry that marks it as connected.
     let keys: [BorderEntry.Key] =
       published.keys.filter { next[$0] == nil } + next.keys.filter { published[$0] != next[$0] }.sorted(by: >)
     if hasOtherStates || next.keys != published.keys || savedAt.duration(to: .now) >= Self.saveInterval { save() }
-    if !keys.isEmpty { try await node.publish(keys.map { (rowKey($0), next[$0]?.bytes) }) }
+    if !keys.isEmpty { try await node.publish(keys.map { (registryKey($0), next[$0]?.bytes) }) }
     published = next
     return keys.count
   }
@@ -220,12 +225,12 @@ package actor SiteController: NodeComponent {
     return status
   }
 
-  private func rowKey(_ key: BorderEntry.Key) -> RegistryKey {
+  private func registryKey(_ key: BorderEntry.Key) -> RegistryKey {
     RegistryKey(owner: cluster.local.name, kind: .border, namespace: key.site, name: key.name)
   }
 
   private func save() {
     savedAt = .now
-    node.saveRows(rows.saved(atMilliseconds: cluster.clock.milliseconds()))
+    node.saveEntries(entries.saved(atMilliseconds: cluster.clock.milliseconds()))
   }
 }

@@ -15,7 +15,7 @@ enum SiteRecordUpkeep {
     if case let next = self.record(after: record, seen, ledger, seal), next != record { return ledger.writing(next) }
     let stored: SiteTrust? = ledger.trust[record.name]
     guard record.hasJoined, let trust = seen.news?.trust, trust != stored, trust != written || stored == nil,
-      trust.version >= stored?.version ?? 0
+      trust.version >= (stored?.version ?? 0)
     else { return nil }
     return ledger.writing(trust, of: record.name)
   }

@@ -27,7 +27,7 @@ package struct RevisionReach: Sendable {
     ).scope(of: changed)
     let source = TrialPair.Party(namespace: caller.namespace, name: caller.name)
     let target = TrialPair.Party(namespace: called.namespace, name: String(called.name.prefix { $0 != "@" }))
-    return scope.contains(TrialPair(caller.kind == .gateway ? .gateway : .sent, from: source, to: target))
-      || called != .nowhere && scope.contains(TrialPair(.received, from: source, to: target))
+    if scope.contains(TrialPair(caller.kind == .gateway ? .gateway : .sent, from: source, to: target)) { return true }
+    return called != .nowhere && scope.contains(TrialPair(.received, from: source, to: target))
   }
 }

@@ -58,10 +58,9 @@ package struct TrialParticipant: NodeComponent {
   package func metrics() async -> [MetricFamily] {
     let last = records.statuses.last
     let isServed = await snapshots.serving?.trial != nil
+    let running: Double = last?.phase == .running ? 1 : 0
     return [
-      .gauge(
-        "mesh_trial_running", "1 while the cluster has a trial of the configuration.", [],
-        [([], last?.phase == .running ? 1 : 0)]),
+      .gauge("mesh_trial_running", "1 while the cluster has a trial of the configuration.", [], [([], running)]),
       .gauge("mesh_trial_served", "1 while this node serves a change on trial.", [], [([], isServed ? 1 : 0)]),
       MetricFamily(
         name: "mesh_trials_total", help: "The cluster's trials of the configuration that have ended.", kind: .counter,

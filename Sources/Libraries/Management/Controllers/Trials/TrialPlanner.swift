@@ -110,9 +110,9 @@ public struct TrialPlanner: Sendable {
     guard object.key == MeshConfiguration.key else { return "ConfigMaps hold authorities and budgets that all nodes share" }
     let before = MeshConfiguration.of(old)
     let after = MeshConfiguration.of(object)
-    let keepsTrust =
-      before?.trustDomain == after?.trustDomain && before?.trustDomainAliases ?? [] == after?.trustDomainAliases ?? []
-      && before?.caCertificates ?? [] == after?.caCertificates ?? []
+    let keepsAliases = (before?.trustDomainAliases ?? []) == (after?.trustDomainAliases ?? [])
+    let keepsAuthorities = (before?.caCertificates ?? []) == (after?.caCertificates ?? [])
+    let keepsTrust = before?.trustDomain == after?.trustDomain && keepsAliases && keepsAuthorities
     return keepsTrust ? nil : "trustDomain, trustDomainAliases and caCertificates cannot differ between nodes"
   }
 }

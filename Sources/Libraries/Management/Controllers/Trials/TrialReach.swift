@@ -61,7 +61,12 @@ struct TrialReach {
     }
   }
 
-  private func sides(mesh: Bool, gateways: Bool) -> [TrialPair.Side] { (mesh ? [.sent] : []) + (gateways ? [.gateway] : []) }
+  private func sides(mesh: Bool, gateways: Bool) -> [TrialPair.Side] {
+    var sides: [TrialPair.Side] = []
+    if mesh { sides.append(.sent) }
+    if gateways { sides.append(.gateway) }
+    return sides
+  }
 
   private func calls(at sides: [TrialPair.Side], to hosts: [String], in namespace: String) -> [Pattern] {
     sides.flatMap { side in
@@ -91,16 +96,16 @@ struct TrialReach {
     else {
       return [Pattern(.received, to: scope), Pattern(.gateway, from: scope)]
     }
-    return workloads.filter { scope.isEmpty || $0.namespace.string == scope }.flatMap { row -> [Pattern] in
-      let own = row.namespace.string
-      let labels = row.selectableLabels
+    return workloads.filter { scope.isEmpty || $0.namespace.string == scope }.flatMap { entry -> [Pattern] in
+      let own = entry.namespace.string
+      let labels = entry.selectableLabels
       guard wanted.allSatisfy({ labels[$0.key] == $0.value.string }) else { return [] }
-      if row.isGateway { return [Pattern(.gateway, from: own)] }
+      if entry.isGateway { return [Pattern(.gateway, from: own)] }
       let services = stored.filter { object in
         guard object.key.namespace == own, case .service(let service) = object.spec else { return false }
         return !service.selector.isEmpty && service.selector.allSatisfy { labels[$0.key] == $0.value }
       }
-      return (["\(row.service)", "\(row.name)"] + services.map(\.key.name)).map { Pattern(.received, to: own, $0) }
+      return (["\(entry.service)", "\(entry.name)"] + services.map(\.key.name)).map { Pattern(.received, to: own, $0) }
     }
   }
 }

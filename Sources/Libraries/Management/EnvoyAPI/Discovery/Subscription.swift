@@ -41,7 +41,7 @@ struct Subscription {
     switch request.names {
     case .all(let list):
       // An empty list is a wildcard subscription only if the client has never named a resource.
-      if list.isEmpty, isNew || isWildcard && names.isEmpty {
+      if list.isEmpty, isNew || (isWildcard && names.isEmpty) {
         isWildcard = type.isListedInFull
       } else {
         let wanted = Set(list)
@@ -164,8 +164,9 @@ struct Subscription {
 
   var status: XDSClientStatus.Resources {
     let isRejected = rejection?.names.contains { held[$0] != nil || withheld[$0] != nil } ?? false
+    let state: XDSClientStatus.State = if isRejected { .rejected } else if isSettled { .synced } else { .stale }
     return XDSClientStatus.Resources(
-      type: type.rawValue, count: held.count, state: isRejected ? .rejected : isSettled ? .synced : .stale,
+      type: type.rawValue, count: held.count, state: state,
       revision: acceptedRevision, error: isRejected ? rejection?.reason : nil)
   }
 }

@@ -36,7 +36,7 @@ extension XDSClientStatus {
     config.genericXdsConfigs = resources.map { own in
       V3.GenericXdsConfig {
         $0.typeUrl = ResourceType(rawValue: own.type)?.url ?? ""
-        $0.configStatus = own.state == .synced ? .synced : own.state == .stale ? .stale : .error
+        $0.configStatus = if own.state == .synced { .synced } else if own.state == .stale { .stale } else { .error }
         if let error = own.error { $0.errorState.details = error }
       }
     }

@@ -42,7 +42,8 @@ extension EnvoyListeners {
       let names = server.names.filter { taken.insert($0).inserted }
       var named = server.chain
       named.filterChainMatch.serverNames = names.filter { $0 != "*" }
-      return (names.contains("*") ? [server.chain] : []) + (names.contains { $0 != "*" } ? [named] : [])
+      let forAnyName = names.contains("*") ? [server.chain] : []
+      return names.contains { $0 != "*" } ? forAnyName + [named] : forAnyName
     }
   }
 

@@ -118,7 +118,7 @@ enum EnvoyTLS {
 
   private static func alternativeName(_ name: String) -> V3.SubjectAltNameMatcher {
     V3.SubjectAltNameMatcher {
-      $0.sanType = AddressForm.isAddress(name) ? .ipAddress : name.contains(":") ? .uri : .dns
+      $0.sanType = if AddressForm.isAddress(name) { .ipAddress } else if name.contains(":") { .uri } else { .dns }
       $0.matcher.exact = name
     }
   }

@@ -113,10 +113,10 @@ extension EnvoyResources {
     let id = common.upstreamRemoteAddress.envoyInternalAddress.endpointId
     let target = snapshot.clusters[index].endpoints.first { $0.mesh?.endpointID == id }?.workload
     let called = snapshot.services[service]
+    let party = CallParty(called.isExternal ? .outside : .service, namespace: called.namespace, name: called.name)
     return .sent(
       ServiceCall(
-        caller,
-        to: CallParty(called.isExternal ? .outside : .service, namespace: called.namespace, name: called.name),
+        caller, to: party,
         version: target.map { snapshot.workloads[$0].version } ?? "", protection: id.isEmpty ? .unknown : .mutualTLS))
   }
 

@@ -50,9 +50,9 @@ struct GRPCCluster {
     let inMesh = cluster.endpoints.filter { $0.mesh != nil }
     let mayLeave = inMesh.isEmpty && !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual
     let outside = cluster.endpoints.filter {
-      AddressForm.isAddress($0.address) || $0.needsResolver && cluster.endpoints.count == 1
+      AddressForm.isAddress($0.address) || ($0.needsResolver && cluster.endpoints.count == 1)
     }
-    endpoints = cluster.tls.isOrigination ? [] : mayLeave ? outside : inMesh
+    endpoints = if cluster.tls.isOrigination { [] } else if mayLeave { outside } else { inMesh }
     layers = EndpointLayers(endpoints.usable)
   }
 

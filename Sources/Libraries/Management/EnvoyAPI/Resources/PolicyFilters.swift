@@ -73,7 +73,8 @@ struct PolicyFilters {
     if let name = requiredExtension(isNetwork: false) { return name }
     if enforcer == .gateway, let name = requiredExtension(isNetwork: true) { return name }
     guard enforcer == .grpcServer else { return nil }
-    return !access.tokens.isEmpty ? "a RequestAuthentication" : !localLimits.isEmpty ? "a local rate limit" : nil
+    if !access.tokens.isEmpty { return "a RequestAuthentication" }
+    return localLimits.isEmpty ? nil : "a local rate limit"
   }
 
   var grpc: [V3.HttpFilter] {

@@ -63,7 +63,10 @@ struct RBACRules {
       translation.note("\(rule.origin): the client cannot evaluate a condition, which counts as \(allows ? "not met" : "met")")
       return .constant(!allows)
     }
-    return .allOf((wanted.isEmpty ? [] : [.anyOf(wanted)]) + (excluded.isEmpty ? [] : [V3.Principal.anyOf(excluded).negated]))
+    var conditions: [V3.Principal] = []
+    if !wanted.isEmpty { conditions.append(.anyOf(wanted)) }
+    if !excluded.isEmpty { conditions.append(V3.Principal.anyOf(excluded).negated) }
+    return .allOf(conditions)
   }
 
   /// nil when the client cannot evaluate it.
@@ -113,7 +116,7 @@ struct RBACRules {
     if enforcer == .gateway, translation.snapshot.settings.proxy.expectsProxyProtocol {
       return V3.Principal { $0.sourceIp = range }
     }
-    if attribute == .remoteAddress, translation.snapshot.settings.proxy.trustedProxies ?? 0 > 0 { return nil }
+    if attribute == .remoteAddress, (translation.snapshot.settings.proxy.trustedProxies ?? 0) > 0 { return nil }
     return V3.Principal { $0.directRemoteIp = range }
   }
 

@@ -48,7 +48,8 @@ enum Review: String {
     let subresource = asked.string(at: "subresource")
     for resource in resources {
       let isStatus = subresource == "status" && resource.hasStatusSubresource
-      let served = subresource.isEmpty ? resource.verbs : isStatus ? Resource.statusVerbs : []
+      let ofSubresource = isStatus ? Resource.statusVerbs : []
+      let served = subresource.isEmpty ? resource.verbs : ofSubresource
       for verb in verbs {
         guard served.contains(verb) else { return "mesh-node does not offer this for \(resource.qualifiedName)" }
         if let reason = denial(of: verb, on: resource, object, user) { return reason }

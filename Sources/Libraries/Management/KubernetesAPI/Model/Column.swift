@@ -39,7 +39,7 @@ extension Column {
   init(printerColumn column: JSONValue) {
     self.init(
       column.string(at: "name"), column.string(at: "jsonPath"), type: column.string(at: "type"),
-      isWide: column["priority"]?.unsigned ?? 0 > 0)
+      isWide: (column["priority"]?.unsigned ?? 0) > 0)
   }
 
   private static func joined(_ texts: [String]) -> JSONValue {
@@ -54,7 +54,8 @@ extension Column {
   static func builtIn(for resource: Resource) -> [Column] {
     var columns = resource.configurationKind.map(columns(of:)) ?? columns(ofOther: resource)
     if let inert = resource.inertKind, columns.isEmpty {
-      columns = [Column(name: "Effect") { _ in inert.isGuard ? "not enforced" : inert == .job ? "not run" : "none" }]
+      let effect = if inert.isGuard { "not enforced" } else if inert == .job { "not run" } else { "none" }
+      columns = [Column(name: "Effect") { _ in .string(effect) }]
     }
     return columns.filter { !$0.isWide } + [age] + columns.filter(\.isWide)
   }
@@ -97,8 +98,8 @@ extension Column {
     case "Node":
       [
         Column(name: "Status") { node in
-          joined(
-            [isReady(node) ? "Ready" : "NotReady"] + (node[at: "spec", "unschedulable"] == true ? ["SchedulingDisabled"] : []))
+          let readiness = isReady(node) ? "Ready" : "NotReady"
+          return joined(node[at: "spec", "unschedulable"] == true ? [readiness, "SchedulingDisabled"] : [readiness])
         }, Column("Internal-IP", ".status.addresses[0].address"),
       ]
     case "Pod":

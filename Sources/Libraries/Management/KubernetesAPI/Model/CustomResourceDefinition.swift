@@ -22,7 +22,7 @@ struct CustomResourceDefinition {
     // Of Envoy Gateway's and cert-manager's kinds only some are built in.
     let isWholeGroup = group != ObjectKind.backendTrafficPolicy.group && group != CertManager.group
     return Catalog.builtIn.contains {
-      $0.group == group && ($0.isExtension && isWholeGroup || $0.plural == plural || $0.kind == kind)
+      $0.group == group && (($0.isExtension && isWholeGroup) || $0.plural == plural || $0.kind == kind)
     }
   }
 

@@ -35,7 +35,7 @@ struct JSONPatch {
     case ("add", let value?): return try edit(.add(value), at: path)
     case ("replace", let value?): return try edit(.replace(value), at: path)
     case ("remove", _): return try edit(.remove, at: path)
-    case ("test", let expected?): return value(at: path) ?? .null == expected
+    case ("test", let expected?): return (value(at: path) ?? .null) == expected
     case (let name, _) where name == "move" || name == "copy":
       let source = try Self.pointer(operation["from"])
       guard let value = value(at: source) else { return false }

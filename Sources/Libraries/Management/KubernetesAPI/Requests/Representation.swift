@@ -36,7 +36,8 @@ struct Representation: Sendable {
     guard let type = parts.first, ["application/json", "application/*", "*/*"].contains(type) else { return nil }
     guard let kind = parts.first(where: { $0.hasPrefix("as=") }) else { return .whole }
     guard parts.contains("v=v1") else { return nil }
-    return kind == "as=Table" ? .table : kind.hasPrefix("as=\(metadataKind)") ? .metadata : nil
+    if kind == "as=Table" { return .table }
+    return kind.hasPrefix("as=\(metadataKind)") ? .metadata : nil
   }
 
   /// - Parameter hasColumns: false for the later events of a watch.
@@ -71,7 +72,7 @@ struct Representation: Sendable {
   }
 
   private func head(_ version: ResourceVersion, kindSuffix: String) -> JSONValue {
-    let kind = form == .whole ? resource.kind : form == .table ? "Table" : Self.metadataKind
+    let kind = if form == .whole { resource.kind } else if form == .table { "Table" } else { Self.metadataKind }
     return [
       "apiVersion": .string(form == .whole ? apiVersion : Self.metaVersion), "kind": .string(kind + kindSuffix),
       "metadata": ["resourceVersion": version.json],

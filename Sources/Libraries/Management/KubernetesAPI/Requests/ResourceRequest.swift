@@ -70,7 +70,8 @@ struct ResourceRequest: Sendable {
 
   private static func verb(_ method: String, hasName: Bool, isWatch: Bool) throws -> Verb {
     switch (method, hasName) {
-    case ("GET", _): isWatch ? .watch : hasName ? .get : .list
+    case ("GET", _) where isWatch: .watch
+    case ("GET", _): hasName ? .get : .list
     case ("POST", false): .create
     case ("PUT", true): .update
     case ("PATCH", true): .patch

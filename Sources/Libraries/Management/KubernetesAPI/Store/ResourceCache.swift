@@ -62,9 +62,9 @@ final class ResourceCache {
 
   /// Returns the names whose computed part has changed.
   private func recompute(_ mesh: MeshState, _ views: inout ViewBuilder) -> Set<ObjectName> {
-    guard let view = resource.view, viewInputs == nil || view != .definitions && viewInputs != mesh.viewInputs else {
-      return []
-    }
+    guard let view = resource.view else { return [] }
+    let isOutdated = viewInputs == nil || (view != .definitions && viewInputs != mesh.viewInputs)
+    guard isOutdated else { return [] }
     let former = computed
     computed = views.compute(view, for: resource, in: mesh)
     viewInputs = mesh.viewInputs
@@ -78,10 +78,11 @@ final class ResourceCache {
   private func update(_ name: ObjectName, to entry: StoredEntry, at index: LogIndex, _ mesh: MeshState) -> [APIChange] {
     var old = objects[name]
     let json = json(name, entry, mesh)
-    guard json != old?.json || json != nil && entry.version != old?.written else { return [] }
+    let isRewritten = json != nil && entry.version != old?.written
+    guard isRewritten || json != old?.json else { return [] }
     var changes: [APIChange] = []
     // A different object has taken the name, such as the implied Service that appears when a stored one is deleted.
-    if let json, let former = old, json.uid != former.json.uid || entry.version == .zero && !former.isView {
+    if let json, let former = old, json.uid != former.json.uid || (entry.version == .zero && !former.isView) {
       changes.append(APIChange(old: former, new: nil, version: nextVersion(at: index)))
       old = nil
     }

@@ -44,7 +44,7 @@ struct Watcher: Sendable {
     wantsBookmarks = query.flag("allowWatchBookmarks")
     let version = query["resourceVersion"] ?? "0"
     start = version == "0" || wantsInitialBookmark ? nil : try ResourceVersion(parsing: version)
-    wantsInitialEvents = wantsInitialBookmark || version == "0" && query["sendInitialEvents"] == nil
+    wantsInitialEvents = wantsInitialBookmark || (version == "0" && query["sendInitialEvents"] == nil)
     guard let asked = Int64(query["timeoutSeconds"] ?? "0") else {
       throw StatusError(.badRequest, "timeoutSeconds is a whole number")
     }

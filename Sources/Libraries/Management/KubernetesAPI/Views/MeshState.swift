@@ -13,7 +13,7 @@ struct MeshState: Sendable {
   /// Lags behind `cluster` by the compilation time.
   var snapshot: MeshSnapshot?
   let secrets: SecretSeal
-  let movingAddresses: GatewayVIPs
+  let gatewayVIPs: GatewayVIPs
   /// Seconds since 1970.
   let now: Int64
 
@@ -23,7 +23,7 @@ struct MeshState: Sendable {
     cluster = node.cluster.view
     self.snapshot = snapshot
     secrets = node.cluster.secrets
-    movingAddresses = node.movingAddresses
+    gatewayVIPs = node.gatewayVIPs
     now = node.clock.seconds
   }
 

@@ -83,10 +83,11 @@ struct WorkloadController {
     let ready = readyCount
     let written = object[at: "spec", "replicas"].map { "; spec.replicas was written as \($0.plainText)" } ?? ""
     let state = workloads.isEmpty ? "no workload matches" : "\(ready) of \(workloads.count) workloads are healthy"
-    let isAvailable = ready > 0 || workloads.isEmpty && !isAbsentFluxController
+    let isAvailable = ready > 0 || (workloads.isEmpty && !isAbsentFluxController)
+    let reason: JSONValue =
+      if workloads.isEmpty { "NoWorkloads" } else if ready > 0 { "InstancesHealthy" } else { "NoInstanceHealthy" }
     let available: JSONValue = [
-      "type": "Available", "status": isAvailable ? "True" : "False",
-      "reason": workloads.isEmpty ? "NoWorkloads" : ready > 0 ? "InstancesHealthy" : "NoInstanceHealthy",
+      "type": "Available", "status": isAvailable ? "True" : "False", "reason": reason,
       "message": .string("\(state)\(written); \(InertKind.controller.consequence)"),
     ]
     guard resource.kind == "Deployment" else { return [available] }

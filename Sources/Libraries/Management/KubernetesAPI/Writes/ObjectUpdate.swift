@@ -21,7 +21,14 @@ struct ObjectUpdate {
   /// Returns the resulting object, in the form of `APIObject.json`.
   mutating func result(of body: JSONValue) throws -> JSONValue {
     try body.checkPaths()
-    var object = request.isApply ? try applied(body) : try updated(request.verb == .patch ? try patched(body) : body)
+    var object =
+      if request.isApply {
+        try applied(body)
+      } else if request.verb == .patch {
+        try updated(patched(body))
+      } else {
+        try updated(body)
+      }
     for field in Self.serverMetadata { object[metadata: field] = old[metadata: field] }
     // Use a new UID, so that after a deletion kubectl sees the reappearing implied object as a different one.
     if live == nil || replacesImplied { object[metadata: "uid"] = newUID }
@@ -169,7 +176,7 @@ extension APIObject {
   func check(preconditions: JSONValue, as resource: Resource) throws {
     let seen = try preconditions["resourceVersion"].map { try ResourceVersion(parsing: $0.plainText).index }
     let isCurrent = seen.map { resource.view == nil ? $0 == written : $0 >= written } ?? true
-    guard isCurrent, preconditions["uid"]?.string ?? json.uid == json.uid else {
+    guard isCurrent, (preconditions["uid"]?.string ?? json.uid) == json.uid else {
       throw StatusError.modified(resource, name.name)
     }
   }

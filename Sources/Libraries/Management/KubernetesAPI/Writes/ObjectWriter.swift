@@ -87,12 +87,14 @@ struct ObjectWriter {
     let isView = found?.isView == true
     if request.verb != .update, body[annotation: MeshView.annotation] != nil { throw readOnly(name) }
     if request.verb == .create {
-      guard found == nil || isView && resource.view?.isImplied == true else {
+      let isImplied = isView && resource.view?.isImplied == true
+      guard found == nil || isImplied else {
         throw StatusError(.alreadyExists, resource, name.name, "already exists")
       }
       return nil
     }
-    guard found != nil || request.isApply && !request.isStatus else {
+    let mayCreate = request.isApply && !request.isStatus
+    guard found != nil || mayCreate else {
       throw StatusError(.notFound, resource, name.name, "not found")
     }
     guard isView else { return found }
@@ -221,9 +223,8 @@ struct ObjectWriter {
       throw StatusError.invalid(
         resource, name.name, errors.map { .init(field: $0.path.description, message: "\($0.text) [\($0.code)]") })
     }
-    warnings += findings.filter { $0.severity == .warning || $0.code == Finding.Code.notEnforced && !$0.listsUnreadKeys }.map {
-      "\($0.code) \($0.object) \($0.path): \($0.text)"
-    }
+    let shown = findings.filter { $0.severity == .warning || ($0.code == Finding.Code.notEnforced && !$0.listsUnreadKeys) }
+    warnings += shown.map { "\($0.code) \($0.object) \($0.path): \($0.text)" }
     if reply.isAccepted, isDryRun { return true }
     if reply.isAccepted { node.audit(change, reply, user) }
     do { try await node.catchUp() } catch  where reply.isAccepted {

@@ -50,9 +50,9 @@ struct ConfigurationPanel {
       // The object after this revision is the one that its next change replaced.
       let next = later.lazy.compactMap { $0.changes.first { $0.key == change.key } }.first
       let after = next.map(\.before) ?? control.objects[change.key]
+      let action = if change.before == nil { "created" } else if after == nil { "deleted" } else { "configured" }
       return ShownDifference(
-        id: ShownDifference.id(of: change.key),
-        action: change.before == nil ? "created" : after == nil ? "deleted" : "configured",
+        id: ShownDifference.id(of: change.key), action: action,
         lines: StoredDifference.lines(change.key, change.before?.bytes, after?.bytes))
     }
     return RevisionView(

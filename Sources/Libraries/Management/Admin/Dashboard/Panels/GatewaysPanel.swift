@@ -100,8 +100,13 @@ struct GatewaysPanel {
     guard case .udp(let routes) = listener.role else { return nil }
     let destinations: [WeightedDestination] = routes.first?.destinations ?? []
     let lack: String? =
-      routes.isEmpty
-      ? "no route" : destinations.contains { $0.cluster == nil } ? "a backend is not found; its share is dropped" : nil
+      if routes.isEmpty {
+        "no route"
+      } else if destinations.contains(where: { $0.cluster == nil }) {
+        "a backend is not found; its share is dropped"
+      } else {
+        nil
+      }
     return GatewaysView.UDPPort(
       place: listener.place.name, gateways: listener.gateways,
       route: routes.first?.origin.map { "\($0.kind) \($0.namespace)/\($0.name)" },

@@ -112,7 +112,8 @@ struct MapPanel {
       for (line, level) in zip(graph.lines, health.lines) {
         table.list { row in
           row.add(line.flow)
-          row.whole(line.isTLS ? 1 : line.isOpen ? 0 : 2)
+          let protection = if line.isTLS { 1 } else if line.isOpen { 0 } else { 2 }
+          row.whole(protection)
           row.whole(level.rawValue)
         }
       }

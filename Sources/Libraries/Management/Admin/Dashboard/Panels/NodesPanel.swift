@@ -80,7 +80,7 @@ struct NodesPanel {
         revision: member.revision ?? 0, roles: member.roles, allow: member.allow)
     }
     // The present holders of roles are shown even if no node remembers the events.
-    let story = ClusterEvent.merged([events, ClusterEvents.roles(view.control)]).filter { $0.revision == nil }.map { event in
+    let timeline = ClusterEvent.merged([events, ClusterEvents.roles(view.control)]).filter { $0.revision == nil }.map { event in
       let posture: String? = event.node.flatMap { try? NodeName($0) }.map { "\(view.control.desiredState(of: $0))" }
       var shown = event
       shown.state = event.state.map { MemberState.shown($0, posture: posture) }
@@ -93,7 +93,8 @@ struct NodesPanel {
     return HostsView(
       time: now, revision: view.control.revision.number, members: members, actors: await actors,
       links: Array(links.prefix(DashboardLimits.callRowsMax)), linkCount: links.count, certificates: Self.certificates(spans),
-      events: HostsView.Events(from: story.first?.time ?? now, list: story), sites: await SiteDirectory(node: node).sites())
+      events: HostsView.Events(from: timeline.first?.time ?? now, list: timeline),
+      sites: await SiteDirectory(node: node).sites())
   }
 
   /// The page asks every few seconds, so it gets this node and the holders of roles first, and does not wait long.

@@ -7,8 +7,8 @@ struct RequestsPanel {
 
   /// Everything that the mesh knows of one request; nil where no node has kept it.
   func request(id: String) async -> DashboardRequest? {
-    let (story, missing) = await RequestSearch(node: node).story(of: id)
-    return DashboardRequest(story, id: id, missing: missing.map { "\($0.name): \($0.problem)" })
+    let (requestTree, missing) = await RequestSearch(node: node).requestTree(of: id)
+    return DashboardRequest(requestTree, id: id, missing: missing.map { "\($0.name): \($0.problem)" })
   }
 
   /// The latest requests to a service that have failed or that the mesh has refused, then the latest that were slow, each the newest
@@ -91,25 +91,27 @@ struct DashboardRequest: Codable, Sendable, Hashable {
   /// Nodes that have not answered, each with the reason.
   var missing: [String]
 
-  init?(_ story: RequestTree, id: String, missing: [String]) {
-    guard let first = story.hops.first?.request else { return nil }
+  init?(_ requestTree: RequestTree, id: String, missing: [String]) {
+    guard let first = requestTree.hops.first?.request else { return nil }
     self.id = id
     time = first.began / 1000
     method = first.method
     path = first.path
     revision = first.revision
     status = first.status
-    let cause = RequestCause(of: story)
+    let cause = RequestCause(of: requestTree)
     self.cause = cause?.sentence
     next = cause?.next
     self.missing = missing
-    hops = story.hops.enumerated().map { index, hop in
+    hops = requestTree.hops.enumerated().map { index, hop in
       let isDeciding = index == cause?.hop
       let request = hop.request
+      let flags = request.flags == "-" ? "" : request.flags
+      let detail = isDeciding ? (cause?.sentence ?? "") : flags
       return Hop(
         from: Self.short(request.source), to: Self.short(request.service.isEmpty ? request.host : request.service),
         service: request.service, node: hop.targetNode, start: Double(hop.start) / 1000, took: Double(request.duration) / 1000,
-        status: request.status, detail: isDeciding ? cause?.sentence ?? "" : request.flags == "-" ? "" : request.flags,
+        status: request.status, detail: detail,
         route: request.routing?.rules.last { $0.isDeciding }?.name ?? "default", workload: Self.short(hop.target),
         depth: hop.depth)
     }

@@ -191,13 +191,15 @@ struct ServicePanel {
       case .simple: "one-way TLS"
       case .mutual: "with a certificate of its own"
       }
+    let connections =
+      limits.isEmpty
+      ? ServiceView.Policy(name: "Connections", value: "no limit", object: nil)
+      : ServiceView.Policy(name: "Connections", value: "at most \(limits.joined(separator: ", "))", object: rule)
     return [
       ServiceView.Policy(name: "Load balancing", value: Self.words(for: cluster.loadBalancer.algorithm), object: rule),
       ServiceView.Policy(name: "Mutual TLS", value: tls),
       ServiceView.Policy(name: "Outlier detection", value: ejection ?? "none", object: ejection == nil ? nil : rule),
-      ServiceView.Policy(
-        name: "Connections", value: limits.isEmpty ? "no limit" : "at most \(limits.joined(separator: ", "))",
-        object: limits.isEmpty ? nil : rule),
+      connections,
     ]
   }
 
