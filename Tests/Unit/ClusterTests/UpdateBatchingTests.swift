@@ -5,7 +5,7 @@ import Testing
 @testable import Cluster
 
 @Suite struct UpdateBatchingTests {
-  private func row(of owner: String = "n2", _ health: WorkloadHealth?) throws -> RegistryEntry {
+  private func entry(of owner: String = "n2", _ health: WorkloadHealth?) throws -> RegistryEntry {
     let name = try DNSLabel("web")
     let key = RegistryKey.workload(try NodeName(owner), namespace: name, name: name)
     guard let health else { return RegistryEntry(key: key, version: .zero, content: .tombstone(deletedAtMilliseconds: 1)) }
@@ -21,11 +21,11 @@ import Testing
 
   @Test func `only workloads that come to other nodes wait`() throws {
     let local = try NodeName("n1")
-    #expect(UpdateBatching.mayWait(rowFrom: nil, to: try row(.healthy), at: local))
-    #expect(UpdateBatching.mayWait(rowFrom: try row(.starting), to: try row(.healthy), at: local))
-    #expect(!UpdateBatching.mayWait(rowFrom: nil, to: try row(of: "n1", .healthy), at: local))
-    for next in [try row(.leaving), try row(.unhealthy), try row(.starting), try row(nil), nil] {
-      #expect(!UpdateBatching.mayWait(rowFrom: try row(.healthy), to: next, at: local))
+    #expect(UpdateBatching.mayWait(entryFrom: nil, to: try entry(.healthy), at: local))
+    #expect(UpdateBatching.mayWait(entryFrom: try entry(.starting), to: try entry(.healthy), at: local))
+    #expect(!UpdateBatching.mayWait(entryFrom: nil, to: try entry(of: "n1", .healthy), at: local))
+    for next in [try entry(.leaving), try entry(.unhealthy), try entry(.starting), try entry(nil), nil] {
+      #expect(!UpdateBatching.mayWait(entryFrom: try entry(.healthy), to: next, at: local))
     }
   }
 

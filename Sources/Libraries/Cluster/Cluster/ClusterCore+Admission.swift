@@ -101,20 +101,24 @@ extension ClusterCore {
   }
 
   /// The time within which all nodes learn of a join, even during a burst of joins.
-  private var batchTime: Duration { newsGap > .zero ? (newsGap + newsDelay) * 3 : .zero }
+  private var batchTime: Duration { batchGap > .zero ? (batchGap + batchDelay) * 3 : .zero }
 
   private func vouch(_ join: TokenJoin) {
     let node = join.node.name
     let links = links
     newcomers.vouchAgainAt[node] = loop.now + batchTime
-    let judge: @Sendable (Outcome) -> Void = { outcome in
+    let closeIfRefused: @Sendable (Outcome) -> Void = { outcome in
       if case .invalid(let reason) = outcome { links.disconnect(node, reason: reason.words) }
       if case .limit = outcome { links.disconnect(node, reason: "the cluster has as many nodes as it may have") }
     }
     if raft.isLeader {
-      raft.propose(.joinByToken(join)) { if case .success(let entry) = $0, let outcome = entry.outcome { judge(outcome) } }
+      raft.propose(.joinByToken(join)) {
+        if case .success(let entry) = $0, let outcome = entry.outcome { closeIfRefused(outcome) }
+      }
     } else if let leader, let forward {
-      Task { if let reply = try? await forward(.joinByToken(join), leader, .now + .seconds(10)) { judge(reply.outcome) } }
+      Task {
+        if let reply = try? await forward(.joinByToken(join), leader, .now + .seconds(10)) { closeIfRefused(reply.outcome) }
+      }
     }
   }
 

@@ -37,7 +37,7 @@ extension ClusterCore {
 
   func candidatesChangedSoon(after delay: Duration = .zero) {
     guard raft.isLeader else { return }
-    candidateUpdates.run(gap: newsGap / 2, after: delay) { [weak self] in
+    candidateUpdates.run(gap: batchGap / 2, after: delay) { [weak self] in
       if let self, !isStopped { candidatesChanged() }
     }
   }

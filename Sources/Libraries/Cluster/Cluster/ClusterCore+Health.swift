@@ -22,10 +22,10 @@ extension ClusterCore {
     return situation
   }
 
-  func healthChanged(isNews: Bool) {
+  func healthChanged(isSignificant: Bool) {
     if healthPoll.health.outage?.leaderElsewhere != nil { reportSoon() }
     // Check the leader here too, because Raft's lost-leader notification may be queued behind a stalled write.
-    if isNews || publication.view.raft.leader != leader { return publish(.raft) }
+    if isSignificant || publication.view.raft.leader != leader { return publish(.raft) }
     publication.update(healthPoll.health, fault: raft.fault ?? healthPoll.fault)
   }
 

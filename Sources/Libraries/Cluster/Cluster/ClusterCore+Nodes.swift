@@ -32,7 +32,7 @@ extension ClusterCore {
   /// Saves peer addresses soon: after the next crash, a new node may be the only member still at a known address.
   func updatePeersSoon() {
     peers.isStale = true
-    peerUpdates.run(gap: newsGap * 2 + newsDelay, after: ClusterLimits.addressBookDelay + newsGap) { [weak self] in
+    peerUpdates.run(gap: batchGap * 2 + batchDelay, after: ClusterLimits.addressBookDelay + batchGap) { [weak self] in
       if let self, !isStopped { updatePeers() }
     }
   }

@@ -15,12 +15,12 @@ extension ClusterCore {
     loop.atEndOfTurn(self)
   }
 
-  var newsGap: Duration { UpdateBatching.gap(members: max(membership.memberCount, peers.names.count)) }
-  var newsDelay: Duration { UpdateBatching.delay(gracePeriod: membership.gracePeriod) }
+  var batchGap: Duration { UpdateBatching.gap(members: max(membership.memberCount, peers.names.count)) }
+  var batchDelay: Duration { UpdateBatching.delay(gracePeriod: membership.gracePeriod) }
 
   func publish(_ change: ClusterChange, gap: Duration) {
     pending.formUnion(change)
-    news.run(gap: gap, after: newsDelay) { [weak self] in self?.publish([]) }
+    batches.run(gap: gap, after: batchDelay) { [weak self] in self?.publish([]) }
   }
 
   func turnEnded() {

@@ -36,7 +36,7 @@ final class ClusterCore: TurnHandler {
   lazy var awaitsHardening = local.beginsHardened
   var pending: ClusterChange = []
   var isPublishing = false
-  private(set) lazy var news = Throttle(on: loop)
+  private(set) lazy var batches = Throttle(on: loop)
   private lazy var announcements = Throttle(on: loop)
   private(set) lazy var candidateUpdates = Throttle(on: loop)
   private(set) lazy var peerUpdates = Throttle(on: loop)
@@ -72,7 +72,7 @@ final class ClusterCore: TurnHandler {
 
   init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
-    identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRegistry?, clock: WallClock, seed: UInt64,
+    identity: NodeIdentity, trust: TrustBundle, savedRegistry: SavedRegistry?, clock: WallClock, seed: UInt64,
     publication: ClusterPublication, denied: @escaping DeniedAction.Report
   ) throws {
     self.loop = loop
@@ -119,7 +119,7 @@ final class ClusterCore: TurnHandler {
     var entries = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
     entries.keepsPreviousEntries = local.isResuming
     _ = entries.classify(raft.state.nodeClasses)
-    rememberedRows?.restore(into: &entries, by: verifier, at: now)
+    savedRegistry?.restore(into: &entries, by: verifier, at: now)
     registry = RegistryDriver(
       loop: loop, registry: entries,
       sign: { signing.key.sign($0) }, verifier: verifier, outputs: outputs.registryOutputs)
@@ -246,7 +246,7 @@ final class ClusterCore: TurnHandler {
     if changes.contains(where: \.concernsDialling) { updatePeersSoon() }
     candidatesChangedSoon()
     guard changes.allSatisfy({ UpdateBatching.mayWait(memberFrom: $0.old, to: $0.new) }) else { return publish(.members) }
-    publish(.members, gap: changes.allSatisfy { $0.old == nil } ? newsGap : .zero)
+    publish(.members, gap: changes.allSatisfy { $0.old == nil } ? batchGap : .zero)
   }
 
   private func livePeersChanged(keepingNeighbours: Bool = false) {
@@ -279,8 +279,8 @@ final class ClusterCore: TurnHandler {
     registryVersion &+= 1
     entriesChanged(changes)
     auditUngranted(changes)
-    let areArrivals: Bool = changes.allSatisfy { UpdateBatching.mayWait(rowFrom: $0.old, to: $0.new, at: local.name) }
-    if areArrivals, !changes.isEmpty { publish(.registry, gap: newsGap) } else { publish(.registry) }
+    let areArrivals: Bool = changes.allSatisfy { UpdateBatching.mayWait(entryFrom: $0.old, to: $0.new, at: local.name) }
+    if areArrivals, !changes.isEmpty { publish(.registry, gap: batchGap) } else { publish(.registry) }
   }
 
   func publish(workload: WorkloadRegistryEntry) throws {
@@ -300,7 +300,7 @@ final class ClusterCore: TurnHandler {
   }
 
   func verifiedWorkload(_ entry: [UInt8], of node: NodeName) -> WorkloadRegistryEntry? {
-    guard case .rows(let rows, _)? = try? RegistryMessage(decoding: entry), rows.count == 1, let signed = rows.first,
+    guard case .rows(let entries, _)? = try? RegistryMessage(decoding: entry), entries.count == 1, let signed = entries.first,
       let claimed = try? RegistryEntry(payload: signed.payload), claimed.key.owner == node,
       case .workload(let workload) = claimed.content,
       membership.member(node)?.state.isLive == true,
@@ -323,7 +323,7 @@ final class ClusterCore: TurnHandler {
     if raft.isLeader {
       // Batch joins and new services: they come in bursts, and each announcement makes every node pull, save and compile.
       let mayWait: Bool = isJoin || entry.outcome != nil && entry.touched.isSubset(of: .addresses)
-      announcements.run(gap: mayWait && newsGap > .zero ? newsGap + newsDelay : .zero) { [observer] in observer.announce() }
+      announcements.run(gap: mayWait && batchGap > .zero ? batchGap + batchDelay : .zero) { [observer] in observer.announce() }
     }
     if !entry.touched.isEmpty { publish(ClusterChange(entry.touched)) }
     // Raft's internal entries may change the voters, and code that waits for that reads the published view.

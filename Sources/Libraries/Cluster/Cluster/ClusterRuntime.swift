@@ -28,7 +28,7 @@ public actor ClusterRuntime {
   /// Creates all components without starting them. Throws if the gossip port is in use or the stored state is unusable.
   public init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
-    identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRegistry?,
+    identity: NodeIdentity, trust: TrustBundle, rememberedRows savedRegistry: SavedRegistry?,
     clock: WallClock, seed: UInt64, denied: @escaping DeniedAction.Report
   ) throws {
     self.loop = loop
@@ -40,7 +40,7 @@ public actor ClusterRuntime {
     publication = ClusterPublication()
     core = try ClusterCore(
       loop: loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
-      rememberedRows: rememberedRows, clock: clock, seed: seed, publication: publication, denied: denied)
+      savedRegistry: savedRegistry, clock: clock, seed: seed, publication: publication, denied: denied)
   }
 
   /// Carries a command to the node that leads Raft, by a remote call.

@@ -27,7 +27,7 @@ final class DriverOutputs {
       situation: { [self] in core?.situation },
       send: { [self] message, node in core?.send(.rollCall, .urgent, message, to: node) },
       takeState: { [self] leader in core?.takeState(of: leader) },
-      healthChanged: { [self] isNews in core?.healthChanged(isNews: isNews) })
+      healthChanged: { [self] isSignificant in core?.healthChanged(isSignificant: isSignificant) })
   }
 
   var observerOutputs: ObserverDriver.Outputs {

@@ -42,10 +42,10 @@ public enum ClusterLimits {
   /// The most housekeeping rounds in a row that a follower skips while nothing changes. Each scans all members.
   static let quietLooksMax: Int = 4
   /// The longest an overloaded node delays notifying its actors of joins. It is below a workload's certificate timeout.
-  static let newsDelayMax: Duration = .seconds(5)
+  static let batchDelayMax: Duration = .seconds(5)
   /// The gap between batches of joins in a large cluster, per member. A batch takes a few ms, so under 1% of a core.
-  static let newsGapPerMember: Duration = .milliseconds(5)
-  static let newsGapMax: Duration = .seconds(1)
+  static let batchGapPerMember: Duration = .milliseconds(5)
+  static let batchGapMax: Duration = .seconds(1)
   /// The interval of the leader's announcements to observers. Changes and returning nodes also trigger one at once.
   static let headInterval: Duration = .seconds(3)
   /// An observer forgets its leader after this much silence, unless membership declares it dead sooner.

@@ -6,14 +6,15 @@ import Primitives
 enum UpdateBatching {
   /// The interval between batches. Arrivals and their cost grow with the cluster, and small clusters do not batch.
   static func gap(members: Int) -> Duration {
-    members <= TopologyLimits.keptLinksMax + 1 ? .zero : min(ClusterLimits.newsGapPerMember * members, ClusterLimits.newsGapMax)
+    members <= TopologyLimits.keptLinksMax + 1
+      ? .zero : min(ClusterLimits.batchGapPerMember * members, ClusterLimits.batchGapMax)
   }
 
   /// - Parameter gracePeriod: that gossip adds to its suspicions now; zero on a node with processor time to spare.
-  static func delay(gracePeriod: Duration) -> Duration { min(gracePeriod / 3, ClusterLimits.newsDelayMax) }
+  static func delay(gracePeriod: Duration) -> Duration { min(gracePeriod / 3, ClusterLimits.batchDelayMax) }
 
   /// Whether a registry change may be batched, as the arrival of a node or workload may.
-  static func mayWait(rowFrom old: RegistryEntry?, to new: RegistryEntry?, at local: NodeName) -> Bool {
+  static func mayWait(entryFrom old: RegistryEntry?, to new: RegistryEntry?, at local: NodeName) -> Bool {
     new?.key.owner != local && RegistryChange(old: old, new: new).isArrival
   }
 

@@ -64,7 +64,7 @@ public enum ProxyLimits {
   /// The PING timeout towards another site. It is long because the borders detect a dead link or node first.
   static let pingTimeOfSite: Duration = .seconds(30)
   /// The PING timeout after border nodes report a failure. Added to `silenceOfSite`, it equals their 3 s timeout.
-  static let pingTimeAfterNews: Duration = .seconds(1)
+  static let pingTimeAfterPathChange: Duration = .seconds(1)
   /// Canary analysis uses the full duration of responses up to this size, which should take no longer than their head.
   static let shortResponseBytes: UInt64 = 64 << 10
   /// The stream window for cross-site connections, which allows 200 Mbit/s at a round-trip time of 80 ms.

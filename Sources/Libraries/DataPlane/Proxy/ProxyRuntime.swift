@@ -48,13 +48,14 @@ public final class ProxyRuntime: Sendable {
     let (missed, sink) = AsyncStream.makeStream(
       of: TokenRule.KeySource.self, bufferingPolicy: .bufferingNewest(ProxyLimits.missedKeySets))
     missedKeySets = missed
-    let held = DeferredAccepts()
+    let deferredAccepts = DeferredAccepts()
     var workers: [LoopBound<Worker>] = []
     let loops = try (0..<max(1, count)).map { index throws(SystemError) in try EventLoop(name: "mesh-worker-\(index)") }
     peers = PeerTable(probingOn: loops[0])
     for (index, loop) in loops.enumerated() {
       let worker = Worker(
-        loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets, held: held,
+        loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets,
+        deferredAccepts: deferredAccepts,
         seed: seed &+ UInt64(index))
       worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores

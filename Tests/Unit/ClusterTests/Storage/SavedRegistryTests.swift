@@ -28,7 +28,7 @@ struct SavedRegistryTests {
 
   private func digest(of store: LocalStore) throws -> UInt64 {
     var restored = Registry(owner: registry.owner, incarnation: 1, seed: 1, at: .zero)
-    restored.restore(try store.savedEntries()?.rows ?? [], verify: { _, _, _ in true }, at: .zero)
+    restored.restore(try store.savedEntries()?.entries ?? [], verify: { _, _, _ in true }, at: .zero)
     return restored.digestHash
   }
 
@@ -62,7 +62,7 @@ struct SavedRegistryTests {
       try store.keep(registry, wallSeconds: 100)
       registry.forget(try NodeName("n1"), into: &effects)
       try store.keep(registry, wallSeconds: 100)
-      #expect(try store.savedEntries()?.rows.count == 2)
+      #expect(try store.savedEntries()?.entries.count == 2)
     }
     registry.forget(try NodeName("n2"), into: &effects)
     let store = try LocalStore(directory: directory.path)
@@ -100,7 +100,7 @@ struct SavedRegistryTests {
     try LocalStore(directory: directory.path).keep(registry, wallSeconds: 100)
     try Database(file: "\(directory.path)/local.db").execute("UPDATE registry SET signature = x'02' WHERE id = 1")
     let store = try LocalStore(directory: directory.path)
-    #expect(try store.savedEntries()?.rows.count == 1)
+    #expect(try store.savedEntries()?.entries.count == 1)
     try store.keep(registry, wallSeconds: 200)
     #expect(try digest(of: store) == registry.digestHash)
   }

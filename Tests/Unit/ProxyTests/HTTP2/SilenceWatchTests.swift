@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct SilenceWatchTests {
   private enum Peer { case application, site }
-  private enum Event { case request, heard, news }
+  private enum Event { case request, heard, pathChange }
 
   /// Drives a watch as a connection does, in milliseconds. Somebody waits from the first request on.
   private func run(
@@ -19,7 +19,9 @@ import Testing
       if events[time] == .heard { watch.hear(at: now) }
       if events[time] == .request { hasRequest = true }
       let isRequest = events[time] == .request && watch.needsLook(at: now)
-      guard let cause: SilenceWatch.Cause = events[time] == .news ? .news : isRequest ? .request : now >= timer ? .timer : nil
+      guard
+        let cause: SilenceWatch.Cause = events[time] == .pathChange
+          ? .pathChange : isRequest ? .request : now >= timer ? .timer : nil
       else { continue }
       let (sendsPing, again) = watch.look(at: now, for: cause, isAwaited: hasRequest && isAwaited)
       if let ping = watch.missed(at: now) { return (pings, time, ping.isKeepAlive) }
@@ -37,31 +39,31 @@ import Testing
 
   @Test func `an operator's keepalive replaces the rule for sites`() {
     let written = HTTP2KeepAlive(interval: .seconds(20), timeout: .seconds(7))
-    #expect(run(.site, keepAlive: written, isAwaited: false, [100: .request, 200: .news]) == ([20_000], 27_000, true))
+    #expect(run(.site, keepAlive: written, isAwaited: false, [100: .request, 200: .pathChange]) == ([20_000], 27_000, true))
   }
 
   @Test func `a call to another site waits for the news of the borders`() {
     #expect(run(.site, [100: .request]) == ([2000], 32_000, false))
-    #expect(run(.site, [100: .request, 3100: .news]).missedAt == 3100)
+    #expect(run(.site, [100: .request, 3100: .pathChange]).missedAt == 3100)
   }
 
   @Test func `a ping that was answered does not delay the next failover`() {
-    #expect(run(.site, [5000: .request, 5080: .heard, 6000: .request, 6080: .heard, 9180: .news]).missedAt == 9180)
+    #expect(run(.site, [5000: .request, 5080: .heard, 6000: .request, 6080: .heard, 9180: .pathChange]).missedAt == 9180)
   }
 
   @Test(arguments: stride(from: 300, through: 9000, by: 170).map(\.self))
   func `a slow call gives up after three seconds of silence, if the borders have news by then`(lastHeard: Int) {
-    var events: [Int: Event] = [100: .request, 200: .news, 280: .heard, lastHeard: .heard, lastHeard + 2500: .news]
+    var events: [Int: Event] = [100: .request, 200: .pathChange, 280: .heard, lastHeard: .heard, lastHeard + 2500: .pathChange]
     for time in stride(from: 2360, to: lastHeard, by: 2080) { events[time] = .heard }
     #expect(run(.site, events).missedAt == lastHeard + 3000)
   }
 
   @Test func `earlier news does not make a later pause a failure`() {
-    #expect(run(.site, [100: .request, 200: .news, 280: .heard]).missedAt == 32_280)
+    #expect(run(.site, [100: .request, 200: .pathChange, 280: .heard]).missedAt == 32_280)
   }
 
   @Test func `a ping that news brings about has a second`() {
     let written = HTTP2KeepAlive(interval: .seconds(20), timeout: .seconds(7))
-    #expect(run(.site, keepAlive: written, [100: .request, 9000: .news]) == ([9000], 10_000, false))
+    #expect(run(.site, keepAlive: written, [100: .request, 9000: .pathChange]) == ([9000], 10_000, false))
   }
 }

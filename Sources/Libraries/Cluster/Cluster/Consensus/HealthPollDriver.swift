@@ -8,8 +8,8 @@ final class HealthPollDriver: TimerHandler {
     var situation: () -> HealthPoll.Situation?
     var send: (_ message: [UInt8], _ node: NodeName) -> Void
     var takeState: (NodeName) -> Void
-    /// `isNews` is true if more than timings and counters have changed.
-    var healthChanged: (_ isNews: Bool) -> Void
+    /// `isSignificant` is true if more than timings and counters have changed.
+    var healthChanged: (_ isSignificant: Bool) -> Void
   }
 
   private(set) var health = ClusterHealth()

@@ -3,12 +3,12 @@ import Primitives
 
 /// Other nodes' registry entries as stored on disk, with the time at which they were valid.
 public struct SavedRegistry: Sendable {
-  public var rows: [SignedEntry]
+  public var entries: [SignedEntry]
   /// Unix seconds at saving. Certificates that have since expired were valid then, and no newer entries are available.
   public var savedAt: Int64
 
-  init(rows: [SignedEntry], savedAt: Int64) {
-    self.rows = rows
+  init(entries: [SignedEntry], savedAt: Int64) {
+    self.entries = entries
     self.savedAt = savedAt
   }
 
@@ -17,13 +17,13 @@ public struct SavedRegistry: Sendable {
     var reader = ByteReader(bytes)
     guard let time = try? reader.uint64() else { return nil }
     savedAt = Int64(clamping: time)
-    rows = []
+    entries = []
     // Entries after an unreadable one are fetched from peers again.
-    try? Registry.read(saved: Array(bytes.dropFirst(8)), into: &rows)
+    try? Registry.read(saved: Array(bytes.dropFirst(8)), into: &entries)
   }
 
   /// Loads the entries that verify against their owners' certificates into a new registry.
   func restore(into registry: inout Registry, by verifier: EntryVerifier, at now: Instant) {
-    verifier.looking(backTo: savedAt) { registry.restore(rows, verify: verifier.verify, at: now) }
+    verifier.looking(backTo: savedAt) { registry.restore(entries, verify: verifier.verify, at: now) }
   }
 }

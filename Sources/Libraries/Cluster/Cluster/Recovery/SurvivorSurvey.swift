@@ -21,7 +21,7 @@ public final class SurvivorSurvey: Sendable {
   }
 
   private let progress: Mutex<Progress> = Mutex(Progress())
-  private let news = DispatchSemaphore(value: 0)
+  private let progressChanged = DispatchSemaphore(value: 0)
 
   public init() {}
 
@@ -54,7 +54,7 @@ public final class SurvivorSurvey: Sendable {
       links.send(.catchUp, .urgent, to: node, body: CatchUpMessage.pullState(at: nil, offset: 0).encoded())
     }
     let silence = (LinkLimits.connectTimeout + LinkLimits.handshakeTimeout).inSeconds
-    while progress.withLock({ !$0.awaited.isEmpty }), news.wait(timeout: .now() + silence) == .success {}
+    while progress.withLock({ !$0.awaited.isEmpty }), progressChanged.wait(timeout: .now() + silence) == .success {}
     return progress.withLock { $0.result }
   }
 
@@ -64,14 +64,14 @@ public final class SurvivorSurvey: Sendable {
     }
     switch event {
     case .failed(let node?, _, _), .refused(_, _, let node?, _, _), .down(let node, _, _):
-      if progress.withLock({ $0.awaited.removeValue(forKey: node) }) != nil { news.signal() }
+      if progress.withLock({ $0.awaited.removeValue(forKey: node) }) != nil { progressChanged.signal() }
     default: break
     }
   }
 
   /// Stores one chunk of a node's state, and returns the request for the next chunk.
   private func take(_ piece: CatchUpMessage.StatePiece, from node: NodeName) -> CatchUpMessage? {
-    defer { news.signal() }
+    defer { progressChanged.signal() }
     return progress.withLock { progress in
       guard var bytes = progress.awaited.removeValue(forKey: node), !piece.bytes.isEmpty else { return nil }
       if piece.offset == 0 { bytes = [] }

@@ -7,11 +7,11 @@ import Primitives
 /// Confined to whoever opened it.
 final class LocalStore {
   private let database: Database
-  private var rows: RegistryStore
+  private var registryStore: RegistryStore
 
   init(directory: String) throws(StorageError) {
     database = try Database(file: directory + "/local.db")
-    rows = RegistryStore(database)
+    registryStore = RegistryStore(database)
     try database.execute(
       "CREATE TABLE IF NOT EXISTS facts(key TEXT PRIMARY KEY, value BLOB NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID")
     try database.execute(
@@ -44,7 +44,7 @@ final class LocalStore {
     }
     for key in try keys() { _ = try value(key) }
     try database.execute("SELECT idx, body, crc FROM applied LIMIT 1")
-    _ = try rows.saved()
+    _ = try registryStore.saved()
     // A damaged header can make the file read-only.
     try database.execute("DELETE FROM facts WHERE 0")
   }
@@ -61,10 +61,12 @@ final class LocalStore {
 
   func savedEntries() throws(StorageError) -> SavedRegistry? {
     if let whole = try value(StoredFact.registryEntries) { return SavedRegistry(bytes: whole) }
-    return try rows.saved()
+    return try registryStore.saved()
   }
 
-  func keep(_ registry: Registry, wallSeconds: Int64) throws(StorageError) { try rows.keep(registry, wallSeconds: wallSeconds) }
+  func keep(_ registry: Registry, wallSeconds: Int64) throws(StorageError) {
+    try registryStore.keep(registry, wallSeconds: wallSeconds)
+  }
 
   // MARK: The control state
 

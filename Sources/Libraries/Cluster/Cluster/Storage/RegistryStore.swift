@@ -23,14 +23,14 @@ struct RegistryStore {
     var hasTable: Bool = false
     try database.execute("SELECT 1 FROM sqlite_master WHERE name = 'registry'") { _ in hasTable = true }
     guard hasTable else { return nil }
-    var rows: [SignedEntry] = []
+    var entries: [SignedEntry] = []
     var latest: UInt64 = 0
     try scan { _, signed, savedAt in
       guard let signed else { return }
-      rows.append(signed)
+      entries.append(signed)
       latest = max(latest, savedAt)
     }
-    return rows.isEmpty ? nil : SavedRegistry(rows: rows, savedAt: Int64(clamping: latest))
+    return entries.isEmpty ? nil : SavedRegistry(entries: entries, savedAt: Int64(clamping: latest))
   }
 
   /// Writes the registry entries that changed since the last call, in one transaction.
@@ -94,7 +94,7 @@ struct RegistryStore {
   }
 
   /// Visits every stored registry entry, passing nil for a corrupt one.
-  private func scan(_ visit: (_ id: UInt64, _ row: SignedEntry?, _ savedAt: UInt64) -> Void) throws(StorageError) {
+  private func scan(_ visit: (_ id: UInt64, _ entry: SignedEntry?, _ savedAt: UInt64) -> Void) throws(StorageError) {
     try database.execute("SELECT id, payload, signature, crc, saved FROM registry") { columns in
       guard case .integer(let id) = columns[0] else { return }
       guard case .blob(let payload) = columns[1], case .blob(let signature) = columns[2],

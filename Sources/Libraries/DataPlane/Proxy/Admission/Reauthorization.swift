@@ -31,8 +31,8 @@ enum Reauthorization {
 
   /// Nil when the stream may stay. Otherwise the refusal is recorded, and the stream has to end.
   static func refusal(of stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
-    refusal(ofWithdrawn: stream, in: new) ?? judge(stream, gateway(of: stream, in: new))
-      ?? judge(stream, workload(of: stream, in: new)) ?? judge(stream, egress(of: stream, in: new))
+    refusal(ofWithdrawn: stream, in: new) ?? refusal(of: stream, at: gateway(of: stream, in: new))
+      ?? refusal(of: stream, at: workload(of: stream, in: new)) ?? refusal(of: stream, at: egress(of: stream, in: new))
       ?? LoginStep.refusal(of: stream, in: new)
   }
 
@@ -55,7 +55,7 @@ enum Reauthorization {
     return refusal
   }
 
-  private static func judge(_ stream: some OpenStream, _ passage: Passage?) -> Admission.Refusal? {
+  private static func refusal(of stream: some OpenStream, at passage: Passage?) -> Admission.Refusal? {
     guard let passage else { return nil }
     func call() -> InboundCall<InboundRequest> {
       passage.point.call(

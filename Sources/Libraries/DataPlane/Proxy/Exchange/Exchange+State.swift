@@ -112,7 +112,7 @@ extension Exchange {
     var requestMessages = GRPCMessageCounter()
     var responseMessages = GRPCMessageCounter()
     /// Whether the endpoint's success or failure is determined later, from the trailers.
-    var isJudgedLater = false
+    var isSettledLater = false
     /// The time limit is the caller's own (`grpc-timeout`).
     var isCallersDeadline = false
   }

@@ -1250,7 +1250,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     dropEarlierAttempts()
     phase.beginResponse()
     cancelTimers(keepingTotal: true)
-    judge(response)
+    settleAttempt(with: response)
     info.status = UInt16(clamping: response.status)
     if lease.endpoint?.side != nil { info.uncountedStatus = info.status }
     info.responseMoved = now
@@ -1269,12 +1269,12 @@ final class Exchange: UpstreamObserver, TimerHandler {
   }
 
   /// Tells the balancer how the endpoint did. A gRPC answer says so in its trailers.
-  private func judge(_ response: borrowing ResponseHead) {
+  private func settleAttempt(with response: borrowing ResponseHead) {
     guard isGRPC, response.status == 200 else { return settleAttempt(status: response.status) }
     if let status = GRPCStatus.read(response.headers) {
       settleAttempt(status: GRPCStatus.http(status))
     } else {
-      grpc?.isJudgedLater = true
+      grpc?.isSettledLater = true
     }
   }
 
@@ -1337,7 +1337,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   func endResponse(trailers: HeaderBlock?) {
     guard phase.hasResponse, let client else { return }
     if let trailers, grpc?.status == nil { grpc?.status = GRPCStatus.read(trailers) }
-    if grpc?.isJudgedLater == true { settleAttempt(status: grpc?.status.map(GRPCStatus.http) ?? 200) }
+    if grpc?.isSettledLater == true { settleAttempt(status: grpc?.status.map(GRPCStatus.http) ?? 200) }
     info.notes?.ends(with: trailers, at: now)
     sendEnd(trailers: trailers, to: client)
     attempt.upstream = nil
@@ -1471,7 +1471,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       if failure.isNodeLost { info.cause = .nodeLost }
       if makeWayForReply() { return reply(localReply(for: failure)) }
       if managed?.gatewayResponse?.isReplaced == true { return endResponse(trailers: nil) }
-      if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
+      if grpc?.isSettledLater == true { settleAttempt(status: 0) }
       cutResponse(for: failure)
     }
   }
@@ -1906,12 +1906,12 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Ends a response in flight on a proxy timeout. A gRPC client gets a status, if trailers can follow what was sent.
   func cutLateResponse() {
     guard let grpc, phase.isResponding else { return cutResponse() }
-    guard grpc.isJudgedLater, grpc.responseMessages.isBetweenMessages, !info.hasLength, client?.pendingOutput == 0 else {
+    guard grpc.isSettledLater, grpc.responseMessages.isBetweenMessages, !info.hasLength, client?.pendingOutput == 0 else {
       return cutResponse(with: .cancel)
     }
     dropUpstream()
     // A timeout of a long-lived stream does not count against its endpoint.
-    self.grpc?.isJudgedLater = false
+    self.grpc?.isSettledLater = false
     var trailers = HeaderBlock()
     trailers.set(Names.grpcStatus, number: UInt64(GRPCStatus.deadlineExceeded))
     trailers.add(Names.grpcMessage, "stream timeout")

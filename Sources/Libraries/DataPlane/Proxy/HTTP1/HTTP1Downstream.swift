@@ -466,8 +466,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     } else {
       return []
     }
-    let held = exchange.attempt.upstream?.heldBytes ?? 0
-    let backlog = Backlog(standstill: standstill, age: now - exchange.info.began, heldBytes: held) { [self] in
+    let heldBytes = exchange.attempt.upstream?.heldBytes ?? 0
+    let backlog = Backlog(standstill: standstill, age: now - exchange.info.began, heldBytes: heldBytes) { [self] in
       exchange.dropForMemory()
       wasAborted = true
       close()

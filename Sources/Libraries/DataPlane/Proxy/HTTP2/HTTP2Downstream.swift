@@ -186,8 +186,9 @@ final class HTTP2Downstream: Downstream {
   var backlog: Backlog? {
     guard let stream, max(pendingOutput, waiting.count) > ProxyLimits.outputLowWater else { return nil }
     let now = connection.worker.loop.now
-    let held = waiting.count + (exchange.attempt.upstream?.heldBytes ?? 0)
-    return Backlog(standstill: now - max(movedAt, stream.movedAt), age: now - exchange.info.began, heldBytes: held) { [self] in
+    let heldBytes = waiting.count + (exchange.attempt.upstream?.heldBytes ?? 0)
+    return Backlog(standstill: now - max(movedAt, stream.movedAt), age: now - exchange.info.began, heldBytes: heldBytes) {
+      [self] in
       guard self.stream === stream else { return }
       release()
       session.reset(stream, .enhanceYourCalm)

@@ -60,7 +60,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   var preface: [UInt8] = []
   /// For a connection to another site: its route, and the latest path status of that site.
   let route: SiteRoute?
-  private var news: SitePaths.News?
+  private var pathStatus: SitePaths.Status?
   let addressText: String
   private(set) lazy var localAddressText: String = carrier?.localAddress?.description ?? ""
   var tls: TLSSession? { carrier?.tls }
@@ -77,7 +77,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     let route = mesh?.site
     self.route = route
     if let mesh, route == nil { peer = PeerWatch(calling: mesh, at: address, on: worker) }
-    news = route.flatMap { worker.state.foreign?.news(of: $0) }
+    pathStatus = route.flatMap { worker.state.foreign?.pathStatus(of: $0) }
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.isMesh
     session = HTTP2Session(.client, limits: worker.http2Upstreams.limits(for: key, isToSite: route != nil))
@@ -211,11 +211,11 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   /// Handles changed network paths to the remote site. New requests use the new paths; if the old path is unresponsive, retryable
   /// requests move too.
-  func follow(_ latest: SitePaths.News?) {
-    guard latest != news else { return }
-    if latest?.ways != news?.ways { retire() }
-    news = latest
-    look(for: .news)
+  func follow(_ latest: SitePaths.Status?) {
+    guard latest != pathStatus else { return }
+    if latest?.ways != pathStatus?.ways { retire() }
+    pathStatus = latest
+    look(for: .pathChange)
   }
 
   // MARK: Connecting
@@ -410,8 +410,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private var calls: [HTTP2Upstream] { requests + waiting + waitingForSettings }
 
-  private func tellCalls(_ news: Silence) {
-    for request in calls { request.isLate(news, heardAt: silence.heardAt) }
+  private func tellCalls(_ lateness: Silence) {
+    for request in calls { request.isLate(lateness, heardAt: silence.heardAt) }
     flushTouched()
     flush()
   }

@@ -15,7 +15,7 @@ struct SilenceWatch: Sendable {
     case timer
     case request
     /// The borders report that the paths to the peer's site have changed, or that the peer is gone.
-    case news
+    case pathChange
   }
 
   struct Ping: Sendable {
@@ -63,9 +63,9 @@ struct SilenceWatch: Sendable {
     let isUsual = isAwaited && usual != nil && keepAlive == nil
     let silence = now - heardAt
     let wasAsking = ping != nil
-    if cause == .news, isAwaited, let usual {
+    if cause == .pathChange, isAwaited, let usual {
       let sentAt = ping?.sentAt ?? now
-      let deadline = max(heardAt + usual.interval, sentAt) + ProxyLimits.pingTimeAfterNews
+      let deadline = max(heardAt + usual.interval, sentAt) + ProxyLimits.pingTimeAfterPathChange
       ping = Ping(sentAt: sentAt, deadline: deadline, isKeepAlive: false)
     } else if !wasAsking, isUsual || cause == .request, let usual, silence >= usual.interval {
       ping = Ping(sentAt: now, deadline: now + usual.timeout, isKeepAlive: false)

@@ -180,8 +180,8 @@ extension DownstreamConnectionInfo {
   }
 
   /// Whether the picked endpoint is acceptable. A pinned client gets only its endpoint, unless the cluster lacks it.
-  func accepts(_ ticket: PickResult, of cluster: Cluster) -> Bool {
-    guard let pinnedEndpoint, ticket.key != pinnedEndpoint else { return true }
+  func accepts(_ pick: PickResult, of cluster: Cluster) -> Bool {
+    guard let pinnedEndpoint, pick.key != pinnedEndpoint else { return true }
     return !cluster.endpoints.contains { $0.key == pinnedEndpoint }
   }
 }

@@ -30,7 +30,7 @@ enum ForeignAdmission {
     if state.foreign?.admit(session) != true {
       connection.shutDown()
     } else {
-      connection.follow(state.foreign?.news(of: route))
+      connection.follow(state.foreign?.pathStatus(of: route))
     }
   }
 }

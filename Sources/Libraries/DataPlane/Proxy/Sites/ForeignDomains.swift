@@ -16,7 +16,7 @@ public protocol SiteCrossing: Sendable {
 /// snapshot.
 public struct SitePaths: Sendable {
   /// The path status that affects connections to one node of that site.
-  struct News: Equatable {
+  struct Status: Equatable {
     let ways: UInt64
     let isNodeReachable: Bool
   }
@@ -71,8 +71,8 @@ public final class ForeignDomains: Sendable {
     return session.peerChain.first.flatMap { bundle.nodes?.admit($0) } ?? true
   }
 
-  func news(of route: SiteRoute) -> SitePaths.News? {
-    paths[route.site].map { SitePaths.News(ways: $0.number, isNodeReachable: $0.nodes.contains(route.node)) }
+  func pathStatus(of route: SiteRoute) -> SitePaths.Status? {
+    paths[route.site].map { SitePaths.Status(ways: $0.number, isNodeReachable: $0.nodes.contains(route.node)) }
   }
 
   /// A socket whose other end is the mesh port of the route's node.

@@ -58,7 +58,7 @@ extension TCPForwarding {
     if let limit = snapshot.settings.protocolDetectionTimeout {
       detectionTimer = worker.loop.schedule(after: limit, self)
     }
-    if !heard.isEmpty { judge() }
+    if !heard.isEmpty { inspectFirstBytes() }
     listen()
   }
 
@@ -78,7 +78,7 @@ extension TCPForwarding {
       switch client.read(into: room) {
       case .bytes(let count):
         heard.append(contentsOf: room[..<count])
-        judge()
+        inspectFirstBytes()
       case .wouldBlock: return
       case .endOfStream: clientEnded(abruptly: false)
       case .failed: clientEnded(abruptly: true)
@@ -100,18 +100,18 @@ extension TCPForwarding {
     finish()
   }
 
-  private func judge() {
+  private func inspectFirstBytes() {
     let heard = heard
     switch HTTPInspector(heard.span) {
     case .undecided: break
     case .http1, .http2: if let listensFor { carryRequests(to: listensFor) } else { becomeHTTP() }
     case .opaque: relayUnread()
-    case .tls: judgeHello()
+    case .tls: inspectClientHello()
     }
   }
 
   /// SNI routes take precedence over the port's routes.
-  private func judgeHello() {
+  private func inspectClientHello() {
     guard routeInput.way.isMesh, listensFor == nil, !caller.callsWorkload,
       let rules = table?.port(routeInput.request.port)?.serverNames,
       !rules.isEmpty

@@ -628,8 +628,8 @@ extension TCPForwarding {
   var backlogs: [Backlog] {
     let fromServer: Int? = (server as? UpstreamTunnel).flatMap { $0.isPaused ? $0.heldBytes : nil }
     let fromClient: Int? = (client as? TunnelEnd).flatMap { $0.isBroken ? $0.heldBytes : nil }
-    guard let held = fromServer ?? fromClient else { return [] }
-    return [Backlog(standstill: now - lastMoved, age: now - began, heldBytes: held, drop: dropForMemory)]
+    guard let heldBytes = fromServer ?? fromClient else { return [] }
+    return [Backlog(standstill: now - lastMoved, age: now - began, heldBytes: heldBytes, drop: dropForMemory)]
   }
 
   func dropForMemory() {

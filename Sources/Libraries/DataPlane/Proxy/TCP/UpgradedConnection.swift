@@ -99,9 +99,9 @@ final class UpgradedConnection: ClientConnection, TCPRelayObserver, MovableCall,
 
   var backlogs: [Backlog] {
     guard let relay, relay.waitsForClient || relay.waitsForServer, exchange?.tunnel == nil else { return [] }
-    let held = (server as? UpstreamTunnel)?.heldBytes ?? (client as? TunnelEnd)?.heldBytes ?? 0
+    let heldBytes = (server as? UpstreamTunnel)?.heldBytes ?? (client as? TunnelEnd)?.heldBytes ?? 0
     let now = worker.loop.now
-    let backlog = Backlog(standstill: now - movedAt, age: now - began, heldBytes: held) { [self] in
+    let backlog = Backlog(standstill: now - movedAt, age: now - began, heldBytes: heldBytes) { [self] in
       exchange?.dropForMemory()
       close()
     }

@@ -59,12 +59,12 @@ final class ClusterManager {
   }
 
   /// The endpoint that the balancer has picked.
-  @inline(__always) func endpoint(of ticket: PickResult, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
+  @inline(__always) func endpoint(of pick: PickResult, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
     let endpoints = own.clusters[cluster].endpoints
-    if snapshot === own, endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key {
-      return endpoints[ticket.index]
+    if snapshot === own, endpoints.indices.contains(pick.index), endpoints[pick.index].key == pick.key {
+      return endpoints[pick.index]
     }
-    return search(for: ticket, in: cluster, of: own)
+    return search(for: pick, in: cluster, of: own)
   }
 
   /// How long a call may wait for an endpoint. Uses the latest snapshot, as a container replacement may start or end.
@@ -77,10 +77,10 @@ final class ClusterManager {
 
   /// Finds a picked endpoint that may be newer than the call's snapshot, which then has no index for its workload. That includes
   /// a recreated container, which has the same key but another address.
-  private func search(for ticket: PickResult, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
-    let known = own.clusters[cluster].endpoints.first { $0.key == ticket.key }
+  private func search(for pick: PickResult, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
+    let known = own.clusters[cluster].endpoints.first { $0.key == pick.key }
     guard let snapshot, snapshot !== own, let index = index(of: cluster, in: own),
-      var newer = snapshot.clusters[index].endpoints.first(where: { $0.key == ticket.key }),
+      var newer = snapshot.clusters[index].endpoints.first(where: { $0.key == pick.key }),
       newer.address != known?.address || newer.port != known?.port
     else { return known }
     newer.workload = nil

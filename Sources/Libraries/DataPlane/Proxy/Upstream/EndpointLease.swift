@@ -138,10 +138,10 @@ struct EndpointLease {
   /// Ends the attempt and gives back the call's share, which may let a queued request go on.
   @inline(__always) mutating func release(on worker: Worker, wakingOthers: Bool = true) {
     endAttempt()
-    guard let held = share.take() else { return }
+    guard let released = share.take() else { return }
     lend(ifSet: &cluster) { cluster in
-      if held == .connection { cluster.load.closedConnection() } else { cluster.load.endRequest() }
-      if held == .retry { cluster.load.endRetry() }
+      if released == .connection { cluster.load.closedConnection() } else { cluster.load.endRequest() }
+      if released == .retry { cluster.load.endRetry() }
       if wakingOthers { worker.connectionQueues.wakeNext(of: cluster.load) }
     }
   }

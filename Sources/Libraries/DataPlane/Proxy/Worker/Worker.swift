@@ -26,7 +26,7 @@ final class Worker: TurnHandler {
   private(set) var udpIfUsed: UDPFlows?
   private var synQueues: [ProxyListener: SYNQueueReader] = [:]
   /// Shared by all workers.
-  let held: DeferredAccepts
+  let deferredAccepts: DeferredAccepts
   var nameTables = NameTables()
   let nameForwarder = NameForwarder()
   var nameConnections: [ObjectIdentifier: NameConnection] = [:]
@@ -98,9 +98,9 @@ final class Worker: TurnHandler {
 
   init(
     loop: EventLoop, index: Int, state: ServingState, resolver: Resolver, overload: OverloadManager, budgets: RateLimitBudgets,
-    held: DeferredAccepts, seed: UInt64
+    deferredAccepts: DeferredAccepts, seed: UInt64
   ) {
-    self.held = held
+    self.deferredAccepts = deferredAccepts
     self.budgets = budgets
     self.loop = loop
     idleSweep = IdleSweep(on: loop)

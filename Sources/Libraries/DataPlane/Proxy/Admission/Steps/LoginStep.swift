@@ -40,7 +40,7 @@ struct LoginStep {
   static func runForFinalRoute(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     // At a listener without logins, only a request that carries login cookies or headers has a `LoginProgress`.
     guard pipeline.findings.login != nil, let step = LoginStep(request, pipeline) else { return .passed }
-    let result: StepResult = step.logins.guardsRoutes ? step.judgeFinalRoute() : .passed
+    let result: StepResult = step.logins.guardsRoutes ? step.enforceForFinalRoute() : .passed
     if case .passed = result { LoginFieldsStep.finish(step.exchange, step.passage, step.logins) }
     return result
   }
@@ -70,7 +70,7 @@ struct LoginStep {
     return enforce(logins[index], isGuest: logins.guests.contains(index), isAmbiguous: selection.isAmbiguous)
   }
 
-  private func judgeFinalRoute() -> StepResult {
+  private func enforceForFinalRoute() -> StepResult {
     let selection: LoginSelection = selection
     guard !isExempt(selection), exchange.routing.plan.route != nil, let index = selection.required else { return .passed }
     if selection.isAmbiguous { return .refused(.ambiguousPath) }

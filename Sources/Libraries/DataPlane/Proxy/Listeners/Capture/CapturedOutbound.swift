@@ -22,7 +22,8 @@ struct CapturedOutbound {
     // Loopback is never redirected: the application has called this port as its `http_proxy`.
     if address.isLoopback { return worker.serveHTTP(ByteStream(socket), from: caller) }
 
-    if let end = worker.held.take(.init(workload: workload, source: peer.ip, destination: original), from: peer.port) {
+    if let end = worker.deferredAccepts.take(.init(workload: workload, source: peer.ip, destination: original), from: peer.port)
+    {
       let descriptor = socket.release()
       return end.loop.post { end.value.join(Socket(adopting: descriptor)) }
     }
