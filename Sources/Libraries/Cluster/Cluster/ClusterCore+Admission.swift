@@ -78,7 +78,7 @@ extension ClusterCore {
     let trust = raft.state.trust
     let known = trust.nodes
     settleJoins()
-    for (node, join) in newcomers.joins where newcomers.vouchAgainAt[node] ?? .zero <= loop.now { vouch(join) }
+    for (node, join) in newcomers.joins where (newcomers.vouchAgainAt[node] ?? .zero) <= loop.now { vouch(join) }
     for (node, version) in newcomers.laterMembers where version <= trust.version.number {
       newcomers.laterMembers[node] = nil
       if !known.contains(node) { part(from: node, reason: "\(node) was removed from the cluster") }
@@ -147,7 +147,10 @@ extension ClusterCore {
       seal.check == raft.state.identity?.secret.check,
       let key = seal.controlKeys.first?.publicKey.der
     else { return }
-    guard key != known else { return newcomers.announcedSecret = seal.check }
+    guard key != known else {
+      newcomers.announcedSecret = seal.check
+      return
+    }
     proposeQuietly(.changeRights(.expectWorkers(controlKey: key, listed: [])))
   }
 }

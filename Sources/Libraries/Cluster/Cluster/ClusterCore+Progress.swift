@@ -44,8 +44,8 @@ extension ClusterCore {
 
   /// Whether to gossip this node's progress in its registry entry, as no live voter collects it or the leader is unreachable.
   private var needsProgressInEntry: Bool {
-    healthPoll.health.outage?.leaderElsewhere != nil
-      || liveVoters.isEmpty && !raftStatus.configuration.isVoter(local.name) && membership.liveCount > 1
+    if healthPoll.health.outage?.leaderElsewhere != nil { return true }
+    return liveVoters.isEmpty && !raftStatus.configuration.isVoter(local.name) && membership.liveCount > 1
   }
 
   /// The live voters other than this node, with the leader first.

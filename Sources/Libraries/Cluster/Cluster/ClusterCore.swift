@@ -322,7 +322,8 @@ final class ClusterCore: TurnHandler {
     if !entry.touched.isDisjoint(with: [.trust, .nodes]) { candidatesChangedSoon() }
     if raft.isLeader {
       // Batch joins and new services: they come in bursts, and each announcement makes every node pull, save and compile.
-      let mayWait: Bool = isJoin || entry.outcome != nil && entry.touched.isSubset(of: .addresses)
+      let touchesOnlyAddresses: Bool = entry.outcome != nil && entry.touched.isSubset(of: .addresses)
+      let mayWait: Bool = isJoin || touchesOnlyAddresses
       announcements.run(gap: mayWait && batchGap > .zero ? batchGap + batchDelay : .zero) { [observer] in observer.announce() }
     }
     if !entry.touched.isEmpty { publish(ClusterChange(entry.touched)) }

@@ -17,7 +17,8 @@ extension ClusterView {
   /// Whether the node is in maintenance, running or not: from `mesh-node maintenance begin` until its systemd units are back.
   public func isInMaintenance(_ node: NodeName) -> Bool {
     let isRecorded = control.auxiliary.records[MaintenanceKeys.records.key(name: node.string)] != nil
-    return (announcesMaintenance(node) || isRecorded && member(node)?.state.isLive != true) && isTrusted(node)
+    let isDownForMaintenance: Bool = isRecorded && member(node)?.state.isLive != true
+    return (announcesMaintenance(node) || isDownForMaintenance) && isTrusted(node)
   }
 
   /// Sorted by name.

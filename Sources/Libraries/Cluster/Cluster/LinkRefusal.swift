@@ -14,8 +14,8 @@ public enum LinkRefusal {
     let command = "mesh-node token create"
     let options = "--worker --allow NAMESPACE"
     // All reasons for declining a node share one wire code, because version 0.3.0 cannot decode new codes.
-    let lacksSecret =
-      [.joinSecretMissing, .joinSecretMismatch].contains(code) || code == .declined && text.contains("copy the join secret")
+    let isDeclinedForSecret: Bool = code == .declined && text.contains("copy the join secret")
+    let lacksSecret: Bool = [.joinSecretMissing, .joinSecretMismatch].contains(code) || isDeclinedForSecret
     if byPeer, isWorker, lacksSecret {
       text =
         "\(node?.string ?? "\(address)") refused this node: it was forgotten or shut out, "

@@ -118,7 +118,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     case .askHead: respond(to: message, of: peer, isPaced: false)
     case _ where generation < raft.state.generation: break
     case .head:
-      let isSuccessor = generation > raft.state.generation || !raft.isLeader && observer.believesUnknownLeader(voters: voters)
+      let isSuccessor = generation > raft.state.generation || (!raft.isLeader && observer.believesUnknownLeader(voters: voters))
       if isSuccessor || believesAnyone || voters.contains(peer) {
         let isNew = heard?.leader != peer
         heard = (peer, now)

@@ -222,7 +222,10 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   private func arm() {
     if let timer { loop.cancel(timer) }
-    guard !isStopped else { return timer = nil }
+    guard !isStopped else {
+      timer = nil
+      return
+    }
     let deadline = raft.nextDeadline
     timer = deadline == .distantFuture ? nil : loop.schedule(at: deadline, self)
   }

@@ -11,7 +11,7 @@ struct PullPacer {
 
   /// Whether to respond now; otherwise the pull is kept for `takeDue`.
   mutating func admits(_ pull: CatchUpMessage, from peer: NodeName, at now: Instant) -> Bool {
-    let isEarly = now < busyUntil[peer] ?? .zero
+    let isEarly = now < (busyUntil[peer] ?? .zero)
     waiting[peer] = isEarly ? pull : nil
     return !isEarly
   }

@@ -110,7 +110,10 @@ final class LocalStore {
       row in
       guard isWhole, case .blob(let body) = row[0], row[1] == .integer(UInt64(CRC32C.checksum(of: body))),
         let entry = LogEntry(stored: body), (try? state.apply(entry)) != nil
-      else { return isWhole = false }
+      else {
+        isWhole = false
+        return
+      }
     }
     return state
   }

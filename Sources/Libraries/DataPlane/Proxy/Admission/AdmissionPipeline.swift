@@ -200,7 +200,7 @@ final class AdmissionPipeline {
   ///
   /// - Parameter refusal: nil for a call that they allow.
   func trace(_ refusal: Admission.Refusal?, of subject: some AdmissionSubject) {
-    guard let policies, policies.leavesTrace || refusal != nil && subject.worker.state.options.auditLog != nil else { return }
+    guard let policies, policies.leavesTrace || (refusal != nil && subject.worker.state.options.auditLog != nil) else { return }
     let place = DecisionTrace.Place(point, calledBy: subject.sourceLocal)
     let trace = withCall(of: subject) { DecisionTrace(refusal?.denial, by: policies, of: $0, at: place, subject.worker) }
     if trace.isRequest { trace.record(on: subject.worker) }

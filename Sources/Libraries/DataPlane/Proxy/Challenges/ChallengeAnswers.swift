@@ -82,6 +82,6 @@ final class ChallengeAnswers: Sendable {
   {
     guard let challenges, snapshot.localWorkloads.indices.contains(port.localWorkload) else { return nil }
     let namespace = snapshot.workloads[snapshot.localWorkloads[port.localWorkload].workload].namespace
-    return challenges.first { $0.namespace ?? namespace == namespace }
+    return challenges.first { $0.namespace == nil || $0.namespace == namespace }
   }
 }

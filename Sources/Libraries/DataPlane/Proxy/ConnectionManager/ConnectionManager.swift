@@ -92,7 +92,8 @@ final class ConnectionManager: Sendable {
     headTimeout = head
     self.keepsRequestID = keepsRequestID
     self.skipsForwardedFor = skipsForwardedFor
-    forwardedHops = defaults.trustedProxies.flatMap { $0 > 0 ? $0 - (skipsForwardedFor ? 1 : 0) : nil }
+    let skippedHops: Int = skipsForwardedFor ? 1 : 0
+    forwardedHops = defaults.trustedProxies.flatMap { $0 > 0 ? $0 - skippedHops : nil }
     mayLackGatewayEntry = parsed?.gatewaySkipsForwardedFor == true
   }
 

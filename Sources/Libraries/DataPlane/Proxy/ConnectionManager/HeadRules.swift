@@ -46,7 +46,7 @@ struct HeadRules {
     let refusal = ProxyReply(LocalReply(status: 400, body: "", flags: [], details: "path_normalization_failed"))
     var path = action == .keep ? written : PathNormalization.unescapingSlashes(written)
     let hasEscapedSlash = path != written
-    if hasEscapedSlash, action == .reject || action == .redirect && isGRPC { return refusal }
+    if hasEscapedSlash, action == .reject || (action == .redirect && isGRPC) { return refusal }
     do throws(MessageError) {
       // Slashes that were escaped may have made new dot segments.
       let mode: PathNormalization = manager.patches.mergesSlashes ? .mergeSlashes : .base

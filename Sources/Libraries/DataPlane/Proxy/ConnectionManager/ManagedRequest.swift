@@ -178,7 +178,8 @@ final class ManagedRequest: TimerHandler {
     let use = exchange.caller.use ?? ConnectionUse(since: exchange.now)
     exchange.caller.use = use
     use.requests += 1
-    if requests > 0 && use.requests >= requests || duration > .zero && exchange.now - use.since >= duration {
+    let isUsedUp: Bool = requests > 0 && use.requests >= requests
+    if isUsedUp || (duration > .zero && exchange.now - use.since >= duration) {
       exchange.head.endConnection()
       if let connection = (exchange.client as? HTTP2Downstream)?.connection {
         exchange.worker.loop.schedule(after: .zero) { connection.drain() }
@@ -243,7 +244,7 @@ extension ManagedRequest {
   /// Applies `local_reply_config`. The client-side configuration does not apply to a server-side rejection.
   func map(_ reply: inout ProxyReply) {
     let admission = exchange.inboundAdmission
-    let isCallees = isRefusedByCallee || exchange.peers.inbound == nil && admission?.isDenied == true
+    let isCallees = isRefusedByCallee || (exchange.peers.inbound == nil && admission?.isDenied == true)
     let candidates = isCallees ? [callee?.manager] : [exchange.manager, callee?.manager]
     guard reply.answer.details != "cors_preflight",
       let manager = candidates.compactMap({ $0 }).first(where: {

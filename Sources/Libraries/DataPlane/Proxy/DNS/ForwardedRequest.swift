@@ -50,7 +50,10 @@ final class ForwardedRequest: TimerHandler {
 
   private func askNext() {
     cancel(&nextServer)
-    guard let server = unasked.popFirst() else { return attempts.isEmpty ? giveUp() : () }
+    guard let server = unasked.popFirst() else {
+      if attempts.isEmpty { giveUp() }
+      return
+    }
     if !unasked.isEmpty { nextServer = worker.loop.schedule(after: NameLimits.nextServerDelay, self) }
     ask(server, isChosen: false)
   }

@@ -31,10 +31,11 @@ struct NameResponder {
       // Reject a container's query sent directly to the node's port, which would let it use the host's name servers.
       if network != nil, let chosen, chosen.port != NameForwarder.port { return then(DNSQuestion.failure(of: request), true) }
       // Apply egress limits to the name server, so that DNS cannot bypass them. The container engine's server is local.
-      let asked = chosen.flatMap {
-        worker.state.admitsAnyServer(table: table) || host.servers.contains($0) || network != nil && $0.ip?.inwardKind != nil
-          ? $0 : nil
+      func isAllowed(_ server: SocketAddress) -> Bool {
+        if worker.state.admitsAnyServer(table: table) || host.servers.contains(server) { return true }
+        return network != nil && server.ip?.inwardKind != nil
       }
+      let asked = chosen.flatMap { isAllowed($0) ? $0 : nil }
       worker.nameForwarder.forward(
         request, isDatagram: isDatagram, to: asked, from: asked == nil ? nil : network, worker, then: then)
     }

@@ -11,7 +11,7 @@ extension Exchange {
     if !manager.keepsRequestID { head.headers.remove(.requestID) }
     if manager.defaults.gatewayClientCertificate != .alwaysForwardOnly { head.headers.remove(.forwardedClientCert) }
     // Determine the scheme for all later steps from the connection. The scheme that the client claims is not trusted.
-    let isHTTPS = caller.isTLS || trustsForwardedProtocol && cameByHTTPS
+    let isHTTPS = caller.isTLS || (trustsForwardedProtocol && cameByHTTPS)
     if head.isHTTPS != isHTTPS { head.setScheme(secure: isHTTPS) }
     if state.hasExposedHosts, !ForwardedHeaders(exchange: self).replace() { return false }
     guard appendForwardedFor() else { return false }

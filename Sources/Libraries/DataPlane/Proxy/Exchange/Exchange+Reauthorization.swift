@@ -7,7 +7,7 @@ extension Exchange: OpenStream {
   /// Ends the request if the new state's policies would refuse it.
   func reauthorize(in new: ServingState) {
     let mayHaveLostRoute = isGateway && new.snapshot.revision != snapshot.revision
-    let isOpenRequest = !phase.isIdle && (upgraded != nil || tunnel == nil && client != nil)
+    let isOpenRequest = !phase.isIdle && (upgraded != nil || (tunnel == nil && client != nil))
     guard new.policyNumber != state.policyNumber || mayHaveLostRoute, isOpenRequest else { return }
     // Skip a request that is still paused in admission. The worker reauthorizes it later.
     guard pipeline?.pending == nil, filters?.holdsRequest != true, let refusal = Reauthorization.refusal(of: self, in: new)

@@ -89,7 +89,10 @@ extension Exchange {
     info.notes = nil
   }
 
-  var clientProtocol: LoggedProtocol { caller.isHTTP2 ? .http2 : head.version == .http10 ? .http10 : .http11 }
+  var clientProtocol: LoggedProtocol {
+    if caller.isHTTP2 { return .http2 }
+    return head.version == .http10 ? .http10 : .http11
+  }
 
   func milliseconds(_ duration: Duration) -> UInt64 { UInt64(max(0, duration.nanosecondsClamped) / 1_000_000) }
 
@@ -132,9 +135,8 @@ extension Exchange {
     let flow = worker.telemetry.record(hop, state, finished) { ExchangeAttributes(self) }
     if let span = inboundAdmission?.span { tracing.endServerSpan(span, at: target, finished) }
     guard let isRefused = inboundAdmission?.isDenied else { return }
-    note(
-      CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http), from: hop.isSecure ? .zero : caller.plainSource,
-      isRefused: isRefused)
+    let entrance = CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http)
+    note(entrance, from: hop.isSecure ? .zero : caller.plainSource, isRefused: isRefused)
   }
 
   /// The server-side metrics for an attempt that is retried; nil if the workload was gone.

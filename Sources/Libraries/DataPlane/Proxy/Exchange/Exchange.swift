@@ -263,7 +263,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
       routing.overrides = RequestOverrides.take(from: &head.headers, of: caller, isWorkload: peers.sourceLocal != nil)
     }
     if peers.inbound != nil {
-      return selectBuiltinFilters() ? beginAttempt() : ()
+      if selectBuiltinFilters() { beginAttempt() }
+      return
     }
     let selected = state.filters == nil ? nil : selectClientFilters()
     if isGateway {
@@ -562,7 +563,10 @@ final class Exchange: UpstreamObserver, TimerHandler {
     attempt.began = now
     if let trace { tracing.beginAttemptSpan(of: trace) }
     retries.attempts += 1
-    if let inbound = peers.inbound { return enter(inbound) ? connectToApplication() : () }
+    if let inbound = peers.inbound {
+      if enter(inbound) { connectToApplication() }
+      return
+    }
     guard let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) else {
       return reply(.noCluster(isGatewayAPI: false))
     }
@@ -784,7 +788,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   @inline(__always) private func speaksHTTP2(by key: borrowing UpstreamKey, to cluster: ClusterIndex) -> Bool {
     let declared = snapshot.clusters[cluster].protocol
     let use = snapshot.clusters[cluster].connectionPool.http2
-    return key.speaksHTTP2(declared, use) || use == .likeClient && caller.isHTTP2 || isGRPC && declared == .auto
+    return key.speaksHTTP2(declared, use) || (use == .likeClient && caller.isHTTP2) || (isGRPC && declared == .auto)
   }
 
   private func announceClient(to cluster: ClusterIndex, by key: inout UpstreamKey) {
@@ -927,9 +931,10 @@ final class Exchange: UpstreamObserver, TimerHandler {
         exchange.client?.flush()
       }
     }
-    if let known {
-      then(self, known.isEmpty ? nil : discovery == .logicalDNS ? known[0] : known[max(0, retries.attempts - 1) % known.count])
-    }
+    guard let known else { return }
+    guard !known.isEmpty else { return then(self, nil) }
+    let index: Int = discovery == .logicalDNS ? 0 : max(0, retries.attempts - 1) % known.count
+    then(self, known[index])
   }
 
   private func open(
@@ -944,7 +949,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
       if let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now) {
         let place = EndpointAddress(at: address, security, http2: http2)
         let call = AddressedCall(application, lease.endpoint?.key, place, to: address)
-        return enter(application.target, by: call) ? connectToApplication() : ()
+        if enter(application.target, by: call) { connectToApplication() }
+        return
       }
       if inboundAdmission != nil { leaveWorkload() }
       if state.fence.refuses(address, of: cluster?.service, lease.endpoint) {
@@ -1128,8 +1134,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
       return pending < ProxyLimits.outputHighWater
     }
     if managed?.buffer.isHolding == true { return holdBody() }
-    return body.replay.count < ProxyLimits.retryBodyBytes
-      || body.replay.count < pipeline?.pending?.bodyBytesWanted ?? 0 && holdBody()
+    if body.replay.count < ProxyLimits.retryBodyBytes { return true }
+    let isWantedByCheck: Bool = body.replay.count < (pipeline?.pending?.bodyBytesWanted ?? 0)
+    return isWantedByCheck && holdBody()
   }
 
   /// Reserves memory for the buffered body and its next byte. Returns false if the node's budget is exhausted.
@@ -1183,8 +1190,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// Whether a long body may be buffered for retries. Memory is reserved only if the body may be needed again.
   private func hasPlace(forBodyOf count: Int) -> Bool {
-    guard count <= manager.patches.bufferBytes ?? ProxyLimits.longBodyBytes else { return false }
-    if body.place?.bytes ?? 0 >= count { return true }
+    guard count <= (manager.patches.bufferBytes ?? ProxyLimits.longBodyBytes) else { return false }
+    if (body.place?.bytes ?? 0) >= count { return true }
     guard routing.plan.mirrors != 0 || retryPolicy.map({ $0.attempts > 0 }) ?? false else { return false }
     return keepBody(of: count)
   }
@@ -1237,7 +1244,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       var input = retryInput(after: outcome)
       input.isSent = !isNotProcessed
       if retryAtWorkload(input) || carryOut(RetryDecision(input, random: &worker.random), for: input) { return }
-      let isFailureOfMesh = isNotProcessed || info.cause != nil && response.status >= 500
+      let isFailureOfMesh = isNotProcessed || (info.cause != nil && response.status >= 500)
       if isFailureOfMesh, let earlier = retries.earlier?.first { return resume(earlier) }
       managed?.gatewayResponse?.isAnsweredByMesh = isNotProcessed
     }
@@ -1299,9 +1306,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// `100 Continue` may or may not send its body, and one refused an upgrade may already use the new protocol.
   private var mustCloseAfter: Bool {
     guard !caller.isHTTP2 else { return false }
-    return !head.keepsAlive || head.wantsUpgrade || caller.port.isDraining || worker.isDraining
-      || worker.overload.level > .normal
-      || head.expectsContinue && !body.hasEnded && info.requestBodyBytes == 0
+    if !head.keepsAlive || head.wantsUpgrade { return true }
+    if caller.port.isDraining || worker.isDraining || worker.overload.level > .normal { return true }
+    return head.expectsContinue && !body.hasEnded && info.requestBodyBytes == 0
   }
 
   // MARK: The response body
@@ -1317,7 +1324,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
     send(body: bytes)
     lend(&client) { $0?.touch() }
     info.responseMoved = now
-    if lend(&client, to: { $0?.pendingOutput }) ?? 0 >= ProxyLimits.outputHighWater {
+    let pendingOutput: Int = lend(&client) { $0?.pendingOutput } ?? 0
+    if pendingOutput >= ProxyLimits.outputHighWater {
       info.responseMoved = .distantFuture
       info.hasWaitedOnPurpose = true
       attempt.upstream?.pause()
@@ -1688,7 +1696,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     info.details = answer.answer.details
     var answer = answer
     managed?.map(&answer)
-    let close = answer.closes || mustCloseAfter || !client.requestIsComplete && !caller.isHTTP2
+    let close = answer.closes || mustCloseAfter || (!client.requestIsComplete && !caller.isHTTP2)
     var response = ResponseHead()
     let body = render(answer, into: &response)
     if let own = managed?.gatewayResponse, !answer.closes, own.redirects(response, isLocal: true) { return dropResponse() }

@@ -88,7 +88,8 @@ extension ExchangeValues {
     for pair in query.split(separator: ASCII.ampersand) {
       let key = pair.prefix { $0 != ASCII.equals }
       guard PercentEscape.decoded(key) == name else { continue }
-      return out += PercentEscape.decoded(pair.dropFirst(key.count + 1))
+      out += PercentEscape.decoded(pair.dropFirst(key.count + 1))
+      return
     }
   }
 
@@ -96,10 +97,12 @@ extension ExchangeValues {
   private func appendTraceID(to out: inout [UInt8]) {
     let headers = exchange.head.headers
     if let value = headers.value(.traceparent), let context = TraceContext(traceparent: headers.bytes.span.extracting(value)) {
-      return out += context.traceIDText.utf8
+      out += context.traceIDText.utf8
+      return
     }
     if headers.contains(.b3), let context = B3Context(headers).parent(isSampled: true) {
-      return out += context.traceIDText.utf8.suffix(context.traceIDHigh == 0 ? 16 : 32)
+      out += context.traceIDText.utf8.suffix(context.traceIDHigh == 0 ? 16 : 32)
+      return
     }
     appendField(Array("x-b3-traceid".utf8), of: headers, to: &out)
   }
@@ -117,7 +120,10 @@ extension ExchangeValues {
     case .upstreamName(let hasPort):
       let name = exchange.lease.endpoint?.address ?? ""
       let isName = !name.isEmpty && !name.hasPrefix("/") && IPAddress(name) == nil
-      if isName { return out += name.utf8 }
+      if isName {
+        out += name.utf8
+        return
+      }
       SocketAddress.append(exchange.info.upstreamAddress, hasPort ? .whole : .address(bits: nil), to: &out)
     case .tls(_, let fact): upstreamTLS?.append(fact, to: &out)
     case .certificate(_, let owner, let fact): upstreamTLS?.append(owner, fact, to: &out)

@@ -87,7 +87,8 @@ struct ExchangeValues: CommandValues {
     case .sendBegan: exchange.info.notes?.sendBegan
     case .sendEnded: exchange.info.notes?.sendEnded
     // Response header operations run as soon as the head arrives, so for them the response began now.
-    case .responseBegan: isLogged ? exchange.info.notes?.responseBegan : response == nil ? nil : exchange.now
+    case .responseBegan where !isLogged: response == nil ? nil : exchange.now
+    case .responseBegan: exchange.info.notes?.responseBegan
     case .responseEnded: exchange.info.notes?.responseEnded
     case .answerBegan: isLogged ? exchange.info.notes?.answerBegan : nil
     case .answerEnded: isLogged ? exchange.now : nil

@@ -46,8 +46,9 @@ extension DownstreamConnectionInfo {
     if details.certificate ?? true { Self.append(";Cert", [certificate], to: &text) }
     if details.chain { Self.append(";Chain", [certificate] + certificateIssuers, to: &text) }
     if details.subject { Self.appendSubject(certificate.subject, to: &text) }
-    let named = [(";URI=", details.uri ? certificate.uris : []), (";DNS=", details.dns ? certificate.dnsNames : [])]
-    for (key, names) in named {
+    let uris = details.uri ? certificate.uris : []
+    let dnsNames = details.dns ? certificate.dnsNames : []
+    for (key, names) in [(";URI=", uris), (";DNS=", dnsNames)] {
       for name in names
       where name.allSatisfy({
         $0 > ASCII.space && $0 < ASCII.delete && $0 != ASCII.quote && $0 != ASCII.comma && $0 != ASCII.semicolon

@@ -88,6 +88,6 @@ extension IPAddress {
     if isLoopback { return true }
     let bytes = unmapped.bytes
     guard bytes.count == 4 else { return bytes.first.map { $0 & 0xFE == 0xFC } ?? false }
-    return bytes[0] == 10 || bytes[0] == 172 && bytes[1] & 0xF0 == 16 || bytes[0] == 192 && bytes[1] == 168
+    return bytes[0] == 10 || (bytes[0] == 172 && bytes[1] & 0xF0 == 16) || (bytes[0] == 192 && bytes[1] == 168)
   }
 }

@@ -237,7 +237,7 @@ final class ExchangeFilters: FilterChainOwner {
       if !parts.body.isEmpty { parts.body.withUnsafeBufferPointer { exchange.passOn(body: $0) } }
     }
     if parts.hasEnd { return exchange.endResponse(trailers: chain.response.trailers?.block) }
-    guard hasPausedUpstream, takesResponseBody, exchange.client?.pendingOutput ?? 0 < ProxyLimits.outputHighWater else {
+    guard hasPausedUpstream, takesResponseBody, (exchange.client?.pendingOutput ?? 0) < ProxyLimits.outputHighWater else {
       return
     }
     hasPausedUpstream = false

@@ -167,7 +167,7 @@ final class FilterChain: TurnHandler {
   }
 
   private func exceedsLimit(_ bytes: Int, _ direction: FilterDirection) -> Bool {
-    bytes > FilterLimits.bodyBytes && bytes > owner?.routedRequest?.managed?.bufferBytes(direction) ?? 0
+    bytes > FilterLimits.bodyBytes && bytes > (owner?.routedRequest?.managed?.bufferBytes(direction) ?? 0)
   }
 
   /// Reserves memory for a long body in a filter. Returns nil if the filter may buffer it.
@@ -230,7 +230,7 @@ final class FilterChain: TurnHandler {
         let parts = filter[direction].held.take()
         filter[direction].isFinished = parts.hasEnd
         deliver(parts, direction, to: direction == .request ? index + 1 : index - 1)
-      } else if filter.isBypassed || direction == .response && !filter[.request].hasBegun && !filter.seesEveryResponse {
+      } else if filter.isBypassed || (direction == .response && !filter[.request].hasBegun && !filter.seesEveryResponse) {
         let parts = filter[direction].arrived.take()
         filter[direction].held.append(parts)
       } else {
@@ -245,7 +245,8 @@ final class FilterChain: TurnHandler {
     if rest.hasHead { swap(&event.hasHead, &rest.hasHead) } else { swap(&event.body, &rest.body) }
     let hasTrailers = self[direction].trailers != nil
     let isTrailers = event.isEmpty && hasTrailers
-    if isTrailers || rest.body.isEmpty && !hasTrailers && !(isNetwork && event.hasHead) { swap(&event.hasEnd, &rest.hasEnd) }
+    let isLastEvent: Bool = isTrailers || (rest.body.isEmpty && !hasTrailers && !(isNetwork && event.hasHead))
+    if isLastEvent { swap(&event.hasEnd, &rest.hasEnd) }
     let count = filter[direction].held.body.count + event.body.count
     if count > ProxyLimits.longBodyBytes, filter[direction].flow == .buffering,
       let refusal = refusal(ofHolding: count, direction)
@@ -257,8 +258,13 @@ final class FilterChain: TurnHandler {
     filter[direction].flow = .stopped
     filter[direction].hasBegun = true
     let shown: StreamFilter.Event =
-      event.hasHead
-      ? .headers(direction, ends: event.hasEnd) : isTrailers ? .trailers(direction) : .body(direction, ends: event.hasEnd)
+      if event.hasHead {
+        .headers(direction, ends: event.hasEnd)
+      } else if isTrailers {
+        .trailers(direction)
+      } else {
+        .body(direction, ends: event.hasEnd)
+      }
     if let queue = filter.queue { queue.begin(shown, of: filter) } else { filter.handle(shown) }
   }
 

@@ -426,7 +426,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   /// Called when the listener closes. A request already on its way is served as the last one; an idle connection closes soon.
   func drain() {
-    if phase == .head && input?.isEmpty ?? true || phase == .lingering { setDeadline(ProxyLimits.drainIdle) }
+    let isBetweenRequests: Bool = phase == .head && (input?.isEmpty ?? true)
+    if isBetweenRequests || phase == .lingering { setDeadline(ProxyLimits.drainIdle) }
   }
 
   func close() {
@@ -461,7 +462,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     if output.pending > ProxyLimits.outputLowWater, deadline != .distantFuture {
       // Ask the kernel when the client last read: a full socket becomes writable only after a third of it has drained.
       standstill = Socket.sending(on: stream.descriptor)?.timeSinceLastData ?? timeWithoutProgress - (deadline - now)
-    } else if exchange.attempt.upstream?.pendingOutput ?? 0 > ProxyLimits.outputLowWater {
+    } else if (exchange.attempt.upstream?.pendingOutput ?? 0) > ProxyLimits.outputLowWater {
       standstill = now - exchange.body.movedAt
     } else {
       return []
@@ -550,7 +551,7 @@ extension HTTP1Downstream: Downstream {
     guard phase == .exchange else { return }
     isStalled = false
     // A half-closed client may have pipelined further requests.
-    let hasMore = !peerClosed || peer != .gone && (canRead || input?.isEmpty == false)
+    let hasMore = !peerClosed || (peer != .gone && (canRead || input?.isEmpty == false))
     if keepAlive, decoder.isComplete, hasMore, !writer.endsWithConnection {
       if peer == .probed { peer = .halfClosed }
       phase = .head
@@ -586,7 +587,10 @@ extension HTTP1Downstream {
 
   /// The client has ended during a request.
   private func noticeClientEnd() {
-    guard decoder.isComplete else { return canRead ? () : close() }
+    guard decoder.isComplete else {
+      if !canRead { close() }
+      return
+    }
     guard peer != .gone, let exchange, exchange.head.method != .connect else { return close() }
     guard peer == .halfClosed else { return }
     peer = .probed

@@ -31,8 +31,10 @@ struct ResponseWriter {
 
   mutating func write(_ head: borrowing ResponseHead, closing: Bool, into output: inout [UInt8]) {
     let hasLength = head.framing != .chunked && head.framing != .untilClose
-    body = hasLength ? .length : isHTTP10 ? .untilClose : .chunks
-    write(head, connection: closing || endsWithConnection ? .close : isHTTP10 ? .keepAlive : .unsaid, into: &output)
+    body = if hasLength { .length } else if isHTTP10 { .untilClose } else { .chunks }
+    let persistence: ResponseHead.Persistence =
+      if closing || endsWithConnection { .close } else if isHTTP10 { .keepAlive } else { .unsaid }
+    write(head, connection: persistence, into: &output)
   }
 
   private mutating func write(_ head: borrowing ResponseHead, connection: ResponseHead.Persistence, into output: inout [UInt8])

@@ -110,7 +110,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     }
     self.stream = stream
     requestIsWhole = ends
-    isTunnel = head.method == .connect || head.wantsUpgrade && observer is UpstreamTunnel
+    isTunnel = head.method == .connect || (head.wantsUpgrade && observer is UpstreamTunnel)
     asksForTunnel = isTunnel || head.wantsUpgrade
     connection.streamOpened()
   }
@@ -144,7 +144,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToSafeHead == true }
 
   func end(trailers: HeaderBlock?) {
-    if trailers?.decodedBytes ?? 0 > ProxyLimits.sharedTrailerBytes, !connection.isMesh, let stream = stream.take() {
+    if (trailers?.decodedBytes ?? 0) > ProxyLimits.sharedTrailerBytes, !connection.isMesh, let stream = stream.take() {
       session.reset(stream, .cancel)
       return fail(soon: UpstreamFailure(.malformed(MessageError(.trailersTooLarge, status: 502))))
     }
@@ -242,7 +242,10 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   func closed(_ end: HTTP2StreamEnd, of stream: HTTP2Stream, connectionEnd: HTTP2UpstreamEnd?) {
     guard self.stream === stream else { return }
     // Held bytes of a complete response go out first.
-    if hasEnded, !isTunnel || requestIsWhole { return self.stream = nil }
+    if hasEnded, !isTunnel || requestIsWhole {
+      self.stream = nil
+      return
+    }
     let began = use
     while isTunnel, isPaused, use == began { resume() }
     guard use == began else { return }

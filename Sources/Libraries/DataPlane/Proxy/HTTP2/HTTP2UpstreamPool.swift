@@ -16,7 +16,7 @@ struct HTTP2UpstreamPool {
     for connection in candidates where connection.hasRoom && !connection.isBurdened {
       if connection.isReady, now >= connection.bulkUntil { return connection }
       if !connection.isReady, connection.isMesh, connection.timeout != timeout { continue }
-      if best == nil || connection.isReady && best?.isReady == false { best = connection }
+      if best == nil || (connection.isReady && best?.isReady == false) { best = connection }
     }
     return best
   }

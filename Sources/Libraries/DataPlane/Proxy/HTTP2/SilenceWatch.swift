@@ -47,7 +47,7 @@ struct SilenceWatch: Sendable {
   /// Whether a new request requires an immediate liveness check with `look`.
   @inline(__always) func needsLook(at now: Instant) -> Bool {
     guard let usual, ping == nil else { return false }
-    return now - heardAt > usual.interval || !isWatching && keepAlive == nil
+    return now - heardAt > usual.interval || (!isWatching && keepAlive == nil)
   }
 
   /// The PING that has had no answer in time.

@@ -321,9 +321,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     caller.tls = stream?.tls
     // The kernel's timeout also ends a connection whose window stays closed, which only HTTP/2 rules out for a slow reader.
     if stream?.applicationProtocol == "h2", let descriptor = stream?.descriptor { PeerKeepAlive.usual.apply(to: descriptor) }
-    guard chosenEndpoint != nil && siteDomain == nil || stream?.applicationProtocol == MeshProtocol.tcp else {
-      return serveHTTP()
-    }
+    let isOpaque: Bool = (chosenEndpoint != nil && siteDomain == nil) || stream?.applicationProtocol == MeshProtocol.tcp
+    guard isOpaque else { return serveHTTP() }
     if peer.isForeign, let refusal = ForeignAdmission.refusal(of: caller, in: worker.state) { return fail(refusal.words) }
     guard let target = state.inboundTarget(serverName: peer.serverName) else { return close() }
     forward(

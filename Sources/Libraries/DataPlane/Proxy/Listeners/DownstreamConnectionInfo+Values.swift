@@ -36,7 +36,10 @@ extension SocketAddress {
     case .whole: out += description.utf8
     case .port: if let port { out += String(port).utf8 }
     case .address(let bits):
-      guard let ip else { return out += description.utf8 }
+      guard let ip else {
+        out += description.utf8
+        return
+      }
       out += (bits.map { ip.unmapped.network(bits: $0) } ?? ip.description).utf8
     }
   }

@@ -98,7 +98,13 @@ extension RefusedCall.Reason {
       return nil
     } else if answer.isDenial {
       self =
-        answer.details.hasPrefix("jwt_") ? .invalidToken : answer.details.hasPrefix("mutual_") ? .mutualTLSRequired : .denied
+        if answer.details.hasPrefix("jwt_") {
+          .invalidToken
+        } else if answer.details.hasPrefix("mutual_") {
+          .mutualTLSRequired
+        } else {
+          .denied
+        }
     } else if answer.flags.isEmpty {
       self = .filterDenied
     } else {

@@ -71,8 +71,7 @@ struct RequestTelemetry {
   ) -> FlowID {
     let flow = flow(hop, state)
     let counted = tags.isEmpty ? flow : tagged(flow, isServer: hop.reporter != .source, attributes)
-    let security: ConnectionSecurity =
-      hop.reporter == .source ? .unknown : hop.isSecure ? .mutualTLS : .none
+    let security: ConnectionSecurity = hop.reportedSecurity
     let outcome = RequestOutcome(
       requestProtocol: finished.isGRPC ? .grpc : .http, responseCode: finished.status, grpcStatus: finished.grpcStatus,
       flags: finished.flags, security: security)
@@ -116,7 +115,7 @@ struct RequestTelemetry {
   mutating func record<Attributes: CallAttributes>(
     _ hop: Hop, _ state: ServingState, _ events: TCPEvents, _ attributes: () -> Attributes
   ) {
-    let security: ConnectionSecurity = hop.reporter == .source ? .unknown : hop.isSecure ? .mutualTLS : .none
+    let security: ConnectionSecurity = hop.reportedSecurity
     let flow = flow(hop, state)
     metrics.recordTCP(
       tags.isEmpty ? flow : tagged(flow, isServer: hop.reporter != .source, attributes), flags: events.flags,
@@ -301,4 +300,12 @@ struct FinishedRequest {
 
   var result: CallResult { CallResult(.request, status: status, grpcStatus: grpcStatus, flags: flags, cause: cause) }
   var waitNanoseconds: UInt64 { headMilliseconds.map { $0 &* 1_000_000 } ?? UInt64(max(0, duration.nanosecondsClamped)) }
+}
+
+extension Hop {
+  /// Only the receiving side knows whether a call came with mutual TLS.
+  @inline(__always) fileprivate var reportedSecurity: ConnectionSecurity {
+    if reporter == .source { return .unknown }
+    return isSecure ? .mutualTLS : .none
+  }
 }

@@ -22,7 +22,8 @@ enum UnansweredRequests {
     if exchange.phase.isResponding { return exchange.info.hasLength ? exchange.info.responseMoved : nil }
     guard exchange.phase.awaitsResponse else { return nil }
     if exchange.body.hasEnded { return exchange.info.began }
-    return exchange.attempt.upstream?.pendingOutput ?? 0 > 0 ? max(exchange.info.began, exchange.body.movedAt) : nil
+    let hasUnsentBody: Bool = (exchange.attempt.upstream?.pendingOutput ?? 0) > 0
+    return hasUnsentBody ? max(exchange.info.began, exchange.body.movedAt) : nil
   }
 
   private static func hasWaited(_ time: Duration, _ exchange: Exchange) -> Bool {

@@ -47,7 +47,7 @@ final class BufferReservation {
 
   /// Keeps the reservation while a slow client reads: the exchange ends as soon as its response is queued.
   func keep(whileSendingTo client: (any Downstream)?, on loop: EventLoop) {
-    guard client?.pendingOutput ?? 0 >= ProxyLimits.outputHighWater else { return }
+    guard (client?.pendingOutput ?? 0) >= ProxyLimits.outputHighWater else { return }
     loop.schedule(after: OverloadLimits.interval) { [self, weak client] in keep(whileSendingTo: client, on: loop) }
   }
 }

@@ -48,6 +48,9 @@ final class FileBudget: Sendable {
   }
 
   func supply(at now: Instant) -> DescriptorPressure {
-    state.withLock { $0.isExhausted ? .exhausted : now < $0.shortUntil ? .short : .enough }
+    state.withLock { state in
+      if state.isExhausted { return .exhausted }
+      return now < state.shortUntil ? .short : .enough
+    }
   }
 }

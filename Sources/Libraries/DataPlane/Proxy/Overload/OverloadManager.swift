@@ -77,7 +77,8 @@ final class OverloadManager: Sendable {
   }
 
   func memoryPressure(at now: Instant) -> MemoryPressure {
-    exhaustedUntil.withLock { now < $0 } ? .exhausted : level > .normal ? .short : .enough
+    if exhaustedUntil.withLock({ now < $0 }) { return .exhausted }
+    return level > .normal ? .short : .enough
   }
 
   // MARK: Budgets

@@ -26,7 +26,7 @@ public struct ConnectionEndings: Sendable, Hashable, Codable {
   }
 
   func movedAddresses(since old: ConnectionEndings) -> [String] {
-    holders == old.holders ? [] : holders.filter { old.holders[$0.key] ?? $0.value != $0.value }.map(\.key)
+    holders == old.holders ? [] : holders.filter { (old.holders[$0.key] ?? $0.value) != $0.value }.map(\.key)
   }
 
   /// Whether the connections of a listener that has gone stay until they end by themselves.

@@ -65,7 +65,7 @@ extension PolicyAttributes {
   ///
   /// - Parameter client: that proxies in front of the mesh have told.
   fileprivate func fits(_ client: [UInt8]?, _ claims: VerifiedClaims?) -> Bool {
-    self.claims === claims && remoteAddress == client ?? sourceAddress
+    self.claims === claims && remoteAddress == (client ?? sourceAddress)
   }
 }
 

@@ -203,7 +203,7 @@ final class TunnelEnd: TCPEnd {
     client.exchangeEnded(keepAlive: true)
   }
 
-  func askForRoom() -> Bool { lend(&client) { $0?.pendingOutput } ?? 0 < ProxyLimits.outputHighWater }
+  func askForRoom() -> Bool { (lend(&client) { $0?.pendingOutput } ?? 0) < ProxyLimits.outputHighWater }
 
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult {
     guard let client else { return .failed(EPIPE) }

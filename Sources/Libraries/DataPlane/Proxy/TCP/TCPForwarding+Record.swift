@@ -38,7 +38,8 @@ extension TCPForwarding {
     }
     if let workloadHop { worker.telemetry.record(workloadHop, state, events) { ConnectionAttributes(self) } }
     if opened &+ closed > 0, worker.kept.isTapped { ConnectionTap(forwarding: self).tell(isEnd: closed > 0) }
-    let kind: CallResult.Kind = opened > 0 ? .connectionOpened : closed > 0 ? .connectionEnded : .connectionUsed
+    let kind: CallResult.Kind =
+      if opened > 0 { .connectionOpened } else if closed > 0 { .connectionEnded } else { .connectionUsed }
     if kind != .connectionUsed || phase != .closed { ConnectionEntry(forwarding: self).count(kind) }
     if closed > 0 { countRefusal() }
     guard opened > 0 else { return }
@@ -66,7 +67,7 @@ extension TCPForwarding {
   func writeLog() {
     guard state.isLogging else { return }
     let duration = UInt64(max(0, (worker.loop.now - began).nanosecondsClamped) / 1_000_000)
-    let spoken = answer == nil ? LoggedProtocol.tcp : caller.isHTTP2 ? .http2 : .http11
+    let spoken: LoggedProtocol = if answer == nil { .tcp } else if caller.isHTTP2 { .http2 } else { .http11 }
     let record = AccessLogRecord(
       startMilliseconds: startMilliseconds, loggedProtocol: spoken, responseCode: answer?.status ?? 0, flags: flags,
       bytesReceived: bytesFromClient, bytesSent: bytesFromServer, durationMilliseconds: duration)

@@ -22,8 +22,11 @@ extension TCPForwarding {
 
     /// The reason for an admission step's refusal.
     init(_ refusal: Admission.Refusal) {
-      self =
-        refusal.answer.flags.contains(.upstreamOverflow) ? .overflow : refusal.mayAdmitRequests ? .deniedUnlessHTTP : .denied
+      if refusal.answer.flags.contains(.upstreamOverflow) {
+        self = .overflow
+      } else {
+        self = refusal.mayAdmitRequests ? .deniedUnlessHTTP : .denied
+      }
     }
   }
 

@@ -239,7 +239,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   private func beginAttempt() {
     attempts += 1
     if case .inbound(let target) = routeInput.way {
-      return enter(target) ? connectToApplication() : ()
+      if enter(target) { connectToApplication() }
+      return
     }
     if let clusterIndex { lease.bind(to: clusterIndex, of: state, on: worker) }
     guard let cluster, let clusterIndex, lease.cluster != nil else { return refuse(.noCluster) }
@@ -255,7 +256,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       caller.accepts($0, of: cluster) && !request.tried.contains($0.key)
     }
     guard var found = picked else {
-      return waitForEndpoint() ? () : refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed)
+      if !waitForEndpoint() { refuse(attempts == 1 ? .noEndpoint : (refusal ?? .connectFailed)) }
+      return
     }
     guard countConnection(to: cluster) else { return refuse(.overflow) }
     if found.isForOtherPorts { found = found.at(routeInput.request.port, isTunnel: true) }
@@ -351,7 +353,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     timer.cancel(on: worker.loop)
     listensFor = nil
     let reach = worker.state.reach(ofNodeOf: endpoint)
-    let isAwaited = failure == .timedOut && (reach == .silent || reach == .reached && lease.isSuspected)
+    let isNodeSilent: Bool = reach == .silent || (reach == .reached && lease.isSuspected)
+    let isAwaited: Bool = failure == .timedOut && isNodeSilent
     if isAwaited || (server as? UpstreamTunnel)?.wasCutOff == true { lease.allowLastEndpointAgain() }
     // A policy denial is not an endpoint failure, and must not eject it for this node's other callers.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
@@ -615,10 +618,11 @@ extension TCPForwarding {
 
   /// Checks the idle timeout. Without one, enables TCP keepalive now, which spares short connections the system calls.
   private func checkIdle() {
-    guard now - lastMoved >= idleLimit ?? ProxyLimits.idleBeforeKeepAlive else { return armIdleTimer() }
+    guard now - lastMoved >= (idleLimit ?? ProxyLimits.idleBeforeKeepAlive) else { return armIdleTimer() }
     guard idleLimit != nil else {
       client.startKeepAlive()
-      return server?.startKeepAlive() ?? ()
+      server?.startKeepAlive()
+      return
     }
     termination = "idle_timeout"
     cause = .idleTimeout

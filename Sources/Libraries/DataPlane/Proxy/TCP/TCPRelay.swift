@@ -337,7 +337,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     if exchange(&failure.delivered, with: delivered) != delivered { failure.deliveredAt = worker.loop.now }
     self.failure = failure
     let standstill = worker.loop.now - failure.deliveredAt
-    let isDelivered = flow.isDone && undelivered == 0 || flow.source is any DatagramEnd
+    let isDelivered = (flow.isDone && undelivered == 0) || flow.source is any DatagramEnd
     if isDelivered || flow.discards || flow.sink.isBroken || standstill >= ProxyLimits.deliveryAfterReset {
       return end(flow === up ? .clientFailed(failure.code) : .serverFailed(failure.code))
     }

@@ -29,7 +29,10 @@ struct TCPValues: CommandValues {
     case .upstreamName(let hasPort):
       let name = forwarding.endpoint?.address ?? ""
       let isName = !name.isEmpty && !name.hasPrefix("/") && IPAddress(name) == nil
-      if isName { return out += name.utf8 }
+      if isName {
+        out += name.utf8
+        return
+      }
       SocketAddress.append(forwarding.upstreamAddressText, hasPort ? .whole : .address(bits: nil), to: &out)
     case .address(.upstream, let part): SocketAddress.append(forwarding.upstreamAddressText, part, to: &out)
     case .address(.upstreamLocal, let part): SocketAddress.append(forwarding.upstreamLocalText, part, to: &out)

@@ -79,7 +79,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
       failure = ECONNREFUSED
       wasDenied = head.status == 401 || head.status == 403
       cause = CauseField.read(head.headers) ?? (wasDenied ? .refusedByMesh : .connect)
-      return owner?.connectFailed(.refused) ?? ()
+      owner?.connectFailed(.refused)
+      return
     }
     cause = nil
     owner?.connected(self)
@@ -160,7 +161,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   var hasMore: Bool { arrivedAt < arrived.count || !arriving.isEmpty }
 
   func askForRoom() -> Bool {
-    if lend(&upstream, to: { $0?.pendingOutput }) ?? 0 < ProxyLimits.outputHighWater { return true }
+    let pendingOutput: Int = lend(&upstream) { $0?.pendingOutput } ?? 0
+    if pendingOutput < ProxyLimits.outputHighWater { return true }
     upstream?.waitForRoom()
     flush()
     return false

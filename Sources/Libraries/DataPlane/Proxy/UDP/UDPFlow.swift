@@ -58,7 +58,8 @@ final class UDPFlow: TimerHandler {
   }
 
   private var idleLimit: Duration {
-    questions != nil ? UDPLimits.idleDNS : isAtGateway ? UDPLimits.idle : UDPLimits.idle + UDPLimits.idleMargin
+    if questions != nil { return UDPLimits.idleDNS }
+    return isAtGateway ? UDPLimits.idle : UDPLimits.idle + UDPLimits.idleMargin
   }
 
   // MARK: Datagrams

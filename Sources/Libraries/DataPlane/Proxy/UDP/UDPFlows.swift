@@ -60,8 +60,8 @@ final class UDPFlows {
   /// Whether a datagram to this address would come back to a gateway of this node, for ever.
   func leadsBack(to address: SocketAddress) -> Bool {
     listeners.values.contains { own in
-      own.port.address == address
-        || own.port.isOnAnyAddress && own.port.address.port == address.port && address.ip?.inwardKind != nil
+      if own.port.address == address { return true }
+      return own.port.isOnAnyAddress && own.port.address.port == address.port && address.ip?.inwardKind != nil
     }
   }
 

@@ -20,7 +20,10 @@ final class Mirror: ClusterCallObserver {
     let worker = exchange.worker
     guard exchange.state === worker.state else { return }
     let sockets = max(1, worker.overload.files.size / OverloadLimits.mirrorShare / worker.workerCount)
-    guard worker.mirrors.begin(body.count, sockets: sockets) else { return worker.counters.mirrorsDropped += 1 }
+    guard worker.mirrors.begin(body.count, sockets: sockets) else {
+      worker.counters.mirrorsDropped += 1
+      return
+    }
     var head = exchange.original.head?.head ?? exchange.head
     // Do not give the mirror the `x-forwarded-client-cert` that was added for the request's own workload.
     if let before = exchange.original.clientCertificate { ForwardedClientCert.restore(before, in: &head) }

@@ -56,10 +56,9 @@ struct OpenIDFlow {
     }
     guard let opened = session else { return begin(head, clearing: []) }
     // The policy may have been changed to forward a token that the cookie lacks.
-    let lacksToken: Bool =
-      oidc.forwardsAccessToken && opened.session.accessToken.isEmpty
-      || oidc.idTokenHeader != nil && opened.session.idToken.isEmpty
-    if lacksToken { return begin(head, clearing: []) }
+    let lacksAccessToken: Bool = oidc.forwardsAccessToken && opened.session.accessToken.isEmpty
+    let lacksIDToken: Bool = oidc.idTokenHeader != nil && opened.session.idToken.isEmpty
+    if lacksAccessToken || lacksIDToken { return begin(head, clearing: []) }
     if now < opened.session.expires {
       admitted = opened
       return .passed

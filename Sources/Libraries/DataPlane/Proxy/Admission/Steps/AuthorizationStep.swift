@@ -36,8 +36,8 @@ enum AuthorizationStep {
       exchange.filters?.isRouteStale != true, let policies = pipeline.policies
     else { return false }
     let outcome: RouteOutcome = exchange.routing.plan.outcome
-    let isRedirect: Bool = outcome == .redirectToHTTPS || outcome == .redirect && exchange.route?.onlyRedirectsToHTTPS == true
-    guard isRedirect && !exchange.isHTTPS || outcome.isPreflight else { return false }
+    let isRedirect: Bool = outcome == .redirectToHTTPS || (outcome == .redirect && exchange.route?.onlyRedirectsToHTTPS == true)
+    guard (isRedirect && !exchange.isHTTPS) || outcome.isPreflight else { return false }
     return pipeline.withCall(of: subject) { policies.allowsWithoutIdentity($0) }
   }
 

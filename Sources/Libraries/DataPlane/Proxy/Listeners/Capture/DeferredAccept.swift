@@ -22,7 +22,7 @@ final class DeferredAccept: TCPEnd, TCPEndObserver, TimerHandler {
 
   init(_ syn: SYNQueue.SYN, of workload: String, on port: ListeningPort, worker: Worker) {
     let network = port.network.flatMap(PrivateNetworks.at)
-    mayGoDirect = !port.isInContainer || network?.container != nil && network?.listeners != nil
+    mayGoDirect = !port.isInContainer || (network?.container != nil && network?.listeners != nil)
     self.syn = syn
     self.worker = worker
     key = DeferredAccepts.Key(workload: workload, source: syn.source.ip, destination: syn.destination)

@@ -21,7 +21,10 @@ final class SYNQueueReader: EventHandler, TimerHandler {
   /// Binds the queue, which the previous process still holds during a reload.
   private func takeQueue() {
     if let queue = try? SYNQueue(of: port.address) {
-      if let registration = try? loop.register(queue.descriptor, self) { return open = (queue, registration) }
+      if let registration = try? loop.register(queue.descriptor, self) {
+        open = (queue, registration)
+        return
+      }
       queue.leave()
     }
     timer = loop.schedule(after: pause, self)

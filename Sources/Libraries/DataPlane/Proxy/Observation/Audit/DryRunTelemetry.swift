@@ -61,10 +61,11 @@ struct DryRunTelemetry {
     for policy in policies.dryRunPolicies(ofRequests: true) { rules[DryRunMetrics.Policy(policy)] = policy.rules }
     let own = policies.dryRunPolicies(ofRequests: isRequest)
     var cells = Cells(policies: own.map { metrics.cell(of: DryRunMetrics.Policy($0)) })
+    let direction: String = place.isGateway || place.service != nil ? "outbound" : "inbound"
     for action in Set(own.map(\.action)) {
       let cell = metrics.cell(
         of: DryRunMetrics.Filter(
-          direction: place.isGateway || place.service != nil ? "outbound" : "inbound", port: isRequest ? place.port : nil,
+          direction: direction, port: isRequest ? place.port : nil,
           app: facts?.app ?? "unknown", namespace: facts?.namespace ?? "unknown", action: action.rawValue))
       if action == .deny { cells.deny = cell } else { cells.allow = cell }
     }

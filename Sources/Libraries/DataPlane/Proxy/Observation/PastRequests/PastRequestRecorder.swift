@@ -24,19 +24,25 @@ struct PastRequestRecorder {
   /// - Parameter isTraced: as all nodes on its way have decided, which so keep the whole of it.
   @inline(__always) func tailSample(isTraced: Bool) {
     guard
-      isTraced && now >= worker.kept.nextTraced || exchange.info.status >= 400 || exchange.info.status == 0
-        || !exchange.info.flags.isEmpty
-        || now >= worker.kept.nextOrdinary
-        || now.nanoseconds &- exchange.info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds
-        || exchange.isGRPC && exchange.grpc?.status ?? 0 != 0
+      (isTraced && now >= worker.kept.nextTraced) || mayHaveFailed || now >= worker.kept.nextOrdinary || isSlow || hasGRPCError
     else { return }
     keepOrTell(isTraced: isTraced)
   }
 
+  @inline(__always) private var mayHaveFailed: Bool {
+    exchange.info.status >= 400 || exchange.info.status == 0 || !exchange.info.flags.isEmpty
+  }
+
+  @inline(__always) private var isSlow: Bool {
+    now.nanoseconds &- exchange.info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds
+  }
+
+  @inline(__always) private var hasGRPCError: Bool { exchange.isGRPC && (exchange.grpc?.status ?? 0) != 0 }
+
   @inline(never) func keepOrTell(isTraced: Bool) {
     let took = now.nanoseconds &- exchange.info.began.nanoseconds
     let isFailed =
-      exchange.info.status >= 400 || exchange.grpc?.status ?? 0 != 0
+      exchange.info.status >= 400 || (exchange.grpc?.status ?? 0) != 0
       || CallOutcome(status: exchange.info.status, flags: exchange.info.flags) != .succeeded
     if worker.kept.isTapped { tellTaps(took, isFailed: isFailed) }
     guard exchange.head.headers.contains(.requestID) else { return }
@@ -95,9 +101,10 @@ struct PastRequestRecorder {
 
   private func pastRequest(_ took: UInt64) -> PastRequest {
     let headers = exchange.head.headers
+    let side: PastRequest.Side =
+      if exchange.isGateway { .gateway } else if exchange.peers.sourceLocal != nil { .caller } else { .workload }
     var request = PastRequest(
-      id: text(headers.value(.requestID)),
-      side: exchange.isGateway ? .gateway : exchange.peers.sourceLocal != nil ? .caller : .workload,
+      id: text(headers.value(.requestID)), side: side,
       protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockNanoseconds() / 1000 &- took / 1000, duration: took / 1000,
       source: sourceName, revision: snapshot.revision)
     let told = headers.value(.traceparent).flatMap { TraceContext(traceparent: headers.bytes.span.extracting($0)) }
@@ -249,10 +256,9 @@ struct ConnectionTap {
       filter.admits(method: method.span, path: path.span, status: 0, isFailed: isFailed)
         && filter.admits(caller: names.source, service: service, workload: names.workload)
     } _: {
+      let callingSide: PastRequest.Side = forwarding.caller.port.isGateway ? .gateway : .caller
       var connection = PastRequest(
-        id: "",
-        side: forwarding.routeInput.sourceLocal == nil ? .workload : forwarding.caller.port.isGateway ? .gateway : .caller,
-        protocol: "tcp",
+        id: "", side: forwarding.routeInput.sourceLocal == nil ? .workload : callingSide, protocol: "tcp",
         began: wallClockNanoseconds() / 1000 &- took / 1000, duration: took / 1000, source: names.source,
         revision: forwarding.snapshot.revision)
       connection.workload = names.workload
@@ -261,7 +267,8 @@ struct ConnectionTap {
       connection.host =
         String(decoding: forwarding.routeInput.request.host, as: UTF8.self) + ":\(forwarding.routeInput.request.port)"
       connection.flags = forwarding.flags.text
-      connection.details = isEnd ? forwarding.termination.isEmpty ? "closed" : forwarding.termination : "opened"
+      connection.details =
+        if !isEnd { "opened" } else if forwarding.termination.isEmpty { "closed" } else { forwarding.termination }
       connection.requestBytes = forwarding.bytesFromClient
       connection.responseBytes = forwarding.bytesFromServer
       return connection

@@ -73,7 +73,8 @@ struct RequestTracing {
     guard case .forward(let cluster, _) = exchange.routing.plan.outcome, let route = exchange.route,
       snapshot.clusters.indices.contains(cluster)
     else {
-      return out += (exchange.isGateway ? "ingress" : "egress").utf8
+      out += (exchange.isGateway ? "ingress" : "egress").utf8
+      return
     }
     if case .forward(let destinations) = route.action, destinations.count > 1, let origin = route.origin {
       out += origin.name.utf8

@@ -28,7 +28,7 @@ extension SpanFactory {
     return { [self] answer in
       let status = answer.map { UInt16(clamping: $0.head.status) } ?? 0
       let grpcStatus = answer.flatMap { $0.trailers.flatMap(GRPCStatus.read) ?? GRPCStatus.read($0.head.headers) }
-      let hasFailed = status == 0 || status >= 500 || isGRPC && grpcStatus != 0
+      let hasFailed = status == 0 || status >= 500 || (isGRPC && grpcStatus != 0)
       guard let recorder = worker.exports.recorder(of: span.tracer) else { return }
       let labels = SpanLabels((operation, name), span.tracer.form)
       end(span, by: recorder, name: operation, hasFailed: hasFailed) { writer in

@@ -105,5 +105,5 @@ extension SpanWriter {
 
 extension FinishedRequest {
   /// Whether the result is a server error or no response at all.
-  var hasFailed: Bool { status == 0 || status >= 500 || isGRPC && grpcStatus ?? 0 != 0 }
+  var hasFailed: Bool { status == 0 || status >= 500 || (isGRPC && (grpcStatus ?? 0) != 0) }
 }

@@ -115,7 +115,7 @@ final class ProcessorFilter: StreamFilter {
 
   private func askForMore(_ direction: FilterDirection) {
     guard !isBypassed else { return }
-    guard call?.backlog ?? 0 < ProxyLimits.outputHighWater else {
+    guard (call?.backlog ?? 0) < ProxyLimits.outputHighWater else {
       instance.worker.loop.schedule(after: FilterLimits.backlogPause) { [self] in askForMore(direction) }
       return
     }
@@ -212,7 +212,8 @@ final class ProcessorFilter: StreamFilter {
 
   private func apply(_ response: ProcessingResponse, _ step: ProcessingStep) {
     let direction = step.direction
-    let map = step.isTrailers ? chain?[direction].trailers : self[direction].held.hasHead ? chain?[direction].headers : nil
+    let headers: HeaderMap? = self[direction].held.hasHead ? chain?[direction].headers : nil
+    let map: HeaderMap? = step.isTrailers ? chain?[direction].trailers : headers
     if let map, !response.headers.apply(to: map, by: processor) { return fail("the answer has an invalid header") }
     if step.isHeaders, processor.allowsModeOverride { response.overrideModes(of: &processor) }
     if response.isFinal, duplex[direction] != nil { return fail("the answer does not fit a full-duplex body") }

@@ -17,7 +17,7 @@ final class LuaFilter: StreamFilter {
   }
 
   override func mayResizeBody(_ direction: FilterDirection) -> Bool {
-    resized.contains(direction) || machine.writesBodies && !finished.contains(direction)
+    resized.contains(direction) || (machine.writesBodies && !finished.contains(direction))
   }
 
   override var seesEveryResponse: Bool { true }

@@ -48,10 +48,10 @@ struct ScriptStreamInfo {
 
   /// - Parameter namespace: nil: a table of all.
   private func metadata(in namespace: String?) -> LuaState.Strings {
-    var all = chain.properties.metadata.namespaces(of: workload).filter { namespace ?? $0.key == $0.key }
+    var all = chain.properties.metadata.namespaces(of: workload).filter { namespace == nil || namespace == $0.key }
       .mapValues { $0.mapValues(\.luaEncoded) }
     let verified = FilterValue.claimsNamespace
-    if namespace ?? verified == verified, all[verified]?["payload"] == nil,
+    if namespace == nil || namespace == verified, all[verified]?["payload"] == nil,
       let claims = chain.owner?.claims(isInbound: isInbound)
     {
       all[verified, default: [:]]["payload"] = claims.metadata.luaEncoded

@@ -45,7 +45,8 @@ struct PluginMetrics {
 
   mutating func increment(_ id: UInt32, by offset: Int64) throws {
     let index = try index(id)
-    guard metrics[index].kind == .gauge || metrics[index].kind == .counter && offset >= 0 else { throw WasmStatus.badArgument }
+    let kind = metrics[index].kind
+    guard kind == .gauge || (kind == .counter && offset >= 0) else { throw WasmStatus.badArgument }
     metrics[index].value &+= offset
   }
 

@@ -17,7 +17,8 @@ final class WasmFilter: StreamFilter {
     if direction == .request { machine.call(.contextCreate, id, Int(WasmVM.rootContext)) }
     if isNetwork { return follow(machine.call(.newConnection, id), direction, buffers: true) }
     let count = chain?[direction].headers?.count ?? 0
-    let action = machine.call(direction == .request ? .requestHeaders : .responseHeaders, id, count, ends ? 1 : 0)
+    let endOfStream: Int = ends ? 1 : 0
+    let action = machine.call(direction == .request ? .requestHeaders : .responseHeaders, id, count, endOfStream)
     follow(action, direction, buffers: machine.isFirstABI)
   }
 
@@ -38,7 +39,7 @@ final class WasmFilter: StreamFilter {
   /// - Parameter action: 0 continues; all else pauses.
   private func follow(_ action: UInt32?, _ direction: FilterDirection, buffers: Bool) {
     if machine.guest == nil { return fail(machine.failStrategy, with: .filterFailed) }
-    if action ?? 0 == 0 { resume(direction) } else if buffers, self[direction].flow == .stopped { buffer(direction) }
+    if (action ?? 0) == 0 { resume(direction) } else if buffers, self[direction].flow == .stopped { buffer(direction) }
   }
 
   override func onClose() {

@@ -37,7 +37,13 @@ final class GRPCWebFilter: BuiltinFilter {
   /// Decodes the text variant, which may be several concatenated, padded base64 chunks in either alphabet.
   func decode(_ body: inout [UInt8], isLast: Bool) throws(MessageError) {
     guard isText else { return }
-    digits += body.lazy.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
+    digits += body.lazy.map { (digit: UInt8) -> UInt8 in
+      switch digit {
+      case UInt8(ascii: "-"): UInt8(ascii: "+")
+      case UInt8(ascii: "_"): UInt8(ascii: "/")
+      default: digit
+      }
+    }
     body.removeAll(keepingCapacity: true)
     let text = digits
     var start = 0
@@ -52,7 +58,8 @@ final class GRPCWebFilter: BuiltinFilter {
   }
 
   func encode(_ head: inout ResponseHead) {
-    head.headers.set(Names.contentType, (isText ? Self.text : Self.binary) + (suffix.isEmpty ? Array("+proto".utf8) : suffix))
+    let format: [UInt8] = suffix.isEmpty ? Array("+proto".utf8) : suffix
+    head.headers.set(Names.contentType, (isText ? Self.text : Self.binary) + format)
     if case .length = head.framing { head.reframe(length: nil) }
   }
 
