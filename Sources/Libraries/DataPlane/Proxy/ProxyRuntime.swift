@@ -48,20 +48,16 @@ public final class ProxyRuntime: Sendable {
     let (missed, sink) = AsyncStream.makeStream(
       of: TokenRule.KeySource.self, bufferingPolicy: .bufferingNewest(ProxyLimits.missedKeySets))
     missedKeySets = missed
-    let deferredAccepts = DeferredAccepts()
     var workers: [LoopBound<Worker>] = []
     let loops = try (0..<max(1, count)).map { index throws(SystemError) in try EventLoop(name: "mesh-worker-\(index)") }
     peers = PeerTable(probingOn: loops[0])
+    let shared = SharedByWorkers(
+      resolver: resolver, overload: overload, deferredAccepts: DeferredAccepts(), budgets: budgets, logins: logins,
+      peerTable: peers, portOwners: portOwners, filterStores: filterStores)
     for (index, loop) in loops.enumerated() {
-      let worker = Worker(
-        loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets,
-        deferredAccepts: deferredAccepts,
-        seed: seed &+ UInt64(index))
-      worker.tokens.onMissingKey = { sink.yield($0) }
-      worker.filters.stores = filterStores
-      worker.sharedLogins = logins
-      worker.peerTable = peers
-      worker.portOwners = portOwners
+      let worker = Worker(loop: loop, index: index, state: first, shared: shared, seed: seed &+ UInt64(index)) {
+        sink.yield($0)
+      }
       let bound = LoopBound(worker, on: loop)
       try loop.start()
       loop.post {
@@ -99,7 +95,7 @@ public final class ProxyRuntime: Sendable {
     resolver.refresh(every: state.snapshot.settings.dnsRefreshRate)
     // Install the snapshot first, so that a new listener never runs with a state that lacks it.
     await onEachWorker { worker in
-      if worker.index == 0 { worker.overload.use(serving.options.overload) }
+      if worker.group.ownIndex == 0 { worker.shared.overload.use(serving.options.overload) }
       worker.install(serving)
       for listener in gone { worker.close(listener) }
     }
@@ -117,7 +113,7 @@ public final class ProxyRuntime: Sendable {
     // Share the listeners in one batch, since a resuming node opens thousands.
     if !shared.isEmpty {
       await onEachWorker { [shared] worker in
-        for one in shared { worker.share(one.listener, at: one.address, balance: one.balance) }
+        for one in shared { worker.listeners.share(one.listener, at: one.address, balance: one.balance, on: worker) }
       }
     }
     foreignPorts.settle(wanting: state.listeners)
@@ -175,7 +171,7 @@ public final class ProxyRuntime: Sendable {
   /// Closes all listeners except those for the outbound traffic of local workloads.
   public func closeIngress() async {
     await onEachWorker { worker in
-      for (listener, port) in worker.ports where !port.lendsIdentity { worker.close(listener) }
+      for listener in worker.listeners.ingress { worker.close(listener) }
     }
   }
 
@@ -303,7 +299,7 @@ public final class ProxyRuntime: Sendable {
   }
 
   public func openConnections() async -> Int {
-    await collect { $0.openConnections }.reduce(0, +)
+    await collect { $0.connections.count }.reduce(0, +)
   }
 
   /// Makes the workers count in exponential buckets, too, which costs each request a little.
@@ -313,10 +309,11 @@ public final class ProxyRuntime: Sendable {
   public func statistics() async -> ProxyStatistics {
     let exports = await observe { $0.exports.statuses }
     let parts = await observe { worker in
-      let underWay = worker.clientConnections.reduce(0) { $0 + $1.requestsUnderWay }
+      let underWay = worker.connections.all.reduce(0) { $0 + $1.requestsUnderWay }
       return (
-        counters: worker.counters, connections: worker.openConnections, underWay: underWay,
-        reading: worker.telemetry.metrics.reading, dryRuns: worker.dryRuns.metrics, limits: worker.rateLimiter.counts.metrics,
+        counters: worker.counters, connections: worker.connections.count, underWay: underWay,
+        reading: worker.telemetry.metrics.reading, dryRuns: worker.policyCounts.dryRunMetrics,
+        limits: worker.rateLimiter.counts.metrics,
         features: Self.featureMetrics(of: worker)
       )
     }
@@ -339,7 +336,7 @@ public final class ProxyRuntime: Sendable {
   public func featureMetrics() async -> [[MetricFamily]] { await observe { Self.featureMetrics(of: $0) } }
 
   private static func featureMetrics(of worker: Worker) -> [MetricFamily] {
-    UDPTally.metrics(of: worker.udpIfUsed?.allTallies ?? []) + worker.responseCounts.metrics + (worker.logins?.metrics ?? [])
+    UDPTally.metrics(of: worker.listeners.udpTallies) + worker.policyCounts.responses.metrics + worker.admission.loginMetrics
   }
 
   /// The calls to workloads and gateways of this node.
@@ -356,7 +353,7 @@ public final class ProxyRuntime: Sendable {
   public func continueRecord(of earlier: CallReport) { book.withLock { $0.earlierCalls = earlier } }
 
   /// The calls that each worker has refused since the last time.
-  public func takeRefusals() async -> [RefusalCounts] { await observe { exchange(&$0.refusalCounts, with: RefusalCounts()) } }
+  public func takeRefusals() async -> [RefusalCounts] { await observe { $0.policyCounts.takeRefusals() } }
 
   /// The calls that each worker has counted since the last time.
   public func takeCalls() async -> [WorkerCalls] { await observe { WorkerCalls(takenFrom: $0) } }
@@ -398,7 +395,7 @@ public final class ProxyRuntime: Sendable {
   /// How dry-run policies would have decided since the start.
   public func dryRunCounts() async -> [DryRunCount] {
     var sums: [DryRunMetrics.Policy: DryRunCount] = [:]
-    for (policy, count) in await collect({ $0.dryRuns.metrics.ofPolicies }).joined() {
+    for (policy, count) in await collect({ $0.policyCounts.dryRunMetrics.ofPolicies }).joined() {
       let nothing = DryRunCount(namespace: policy.namespace, name: policy.name, action: policy.action)
       sums[policy, default: nothing].add(count)
     }

@@ -218,7 +218,7 @@ extension ManagedRequest {
     if !offered.isEmpty {
       compression = CompressionFilter(
         for: &response, among: offered, accepted: accepted, answering: exchange.head.method,
-        budget: exchange.worker.overload.encoders, counts: &exchange.worker.responseCounts)
+        budget: exchange.worker.shared.overload.encoders, counts: &exchange.worker.policyCounts.responses)
     }
     if exchange.manager.patches.capitalisesResponses, !exchange.caller.isHTTP2 { response.headers.capitaliseNames() }
     return page

@@ -37,7 +37,7 @@ struct EngineNames {
     // Ignore the query's type: the mesh's IPv6 address must not be returned beside another container's IPv4 address.
     let kind: DNSRecord.Kind = network.application.isV6 ? .aaaa : .a
     let query = question.query(for: question.name, kind)
-    worker.nameForwarder.forward(query, isDatagram: true, to: server, from: network, within: Self.timeout, worker) {
+    worker.dns.forwarder.forward(query, isDatagram: true, to: server, from: network, within: Self.timeout, worker) {
       response, _ in
       let addresses = (DNSResponse(response, to: kind)?.records ?? []).filter { $0.kind == kind }.compactMap {
         IPAddress(bytes: $0.data)

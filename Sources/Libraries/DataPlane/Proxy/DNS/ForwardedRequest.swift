@@ -140,7 +140,7 @@ private final class ServerAttempt: EventHandler {
 
   func ready(_ readiness: Readiness) {
     send()
-    let buffer = owner.worker.relayScratch
+    let buffer = owner.worker.buffers.relayScratch
     while registration != nil {
       switch socket?.read(into: buffer) {
       case .bytes(let count): take(Array(buffer[..<count]))

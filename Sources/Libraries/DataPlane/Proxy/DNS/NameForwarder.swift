@@ -21,7 +21,7 @@ final class NameForwarder {
     if let listed = worker.state.options.nameServers {
       return Host(servers: listed.split(separator: ",").compactMap { try? SocketAddress(parsing: String($0)) })
     }
-    return worker.resolver.hostFile.content
+    return worker.shared.resolver.hostFile.content
   }
 
   /// - Parameters:

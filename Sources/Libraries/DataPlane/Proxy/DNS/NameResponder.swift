@@ -25,7 +25,7 @@ struct NameResponder {
     let local = worker.state.localWorkload(key: workload).map { snapshot.localWorkloads[$0] }
     let table = local?.outbound
     let network = local?.containerNetwork
-    let host = worker.nameForwarder.host(worker)
+    let host = worker.dns.forwarder.host(worker)
     func forward(_ request: [UInt8], then: @escaping Send) {
       let chosen = server()
       // Reject a container's query sent directly to the node's port, which would let it use the host's name servers.
@@ -36,7 +36,7 @@ struct NameResponder {
         return network != nil && server.ip?.inwardKind != nil
       }
       let asked = chosen.flatMap { isAllowed($0) ? $0 : nil }
-      worker.nameForwarder.forward(
+      worker.dns.forwarder.forward(
         request, isDatagram: isDatagram, to: asked, from: asked == nil ? nil : network, worker, then: then)
     }
     guard let question = DNSQuestion(message) else { return forward(message, then: send) }
@@ -58,7 +58,7 @@ struct NameResponder {
       guard let engine = EngineNames(about: name, in: network, worker, askedOf: server) else { return send(reply, true) }
       engine.decide(question, meaning: name, for: workload) { asked in
         guard let asked else { return send(reply, true) }
-        worker.nameForwarder.forward(message, isDatagram: isDatagram, to: asked, from: network, worker, then: send)
+        worker.dns.forwarder.forward(message, isDatagram: isDatagram, to: asked, from: network, worker, then: send)
       }
     case .unknown: send(question.reply(table == nil ? .serverFailure : .nameError, isDatagram: isDatagram), true)
     case .loop: send(question.reply(.serverFailure, isDatagram: isDatagram), true)

@@ -60,7 +60,7 @@ final class NameServer: EventHandler, TimerHandler {
       let own: IPAddress = sender.ip?.isV6 == true ? .v6(high: 0, low: 1) : .loopback
       return conntrack?.originalDestination(ofDatagramFrom: sender, to: .ip(own, port: datagrams.address.port ?? 0))
     }
-    let original = worker.nameForwarder.conntrack.originalDestination(ofDatagramFrom: sender, to: datagrams.address)
+    let original = worker.dns.forwarder.conntrack.originalDestination(ofDatagramFrom: sender, to: datagrams.address)
     return original?.port == NameForwarder.port ? original : nil
   }
 
@@ -75,6 +75,7 @@ final class NameConnection: EventHandler, TimerHandler {
   private let socket: Socket
   private let responder: NameResponder
   private let worker: Worker
+  var workload: String { responder.workload }
   private var loop: EventLoop { worker.loop }
   private var registration: Registration?
   private var timer = TimerToken.none
@@ -93,11 +94,10 @@ final class NameConnection: EventHandler, TimerHandler {
   }
 
   func open() {
-    let others = worker.nameConnections.values.count { $0.responder.workload == responder.workload }
-    guard others < ProxyLimits.nameConnectionsMax else { return }
+    guard worker.dns.admitsConnection(of: workload) else { return }
     registration = try? loop.register(socket.descriptor, self)
     guard registration != nil else { return }
-    worker.nameConnections[ObjectIdentifier(self)] = self
+    worker.dns.add(self)
     restartTimer()
     ready(.readable)
   }
@@ -155,6 +155,6 @@ final class NameConnection: EventHandler, TimerHandler {
     loop.deregister(registration)
     self.registration = nil
     loop.cancel(timer)
-    worker.nameConnections[ObjectIdentifier(self)] = nil
+    worker.dns.remove(self)
   }
 }

@@ -90,7 +90,7 @@ extension Exchange: RequestSubject {
 
   /// Memory is reserved as bytes arrive, not for the declared length. But a length that cannot fit is rejected at once.
   private func refusal(ofHolding announced: Int) -> Admission.Refusal? {
-    let budget = worker.overload.heldBodies
+    let budget = worker.shared.overload.heldBodies
     let fits = announced <= max(ProxyLimits.longBodyBytes, budget.free + (body.place?.bytes ?? 0), body.replay.count)
     return fits && holdBody() ? nil : Admission.Refusal(bodyOf: max(announced, body.replay.count + 1), beyond: budget)
   }

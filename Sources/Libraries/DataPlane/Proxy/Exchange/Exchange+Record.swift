@@ -65,9 +65,9 @@ extension Exchange {
 
   /// The service that a missing destination names, or else the one that the workload has called.
   @inline(never) private func intendedService() -> Int? {
-    if let named = worker.intendedServices.service(ofCluster: wantedCluster, in: state) { return named }
+    if let named = worker.clusterManager.intendedServices.service(ofCluster: wantedCluster, in: state) { return named }
     guard !isGateway, let route = routing.plan.route, let table = routeTable else { return nil }
-    return worker.intendedServices.service(
+    return worker.clusterManager.intendedServices.service(
       ofVirtualHost: table.ports[route.port].virtualHosts[route.virtualHost].name, in: state)
   }
 

@@ -118,7 +118,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   func begin(at firstByte: Instant) {
     reset(at: firstByte)
     worker.counters.requests += 1
-    guard worker.overload.level < .overloaded else { return reply(.overloaded) }
+    guard worker.shared.overload.level < .overloaded else { return reply(.overloaded) }
     guard identify() else { return }
     if head.method == .connect { return ConnectRequest(exchange: self).open() }
     if let managers = state.managers, !applyManager(from: managers) { return }
@@ -394,7 +394,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     guard !isGateway, let table = routeTable, !head.host.isEmpty, case let first = head.headers.bytes[head.host.lowerBound],
       ASCII.isDigit(first) || first == UInt8(ascii: "["),
       let address = IPAddress(AddressForm.unbracketed(head.headers.text(head.host))),
-      let target = worker.forwardTarget(at: address.unmapped, port: head.port ?? 80)
+      let target = worker.listeners.forwardTarget(at: address.unmapped, port: head.port ?? 80)
     else { return false }
     var context = RequestContext(port: target.port)
     context.host = target.host
@@ -922,7 +922,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func resolve(_ name: String, _ discovery: Cluster.Discovery?, then: @escaping (Exchange, IPAddress?) -> Void) {
     let token = attempt.began
     let bound = LoopBound((exchange: self, then: then), on: worker.loop)
-    let known = worker.resolver.addresses(of: name, now: now, keepingLast: discovery == .logicalDNS) { addresses in
+    let known = worker.shared.resolver.addresses(of: name, now: now, keepingLast: discovery == .logicalDNS) { addresses in
       bound.loop.post {
         let (exchange, then) = bound.value
         // The client may have gone, or another request have begun, while the name was looked up.
@@ -941,7 +941,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     _ key: UpstreamKey, _ address: SocketAddress, _ cluster: Cluster?, _ security: UpstreamSecurity, http2: Bool
   ) {
     if cluster?.discovery == .originalDestination {
-      guard !worker.reachesNoServer(at: address, from: caller.port) else {
+      guard !worker.listeners.reachesNoServer(at: address, from: caller.port) else {
         return attemptFailed(UpstreamFailure(.connect(.unreachable), isSent: false))
       }
     }
@@ -1142,7 +1142,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Reserves memory for the buffered body and its next byte. Returns false if the node's budget is exhausted.
   func holdBody() -> Bool {
     if body.replay.count < ProxyLimits.longBodyBytes { return true }
-    if body.place?.budget !== worker.overload.heldBodies { body.place = BufferReservation(in: worker.overload.heldBodies) }
+    if body.place?.budget !== worker.shared.overload.heldBodies {
+      body.place = BufferReservation(in: worker.shared.overload.heldBodies)
+    }
     return body.place?.grow(to: body.replay.count + (body.hasEnded ? 0 : 1)) == true
   }
 
@@ -1198,8 +1200,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// Reserves memory for an optional copy of the body. Returns false if the budget is exhausted or memory is short.
   func keepBody(of count: Int) -> Bool {
-    guard worker.overload.level == .normal else { return false }
-    if body.place == nil { body.place = BufferReservation(in: worker.overload.keptBodies) }
+    guard worker.shared.overload.level == .normal else { return false }
+    if body.place == nil { body.place = BufferReservation(in: worker.shared.overload.keptBodies) }
     return body.place?.grow(to: count) == true
   }
 
@@ -1307,7 +1309,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private var mustCloseAfter: Bool {
     guard !caller.isHTTP2 else { return false }
     if !head.keepsAlive || head.wantsUpgrade { return true }
-    if caller.port.isDraining || worker.isDraining || worker.overload.level > .normal { return true }
+    if caller.port.isDraining || worker.connections.isDraining || worker.shared.overload.level > .normal { return true }
     return head.expectsContinue && !body.hasEnded && info.requestBodyBytes == 0
   }
 

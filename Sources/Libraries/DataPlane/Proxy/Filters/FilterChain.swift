@@ -176,7 +176,7 @@ final class FilterChain: TurnHandler {
     if exceedsLimit(bytes, direction) {
       return Admission.Refusal(status: direction == .request ? 413 : 500, details: "filter_body_too_large")
     }
-    guard let budget = owner?.routedRequest?.worker.overload.heldBodies else { return nil }
+    guard let budget = owner?.routedRequest?.worker.shared.overload.heldBodies else { return nil }
     if place == nil { place = BufferReservation(in: budget) }
     return place?.grow(to: bytes) == true
       ? nil : Admission.Refusal(bodyOf: bytes, beyond: budget, isRequest: direction == .request)

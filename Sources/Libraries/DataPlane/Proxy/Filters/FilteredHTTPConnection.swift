@@ -47,7 +47,7 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   /// On a proxy port, a tunnel passes the filters of its destination once it is open, and must not pass them twice.
   func endReady(_ end: any TCPEnd) {
     while heard.count < Self.tunnelPrefix.count, Self.tunnelPrefix.starts(with: heard) {
-      let room = UnsafeMutableRawBufferPointer(rebasing: worker.relayScratch[..<Self.tunnelPrefix.count])
+      let room = UnsafeMutableRawBufferPointer(rebasing: worker.buffers.relayScratch[..<Self.tunnelPrefix.count])
       switch client.read(into: room) {
       case .bytes(let count): heard += room[..<count]
       case .wouldBlock: return

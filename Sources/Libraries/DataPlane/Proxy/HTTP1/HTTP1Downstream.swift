@@ -73,7 +73,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   func open(received: [UInt8] = []) {
     worker.idleSweep.connectionAccepted()
     if !received.isEmpty {
-      let buffer = worker.readBuffers.take()
+      let buffer = worker.buffers.takeForRequests()
       buffer.append(received)
       input = buffer
     }
@@ -86,7 +86,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     let firstBytes = caller.mayBeOpaque ? ProxyLimits.firstBytesOfCaptured : manager.firstBytesTimeout
     setDeadline(phase == .handshake ? worker.state.options.handshakeTimeout : firstBytes)
     // Normally wait for epoll's first event before reading. TLS may have buffered bytes that epoll cannot report.
-    canRead = stream.isTLS || input != nil || worker.isDraining
+    canRead = stream.isTLS || input != nil || worker.connections.isDraining
     process()
   }
 
@@ -262,7 +262,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   /// Reads once into the buffer; false when nothing came. The end of the stream closes or marks the connection.
   func fill() -> Bool {
     guard canRead, phase != .closed else { return false }
-    let buffer = input ?? worker.readBuffers.take()
+    let buffer = input ?? worker.buffers.takeForRequests()
     input = buffer
     switch buffer.fill(from: stream) {
     case .bytes:
@@ -317,7 +317,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     let received = input
     input = nil
     next.open(stream.handOver(), received: received?.bytes ?? UnsafeBufferPointer(start: nil, count: 0))
-    if let received { worker.readBuffers.give(received) }
+    if let received { worker.buffers.give(forRequests: received) }
   }
 
   /// Hands over the socket with the bytes that were read past the request, and the output that is not yet written.
@@ -477,7 +477,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   private func releaseInput() {
-    if let buffer = input.take() { worker.readBuffers.give(buffer) }
+    if let buffer = input.take() { worker.buffers.give(forRequests: buffer) }
   }
 
   private func makeExchange() -> Exchange {

@@ -264,7 +264,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   private func releaseInput() {
-    if let buffer = input.take() { worker.bulkBuffers.give(buffer) }
+    if let buffer = input.take() { worker.buffers.give(forResponses: buffer) }
   }
 
   private func readUntilPaused() {
@@ -274,7 +274,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
         continue
       }
       guard canRead else { return }
-      let buffer = input ?? worker.bulkBuffers.take()
+      let buffer = input ?? worker.buffers.takeForResponses()
       input = buffer
       guard fill(buffer) else { return }
     }

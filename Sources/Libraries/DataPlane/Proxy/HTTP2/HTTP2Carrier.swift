@@ -77,7 +77,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
 
   private func read() {
     guard canRead, !isClosed else { return }
-    let buffer = worker.frameBuffers.take()
+    let buffer = worker.buffers.takeForFrames()
     var reads = 0
     while canRead, !isClosed, session.failure == nil {
       // Limit the reads per event loop iteration, so that other connections are not starved.
@@ -89,7 +89,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
       readOnce(into: buffer)
     }
     deliver(buffer)
-    worker.frameBuffers.give(buffer)
+    worker.buffers.give(forFrames: buffer)
   }
 
   private func readOnce(into buffer: ReadBuffer) {
@@ -188,7 +188,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   private func swallow() {
     guard linger != nil else { return }
     for _ in 0..<ProxyLimits.readsPerTurn {
-      switch Socket.receive(stream.descriptor, into: worker.relayScratch) {
+      switch Socket.receive(stream.descriptor, into: worker.buffers.relayScratch) {
       case .bytes: linger?.hear(at: worker.loop.now)
       case .wouldBlock: return
       case .endOfStream, .failed: return close()

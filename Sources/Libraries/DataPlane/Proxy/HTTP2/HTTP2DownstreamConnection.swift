@@ -62,7 +62,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     schedule(manager.idleTimeout)
     carrier.receive(received)
     carrier.ready(.readable)
-    if caller.port.isDraining || worker.isDraining { drain() }
+    if caller.port.isDraining || worker.connections.isDraining { drain() }
   }
 
   /// Connections from other nodes are never evicted, since a request may be in transit on any of them.

@@ -148,8 +148,8 @@ final class ListeningPort: EventHandler, TimerHandler {
 
   /// Serves a connection here, or on the worker that has the fewest of this listener.
   private func serve(_ client: consuming Socket, from peer: SocketAddress) {
-    let chosen = balance.choose(for: worker.index)
-    guard chosen != worker.index, !worker.isDraining, let other = worker.peer(chosen) else {
+    let chosen = balance.choose(for: worker.group.ownIndex)
+    guard chosen != worker.group.ownIndex, !worker.connections.isDraining, let other = worker.group.member(chosen) else {
       return worker.accepted(client, from: peer, on: self)
     }
     // Count the connection immediately, so that the next balancing decision sees it.
@@ -161,7 +161,7 @@ final class ListeningPort: EventHandler, TimerHandler {
     other.loop.post {
       balance.ended(on: chosen)
       let client = Socket(adopting: descriptor)
-      if let port = other.value.ports[listener] { return other.value.accepted(client, from: peer, on: port) }
+      if let port = other.value.listeners[listener] { return other.value.accepted(client, from: peer, on: port) }
       // The chosen worker does not have this port open, so return the connection to the worker that accepted it.
       let descriptor = client.release()
       home.loop.post { home.value.1.accepted(Socket(adopting: descriptor), from: peer, on: home.value.0) }
@@ -170,20 +170,20 @@ final class ListeningPort: EventHandler, TimerHandler {
 
   /// Chooses the worker for a captured connection whose SYN has not been accepted yet.
   func hold(_ syn: SYNQueue.SYN) {
-    let chosen = balance.choose(for: worker.index)
-    guard chosen != worker.index, let other = worker.peer(chosen) else {
+    let chosen = balance.choose(for: worker.group.ownIndex)
+    guard chosen != worker.group.ownIndex, let other = worker.group.member(chosen) else {
       return CapturedOutbound(worker: worker).hold(syn, on: self)
     }
     balance.began(on: chosen)
     other.loop.post { [listener, balance] in
       balance.ended(on: chosen)
-      guard let port = other.value.ports[listener] else { return syn.decide(.accept) }
+      guard let port = other.value.listeners[listener] else { return syn.decide(.accept) }
       CapturedOutbound(worker: other.value).hold(syn, on: port)
     }
   }
 
-  func began() { balance.began(on: worker.index) }
-  func ended() { balance.ended(on: worker.index) }
+  func began() { balance.began(on: worker.group.ownIndex) }
+  func ended() { balance.ended(on: worker.group.ownIndex) }
 
   /// Accepts the connections in the kernel's queue, then stops listening; connections end after their request.
   func drain() {

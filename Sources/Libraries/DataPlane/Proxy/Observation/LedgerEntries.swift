@@ -13,7 +13,7 @@ public struct WorkerCalls: Sendable {
 
   init(takenFrom worker: Worker) {
     for exchange in UnansweredRequests.waiting(at: worker) { RequestEntry(exchange: exchange).countWait() }
-    for case let tcp as TCPForwarding in worker.clientConnections {
+    for case let tcp as TCPForwarding in worker.connections.all {
       if tcp.phase == .relaying, !tcp.isFlow, tcp.isAwaitingAnswer { ConnectionEntry(forwarding: tcp).count(.roundTrip) }
     }
     worker.telemetry.failingPaths.forgetRecovered(at: worker.loop.now)

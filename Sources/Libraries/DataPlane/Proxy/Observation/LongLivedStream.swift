@@ -11,7 +11,7 @@ public struct LongLivedStream: Hashable, Sendable {
     var streams: Set<FlowID> = []
     var connections: Set<FlowID> = []
     let now = worker.loop.now
-    for connection in worker.clientConnections {
+    for connection in worker.connections.all {
       if let tcp = connection as? TCPForwarding, tcp.phase == .relaying, !tcp.isFlow, tcp.routeInput.sourceLocal != nil,
         now - tcp.began > age
       {

@@ -35,7 +35,7 @@ struct CallRecorder {
     var record = worker.telemetry.calls
     guard worker.state.options.recordsCalls else { return record }
     let none: [UInt8] = []
-    for case let forwarding as TCPForwarding in worker.clientConnections where !forwarding.carriesHTTP {
+    for case let forwarding as TCPForwarding in worker.connections.all where !forwarding.carriesHTTP {
       guard forwarding.phase == .relaying, let inbound = forwarding.inboundAdmission, let hop = forwarding.workloadHop,
         !hop.isSecure
       else { continue }

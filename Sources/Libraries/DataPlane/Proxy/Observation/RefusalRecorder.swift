@@ -21,8 +21,8 @@ struct RefusalRecorder {
 
   func count(_ reason: RefusedCall.Reason, _ detail: String, _ ends: CallEnds, in state: ServingState) {
     let (caller, service) = parties(ends, state)
-    let now = worker.loop.now
-    worker.refusalCounts.add(RefusedCall(from: caller, to: service, reason), detail: Self.cut(detail.utf8), during: now...now)
+    worker.policyCounts.count(
+      RefusedCall(from: caller, to: service, reason), detail: Self.cut(detail.utf8), at: worker.loop.now)
   }
 
   /// For a connection that has sent no valid request.

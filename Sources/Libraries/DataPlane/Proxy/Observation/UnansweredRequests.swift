@@ -7,7 +7,7 @@ enum UnansweredRequests {
 
   /// The overdue requests, and the younger ones whose server's node is silent.
   static func waiting(at worker: Worker) -> [Exchange] {
-    worker.clientConnections.flatMap {
+    worker.connections.all.flatMap {
       $0.requestsUnderWay > 0 ? $0.exchanges { hasWaited(bound, $0) || $0.awaitsSilentNode } : []
     }
   }

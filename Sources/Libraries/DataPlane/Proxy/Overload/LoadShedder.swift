@@ -22,21 +22,21 @@ final class LoadShedder {
 
   /// Whether to accept a new client. When the node is full, the longest-idle clients are evicted (slowloris).
   func admits(_ peer: SocketAddress, descriptor: Int32) -> Bool {
-    if worker.overload.isNearlyFull { evictIdle() }
-    var admission = worker.overload.admission(from: peer.ip, descriptor: descriptor)
+    if worker.shared.overload.isNearlyFull { evictIdle() }
+    var admission = worker.shared.overload.admission(from: peer.ip, descriptor: descriptor)
     if admission == .full {
       evictIdle()
-      admission = worker.overload.admission(from: peer.ip, descriptor: descriptor)
+      admission = worker.shared.overload.admission(from: peer.ip, descriptor: descriptor)
     }
     if admission == .admitted { return true }
     worker.counters.connectionsRefused += 1
-    if !worker.overload.files.admits(descriptor) { noteShortage() }
+    if !worker.shared.overload.files.admits(descriptor) { noteShortage() }
     return false
   }
 
   /// Checks an upstream socket against the descriptor budget, so that client traffic never uses the node's reserve.
   func budgeted(_ socket: consuming Socket) throws(SystemError) -> Socket {
-    guard worker.overload.files.admits(upstream: socket.descriptor) else {
+    guard worker.shared.overload.files.admits(upstream: socket.descriptor) else {
       lacksFiles()
       throw SystemError("connect", code: EMFILE)
     }
@@ -54,7 +54,7 @@ final class LoadShedder {
   }
 
   private func noteShortage() {
-    if worker.overload.files.noteShortage(at: worker.loop.now) { worker.state.options.ranOutOfFiles?() }
+    if worker.shared.overload.files.noteShortage(at: worker.loop.now) { worker.state.options.ranOutOfFiles?() }
   }
 
   /// Closes a fraction of the idle downstream and upstream connections, longest idle first.
@@ -62,7 +62,7 @@ final class LoadShedder {
     guard worker.loop.now >= evictionAllowedAt else { return }
     for connection in worker.upstreams.takeOldest(part: OverloadLimits.evictionShare) { connection.close() }
     var idle: [(since: Instant, connection: any ClientConnection)] = []
-    for connection in worker.clientConnections {
+    for connection in worker.connections.all {
       if let since = connection.evictableSince { idle.append((since, connection)) }
     }
     guard !idle.isEmpty else {
@@ -77,8 +77,9 @@ final class LoadShedder {
   }
 
   private func dropStalled() {
-    let allowed = worker.state.options.overload.bytesForBacklogs(workers: worker.workerCount)
-    let surplus = Backlog.surplus(of: worker.clientConnections.flatMap(\.backlogs), allowed: allowed, at: worker.overload.level)
+    let allowed = worker.state.options.overload.bytesForBacklogs(workers: worker.group.count)
+    let surplus = Backlog.surplus(
+      of: worker.connections.all.flatMap(\.backlogs), allowed: allowed, at: worker.shared.overload.level)
     guard !surplus.isEmpty else { return }
     for backlog in surplus { backlog.drop() }
     worker.counters.streamsDropped += UInt64(surplus.count)
@@ -88,27 +89,27 @@ final class LoadShedder {
   }
 
   private func noteExhaustedMemory() {
-    if worker.overload.noteExhaustedMemory(at: worker.loop.now) { worker.state.options.ranOutOfMemory?() }
+    if worker.shared.overload.noteExhaustedMemory(at: worker.loop.now) { worker.state.options.ranOutOfMemory?() }
   }
 
   private func onAllWorkers(_ act: @escaping @Sendable (LoadShedder) -> Void) {
-    for peer in (0..<worker.workerCount).compactMap(worker.peer) { peer.loop.post { act(peer.value.shedder) } }
+    for peer in worker.group.members { peer.loop.post { act(peer.value.shedder) } }
   }
 
   private func measureMemory() -> OverloadManager.Level {
     let resident = MemoryGauge.residentBytes()
     let room = worker.state.options.overload.memoryBytes / 100 * OverloadLimits.strainPercent - resident
     let used = resident + sockets.bytes(within: room, clock: EventLoop.monotonicNow)
-    return worker.overload.measured(memoryBytes: used, groupPercent: MemoryGauge.fullestGroup())
+    return worker.shared.overload.measured(memoryBytes: used, groupPercent: MemoryGauge.fullestGroup())
   }
 
   /// Monitors memory and file descriptors. One worker thread does this for the whole node.
   func watchHost() {
-    worker.overload.use(worker.state.options.overload)
-    if !worker.overload.files.measure() { onAllWorkers { $0.lacksFiles() } }
+    worker.shared.overload.use(worker.state.options.overload)
+    if !worker.shared.overload.files.measure() { onAllWorkers { $0.lacksFiles() } }
     let level = measureMemory()
     if level >= .overloaded { noteExhaustedMemory() }
-    var interval = worker.overload.connectionCount == 0 ? OverloadLimits.restingInterval : OverloadLimits.interval
+    var interval = worker.shared.overload.connectionCount == 0 ? OverloadLimits.restingInterval : OverloadLimits.interval
     if level > .normal {
       onAllWorkers { $0.dropStalled() }
       evictIdle()

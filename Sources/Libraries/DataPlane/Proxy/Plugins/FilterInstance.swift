@@ -63,7 +63,7 @@ final class FilterInstance {
     self.definition = definition
     self.workload = workload
     self.worker = worker
-    store = worker.filters.stores.store(of: workload)
+    store = worker.shared.filterStores.store(of: workload)
     crashLabel = CrashLabel(key.filter)
   }
 

@@ -23,7 +23,7 @@ final class MemoryCharge {
   init(in namespace: String, on worker: Worker) {
     self.namespace = namespace
     self.worker = worker
-    memory = worker.filters.stores.memory(of: namespace)
+    memory = worker.shared.filterStores.memory(of: namespace)
   }
 
   deinit { release() }

@@ -9,8 +9,6 @@ public typealias LoadedModules = [ModuleSource: Result<WasmModule, WasmError>]
 /// One worker's instances of all filters.
 final class WorkerFilters: TurnHandler {
   private unowned let worker: Worker
-  /// Shared by all workers of the node.
-  var stores = FilterStores()
   private(set) var instances: [FilterInstance.Key: FilterInstance] = [:]
   private(set) lazy var fibers = Fibers(on: worker.loop)
   private(set) var modules = LoadedModules()

@@ -79,7 +79,7 @@ final class GatewayResponse: TimerHandler {
     let text: [UInt8] = page.text(with: values, sentAs: String(decoding: sent.headers.joined(.contentType), as: UTF8.self))
     page.announce(length: text.count, in: &response)
     headers.apply(to: &response.headers)
-    exchange.worker.responseCounts.count(rule)
+    exchange.worker.policyCounts.responses.count(rule)
     isReplaced = true
     // Let a body that arrived with its head finish, which keeps the connection reusable. Do not wait for any other.
     if isUpstreams { timer = exchange.worker.loop.schedule(after: .zero, self) }
@@ -106,7 +106,7 @@ final class GatewayResponse: TimerHandler {
     next.reframe(length: 0)
     for name in Self.ofOriginalResource { next.headers.remove(name) }
     redirect = (next, status)
-    exchange.worker.responseCounts.count(rule)
+    exchange.worker.policyCounts.responses.count(rule)
     // Defer the redirect, because the code that produced the response is still using the exchange.
     timer = exchange.worker.loop.schedule(after: .zero, self)
     return true

@@ -16,7 +16,7 @@ enum ForeignAdmission {
   /// Ends the connections that a new state no longer admits, and moves cross-site calls onto the current paths.
   static func recheck(on worker: Worker, after old: ServingState) {
     let state: ServingState = worker.state
-    for connection in Array(worker.clientConnections) where connection.caller.peer?.isForeign == true {
+    for connection in Array(worker.connections.all) where connection.caller.peer?.isForeign == true {
       let caller: DownstreamConnectionInfo = connection.caller
       let isShutOut: Bool = refusal(of: caller, in: old) == nil && refusal(of: caller, in: state) != nil
       if isShutOut || caller.tls.flatMap({ state.foreign?.admit($0) }) != true { connection.close() }

@@ -71,7 +71,7 @@ struct ConnectRequest {
         details: "connect_after_request")
     }
     if let address { request = TCPRequest(to: address, port: port) }
-    if let target = address.flatMap({ exchange.worker.forwardTarget(at: $0, port: port) }) {
+    if let target = address.flatMap({ exchange.worker.listeners.forwardTarget(at: $0, port: port) }) {
       request = TCPRequest(host: target.host, port: target.port)
     }
     return TCPRouteInput(

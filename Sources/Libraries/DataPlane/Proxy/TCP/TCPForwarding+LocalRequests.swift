@@ -28,7 +28,7 @@ extension TCPForwarding {
 
   /// The calling workload, as another node would know it from its certificate.
   private func callerAtMeshPort(of target: InboundTarget) -> DownstreamConnectionInfo? {
-    guard let local = routeInput.sourceLocal, let port = worker.ports.values.first(where: \.isMeshInbound) else { return nil }
+    guard let local = routeInput.sourceLocal, let port = worker.listeners.meshPort else { return nil }
     let source = snapshot.localWorkloads[local]
     let address = SocketAddress(endpoint: source.address, port: caller.address.port ?? 0) ?? port.address
     let inner = DownstreamConnectionInfo(address, connectedTo: port.address, isTLS: true, on: port)

@@ -73,7 +73,7 @@ extension TCPForwarding {
 
   /// Reads the client's first bytes until they reveal the protocol.
   func listen() {
-    let room = UnsafeMutableRawBufferPointer(rebasing: worker.relayScratch[..<HTTPInspector.requestLineBytesMax])
+    let room = UnsafeMutableRawBufferPointer(rebasing: worker.buffers.relayScratch[..<HTTPInspector.requestLineBytesMax])
     while isListening {
       switch client.read(into: room) {
       case .bytes(let count):
@@ -163,7 +163,7 @@ extension TCPForwarding {
   /// A server that sends first is not HTTP/1.1. An HTTP/2 server may send first, but its client does not wait for that.
   func hearServer() {
     guard isListening, answered.isEmpty, let server else { return }
-    let room = worker.relayScratch
+    let room = worker.buffers.relayScratch
     switch server.read(into: room) {
     case .wouldBlock: return
     case .bytes(let count):

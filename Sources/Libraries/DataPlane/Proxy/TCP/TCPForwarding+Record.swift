@@ -58,7 +58,7 @@ extension TCPForwarding {
     case .blackHole:
       hop.unregisteredHost = String(decoding: routeInput.request.host, as: UTF8.self)
       hop.unregisteredName = "BlackHoleCluster"
-    case .noCluster(let name): hop.service = worker.intendedServices.service(ofCluster: name, in: state)
+    case .noCluster(let name): hop.service = worker.clusterManager.intendedServices.service(ofCluster: name, in: state)
     default: hop.service = cluster?.service
     }
     return hop

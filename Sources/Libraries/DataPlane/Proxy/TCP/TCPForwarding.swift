@@ -301,7 +301,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     let attempt = attempts
     let bound = LoopBound(self, on: worker.loop)
     let keepsLast = cluster?.discovery == .logicalDNS
-    let known = worker.resolver.addresses(of: target.host, now: now, keepingLast: keepsLast) { addresses in
+    let known = worker.shared.resolver.addresses(of: target.host, now: now, keepingLast: keepsLast) { addresses in
       bound.loop.post {
         let forwarding = bound.value
         guard forwarding.phase == .connecting, forwarding.attempts == attempt, forwarding.server == nil else { return }
@@ -323,7 +323,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   private func connect(_ target: EndpointAddress, to address: SocketAddress) {
     if cluster?.discovery == .originalDestination {
-      guard !worker.reachesNoServer(at: address, from: caller.port) else { return connectFailed(.unreachable) }
+      guard !worker.listeners.reachesNoServer(at: address, from: caller.port) else { return connectFailed(.unreachable) }
     }
     if cluster != nil, endpoint?.isLocal != true, !routeInput.isAutoPassthrough,
       let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now)

@@ -219,7 +219,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     if flow.isBulk, !flow.sink.askForRoom() { return .waits }
     if let bytes = flow.source.takeArriving() { return pass(flow, bytes, &budget) }
     if flow.isBulk, let progress = copyDirectly(flow, &budget) { return progress }
-    let scratch = worker.relayScratch
+    let scratch = worker.buffers.relayScratch
     var count = 0
     // TLS returns one record for each read, so gather several into one write.
     repeat {
@@ -282,7 +282,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   private func splice(_ flow: Flow, _ budget: inout Int) -> Progress {
     guard let from = flow.source.plainDescriptor, let to = flow.sink.plainDescriptor,
-      let pipe = flow.pipe ?? worker.pipes.take(within: worker.overload.files)
+      let pipe = flow.pipe ?? worker.buffers.takePipe(within: worker.shared.overload.files)
     else {
       flow.mustCopy = true
       return .moved
@@ -309,7 +309,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
       return nil
     }
     flow.pipe = nil
-    worker.pipes.give(pipe)
+    worker.buffers.give(pipe)
     switch result {
     // A splice also stops at the mark of urgent data, which only a read gets past.
     case .bytes, .wouldBlock, .endOfStream: return copy(flow, &budget)

@@ -29,11 +29,11 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
     self.worker = worker
   }
 
-  /// Starts relaying over the tunnel. The worker retains this object until it closes.
+  /// Starts relaying over the tunnel. The worker's pool retains this object until it closes.
   func open(by tunnel: UpstreamTunnel) throws(ProxyError.ConnectFailure) {
     do throws(SystemError) { try near.open() } catch { throw .unreachable }
     self.tunnel = tunnel
-    worker.carriers[ObjectIdentifier(self)] = self
+    worker.upstreams.add(self)
   }
 
   func connected(_ end: any TCPEnd) {
@@ -51,10 +51,10 @@ final class TLSCarrier: TCPConnectObserver, TCPRelayObserver {
   func upstreamIsLate(_ silence: Silence) { if relay == nil, hasOtherEndpoint { close() } }
 
   func relayMoved(bytesFromServer: UInt64) {}
-  func relayEnded(_ ending: TCPRelay.Ending) { worker.carriers[ObjectIdentifier(self)] = nil }
+  func relayEnded(_ ending: TCPRelay.Ending) { worker.upstreams.remove(self) }
 
   func close() {
-    worker.carriers[ObjectIdentifier(self)] = nil
+    worker.upstreams.remove(self)
     if let relay { return relay.stop(abortively: true) }
     near.close(abortively: false)
     tunnel?.close(abortively: true)

@@ -17,7 +17,7 @@ final class UDPFlows {
   deinit { buffer.deallocate() }
 
   /// This worker's share of the node's flows.
-  private var capacity: Int { max(1, min(UDPLimits.flows, worker.overload.files.size / 4) / worker.workerCount) }
+  private var capacity: Int { max(1, min(UDPLimits.flows, worker.shared.overload.files.size / 4) / worker.group.count) }
 
   /// Adds a flow, evicting the longest-idle one if the table is full.
   func add(_ flow: UDPFlow) {

@@ -61,7 +61,7 @@ final class UDPListener: EventHandler, TimerHandler {
   }
 
   private func take(_ datagram: UnsafeRawBufferPointer, on path: DatagramPath) {
-    guard worker.overload.level < .overloaded else { return worker.udp.tally(atGateway: true, of: "").drop(.overflow) }
+    guard worker.shared.overload.level < .overloaded else { return worker.udp.tally(atGateway: true, of: "").drop(.overflow) }
     if let client = clients[path] { return client.received(datagram) }
     let snapshot = worker.state.snapshot
     guard snapshot.gateways.indices.contains(port.gateway), case .udp(let routes) = snapshot.gateways[port.gateway].role else {
@@ -76,7 +76,7 @@ final class UDPListener: EventHandler, TimerHandler {
     let flow = UDPFlow(
       counted: worker.udp.tally(atGateway: true, of: backend.host),
       isDNS: number == PendingDNSQueries.port || backend.port == PendingDNSQueries.port, worker)
-    let client = UDPClientEnd(of: flow, on: path, at: self, waitingIn: worker.overload.waitingDatagrams)
+    let client = UDPClientEnd(of: flow, on: path, at: self, waitingIn: worker.shared.overload.waitingDatagrams)
     clients[path] = client
     first.withUnsafeBytes(client.received)
     flow.open(

@@ -21,6 +21,8 @@ final class ClusterManager {
   private var snapshot: MeshSnapshot?
   private var loads = LoadTable()
   private var clusters: [UpstreamClusterState?] = []
+  /// The services behind the clusters that routes name and the snapshot lacks.
+  var intendedServices = IntendedServices()
 
   /// Installs a new snapshot. If it directly follows the previous one, only the changes are processed.
   ///

@@ -16,7 +16,7 @@ struct EntryResolver {
     }
     let bound = LoopBound((choose: choose, resumed: resumed), on: worker.loop)
     let name = String(decoding: request.host, as: UTF8.self)
-    let known = worker.resolver.addresses(of: name, now: worker.loop.now, keepingLast: false) { addresses in
+    let known = worker.shared.resolver.addresses(of: name, now: worker.loop.now, keepingLast: false) { addresses in
       bound.loop.post {
         bound.value.choose(addresses)
         bound.value.resumed()

@@ -19,8 +19,8 @@ final class Mirror: ClusterCallObserver {
   static func send(_ exchange: Exchange, _ body: [UInt8], to cluster: ClusterIndex) {
     let worker = exchange.worker
     guard exchange.state === worker.state else { return }
-    let sockets = max(1, worker.overload.files.size / OverloadLimits.mirrorShare / worker.workerCount)
-    guard worker.mirrors.begin(body.count, sockets: sockets) else {
+    let sockets = max(1, worker.shared.overload.files.size / OverloadLimits.mirrorShare / worker.group.count)
+    guard worker.ownCalls.beginMirror(bytes: body.count, sockets: sockets) else {
       worker.counters.mirrorsDropped += 1
       return
     }
@@ -37,33 +37,14 @@ final class Mirror: ClusterCallObserver {
     let call = ClusterCall(
       head, body: body, requestMessages: exchange.grpc?.requestMessages.count ?? 0, to: cluster, from: source, terms, worker,
       for: Mirror(worker, body.count, MirrorTap(of: exchange, head, bodyBytes: body.count, to: cluster)))
-    guard let call else { return worker.mirrors.end(body.count) }
+    guard let call else { return worker.ownCalls.endMirror(bytes: body.count) }
     call.begin()
   }
 
   func callResponded(_ head: borrowing ResponseHead) { tap?.status = UInt16(clamping: head.status) }
   func callReceived(_ bytes: UnsafeBufferPointer<UInt8>) {}
   func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) {
-    worker.mirrors.end(bytes)
+    worker.ownCalls.endMirror(bytes: bytes)
     tap?.tell(error, on: worker)
-  }
-}
-
-/// The copies that one worker has in flight.
-struct MirrorBudget {
-  private var count = 0
-  private var bytes = 0
-
-  /// Reserves budget for a mirrored request with a body of this size. Returns false if the budget is exhausted.
-  mutating func begin(_ size: Int, sockets: Int) -> Bool {
-    guard count < min(sockets, ProxyLimits.mirrorsMax), bytes + size <= ProxyLimits.mirrorBytesMax else { return false }
-    count += 1
-    bytes += size
-    return true
-  }
-
-  mutating func end(_ size: Int) {
-    count -= 1
-    bytes -= size
   }
 }

@@ -73,6 +73,8 @@ final class UpstreamPool {
   var all: [ObjectIdentifier: HTTP1Upstream] = [:]
   /// The generation of the state in which some pool's limits changed last.
   var limitsSince: UInt64 = 0
+  /// The open tunnels for TLS that an application on another node terminates. Nothing else retains them.
+  private var carriers: [ObjectIdentifier: TLSCarrier] = [:]
 
   /// An idle connection, if one is left that its peer has not closed.
   func take(_ key: UpstreamKey, now: Instant, mustBeFresh: Bool) -> HTTP1Upstream? {
@@ -127,6 +129,10 @@ final class UpstreamPool {
     shelf.connections.remove(at: index)
     count -= 1
   }
+
+  func add(_ carrier: TLSCarrier) { carriers[ObjectIdentifier(carrier)] = carrier }
+  func remove(_ carrier: TLSCarrier) { carriers[ObjectIdentifier(carrier)] = nil }
+  func closeCarriers() { for carrier in Array(carriers.values) { carrier.close() } }
 
   func hasConnections(_ key: UpstreamKey) -> Bool { open[key.counted] != nil }
   func opened(_ key: UpstreamKey) { open[key.counted, default: 0] += 1 }

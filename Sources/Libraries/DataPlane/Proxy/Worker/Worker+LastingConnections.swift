@@ -6,8 +6,9 @@ extension Worker {
   /// Ends connections to floating addresses that have moved to another host, as would happen without the mesh.
   func endConnections(toMoved addresses: [String]) {
     let moved = Set(addresses.compactMap { IPAddress($0) })
-    for connection in Array(clientConnections) where connection.caller.callsWorkload {
-      if connection.caller.localAddress.ip.map({ moved.contains($0.unmapped) }) == true { connection.close() }
+    connections.close { caller in
+      guard caller.callsWorkload, let address = caller.localAddress.ip else { return false }
+      return moved.contains(address.unmapped)
     }
   }
 
@@ -17,7 +18,7 @@ extension Worker {
     func isLasting(_ admission: InboundAdmission?, since began: Instant, after limit: Duration) -> Bool {
       admission != nil && loop.now - began >= limit && admission?.localWorkload(in: state) == local
     }
-    return clientConnections.reduce(0) { count, connection in
+    return connections.all.reduce(0) { count, connection in
       if let forwarding = connection as? TCPForwarding {
         return count
           + (isLasting(forwarding.inboundAdmission, since: forwarding.began, after: ProxyLimits.lastingConnection) ? 1 : 0)
@@ -33,7 +34,7 @@ extension Worker {
 
   /// The number of connections of detached workloads, as far as they can be identified.
   var leftoverConnections: Int {
-    clientConnections.count(where: { connection in
+    connections.all.count(where: { connection in
       if state.endings.spares(connection.caller.port.listener), connection.caller.port.isDraining { return true }
       return (connection as? TCPForwarding)?.inboundAdmission.map { $0.localWorkload(in: state) == nil } ?? false
     })

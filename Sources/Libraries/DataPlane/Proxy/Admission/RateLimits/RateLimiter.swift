@@ -31,7 +31,7 @@ final class RateLimitWait: TimerHandler {
     let key = ObjectIdentifier(budget)
     let isFirst = worker.rateLimiter.waiting[key] == nil
     worker.rateLimiter.waiting[key, default: []].append(self)
-    guard isFirst, let own = worker.peer(worker.index) else { return }
+    guard isFirst, let own = worker.group.member(worker.group.ownIndex) else { return }
     budget.wake(own)
     // The quota response may have arrived before the worker was registered as waiting.
     if !budget.allowance.isWaitingForLoan {

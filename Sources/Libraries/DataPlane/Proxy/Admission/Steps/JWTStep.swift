@@ -10,7 +10,7 @@ enum JWTStep {
     guard let policies = pipeline.policies else { return .passed }
     let worker = request.worker
     do throws(Admission.Refusal) {
-      pipeline.findings.claims = try worker.tokens.authenticate(&request.head, by: policies, at: worker.loop.now)
+      pipeline.findings.claims = try worker.admission.authenticate(&request.head, by: policies, at: worker.loop.now)
       return .passed
     } catch {
       return .refused(error)
@@ -21,9 +21,11 @@ enum JWTStep {
 /// One worker's cache of verified tokens.
 struct TokenVerifier {
   /// Called when a JWKS lacks a token's key.
-  var onMissingKey: @Sendable (TokenRule.KeySource) -> Void = { _ in }
+  private let onMissingKey: @Sendable (TokenRule.KeySource) -> Void
   private var verified = VerifiedTokens()
   private var lastMisses: [TokenRule.KeySource: Instant] = [:]
+
+  init(onMissingKey: @escaping @Sendable (TokenRule.KeySource) -> Void) { self.onMissingKey = onMissingKey }
 
   mutating func authenticate(
     _ head: inout RequestHead, by policies: InboundPolicies, at now: Instant

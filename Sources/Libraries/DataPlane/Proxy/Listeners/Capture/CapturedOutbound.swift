@@ -22,7 +22,8 @@ struct CapturedOutbound {
     // Loopback is never redirected: the application has called this port as its `http_proxy`.
     if address.isLoopback { return worker.serveHTTP(ByteStream(socket), from: caller) }
 
-    if let end = worker.deferredAccepts.take(.init(workload: workload, source: peer.ip, destination: original), from: peer.port)
+    if let end = worker.shared.deferredAccepts.take(
+      .init(workload: workload, source: peer.ip, destination: original), from: peer.port)
     {
       let descriptor = socket.release()
       return end.loop.post { end.value.join(Socket(adopting: descriptor)) }
@@ -50,7 +51,8 @@ struct CapturedOutbound {
 
   /// Calls the server before the client's `connect` returns, unless the client's first bytes decide where the connection goes.
   func hold(_ syn: SYNQueue.SYN, on port: ListeningPort) {
-    guard case .captured(let workload) = port.listener.kind, !worker.overload.isNearlyFull, worker.overload.level < .overloaded
+    guard case .captured(let workload) = port.listener.kind, !worker.shared.overload.isNearlyFull,
+      worker.shared.overload.level < .overloaded
     else { return syn.decide(.accept) }
     let caller = DownstreamConnectionInfo(syn.source, connectedTo: syn.destination, isTLS: false, on: port)
     identify(caller) { found in
@@ -87,7 +89,7 @@ struct CapturedOutbound {
   }
 
   private func names(of caller: DownstreamConnectionInfo) -> NameTable? {
-    worker.nameTables.table(ofLocalWorkload: caller.port.localWorkload, in: worker.state)
+    worker.dns.table(ofLocalWorkload: caller.port.localWorkload, in: worker.state)
   }
 
   /// Finds the service that the caller's destination stands for. It may have to ask the node of the host that has the address.
@@ -96,9 +98,10 @@ struct CapturedOutbound {
   private func identify(_ caller: DownstreamConnectionInfo, then: @escaping (CapturedDestination?) -> Void) {
     guard let ip = caller.localAddress.ip?.unmapped, let port = caller.localAddress.port else { return then(nil) }
     let found = identify(ip, port, owner: .nobody, for: caller)
-    guard found?.declared == nil, let owners = worker.portOwners,
+    guard found?.declared == nil,
       let node = worker.state.workloadAddresses.value.nodeToAsk(about: ip.description, port: port)
     else { return then(found) }
+    let owners = worker.shared.portOwners
     let place = SocketAddress.ip(ip, port: port)
     let isOwn = worker.state.snapshot.localWorkloads.first.map { worker.state.snapshot.workloads[$0.workload].node } == node
     if let owner = isOwn ? worker.state.otherPorts.owner(at: place) : owners.known(at: place, of: node, now: worker.loop.now) {
@@ -136,7 +139,7 @@ struct CapturedOutbound {
   }
 
   /// Whether the client has sent data. On a busy node, it arrives before the connection is accepted.
-  private func hasSentBytes(_ descriptor: Int32) -> Bool { cl_peek(descriptor, worker.relayScratch.baseAddress, 1) > 0 }
+  private func hasSentBytes(_ descriptor: Int32) -> Bool { cl_peek(descriptor, worker.buffers.relayScratch.baseAddress, 1) > 0 }
 
   /// Takes back a connection that was expected to speak HTTP, and whose first bytes are no request line, or not yet one.
   func detectProtocol(of stream: consuming ByteStream, from caller: DownstreamConnectionInfo, received: [UInt8]) {

@@ -33,7 +33,7 @@ final class DeferredAccept: TCPEnd, TCPEndObserver, TimerHandler {
   func accept() {
     guard phase == .held else { return }
     phase = .expected
-    worker.deferredAccepts.expect(key, from: syn.source.port, for: self, on: worker.loop)
+    worker.shared.deferredAccepts.expect(key, from: syn.source.port, for: self, on: worker.loop)
     timer = worker.loop.schedule(after: ProxyLimits.heldClientArrival, self)
     syn.decide(.accept)
   }
@@ -76,7 +76,7 @@ final class DeferredAccept: TCPEnd, TCPEndObserver, TimerHandler {
 
   func close(abortively: Bool) {
     if phase == .held { syn.decide(refusal) }
-    if phase == .expected { worker.deferredAccepts.forget(key, for: self) }
+    if phase == .expected { worker.shared.deferredAccepts.forget(key, for: self) }
     stopExpecting()
     phase = .closed
     observer = nil

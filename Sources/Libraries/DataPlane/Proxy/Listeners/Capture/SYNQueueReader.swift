@@ -10,7 +10,7 @@ final class SYNQueueReader: EventHandler, TimerHandler {
 
   /// Nil unless this worker is the one that reads the port's queue. IPv4's listener stands for both families.
   init?(of port: ListeningPort, on worker: Worker) {
-    guard port.isCapturedOutbound, let number = port.address.port, Int(number) % worker.workerCount == worker.index,
+    guard port.isCapturedOutbound, let number = port.address.port, Int(number) % worker.group.count == worker.group.ownIndex,
       port.isInContainer ? number == PrivateNetwork.Port.calls[0] : port.address.ip == .loopback
     else { return nil }
     self.port = port

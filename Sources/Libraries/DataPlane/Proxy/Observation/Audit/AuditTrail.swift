@@ -59,7 +59,7 @@ final class AuditTrail {
     worker.askForTurnEnd()
   }
 
-  private func share(of rate: Int) -> Int { max(1, rate / worker.workerCount) }
+  private func share(of rate: Int) -> Int { max(1, rate / worker.group.count) }
 
   private func tellLater() {
     guard !isBehind else { return }

@@ -42,7 +42,7 @@ final class DecisionTrace {
 
   /// For an opaque connection, call this once it is known to carry no HTTP requests, which are authorized individually.
   func record(on worker: Worker) {
-    if let dryRun { worker.dryRuns.count(dryRun, by: policies, ofRequest: isRequest, at: place) }
+    worker.policyCounts.count(dryRunOf: self)
     if let auditLine { worker.audit.write(auditLine) }
   }
 }

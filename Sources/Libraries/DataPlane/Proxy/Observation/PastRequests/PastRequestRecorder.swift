@@ -47,7 +47,7 @@ struct PastRequestRecorder {
     if worker.kept.isTapped { tellTaps(took, isFailed: isFailed) }
     guard exchange.head.headers.contains(.requestID) else { return }
     let place = exchange.routing.cluster ?? -1 - (exchange.peers.inbound?.localWorkload ?? 0)
-    let workers = worker.workerCount
+    let workers = worker.group.count
     // Ignore the duration of an upgraded connection, which does not indicate slowness.
     let time = exchange.info.status == 101 ? 0 : took
     guard
@@ -70,7 +70,7 @@ struct PastRequestRecorder {
     guard exchange.peers.inbound == nil || caller.peer?.isForeign != false else { return }
     let bytes = exchange.head.headers.bytes
     let names = (source: sourceName, service: serviceName, workload: workloadName)
-    worker.kept.pass(at: now, workers: worker.workerCount) { filter in
+    worker.kept.pass(at: now, workers: worker.group.count) { filter in
       filter.admits(
         method: bytes.span.extracting(exchange.head.methodName),
         path: bytes.span.extracting(exchange.original.target ?? exchange.head.path),
@@ -252,7 +252,7 @@ struct ConnectionTap {
     )
     let method = Array("TCP".utf8)
     let path = [UInt8]()
-    forwarding.worker.kept.pass(at: forwarding.now, workers: forwarding.worker.workerCount) { filter in
+    forwarding.worker.kept.pass(at: forwarding.now, workers: forwarding.worker.group.count) { filter in
       filter.admits(method: method.span, path: path.span, status: 0, isFailed: isFailed)
         && filter.admits(caller: names.source, service: service, workload: names.workload)
     } _: {
@@ -310,7 +310,7 @@ final class MirrorTap {
     told.duration = (worker.loop.now.nanoseconds &- began.nanoseconds) / 1000
     let method = Array(told.method.utf8)
     let path = Array(told.path.utf8)
-    worker.kept.pass(at: worker.loop.now, workers: worker.workerCount) { filter in
+    worker.kept.pass(at: worker.loop.now, workers: worker.group.count) { filter in
       filter.admits(method: method.span, path: path.span, status: told.status, isFailed: told.hasFailed)
         && filter.admits(caller: told.source, service: told.service, workload: "")
     } _: {

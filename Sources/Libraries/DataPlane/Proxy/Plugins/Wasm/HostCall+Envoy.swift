@@ -71,7 +71,7 @@ extension HostCall {
       machine?.queue.run { machine?.resolved(id, addresses, life: life) }
     }
     let bound = LoopBound(resolved, on: worker.loop)
-    worker.resolver.ask(name) { answer, life in bound.loop.post { bound.value(answer.addresses, life) } }
+    worker.shared.resolver.ask(name) { answer, life in bound.loop.post { bound.value(answer.addresses, life) } }
   }
 }
 

@@ -36,20 +36,20 @@ struct PeerWatch {
     let new = hosts.lazy.compactMap { worker.state.unreachedPeers[$0] }.first ?? .reached
     guard new != reach else { return false }
     if reach == .reached { silentSince = worker.loop.now }
-    let isNewProcess = hosts.contains { worker.peerTable?.hasRestarted($0, since: silentSince) == true }
+    let isNewProcess = hosts.contains { worker.shared.peerTable.hasRestarted($0, since: silentSince) }
     connection.follow(new, isNewProcess: isNewProcess, at: worker.loop.now)
     return true
   }
 
   @inline(__always) mutating func hear(on worker: Worker) {
     connection.hear()
-    if exchange(&isDoubting, with: false), let host = hosts.first { worker.peerTable?.feed(.traffic, for: host) }
+    if exchange(&isDoubting, with: false), let host = hosts.first { worker.shared.peerTable.feed(.traffic, for: host) }
   }
 
   mutating func doubt(roundTrip: Duration, on worker: Worker) {
     guard let meshPort, let host = hosts.first else { return }
     isDoubting = true
-    worker.peerTable?.doubt(host, at: meshPort, roundTrip: roundTrip)
+    worker.shared.peerTable.doubt(host, at: meshPort, roundTrip: roundTrip)
   }
 
   mutating func check(

@@ -75,7 +75,7 @@ final class ServiceCall: ClusterCallObserver {
   }
 
   fileprivate func begin(_ request: Request, to cluster: ClusterIndex, from source: ClusterCall.Source) {
-    guard worker.serviceCalls.inFlight < ProxyLimits.serviceCallsMax, request.depth?.isExceeded != true else { return fail() }
+    guard worker.ownCalls.admitsServiceCall, request.depth?.isExceeded != true else { return fail() }
     var head = request.head
     request.depth?.write(to: &head)
     let terms = ClusterCall.Terms(
@@ -84,7 +84,7 @@ final class ServiceCall: ClusterCallObserver {
       head, body: request.body, requestMessages: request.isGRPC ? 1 : 0, to: cluster, from: source, terms, worker,
       for: self)
     guard let call else { return fail() }
-    worker.serviceCalls.inFlight += 1
+    worker.ownCalls.beginServiceCall()
     call.begin()
   }
 
@@ -101,7 +101,7 @@ final class ServiceCall: ClusterCallObserver {
     guard let ended = call else { return }
     call = nil
     ended.cancel()
-    worker.serviceCalls.inFlight -= 1
+    worker.ownCalls.endServiceCall()
   }
 
   private func finish(_ answer: Answer?) {
@@ -126,11 +126,8 @@ final class ServiceCall: ClusterCallObserver {
 }
 
 /// Makes one worker's calls to services of the mesh.
-final class ServiceCalls {
-  private unowned let worker: Worker
-  fileprivate var inFlight = 0
-
-  init(of worker: Worker) { self.worker = worker }
+struct ServiceCalls {
+  let worker: Worker
 
   /// Calls a service of the mesh. The response comes in a later event loop iteration, and is nil on a timeout.
   ///
