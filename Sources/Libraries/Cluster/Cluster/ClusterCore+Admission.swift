@@ -16,12 +16,6 @@ struct JoiningNodes {
   var laterMembers: [NodeName: UInt64] = [:]
   /// The nodes that have proved knowledge of the join secret.
   var introduced: Set<NodeName> = []
-  /// The Raft log's public key for authenticating control nodes, as last passed to the transport.
-  var controlKey: [UInt8] = []
-  /// A worker node's saved copy of `controlKey`, used after a restart until it has the Raft log again.
-  var storedControlKey: [UInt8] = []
-  /// The fingerprint of the join secret whose control key is known to be in the log.
-  var announcedSecret: [UInt8] = []
 
   mutating func forget(_ node: NodeName) {
     joins[node] = nil
@@ -68,7 +62,7 @@ extension ClusterCore {
       }
       // Publish first, so that the handler of the new node's first frame sees its peer class.
       publish(.members)
-      publishPending()
+      publisher.publishPending()
       links.release(node, authority: join.certificate)
     }
   }
@@ -83,7 +77,7 @@ extension ClusterCore {
       newcomers.laterMembers[node] = nil
       if !known.contains(node) { part(from: node, reason: "\(node) was removed from the cluster") }
     }
-    guard leader != nil, known.contains(local.name), desiredState != .gone else { return }
+    guard leader != nil, known.contains(local.name), membershipStatus.desiredState != .gone else { return }
     let admittedAt: Instant = newcomers.admittedAt ?? loop.now
     newcomers.admittedAt = admittedAt
     // Keep the join token until peers have applied this node's admission, since they accept it only by the token until then.
@@ -122,35 +116,10 @@ extension ClusterCore {
     }
   }
 
-  /// Gives the links the keys that prove this node's membership to a peer with a different trust bundle.
-  func proveMembership() {
-    guard let authorityKey else { return }
-    let rights = raft.state.rights
-    let seal = secrets.seal
-    let key = rights.admissions.controlKey
-    newcomers.controlKey = key
-    let usesStored = key.isEmpty && !newcomers.storedControlKey.isEmpty
-    guard !rights.isWorker(local.name), !usesStored else {
-      let known = try? PublicKey(der: usesStored ? newcomers.storedControlKey : key)
-      return links.prove(MemberKeys(authority: authorityKey, shared: [], controlKey: known))
-    }
-    links.prove(MemberKeys(authority: authorityKey, shared: seal.memberKeys, control: key.isEmpty ? [] : seal.controlKeys))
-  }
-
   /// On the leader, updates the control key after a join secret rotation, so that worker nodes also stop accepting holders of the
   /// old secret as control nodes.
   private func announceControlKey() {
-    let known = raft.state.rights.admissions.controlKey
-    let seal = secrets.seal
-    // A leader may not have received the current join secret yet.
-    guard raft.isLeader, !known.isEmpty, newcomers.announcedSecret != seal.check,
-      seal.check == raft.state.identity?.secret.check,
-      let key = seal.controlKeys.first?.publicKey.der
-    else { return }
-    guard key != known else {
-      newcomers.announcedSecret = seal.check
-      return
-    }
+    guard raft.isLeader, let key = keys.controlKeyToAnnounce(in: raft.state) else { return }
     proposeQuietly(.changeRights(.expectWorkers(controlKey: key, listed: [])))
   }
 }

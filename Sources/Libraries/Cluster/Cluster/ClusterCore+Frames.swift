@@ -13,7 +13,7 @@ extension ClusterCore {
     if !peerClass.speaksForTheLog, let act = FrameRights.reservedAct(of: frame) {
       return denied(peerClass.denial(of: act, to: node))
     }
-    if frame.id == 0 { nodesWithoutHealthPoll.insert(node) } else { nodesWithoutHealthPoll.remove(node) }
+    peerVersions.note(frame, from: node)
     guard passesVersionGate(frame, from: peer) else { return }
     let generation = frame.id == 0 ? raft.state.generation : Generation(frame.id - 1)
     switch frame.kind {
@@ -41,20 +41,12 @@ extension ClusterCore {
   private func passesVersionGate(_ frame: Frame, from peer: LinkPeer) -> Bool {
     // Only an admitted control node serves the log, and may query a peer's version.
     guard frame.id == 0, raft.state.trust.nodes.contains(local.name), speaksForCluster(local.name) else { return true }
-    let step = versionGate.receive(frame, on: peer.link)
-    if step == .holdAndAsk, let askVersion {
-      let bound = LoopBound(self, on: loop)
-      Task { [loop] in
-        let version = await askVersion(peer.node)
-        loop.post { bound.value.learn(version, of: peer) }
-      }
-    }
-    return step == .pass
+    return peerVersions.passes(frame, from: peer) { [self] version in learn(version, of: peer) }
   }
 
   private func learn(_ version: PeerVersion, of peer: LinkPeer) {
     guard !isStopped else { return }
     if version == .tooOld { links.refuseProcess(of: peer, VersionGate.denial(of: peer.node)) }
-    for frame in versionGate.learn(version, on: peer.link) { received(frame, from: peer) }
+    for frame in peerVersions.learn(version, on: peer.link) { received(frame, from: peer) }
   }
 }

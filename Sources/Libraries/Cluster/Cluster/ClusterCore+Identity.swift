@@ -18,10 +18,9 @@ extension ClusterCore {
     proposeQuietly(.identify(ClusterIdentity(id: id, secret: SecretFingerprint(check: check))))
   }
 
-  /// Drops a node of another cluster, whose gossip may use the same join secret. Ignores a peer that merely claims the name of a
-  /// linked node.
+  /// Drops a node of another cluster, whose gossip may use the same join secret.
   func partFromForeign(_ node: NodeName) {
-    guard !linkedNodes.contains(node), foreignNodes.insert(node).inserted else { return }
+    guard peerLinks.noteForeign(node) else { return }
     if let member = membership.member(node), node != local.name {
       if member.state.isLive { membership.feed(.peerLeaving(node, incarnation: member.incarnation)) }
       membership.forget(node)
@@ -34,16 +33,14 @@ extension ClusterCore {
   func identityChanged() {
     guard let identity = raft.state.identity else { return }
     links.belong(to: identity.id)
-    if secrets.follow(identity.secret) { secretChanged() }
+    if keys.secrets.follow(identity.secret) { secretChanged() }
   }
 
   /// Announces which join secret this node has, and tells local components to read the Secrets again.
   func secretChanged() {
     publish([.objects, .trust])
-    proveMembership()
-    guard nodeEntry.secretCheck != secrets.check else { return }
-    nodeEntry.secretCheck = secrets.check
-    try? registry.publish(node: nodeEntry)
+    keys.prove(in: raft.state)
+    ownEntries.report(secretCheck: keys.secrets.check)
   }
 }
 

@@ -9,7 +9,7 @@ extension ClusterCore {
   @discardableResult
   func chooseNeighbours(among live: [NodeName]) -> Bool {
     // A node behind NAT keeps all its links open, because peers cannot dial it on demand.
-    let keepsAll = !nodeEntry.unreachableFrom.isEmpty
+    let keepsAll = !ownEntries.node.unreachableFrom.isEmpty
     let chosen: Neighbourhood? =
       keepsAll ? nil : Neighbourhood(of: local.name, live: live, known: peers.names, voters: raftStatus.configuration.voters)
     let isNew: Bool = chosen != peers.neighbourhood

@@ -11,8 +11,8 @@ extension ClusterCore {
   func keepHouse() {
     guard !isStopped else { return }
     loop.schedule(after: .seconds(1)) { [weak self] in self?.keepHouse() }
-    quietLooks += 1
-    guard raft.isLeader || !newcomers.joins.isEmpty || quietLooks % (ClusterLimits.quietLooksMax + 1) == 1 else { return }
+    let isDue: Bool = publisher.countQuietLook()
+    guard raft.isLeader || !newcomers.joins.isEmpty || isDue else { return }
     partFromTheShutOut()
     forgetTheRemoved()
     stayIfStarted()
@@ -20,7 +20,7 @@ extension ClusterCore {
     if raft.isLeader { candidatesChanged() }
     identifyCluster()
     lookAfterAdmissions()
-    if !peerUpdates.isWaiting { updatePeers() }
+    if !peers.isUpdateWaiting { updatePeers() }
     reportProgress()
   }
 
@@ -31,8 +31,7 @@ extension ClusterCore {
 
   /// Saves peer addresses soon: after the next crash, a new node may be the only member still at a known address.
   func updatePeersSoon() {
-    peers.isStale = true
-    peerUpdates.run(gap: batchGap * 2 + batchDelay, after: ClusterLimits.addressBookDelay + batchGap) { [weak self] in
+    peers.updateSoon(gap: batchGap * 2 + batchDelay, after: ClusterLimits.addressBookDelay + batchGap) { [weak self] in
       if let self, !isStopped { updatePeers() }
     }
   }
@@ -44,8 +43,7 @@ extension ClusterCore {
     classesChanged()
     identityChanged()
     settleJoins()
-    if newcomers.controlKey != raft.state.rights.admissions.controlKey { newcomers.announcedSecret = [] }
-    if raft.state.rights.demandsSignatures { proveMembership() }
+    keys.follow(raft.state)
     partFromTheRemoved()
     partFromTheShutOut()
     forgetTheRemoved()
@@ -54,7 +52,7 @@ extension ClusterCore {
   func classesChanged() {
     let classes = raft.state.nodeClasses
     membership.take(classes)
-    pairKeys?.update(raft.state.trust.anchors)
+    keys.updatePairKeys(in: raft.state)
     registry.classify(classes)
   }
 
@@ -71,30 +69,19 @@ extension ClusterCore {
 
   /// Applies a desired state. A draining or leaving node publishes its workloads as leaving, and releases its roles.
   private func takeDesiredState(_ new: DesiredNodeState) {
-    guard new != desiredState else { return }
-    desiredState = new
+    guard membershipStatus.take(new) else { return }
     takeRolesOrNot()
-    for key in workloads.keys.sorted() {
-      if let workload = workloads[key] { try? registry.publish(workload: shown(workload)) }
-    }
-  }
-
-  /// Returns the workload's registry entry as it should be published to other nodes.
-  func shown(_ workload: WorkloadRegistryEntry) -> WorkloadRegistryEntry {
-    guard desiredState != .active else { return workload }
-    var entry = workload
-    entry.health = .leaving
-    return entry
+    ownEntries.republishWorkloads(in: membershipStatus.desiredState)
   }
 
   /// Makes this node active again if it was restarted after leaving permanently.
   private func stayIfStarted() {
-    guard raft.state.desiredState(of: local.name) == .leaving, !isDeparting, leader != nil else { return }
+    guard raft.state.desiredState(of: local.name) == .leaving, !membershipStatus.isDeparting, leader != nil else { return }
     proposeQuietly(.setDesiredState(local.name, .active))
   }
 
   func noteClock(of node: NodeName, lead: Int64) {
-    clockLeads[node] = lead == 0 ? nil : lead
+    peerLinks.noteClock(of: node, lead: lead)
     candidatesChanged()
     publish(.members)
   }
@@ -102,17 +89,15 @@ extension ClusterCore {
   /// Closes links to nodes that were removed from the log, which may have opened before this node learnt of the removal. A
   /// returning node must authenticate again.
   func partFromTheRemoved() {
-    let before = exchange(&trustedPeers, with: raft.state.trust)
+    let (newlyKnown, replaced) = peerLinks.follow(raft.state.trust)
     // Recheck the links to newly known nodes, because two nodes without a log accept each other under any CA.
-    if case let unchecked = linkedNodes.filter({ trustedPeers.nodes.contains($0) && !before.nodes.contains($0) }),
-      !unchecked.isEmpty
-    {
+    if !newlyKnown.isEmpty {
       loop.schedule(after: .zero) { [weak self] in
-        self?.publishPending()
-        self?.links.judgeAgain(unchecked)
+        self?.publisher.publishPending()
+        self?.links.judgeAgain(newlyKnown)
       }
     }
-    for node in trustedPeers.nodesReplaced(since: before) where node != local.name {
+    for node in replaced where node != local.name {
       // After being offline, this node may learn only now that the name passed to the peer it is already linked to.
       guard newcomers.laterMembers[node] == nil else { continue }
       part(from: node, reason: "\(node) was removed from the cluster")
@@ -129,7 +114,7 @@ extension ClusterCore {
   private func partFromTheShutOut() {
     guard raft.state.desiredStates.values.contains(.gone) else { return }
     let known = raft.state.trust.nodes
-    for node in linkedNodes.sorted() where raft.state.desiredState(of: node) == .gone && !known.contains(node) {
+    for node in peerLinks.linked.sorted() where raft.state.desiredState(of: node) == .gone && !known.contains(node) {
       part(from: node, reason: "\(node) was shut out of the cluster")
     }
   }

@@ -8,37 +8,28 @@ import Primitives
 /// could not learn them otherwise.
 extension ClusterCore {
   func report(revisionServed: UInt64) {
-    guard nodeEntry.revisionServed != revisionServed else { return }
-    nodeEntry.revisionServed = revisionServed
+    guard ownEntries.node.revisionServed != revisionServed else { return }
+    ownEntries.note(revisionServed: revisionServed)
     reportSoon()
   }
 
-  /// Debounces the report, because changes come in bursts.
   func reportSoon() {
-    guard !exchange(&isReporting, with: true) else { return }
-    loop.schedule(after: ClusterLimits.reportDelay) { [weak self] in
-      guard let self, !isStopped else { return }
-      isReporting = false
-      reportProgress()
+    progress.reportSoon { [weak self] in
+      if let self, !isStopped { reportProgress() }
     }
   }
 
   func reportProgress() {
     guard let written = registry.registry.progress(of: local.name, reported: nil) else { return }
     let own = NodeProgress(
-      revisionServed: nodeEntry.revisionServed, trustBundleVersion: nodeEntry.trustBundleVersion, row: written.row)
+      revisionServed: ownEntries.node.revisionServed, trustBundleVersion: ownEntries.node.trustBundleVersion, row: written.row)
     let before: NodeProgress? = progress.table[local.name]
     progress.advance(to: own)
     progress.tell(liveVoters)
     if before != own { progressChanged() }
-    guard own != written, needsProgressInEntry, !exchange(&isEntryDue, with: true) else { return }
-    // Spread the updates over time, because every node verifies every other node's registry entry.
-    let spread: Duration = ClusterLimits.entrySpreadPerMember * membership.liveCount
-    let delay = ClusterLimits.entryDelay + max(ClusterLimits.entryDelay, spread) * Double.random(in: 0...1)
-    loop.schedule(after: delay) { [weak self] in
-      guard let self, !isStopped else { return }
-      isEntryDue = false
-      if needsProgressInEntry { try? registry.publish(node: nodeEntry) }
+    guard own != written, needsProgressInEntry else { return }
+    progress.updateEntryLater(liveMembers: membership.liveCount) { [weak self] in
+      if let self, !isStopped, needsProgressInEntry { try? ownEntries.publishNode() }
     }
   }
 

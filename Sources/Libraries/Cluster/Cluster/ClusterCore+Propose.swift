@@ -29,7 +29,7 @@ extension ClusterCore {
       }
       try await Task.sleep(for: ClusterLimits.leaderPoll)
     }
-    publishPending()
+    publisher.publishPending()
   }
 
   private static func isAboutLeadership(_ error: MeshError) -> Bool {
@@ -42,7 +42,7 @@ extension ClusterCore {
   /// Returns the reason why nothing can be committed, once the quorum has been lost for long enough.
   private func lostQuorum(since started: ContinuousClock.Instant, deadline: ContinuousClock.Instant) -> MeshError? {
     let now = ContinuousClock.now
-    let view = publication.view
+    let view = publisher.latest
     let isLost = !view.quorum.isReachable
     guard now >= deadline || (view.isWaitFutile && started.duration(to: now) > ClusterLimits.quorumTimeout) else { return nil }
     guard isLost else {
@@ -80,7 +80,7 @@ extension ClusterCore {
     let proposal = PlacedProposal(place: place ?? .zero)
     let left = max(.zero, ContinuousClock.now.duration(to: deadline))
     let timer = loop.schedule(after: left) { [weak self] in
-      let view: ClusterView? = self?.publication.view
+      let view: ClusterView? = self?.publisher.latest
       let cause: String? = view?.quorum.isReachable == false ? view?.noQuorum(adding: "").message : nil
       let text = "a majority of the voters did not answer in time; the change may or may not come into force"
       proposal.settle(.failure(MeshError(.timeout, cause.map { "\(text); \($0)" } ?? text)))

@@ -7,16 +7,17 @@ import Transport
 
 /// Wires the drivers of membership, registry, consensus and roles to each other and to the links. Confined to the control
 /// loop.
-final class ClusterCore: TurnHandler {
+final class ClusterCore {
   let local: ClusterLocal
   let loop: EventLoop
   let links: LinkNetwork
   private let storage: NodeStorage
   let clock: WallClock
   let denied: DeniedAction.Report
-  let publication: ClusterPublication
-  let verifier: EntryVerifier
-  let signing: EntrySigning
+  private(set) var forward: ClusterRuntime.Forward?
+  private(set) var isStopped = false
+
+  // Drivers
   let raft: RaftDriver
   let roles: RoleDriver
   let observer: ObserverDriver
@@ -27,48 +28,17 @@ final class ClusterCore: TurnHandler {
   let progress: ProgressDriver
   let healthPoll: HealthPollDriver
 
-  private(set) var forward: ClusterRuntime.Forward?
-  private(set) var askVersion: ClusterRuntime.AskVersion?
-  var versionGate = VersionGate()
-  let secrets: ClusterSecrets
-  var nodeEntry: NodeRegistryEntry
-  private(set) var registryVersion: UInt64 = 0
-  lazy var awaitsHardening = local.beginsHardened
-  var pending: ClusterChange = []
-  var isPublishing = false
-  private(set) lazy var batches = Throttle(on: loop)
-  private lazy var announcements = Throttle(on: loop)
-  private(set) lazy var candidateUpdates = Throttle(on: loop)
-  private(set) lazy var peerUpdates = Throttle(on: loop)
-  var isReporting = false
-  var isEntryDue: Bool = false
-  /// The number of housekeeping rounds (`keepHouse`) since the last change.
-  var quietLooks: Int = 0
-  /// The Raft term in which this node is leader, as last reported to role assignment. Nil while it is not the leader.
-  private var ledTerm: Term?
-  /// The live members without a registry entry here, and since when they have lacked one.
-  var entryMissingSince: [NodeName: Instant] = [:]
-  private(set) var isLeaving = false
-  /// Whether this process was asked to leave permanently, so its `leaving` state is not left over from an earlier run.
-  var isDeparting = false
-  /// The local workloads' original entries, before the desired node state is applied to them.
-  private(set) var workloads: [RegistryKey: WorkloadRegistryEntry] = [:]
-  var desiredState = DesiredNodeState.active
-  /// Each node's CAs as of the last time the log was checked.
-  var trustedPeers = TrustAnchors()
-  /// How many seconds each peer's wall clock was ahead when it connected. Only skew beyond the tolerance is recorded.
-  var clockLeads: [NodeName: Int64] = [:]
-  var linkedNodes: Set<NodeName> = []
-  /// Nodes that belong to a different cluster with the same name.
-  var foreignNodes: Set<NodeName> = []
+  // This node
+  let publisher: ViewPublisher
+  let ownEntries: OwnEntries
+  let keys: MembershipKeys
+  let leaderDuties: LeaderDuties
   var membershipStatus: MembershipStatus
-  var refusals = Refusals()
-  /// Nodes of version 0.3, whose frames lack the cluster generation. Remove this when support for 0.3 ends.
-  var nodesWithoutHealthPoll: Set<NodeName> = []
+
+  // Other nodes
+  var peerLinks = PeerLinks()
+  let peerVersions: PeerVersions
   var newcomers = JoiningNodes()
-  var authorityKey: PrivateKey?
-  var pairKeys: PairKeys?
-  private(set) var isStopped = false
 
   init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
@@ -81,17 +51,16 @@ final class ClusterCore: TurnHandler {
     self.storage = storage
     self.clock = clock
     self.denied = denied
-    self.secrets = secrets
-    self.publication = publication
     var seeds = SeededGenerator(seed: seed)
     let outputs = DriverOutputs()
-    verifier = EntryVerifier(trust: trust) { clock.seconds }
+    publisher = ViewPublisher(loop: loop, publication: publication, beginsHardened: local.beginsHardened) {
+      outputs.core?.makeView()
+    }
+    keys = MembershipKeys(of: local, secrets: secrets, links: links)
+    leaderDuties = LeaderDuties(on: loop)
+    peerVersions = PeerVersions(on: loop)
+    let verifier = EntryVerifier(trust: trust) { clock.seconds }
     let signing = EntrySigning(identity.key)
-    self.signing = signing
-    nodeEntry = NodeRegistryEntry(
-      certificates: identity.chain.map(\.der), meshPort: local.meshPort, trustBundleVersion: trust.version)
-    nodeEntry.commandVersion = ControlState.commandVersion
-    nodeEntry.programVersion = local.programVersion
     raft = try RaftDriver(
       loop: loop, local: local.name, cluster: ClusterTag(clusterName: local.cluster.string), configuration: local.configuration,
       storage: storage, seed: seeds.next(), outputs: outputs.raftOutputs)
@@ -113,7 +82,7 @@ final class ClusterCore: TurnHandler {
       seal: GossipSeal(joinSecret: secrets.joinSecret?.bytes, cluster: local.cluster, life: local.incarnation),
       seed: seeds.next(),
       outputs: outputs.membershipOutputs)
-    peers = PeerDriver(local: local, links: links, membership: membership, storage: storage)
+    peers = PeerDriver(loop: loop, local: local, links: links, membership: membership, storage: storage)
     progress = ProgressDriver(loop: loop, local: local.name) { outputs.core?.send(.progress, .calls, $0.encoded(), to: $1) }
     let now = EventLoop.monotonicNow()
     var entries = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
@@ -123,16 +92,16 @@ final class ClusterCore: TurnHandler {
     registry = RegistryDriver(
       loop: loop, registry: entries,
       sign: { signing.key.sign($0) }, verifier: verifier, outputs: outputs.registryOutputs)
-    outputs.core = self
     if let identity = raft.state.identity {
       links.belong(to: identity.id)
       _ = secrets.follow(identity.secret)
     }
-    nodeEntry.secretCheck = secrets.check
+    ownEntries = OwnEntries(
+      of: local, identity: identity, trust: trust, secretCheck: secrets.check, registry: registry, signing: signing)
+    outputs.core = self
     membership.take(raft.state.gossipKeys.map { ($0.id, $0.bytes) }, areRemembered: true)
     membership.take(raft.state.nodeClasses)
-    desiredState = raft.state.desiredState(of: local.name)
-    publishNow(.all)
+    publisher.publishNow(.all)
   }
 
   private static func socketAddress(_ address: NodeAddress) throws -> SocketAddress {
@@ -141,17 +110,17 @@ final class ClusterCore: TurnHandler {
   }
 
   func start(forward: @escaping ClusterRuntime.Forward, askVersion: @escaping ClusterRuntime.AskVersion) throws {
-    self.askVersion = askVersion
+    peerVersions.start(asking: askVersion)
     self.forward = forward
     let bound = LoopBound(self, on: loop)
     links.onFrame([.raft, .membership, .registry, .lease, .catchUp, .progress, .rollCall]) { peer, frame in
       bound.value.received(frame, from: peer)
     }
-    links.onLinkClosed { peer, _ in bound.value.versionGate.forget(peer.link) }
+    links.onLinkClosed { peer, _ in bound.value.peerVersions.forget(peer.link) }
     links.allow { bound.value.membership.gracePeriod * 2 }
     partFromTheRemoved()
     try membership.start()
-    try registry.publish(node: nodeEntry)
+    try ownEntries.publishNode()
     registry.start()
     raft.start()
     observer.start()
@@ -189,23 +158,20 @@ final class ClusterCore: TurnHandler {
     }
     switch event {
     case .up(let node, _, let trust, let address):
-      linkedNodes.insert(node)
-      endRefusals(of: node, linkedFrom: address)
+      noteLink(to: node, at: address)
       if speaksForCluster(node) {
         if membershipStatus.exclusion != nil { publish(.members) }
         membershipStatus.accepted(by: node)
       }
       if case .laterMember(let version) = trust { newcomers.laterMembers[node] = version }
-      foreignNodes.remove(node)
       membership.receive(event)
       observer.greet(node)
       progress.linkUp(node)
       reportSoon()
-      quietLooks = 0
+      publisher.noteActivity()
     case .down(let node, _, _):
-      linkedNodes.remove(node)
+      peerLinks.closed(to: node)
       newcomers.forget(node)
-      clockLeads[node] = nil
       membership.receive(event)
       raft.feed(.peerUnreachable(node))
     case .leaving: membership.receive(event)
@@ -264,7 +230,7 @@ final class ClusterCore: TurnHandler {
 
   nonisolated(nonsending) func leave() async {
     updatePeers()
-    isLeaving = true
+    membershipStatus.beginLeaving()
     takeRolesOrNot()
     candidatesChanged()
     publish(.members)
@@ -276,27 +242,19 @@ final class ClusterCore: TurnHandler {
   // MARK: Registry
 
   func registryChanged(_ changes: [RegistryChange]) {
-    registryVersion &+= 1
+    publisher.registryChanged()
     entriesChanged(changes)
     auditUngranted(changes)
     let areArrivals: Bool = changes.allSatisfy { UpdateBatching.mayWait(entryFrom: $0.old, to: $0.new, at: local.name) }
     if areArrivals, !changes.isEmpty { publish(.registry, gap: batchGap) } else { publish(.registry) }
   }
 
-  func publish(workload: WorkloadRegistryEntry) throws {
-    try registry.publish(workload: shown(workload))
-    workloads[.workload(local.name, namespace: workload.namespace, name: workload.name)] = workload
-  }
+  func publish(workload: WorkloadRegistryEntry) throws { try ownEntries.publish(workload, in: membershipStatus.desiredState) }
 
-  func withdraw(namespace: DNSLabel, name: DNSLabel) throws {
-    workloads[.workload(local.name, namespace: namespace, name: name)] = nil
-    try registry.withdraw(namespace: namespace, name: name, deletedAtMilliseconds: clock.milliseconds())
-  }
-
-  func signedEntry(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? {
-    registry.registry.signedEntry(.workload(local.name, namespace: namespace, name: name)).map { signed in
-      RegistryMessage.rows([signed], continuations: []).encoded()
-    }
+  func trustChanged(_ trust: TrustBundle) {
+    registry.verifier.update(trust)
+    ownEntries.note(trustBundleVersion: trust.version)
+    reportSoon()
   }
 
   func verifiedWorkload(_ entry: [UInt8], of node: NodeName) -> WorkloadRegistryEntry? {
@@ -305,7 +263,7 @@ final class ClusterCore: TurnHandler {
       case .workload(let workload) = claimed.content,
       membership.member(node)?.state.isLive == true,
       case .node(let owner)? = registry.registry.entry(.node(node))?.content, claimed.version >= owner.floor,
-      verifier.verify(signed, node, owner.certificates)
+      registry.verifier.verify(signed, node, owner.certificates)
     else { return nil }
     // Trust the presented entry, which may not have arrived by gossip yet, unless a newer version is known.
     guard let known = registry.registry.entry(claimed.key), known.version > claimed.version else { return workload }
@@ -316,7 +274,7 @@ final class ClusterCore: TurnHandler {
   // MARK: Consensus and roles
 
   func applied(_ entry: AppliedEntry) {
-    let isJoin: Bool = raft.state.trust.nodes.count > trustedPeers.nodes.count
+    let isJoin: Bool = peerLinks.hasGrown(raft.state.trust)
     if !entry.touched.isDisjoint(with: [.nodes, .trust]) { nodesChanged() }
     if entry.touched.contains(.roles) { roles.rolesApplied(raft.state.roles) }
     if !entry.touched.isDisjoint(with: [.trust, .nodes]) { candidatesChangedSoon() }
@@ -324,7 +282,7 @@ final class ClusterCore: TurnHandler {
       // Batch joins and new services: they come in bursts, and each announcement makes every node pull, save and compile.
       let touchesOnlyAddresses: Bool = entry.outcome != nil && entry.touched.isSubset(of: .addresses)
       let mayWait: Bool = isJoin || touchesOnlyAddresses
-      announcements.run(gap: mayWait && batchGap > .zero ? batchGap + batchDelay : .zero) { [observer] in observer.announce() }
+      leaderDuties.announce(by: observer, gap: mayWait && batchGap > .zero ? batchGap + batchDelay : .zero)
     }
     if !entry.touched.isEmpty { publish(ClusterChange(entry.touched)) }
     // Raft's internal entries may change the voters, and code that waits for that reads the published view.
@@ -341,9 +299,8 @@ final class ClusterCore: TurnHandler {
   func leadershipChanged() {
     if raft.status.leader != nil { observer.forgetLeader() }
     let term = raft.isLeader ? raft.status.term : nil
-    if term != ledTerm {
-      let led = ledTerm
-      ledTerm = term
+    if term != leaderDuties.term {
+      let led = leaderDuties.change(to: term)
       // Another node may have led between this node's two terms, so discard the lease state.
       if led != nil { roles.feed(RoleAssignmentInput.steppedDown) }
       candidatesChanged()
@@ -356,7 +313,7 @@ final class ClusterCore: TurnHandler {
 
   /// A node that is leaving or cannot persist the log releases its roles and accepts no new ones.
   func takeRolesOrNot() {
-    roles.feed(desiredState == .active && !isLeaving && raft.takesPart ? RoleLeaseInput.staying : .leaving)
+    roles.feed(membershipStatus.isStaying && raft.takesPart ? RoleLeaseInput.staying : .leaving)
   }
 
   /// The current leader, as known from Raft or from following the log as an observer.
@@ -383,7 +340,7 @@ final class ClusterCore: TurnHandler {
 
   /// Proposes a leader's decision, or drops it if leadership is lost: the new leader may know of later lease renewals.
   func proposeAsLeader(_ command: ControlCommand) {
-    guard raft.isLeader, raft.status.term == ledTerm else { return }
+    guard raft.isLeader, raft.status.term == leaderDuties.term else { return }
     raft.propose(command) { _ in }
   }
 
@@ -395,10 +352,4 @@ final class ClusterCore: TurnHandler {
       Task { _ = try? await forward(command, leader, .now + .seconds(5)) }
     }
   }
-}
-
-/// The key that signs registry entries, which a renewal may replace.
-final class EntrySigning {
-  var key: PrivateKey
-  init(_ key: PrivateKey) { self.key = key }
 }

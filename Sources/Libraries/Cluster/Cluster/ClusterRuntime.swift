@@ -53,14 +53,11 @@ public actor ClusterRuntime {
   ///
   /// - Parameter contacts: the nodes that a join token names, which may be newer than those of the cluster file.
   public func prepare(authorityKey: PrivateKey, contacts: [Seed], controlKey: [UInt8] = []) {
-    core.newcomers.storedControlKey = controlKey
-    core.authorityKey = authorityKey
-    let pairKeys = PairKeys(cluster: local.cluster, authority: authorityKey)
-    core.pairKeys = pairKeys
+    let pairKeys = core.keys.load(authorityKey: authorityKey, controlKey: controlKey)
     core.membership.prove(by: pairKeys.cipher(for:))
     core.classesChanged()
     core.peers.contacts = contacts
-    core.proveMembership()
+    core.keys.prove(in: core.raft.state)
     if let withdrawal = local.withdrawal { core.withdraw(withdrawal) }
   }
 
@@ -179,7 +176,7 @@ public actor ClusterRuntime {
     core.membership.digests.nodes(differingForOver: time).filter { core.membership.member($0)?.state == .alive }
   }
   /// Live members that answer no ping by UDP.
-  public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP.filter(core.linkedNodes.contains) }
+  public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP.filter(core.peerLinks.linked.contains) }
 
   public func publish(workload: WorkloadRegistryEntry) throws { try core.publish(workload: workload) }
 
@@ -189,34 +186,36 @@ public actor ClusterRuntime {
     try core.registry.publish(opaque: entries)
   }
 
-  public func withdraw(namespace: DNSLabel, name: DNSLabel) throws { try core.withdraw(namespace: namespace, name: name) }
+  public func withdraw(namespace: DNSLabel, name: DNSLabel) throws {
+    try core.ownEntries.withdraw(namespace: namespace, name: name, atMilliseconds: clock.milliseconds())
+  }
 
   /// Invalidates the previous process's registry entries that this process has not republished.
   public func dropPreviousEntries() { core.registry.compact() }
 
   /// A local workload's signed registry entry in wire format, which proves that this node hosts it.
   public func signedEntry(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? {
-    core.signedEntry(namespace: namespace, name: name)
+    core.ownEntries.signedEntry(namespace: namespace, name: name)
   }
 
   /// Reports this node's served configuration revision and trust bundle version to the cluster.
   public func report(revisionServed: UInt64) { core.report(revisionServed: revisionServed) }
 
   /// Uses a renewed certificate for links and registry entries from now on.
-  public func renewed(_ identity: NodeIdentity) throws { try core.renewed(identity) }
+  public func renewed(_ identity: NodeIdentity) throws { try core.ownEntries.renewed(identity) }
 
   public func trustChanged(_ trust: TrustBundle) { core.trustChanged(trust) }
 
   /// Announces which operator CA this node trusts, and which one has issued its certificates.
-  public func report(authorities: AuthorityUse) { core.report(authorities: authorities) }
+  public func report(authorities: AuthorityUse) { core.ownEntries.report(authorities: authorities) }
 
   /// Tells the others which members cannot connect to this node.
-  public func report(unreachableFrom nodes: [NodeName]) { core.report(unreachableFrom: nodes) }
+  public func report(unreachableFrom nodes: [NodeName]) { core.ownEntries.report(unreachableFrom: nodes) }
 
   public func received(_ event: LinkEvent) { core.received(event) }
 
   /// Unless this is set, a running node undoes the desired state `leaving`, which it takes for a leftover of its last run.
-  public func setDeparting(_ isDeparting: Bool) { core.isDeparting = isDeparting }
+  public func setDeparting(_ isDeparting: Bool) { core.membershipStatus.isDeparting = isDeparting }
 
   /// Releases this node's roles and announces its departure. Returns once the peers are notified, or on timeout.
   public func leave() async { await core.leave() }

@@ -13,7 +13,7 @@ final class DriverOutputs {
     RaftDriver.Outputs(
       send: { [self] message, node, isBulk in core?.send(.raft, isBulk ? .bulk : .urgent, message, to: node) },
       applied: { [self] entry in core?.applied(entry) },
-      settling: { [self] in core?.publishPending() },
+      settling: { [self] in core?.publisher.publishPending() },
       restored: { [self] in core?.restored() },
       leadershipChanged: { [self] in core?.leadershipChanged() },
       faultChanged: { [self] _ in core?.faultChanged() },

@@ -37,7 +37,7 @@ public enum FencingReason: Sendable {
     + "stop the other, delete the file '\(copyMark)' if its data directory has one, and restart it"
 }
 
-/// Tracks whether the cluster accepts this process under its node name, based on refusals from control nodes.
+/// Tracks whether this process means to stay in the cluster, and whether the control nodes accept it under its node name.
 struct MembershipStatus {
   /// This node's recorded address at start, if it now runs elsewhere. A clone has moved, whereas the original has not.
   let formerHost: String?
@@ -45,10 +45,24 @@ struct MembershipStatus {
   /// The latest reason a peer gave for refusing this node, as long as no control node is connected to it.
   private(set) var exclusion: String?
   private var nameRefusedBy: Set<NodeName> = []
+  /// The state that the Raft log wants this node to be in.
+  private(set) var desiredState: DesiredNodeState
+  /// Whether this process has begun to leave, for a restart or for good.
+  private(set) var isLeaving: Bool = false
+  /// Whether this process was asked to leave permanently, so its `leaving` state is not left over from an earlier run.
+  var isDeparting: Bool = false
 
   init(of local: ClusterLocal, in state: ControlState) {
     formerHost = state.nodes[local.name].flatMap { local.hosts.all.contains($0.address) ? nil : $0.address } ?? local.absentHost
+    desiredState = state.desiredState(of: local.name)
   }
+
+  var isStaying: Bool { desiredState == .active && !isLeaving }
+
+  /// Returns whether the desired state has changed.
+  mutating func take(_ new: DesiredNodeState) -> Bool { exchange(&desiredState, with: new) != new }
+
+  mutating func beginLeaving() { isLeaving = true }
 
   mutating func accepted(by node: NodeName) {
     exclusion = nil

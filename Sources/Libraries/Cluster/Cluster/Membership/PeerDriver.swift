@@ -15,27 +15,37 @@ final class PeerDriver {
   /// The peers that this node stays connected to, or nil while it connects to all nodes.
   private(set) var neighbourhood: Neighbourhood?
   /// Members or the log's nodes have changed since the last `update`.
-  var isStale: Bool = true
+  private var isStale: Bool = true
   private var hadLeader: Bool = false
 
   private let local: ClusterLocal
   private let links: LinkNetwork
   private let membership: MembershipDriver
   private let storage: NodeStorage
+  private let updates: Throttle
   private var book: AddressBook
   /// The address book as last written to disk, or nil after a failed write.
   private var stored: AddressBook?
   private var addresses: [NodeName: SocketAddress] = [:]
   private var isDiallingDue: Bool = false
 
-  init(local: ClusterLocal, links: LinkNetwork, membership: MembershipDriver, storage: NodeStorage) {
+  init(loop: EventLoop, local: ClusterLocal, links: LinkNetwork, membership: MembershipDriver, storage: NodeStorage) {
     self.local = local
     self.links = links
     self.membership = membership
     self.storage = storage
+    updates = Throttle(on: loop)
     // An unreadable address book is harmless, because the log has addresses too.
     book = (try? storage.value(StoredFact.addressBook).map(AddressBook.init(decoding:))) ?? AddressBook()
     stored = book
+  }
+
+  var isUpdateWaiting: Bool { updates.isWaiting }
+
+  /// Notes that the members or the log's nodes have changed, and calls `update` once for a burst of such changes.
+  func updateSoon(gap: Duration, after delay: Duration, _ update: @escaping () -> Void) {
+    isStale = true
+    updates.run(gap: gap, after: delay, update)
   }
 
   /// Updates the address book, and returns whether the set of nodes to dial has changed. `keep` then dials them.

@@ -13,6 +13,8 @@ final class ProgressDriver {
   private(set) var table: [NodeName: NodeProgress] = [:]
   /// The voters that have this node's present progress.
   private var told: Set<NodeName> = []
+  private var isReportDue: Bool = false
+  private var isEntryDue: Bool = false
   private var nextNumber: UInt64 = 0
   private var questions: [UInt64: (voter: NodeName, answered: (Bool) -> Void)] = [:]
 
@@ -20,6 +22,26 @@ final class ProgressDriver {
     self.loop = loop
     self.local = local
     self.send = send
+  }
+
+  /// Debounces the report, because changes come in bursts.
+  func reportSoon(_ report: @escaping () -> Void) {
+    guard !exchange(&isReportDue, with: true) else { return }
+    loop.schedule(after: ClusterLimits.reportDelay) { [weak self] in
+      self?.isReportDue = false
+      report()
+    }
+  }
+
+  /// Spreads the updates of the nodes' registry entries over time, because every node verifies every other node's entry.
+  func updateEntryLater(liveMembers: Int, _ update: @escaping () -> Void) {
+    guard !exchange(&isEntryDue, with: true) else { return }
+    let spread: Duration = ClusterLimits.entrySpreadPerMember * liveMembers
+    let delay = ClusterLimits.entryDelay + max(ClusterLimits.entryDelay, spread) * Double.random(in: 0...1)
+    loop.schedule(after: delay) { [weak self] in
+      self?.isEntryDue = false
+      update()
+    }
   }
 
   func advance(to progress: NodeProgress) {

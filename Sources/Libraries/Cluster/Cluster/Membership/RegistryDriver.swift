@@ -16,7 +16,7 @@ final class RegistryDriver: TimerHandler, TurnHandler {
   private let loop: EventLoop
   private let outputs: Outputs
   private let sign: Registry.Sign
-  private let verifier: EntryVerifier
+  let verifier: EntryVerifier
   private var timer: TimerToken?
   private var dueAt: Instant = .distantFuture
   private var isDueInThisTurn: Bool = false
