@@ -46,7 +46,10 @@ struct OutputBuffer {
   }
 
   /// Frees the buffer if it has grown beyond the size of a head. Nothing may be pending.
-  mutating func rest() { if bytes.capacity > ProxyLimits.idleOutputBytes { bytes = [] } }
+  mutating func rest() {
+    assert(isEmpty, "a buffer rests only when all its bytes are sent")
+    if bytes.capacity > ProxyLimits.idleOutputBytes { bytes = [] }
+  }
 
   /// Takes out the pending bytes: the caller writes them from now on.
   mutating func takeAll() -> [UInt8] {

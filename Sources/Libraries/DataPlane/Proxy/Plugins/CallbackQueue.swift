@@ -32,6 +32,7 @@ final class CallbackQueue: TurnHandler {
 
   /// Runs a stream event ahead of the queued jobs, so that they cannot starve streams. The queue must not be busy.
   func begin(_ kind: StreamFilter.Event, of filter: StreamFilter) {
+    assert(!isBusy, "a VM runs one callback at a time")
     event = (kind, filter)
     begin(nil)
   }

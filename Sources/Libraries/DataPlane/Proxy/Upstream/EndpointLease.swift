@@ -125,6 +125,7 @@ struct EndpointLease {
 
   /// Goes on with an attempt that was set aside. The lease must have been released.
   mutating func resume(_ aside: EndpointLease) {
+    assert(share == nil && !isActive, "a lease is released before it resumes another attempt")
     let tried = tried
     self = aside
     self.tried = tried

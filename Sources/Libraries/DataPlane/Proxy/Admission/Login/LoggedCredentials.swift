@@ -7,6 +7,7 @@ import Traffic
 enum LoggedCredentials {
   /// Masks credentials in the URLs of a request, which must have ended. Returns the new range of the pre-rewrite URL.
   static func mask(in exchange: Exchange) -> Range<Int>? {
+    assert(exchange.phase.isIdle, "a request that may still be sent keeps its credentials")
     var original = exchange.original.target
     let known: [SecretParameter] = exchange.snapshot.settings.secretParameters
     let isCallback: Bool = exchange.pipeline?.gateway.login?.isCallback ?? false
