@@ -41,6 +41,6 @@ import Testing
 
   @Test func `nothing waits on a calm node, and nothing for long`() {
     #expect(UpdateBatching.delay(gracePeriod: .zero) == .zero)
-    #expect(UpdateBatching.delay(gracePeriod: .seconds(60)) == ClusterLimits.newsDelayMax)
+    #expect(UpdateBatching.delay(gracePeriod: .seconds(60)) == ClusterLimits.batchDelayMax)
   }
 }
