@@ -15,7 +15,7 @@ extension ClusterCore {
     let issuers = IssuerRule.issuers(anchors: raft.state.trust.anchors, bundleVersions: bundleVersions(of: members))
     let absent = raft.status.absentMembers(
       at: EventLoop.monotonicNow(), gracePeriod: membership.gracePeriod + healthPoll.diskGracePeriod)
-    let skewed = ClockSkew.skewed(leads: peerLinks.clockLeads, among: members.filter(\.state.isLive).map(\.name))
+    let skewed = ClockSkew.skewed(leads: linkLedger.clockLeads, among: members.filter(\.state.isLive).map(\.name))
     roles.feed(
       .members(
         membership.members.map { member in

@@ -14,7 +14,7 @@ extension ClusterCore {
       fault: raft.fault ?? raft.disk.watch.fault(at: now))
     var situation = HealthPoll.Situation(
       raft: raftStatus, state: raft.state, recent: raft.recent, report: report, live: livePeers)
-    situation.refusals = peerLinks.lastingRefusals(at: now)
+    situation.refusals = linkLedger.lastingRefusals(at: now)
     situation.report.waiting = raft.disk.watch.waiting(at: now)
     situation.older = peerVersions.nodesWithoutHealthPoll
     situation.gracePeriod = membership.gracePeriod
@@ -56,8 +56,8 @@ extension ClusterCore {
     if let reason = membershipStatus.reasonApart { return reason }
     guard !raft.isLeader else { return nil }
     // Clock skew makes both sides refuse. A node that has no links and conflicts with several peers has the wrong clock.
-    let ofClocks = healthPoll.health.roll.refusals.filter { $0.kind == .unproved && peerLinks.clockLeads[$0.node] != nil }
-    return membershipStatus.exclusion ?? (ofClocks.count > 1 && peerLinks.linked.isEmpty ? ofClocks.first?.reason : nil)
+    let ofClocks = healthPoll.health.roll.refusals.filter { $0.kind == .unproved && linkLedger.clockLeads[$0.node] != nil }
+    return membershipStatus.exclusion ?? (ofClocks.count > 1 && linkLedger.linked.isEmpty ? ofClocks.first?.reason : nil)
   }
 
   func refused(by node: NodeName, _ code: LinkRejection, _ text: String) {
@@ -65,7 +65,7 @@ extension ClusterCore {
     let isReadmitted = code == .formerVoter && QuorumRecovery.isReadmitted(local.name, in: raft.state)
     guard speaksForCluster(node) else { return }
     let before = membershipStatus.exclusion
-    let isAlone = !peerLinks.linked.contains(where: speaksForCluster) && !raft.isLeader
+    let isAlone = !linkLedger.linked.contains(where: speaksForCluster) && !raft.isLeader
     if let reason = membershipStatus.refused(by: node, isReadmitted ? .declined : code, text, isAlone: isAlone) {
       withdraw(reason)
     }
@@ -76,12 +76,12 @@ extension ClusterCore {
     guard let host = address.ip.map({ "\($0)" }), let kind = Refusal.Kind(code, byPeer: byPeer) else { return }
     let expected = peers.seeds.first { $0.hosts.all.contains(host) }?.name
     let node = code == .identityMismatch || claimed == local.name ? expected : claimed
-    guard let node, kind == .copy || !peerLinks.linked.contains(node) else { return }
+    guard let node, kind == .copy || !linkLedger.linked.contains(node) else { return }
     // Any peer can claim a name. Only these rejection codes occur after the peer has authenticated.
     guard node == expected || kind == .copy || [.declined, .formerVoter].contains(code) else { return }
     let refusal = Refusal(of: node, at: host, node == claimed ? kind : .unproved, reason: LinkRefusal.reason(in: text))
     let wasBarred = isBarred(node, at: host)
-    peerLinks.note(refusal, at: EventLoop.monotonicNow())
+    linkLedger.note(refusal, at: EventLoop.monotonicNow())
     if !wasBarred, isBarred(node, at: host) { membership.forgetDatagrams(of: node) }
   }
 
@@ -89,11 +89,11 @@ extension ClusterCore {
     let host = address.ip.map { "\($0)" } ?? ""
     // A dual-stack host that has rebooted may have been refused at its other address.
     let known = membership.member(node)?.hosts.all ?? []
-    peerLinks.opened(to: node, at: known.contains(host) ? known : [host])
+    linkLedger.opened(to: node, at: known.contains(host) ? known : [host])
   }
 
   /// Whether connections from this node and host are refused, in which case gossip must reject it too.
-  func isBarred(_ node: NodeName, at host: String) -> Bool { peerLinks.bars(node, at: host, now: loop.now) }
+  func isBarred(_ node: NodeName, at host: String) -> Bool { linkLedger.bars(node, at: host, now: loop.now) }
 }
 
 extension Refusal.Kind {

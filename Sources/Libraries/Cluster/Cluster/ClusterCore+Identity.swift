@@ -20,7 +20,7 @@ extension ClusterCore {
 
   /// Drops a node of another cluster, whose gossip may use the same join secret.
   func partFromForeign(_ node: NodeName) {
-    guard peerLinks.noteForeign(node) else { return }
+    guard linkLedger.noteForeign(node) else { return }
     if let member = membership.member(node), node != local.name {
       if member.state.isLive { membership.feed(.peerLeaving(node, incarnation: member.incarnation)) }
       membership.forget(node)

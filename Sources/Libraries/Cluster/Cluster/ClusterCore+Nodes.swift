@@ -81,7 +81,7 @@ extension ClusterCore {
   }
 
   func noteClock(of node: NodeName, lead: Int64) {
-    peerLinks.noteClock(of: node, lead: lead)
+    linkLedger.noteClock(of: node, lead: lead)
     candidatesChanged()
     publish(.members)
   }
@@ -89,7 +89,7 @@ extension ClusterCore {
   /// Closes links to nodes that were removed from the log, which may have opened before this node learnt of the removal. A
   /// returning node must authenticate again.
   func partFromTheRemoved() {
-    let (newlyKnown, replaced) = peerLinks.follow(raft.state.trust)
+    let (newlyKnown, replaced) = linkLedger.follow(raft.state.trust)
     // Recheck the links to newly known nodes, because two nodes without a log accept each other under any CA.
     if !newlyKnown.isEmpty {
       loop.schedule(after: .zero) { [weak self] in
@@ -114,7 +114,7 @@ extension ClusterCore {
   private func partFromTheShutOut() {
     guard raft.state.desiredStates.values.contains(.gone) else { return }
     let known = raft.state.trust.nodes
-    for node in peerLinks.linked.sorted() where raft.state.desiredState(of: node) == .gone && !known.contains(node) {
+    for node in linkLedger.linked.sorted() where raft.state.desiredState(of: node) == .gone && !known.contains(node) {
       part(from: node, reason: "\(node) was shut out of the cluster")
     }
   }

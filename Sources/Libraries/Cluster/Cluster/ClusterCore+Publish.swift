@@ -17,8 +17,8 @@ extension ClusterCore {
       members: membership.members, raft: raftStatus, control: publisher.shown(raft.state),
       heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
       registryVersion: publisher.registryVersion, localHealthScore: membership.localHealthScore,
-      clockLeads: peerLinks.clockLeads.filter { membership.member($0.key)?.state.isLive == true },
-      foreignNodes: peerLinks.foreignNodes(among: local.seeds), failure: raft.fault ?? healthPoll.fault,
+      clockLeads: linkLedger.clockLeads.filter { membership.member($0.key)?.state.isLive == true },
+      foreignNodes: linkLedger.foreignNodes(among: local.seeds), failure: raft.fault ?? healthPoll.fault,
       dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: exclusion,
       withdrawal: membershipStatus.withdrawal, health: healthPoll.health)
   }

@@ -36,7 +36,7 @@ final class ClusterCore {
   var membershipStatus: MembershipStatus
 
   // Other nodes
-  var peerLinks = PeerLinks()
+  var linkLedger = LinkLedger()
   let peerVersions: PeerVersions
   var newcomers = JoiningNodes()
 
@@ -170,7 +170,7 @@ final class ClusterCore {
       reportSoon()
       publisher.noteActivity()
     case .down(let node, _, _):
-      peerLinks.closed(to: node)
+      linkLedger.closed(to: node)
       newcomers.forget(node)
       membership.receive(event)
       raft.feed(.peerUnreachable(node))
@@ -274,7 +274,7 @@ final class ClusterCore {
   // MARK: Consensus and roles
 
   func applied(_ entry: AppliedEntry) {
-    let isJoin: Bool = peerLinks.hasGrown(raft.state.trust)
+    let isJoin: Bool = linkLedger.hasGrown(raft.state.trust)
     if !entry.touched.isDisjoint(with: [.nodes, .trust]) { nodesChanged() }
     if entry.touched.contains(.roles) { roles.rolesApplied(raft.state.roles) }
     if !entry.touched.isDisjoint(with: [.trust, .nodes]) { candidatesChangedSoon() }

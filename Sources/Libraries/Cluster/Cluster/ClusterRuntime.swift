@@ -176,7 +176,7 @@ public actor ClusterRuntime {
     core.membership.digests.nodes(differingForOver: time).filter { core.membership.member($0)?.state == .alive }
   }
   /// Live members that answer no ping by UDP.
-  public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP.filter(core.peerLinks.linked.contains) }
+  public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP.filter(core.linkLedger.linked.contains) }
 
   public func publish(workload: WorkloadRegistryEntry) throws { try core.publish(workload: workload) }
 

@@ -4,7 +4,7 @@ import Primitives
 
 /// What this node has learnt about its peers from opening links: which are connected, which were refused, and how their clocks
 /// differ.
-struct PeerLinks {
+struct LinkLedger {
   private(set) var linked: Set<NodeName> = []
   /// How many seconds each peer's wall clock was ahead when it connected. Only skew beyond the tolerance is recorded.
   private(set) var clockLeads: [NodeName: Int64] = [:]
