@@ -1,5 +1,6 @@
 import Cluster
 import Networking
+import NodeSetup
 import Transport
 
 extension LocalNode {

@@ -10,6 +10,7 @@ import MeshActors
 import MeshCompiler
 import MeshObjects
 import Networking
+import NodeSetup
 import Primitives
 import Proxy
 import SnapshotModel

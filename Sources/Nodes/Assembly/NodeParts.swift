@@ -5,6 +5,7 @@ import FoundationEssentials
 import Glibc
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Transport
 

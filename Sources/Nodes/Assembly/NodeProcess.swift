@@ -6,6 +6,7 @@ import FoundationEssentials
 import Glibc
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Proxy
 
@@ -194,4 +195,10 @@ private final class SignalWatch: EventHandler {
   init(_ attention: Wakeup) { self.attention = attention }
 
   func ready(_ readiness: Readiness) { attention.signal() }
+}
+
+extension CutOffApplications {
+  fileprivate init(_ registrations: [WorkloadRegistration]) {
+    self.init(named: registrations.filter { !$0.isGateway }.map { "\($0.key)" })
+  }
 }

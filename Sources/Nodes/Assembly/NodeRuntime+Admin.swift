@@ -1,8 +1,10 @@
 import Admin
+import AdminProtocol
 import Cluster
 import Consensus
 import Membership
 import Networking
+import NodeSetup
 
 extension NodeRuntime: NodeControl {
   /// Computed on demand, since a stored value would create a retain cycle with the node.

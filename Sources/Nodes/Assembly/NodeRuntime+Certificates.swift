@@ -3,6 +3,7 @@ import Cluster
 import Consensus
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Problems
 import Proxy

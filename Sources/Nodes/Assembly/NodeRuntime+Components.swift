@@ -2,6 +2,7 @@ import Admin
 import Cluster
 import Controllers
 import MeshActors
+import NodeSetup
 import Primitives
 import Proxy
 import Synchronization

@@ -3,6 +3,7 @@ import Consensus
 import Controllers
 import MeshActors
 import MeshObjects
+import NodeSetup
 import Problems
 import Proxy
 import SnapshotModel

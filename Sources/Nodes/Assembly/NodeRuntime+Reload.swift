@@ -1,10 +1,12 @@
 import Admin
+import AdminProtocol
 import Cluster
 import Controllers
 import Glibc
 import HTTPServer
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Proxy
 

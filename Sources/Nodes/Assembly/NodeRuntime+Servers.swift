@@ -1,10 +1,12 @@
 import Admin
+import AdminProtocol
 import EnvoyAPI
 import Glibc
 import HTTPCodec
 import HTTPServer
 import MeshActors
 import Networking
+import NodeSetup
 
 // The sockets on which the node itself answers: admin, registration, Workload API, xDS, metrics, health and dashboard.
 extension NodeRuntime {

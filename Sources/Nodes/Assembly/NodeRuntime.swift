@@ -1,4 +1,5 @@
 import Admin
+import AdminProtocol
 import Cluster
 import Consensus
 import Controllers
@@ -7,6 +8,7 @@ import HTTPServer
 import Membership
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Proxy
 import SnapshotModel
@@ -285,7 +287,7 @@ actor NodeRuntime {
 
   /// Stops the node if its host's address changes, and returns whether it did.
   func stopWhenMoved(_ placement: NodePlacement) async -> Bool {
-    guard let addresses = await placement.nextAddresses(log), !isStopping else { return false }
+    guard let addresses = await placement.nextAddresses(warn: log.warning, inform: log.info), !isStopping else { return false }
     log.warning("the addresses of this host have changed; the node starts again at \(addresses.joined(separator: " and "))")
     askToLeave()
     return true

@@ -4,6 +4,7 @@ import Controllers
 import MeshActors
 import MeshObjects
 import Networking
+import NodeSetup
 import Primitives
 import Problems
 import Proxy

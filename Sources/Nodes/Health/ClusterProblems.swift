@@ -5,6 +5,7 @@ import Controllers
 import Inspection
 import Membership
 import MeshActors
+import NodeSetup
 import Primitives
 import Problems
 import Transport

@@ -1,5 +1,6 @@
 import Cluster
 import Controllers
+import NodeSetup
 import Problems
 import Telemetry
 

@@ -1,6 +1,7 @@
 import Cluster
 import Membership
 import Networking
+import NodeSetup
 import Primitives
 
 /// Prevents the host that bootstrapped a cluster from bootstrapping another after losing its data directory.

@@ -1,6 +1,7 @@
 import Cluster
 import Glibc
 import Networking
+import NodeSetup
 import Primitives
 
 /// The start-up of a node that systemd runs. Nobody watches a boot, so such a node waits for what is missing, and retries.

@@ -1,5 +1,6 @@
 import Cluster
 import Glibc
+import NodeSetup
 
 /// The directory beside the data directory, through which users with a grant and viewers reach the registration socket.
 struct SocketDirectory {

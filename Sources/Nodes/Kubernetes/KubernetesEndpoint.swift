@@ -1,4 +1,5 @@
 import Admin
+import AdminProtocol
 import Cluster
 import Glibc
 import HTTPCodec
@@ -6,6 +7,7 @@ import HTTPServer
 import KubernetesAPI
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Telemetry
 

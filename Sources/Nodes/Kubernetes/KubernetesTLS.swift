@@ -1,8 +1,9 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Consensus
 import HTTPServer
 import Networking
+import NodeSetup
 import Primitives
 
 /// The Kubernetes API's server certificate and client CAs, refreshed when a new connection finds them outdated. Used only on the

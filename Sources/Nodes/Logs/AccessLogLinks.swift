@@ -1,5 +1,6 @@
 import Glibc
 import Networking
+import NodeSetup
 
 /// Creates symbolic links from the data directory to the files in `access-logs`, for log shippers that still read the paths
 /// that earlier versions wrote to.

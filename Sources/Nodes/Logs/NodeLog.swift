@@ -1,15 +1,14 @@
 import CLinux
 import FoundationEssentials
 import Glibc
+import NodeSetup
 import Primitives
 import Synchronization
 import Telemetry
 
 /// The node's log: one line an event, for people. Callers write only changes of state, so that it does not flood.
 public final class NodeLog: Sendable {
-  public enum Level: String, Sendable {
-    case info, warning, error
-  }
+  public typealias Level = Journal.Level
 
   let output: LogOutput
   private let node: String

@@ -4,6 +4,7 @@ import HTTPCodec
 import HTTPServer
 import Membership
 import Networking
+import NodeSetup
 import Primitives
 import Proxy
 import Telemetry

@@ -1,6 +1,7 @@
 import Cluster
 import Controllers
 import MeshActors
+import NodeSetup
 import Primitives
 import Problems
 import Proxy

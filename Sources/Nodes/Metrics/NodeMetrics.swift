@@ -4,6 +4,7 @@ import Consensus
 import Controllers
 import Membership
 import MeshActors
+import NodeSetup
 import Primitives
 import Problems
 import Proxy

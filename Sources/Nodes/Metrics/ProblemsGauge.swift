@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Controllers
 import Primitives
 import Problems

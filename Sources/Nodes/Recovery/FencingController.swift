@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Controllers
+import NodeSetup
 import Primitives
 import Problems
 import Synchronization

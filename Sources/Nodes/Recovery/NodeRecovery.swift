@@ -1,8 +1,8 @@
-import Admin
 import Cluster
 import Consensus
 import Glibc
 import Networking
+import NodeSetup
 import Primitives
 import SnapshotModel
 import Transport

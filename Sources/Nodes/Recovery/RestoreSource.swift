@@ -3,13 +3,8 @@ import Consensus
 import MeshActors
 import MeshObjects
 import Networking
+import NodeSetup
 import Primitives
-
-/// The domains that a cluster's policies and host names use; nil if the backup shows the default or nothing.
-public struct RestoredDomains: Sendable {
-  var trustDomain: String?
-  var domain: String?
-}
 
 /// A backup and the secret that decrypts it. Both are read before anything is written, possibly as a different user.
 public struct RestoreSource: Sendable {

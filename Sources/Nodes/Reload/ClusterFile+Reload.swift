@@ -2,6 +2,7 @@ import Cluster
 import Glibc
 import Membership
 import Networking
+import NodeSetup
 import Primitives
 
 extension ClusterFile {

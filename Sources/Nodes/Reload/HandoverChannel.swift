@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import NodeSetup
 
 /// The socket between a node's process and its successor. Different versions speak over it: unknown messages are skipped.
 final class HandoverChannel: Sendable {

@@ -1,5 +1,6 @@
 import Glibc
 import Networking
+import NodeSetup
 
 /// The process that this one replaces at a reload.
 public struct Predecessor: Sendable {

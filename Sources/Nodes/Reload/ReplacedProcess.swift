@@ -6,6 +6,7 @@ import FoundationEssentials
 import Glibc
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Proxy
 import Telemetry

@@ -1,6 +1,7 @@
 import Controllers
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Problems
 import Telemetry

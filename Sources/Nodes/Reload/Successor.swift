@@ -2,6 +2,7 @@ import CLinux
 import FoundationEssentials
 import Glibc
 import Networking
+import NodeSetup
 
 /// The process that replaces this one at a reload.
 struct Successor: Sendable {

@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import Controllers
 import MeshActors
+import NodeSetup
 import Primitives
 import Problems
 

@@ -4,6 +4,7 @@ import Consensus
 import Controllers
 import MeshActors
 import MeshObjects
+import NodeSetup
 import Primitives
 import Problems
 import Telemetry

@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Controllers
+import NodeSetup
 
 /// Commits the cluster file's `"hardened": true` to Raft only once, so that it does not override `harden --undo`.
 struct InitialHardening {

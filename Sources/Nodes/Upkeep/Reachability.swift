@@ -1,4 +1,5 @@
 import Admin
+import AdminProtocol
 import Cluster
 import Controllers
 import Membership

@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Controllers
+import NodeSetup
 import Primitives
 import Problems
 
@@ -66,16 +67,6 @@ struct SettingsProposer: NodeComponent {
     guard !file.hasJoined, !overruled.isEmpty else { return nil }
     let words = ClusterSettings(Dictionary(uniqueKeysWithValues: overruled)).words
     return "the cluster goes by \(words), as set on another node; \(file.path) says otherwise: correct it"
-  }
-}
-
-extension ClusterFile {
-  var settings: ClusterSettings {
-    ClusterSettings([
-      .voters: UInt64(voters), .tenantIsolation: configuration.isolatesTenants ? 1 : 0,
-      .workloadSeconds: UInt64(certificates.workload.inSeconds), .nodeSeconds: UInt64(certificates.node.inSeconds),
-      .authoritySeconds: UInt64(certificates.authority.inSeconds), .forgetDeadNodesSeconds: forgetDeadNodesSeconds,
-    ])
   }
 }
 

@@ -4,10 +4,12 @@ import Glibc
 import Inspection
 import Membership
 import Networking
+import NodeSetup
 import Primitives
 import SnapshotModel
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import EnvoyAPI
 @testable import MeshActors
 

@@ -1,9 +1,8 @@
-import Admin
+import AdminProtocol
 import Dispatch
 import FoundationEssentials
 import HTTPCodec
 import MeshObjects
-import Nodes
 import Synchronization
 import TestSupport
 import Testing

@@ -4,6 +4,7 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import Nodes
 
 /// The admin server holds each client to the permission that a route declares.

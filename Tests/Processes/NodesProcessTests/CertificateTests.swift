@@ -1,6 +1,5 @@
-import Admin
+import AdminProtocol
 import Glibc
-import Nodes
 import TestSupport
 import Testing
 

@@ -1,4 +1,4 @@
-import Nodes
+import NodeSetup
 import TestSupport
 import Testing
 

@@ -2,11 +2,13 @@ import Cluster
 import Consensus
 import Glibc
 import MeshObjects
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import Networking
 @testable import Nodes
 
@@ -81,9 +83,9 @@ extension ProcessTests {
 
     @Test func `a port that is taken is replaced`() async throws {
       let cluster = try HostedCluster(nodes: 1)
-      let taken = try TakenPort(cluster.address("n1"), DashboardLimits.port)
+      let taken = try TakenPort(cluster.address("n1"), DashboardAccess.usualPort)
       let page = try Page(of: try await cluster.start("n1"))
-      #expect(page.port != DashboardLimits.port)
+      #expect(page.port != DashboardAccess.usualPort)
       #expect(try page.ask("GET", "config").status == 200)
       taken.release()
       await cluster.stop()

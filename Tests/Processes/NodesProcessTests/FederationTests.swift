@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import FoundationEssentials
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing

@@ -4,6 +4,8 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
+@testable import NodeSetup
 @testable import Nodes
 
 extension ProcessTests {

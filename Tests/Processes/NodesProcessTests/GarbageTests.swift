@@ -1,6 +1,6 @@
-import Admin
+import AdminProtocol
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing

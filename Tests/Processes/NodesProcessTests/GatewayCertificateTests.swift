@@ -2,11 +2,13 @@ import FoundationEssentials
 import Glibc
 import MeshActors
 import MeshObjects
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import Nodes
 
 extension ProcessTests {

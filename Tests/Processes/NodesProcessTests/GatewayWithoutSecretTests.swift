@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import Nodes
 
 extension ProcessTests {

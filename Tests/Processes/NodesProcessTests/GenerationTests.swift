@@ -1,5 +1,4 @@
-import Admin
-import Nodes
+import AdminProtocol
 import TestSupport
 import Testing
 

@@ -1,7 +1,7 @@
 import Glibc
 import Membership
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing

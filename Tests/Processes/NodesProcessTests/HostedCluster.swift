@@ -7,6 +7,7 @@ import Primitives
 import TestSupport
 import Testing
 
+@testable import NodeSetup
 @testable import Nodes
 
 /// Nodes inside the test's own process: where a test needs what a process cannot be given, or has to look between two steps.

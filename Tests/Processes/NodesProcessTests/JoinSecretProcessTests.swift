@@ -1,8 +1,7 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Consensus
 import Glibc
-import Nodes
 import Primitives
 import TestSupport
 import Testing

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import Nodes
+import NodeSetup
 import TestSupport
 import Testing
 

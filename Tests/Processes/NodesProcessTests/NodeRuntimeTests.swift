@@ -2,12 +2,14 @@ import Cluster
 import Glibc
 import Membership
 import MeshActors
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing
 import Transport
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import Nodes
 
 extension ProcessTests {

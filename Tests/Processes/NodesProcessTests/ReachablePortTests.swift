@@ -4,6 +4,7 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 
 extension ProcessTests {
   @Suite struct ReachablePorts {

@@ -5,6 +5,7 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 
 extension ProcessTests {
   /// Requests that have been, those that pass, and a report, as people ask for them.

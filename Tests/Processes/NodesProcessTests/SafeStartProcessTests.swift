@@ -1,10 +1,12 @@
 import Cluster
 import Dispatch
 import Glibc
+import NodeSetup
 import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import MeshActors
 @testable import Nodes
 

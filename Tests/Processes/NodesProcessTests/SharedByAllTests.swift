@@ -7,6 +7,8 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
+@testable import NodeSetup
 @testable import Nodes
 
 extension ProcessTests {

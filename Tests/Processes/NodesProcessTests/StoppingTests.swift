@@ -1,10 +1,12 @@
 import MeshActors
 import MeshObjects
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import Nodes
 
 extension ProcessTests {

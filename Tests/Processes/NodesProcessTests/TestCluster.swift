@@ -1,6 +1,7 @@
-import Admin
+import AdminProtocol
 import TestSupport
 
+@testable import NodeSetup
 @testable import Nodes
 
 /// A mesh of processes with Bookinfo's services, a gateway on every node, and the answers of nodes as values.

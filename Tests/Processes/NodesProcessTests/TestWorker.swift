@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Consensus
 import Distributed
@@ -9,6 +9,7 @@ import Primitives
 import TestSupport
 import Testing
 
+@testable import NodeSetup
 @testable import Nodes
 @testable import Transport
 

@@ -1,9 +1,10 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Consensus
 import Glibc
 import Membership
 import Networking
+import NodeSetup
 import Primitives
 import TestSupport
 import Testing

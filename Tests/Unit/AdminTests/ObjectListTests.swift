@@ -3,6 +3,7 @@ import Primitives
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 
 /// Lists of objects mean to `Codable` what they mean to those who write and read them by hand.
 @Suite struct ObjectListTests {

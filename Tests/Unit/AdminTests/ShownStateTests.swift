@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 
 @Suite struct ShownStateTests {
   @Test(arguments: [(nil, "stopped"), ("draining", "stopped"), ("leaving", "left"), ("gone", "left")] as [(String?, String)])

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Primitives
 import Testing
 

@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import NodeSetup
 @testable import Nodes
 
 @Suite struct AddressChoiceTests {

@@ -4,6 +4,7 @@ import MeshObjects
 import Primitives
 import Testing
 
+@testable import NodeSetup
 @testable import Nodes
 
 /// `cluster.json`: what is accepted, and what every refusal says.

@@ -1,4 +1,4 @@
-import Nodes
+import NodeSetup
 import Testing
 
 @Suite struct MeshVersionTests {

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import NodeSetup
 @testable import Nodes
 
 extension ClusterFileTests {

@@ -2,6 +2,7 @@ import Primitives
 import Proxy
 import Testing
 
+@testable import NodeSetup
 @testable import Nodes
 
 /// `limits` of `cluster.json`.

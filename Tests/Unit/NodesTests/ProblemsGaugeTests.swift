@@ -2,6 +2,7 @@ import Problems
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
 @testable import Nodes
 
 @Suite struct ProblemsGaugeTests {

@@ -3,6 +3,7 @@ import Proxy
 import TestSupport
 import Testing
 
+@testable import NodeSetup
 @testable import Nodes
 
 @Suite struct ReleasedDefaultsTests {

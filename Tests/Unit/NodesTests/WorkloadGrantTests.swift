@@ -6,6 +6,8 @@ import SnapshotModel
 import Testing
 
 @testable import Admin
+@testable import AdminProtocol
+@testable import NodeSetup
 @testable import Nodes
 
 /// A user with a grant registers the workloads of the grant, and nothing that harms others.

@@ -139,14 +139,13 @@ import Testing
   }
 
   @Test func `every route of the admin socket and every metric is described`() throws {
-    func names(_ pattern: Regex<(Substring, Substring)>, in folder: String) -> Set<Substring> {
-      let files = SourceTree.files.filter { $0.path.hasPrefix(folder) }
+    func names(_ pattern: Regex<(Substring, Substring)>, in place: String) -> Set<Substring> {
+      let files = SourceTree.files.filter { $0.path.hasPrefix("Sources/") && $0.path.contains(place) }
       return Set(files.flatMap { $0.lines }.flatMap { line in line.matches(of: pattern).map(\.output.1) })
     }
-    let routes = names(
-      #/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "Sources/Libraries/Management/Admin/API/AdminAPI.swift")
+    let routes = names(#/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "/AdminAPI")
     #expect(routes.count > 20)
-    let declared = names(#/static let (\w+)(?: =|:) Route</#, in: "Sources/Libraries/Management/Admin/API/AdminAPI.swift")
+    let declared = names(#/static let (\w+)(?: =|:) Route</#, in: "/AdminAPI")
     #expect(
       declared == names(#/AdminAPI\.(\w+)/#, in: "Sources/Libraries/Management/Admin/Server/AdminHandler+All.swift"),
       "a route has one handler")
@@ -170,7 +169,7 @@ import Testing
 
   /// Names of commands and options, as the command line defines them.
   private static let commandLine: (commands: Set<Substring>, options: Set<Substring>) = {
-    let files = SourceTree.files.filter { $0.path.hasPrefix("Sources/mesh-node/") }
+    let files = SourceTree.files.filter { $0.target == "Commands" }
     let text = files.map { $0.lines.joined(separator: "\n") }.joined(separator: "\n")
     return (
       // The list of commands is none of the list.

@@ -35,7 +35,7 @@ import Testing
   @Test func `keys of the cluster file are those that the program reads`() throws {
     let page = try Self.page("cluster-file.md")
     let read = #/object\.(?:optional)?(?:[lL]abel|[sS]trings?|StringMap|[bB]ool|[nN]umber|[oO]bject|[lL]ist)\("([A-Za-z]+)"/#
-    let keys = Self.captures(read, in: "Sources/Nodes/")
+    let keys = Self.captures(read, in: "Sources/Libraries/Operation/NodeSetup/")
     #expect(keys.count > 20)
     let rows = page.split(separator: "\n").filter { $0.hasPrefix("| `") }
     let named = Set(rows.compactMap { $0.firstMatch(of: #/^\| `([A-Za-z]+)`/#).map { String($0.output.1) } })

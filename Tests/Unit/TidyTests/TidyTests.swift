@@ -63,7 +63,10 @@ import Testing
       ]),
     Ban(
       token: " exit(", instead: "cl_end_process: the clean-up of libraries would free what other threads still use",
-      targets: ["mesh-node", "Nodes", "Admin", "Controllers", "MeshActors", "Proxy", "Cluster", "Networking", "BookinfoDemo"]),
+      targets: [
+        "mesh-node", "Commands", "NodeSetup", "AdminProtocol", "Nodes", "Admin", "Controllers", "MeshActors", "Proxy",
+        "Cluster", "Networking", "BookinfoDemo",
+      ]),
     Ban(token: "TODO", instead: "the work itself", holdsInComments: true),
     Ban(token: "FIXME", instead: "the work itself", holdsInComments: true),
     Ban(token: "UInt8(bitPattern: $0)", instead: "truncatingIfNeeded, since CChar is unsigned on arm64"),
@@ -152,9 +155,30 @@ import Testing
       ]
     ),
     (
+      "AdminProtocol",
+      [
+        "Primitives", "Problems", "Telemetry", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "Traffic",
+        "Inspection", "Networking", "Capture", "Cluster", "Trials", "FoundationEssentials",
+      ]
+    ),
+    (
+      "NodeSetup",
+      [
+        "Primitives", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "Networking", "Transport", "Cluster", "Sites",
+        "CLinux", "COpenSSL", "CSQLite", "AdminProtocol", "Glibc", "FoundationEssentials",
+      ]
+    ),
+    (
+      "Commands",
+      [
+        "Primitives", "Problems", "HTTPCodec", "SnapshotModel", "MeshObjects", "Networking", "Capture", "Cluster", "Sites",
+        "CLinux", "AdminProtocol", "NodeSetup", "BookinfoConfiguration", "Glibc", "Synchronization", "FoundationEssentials",
+      ]
+    ),
+    (
       "MeshActors",
       [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
         "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch", "Trials", "ACME",
         "Sites", "Border", "Problems",
@@ -173,14 +197,14 @@ import Testing
       "EnvoyAPI",
       [
         "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Inspection", "Networking", "HTTPServer",
-        "Cluster", "MeshActors", "Glibc",
+        "Cluster", "MeshActors", "Glibc", "AdminProtocol",
       ]
     ),
     ("Dashboard", ["CDashboard"]),
     (
       "KubernetesAPI",
       [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "Primitives", "Protobuf", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors", "Glibc",
       ]
     ),
@@ -190,7 +214,7 @@ import Testing
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials", "Trials", "Sites",
-        "Problems", "Controllers", "HTTPClient", "Dispatch",
+        "Problems", "Controllers", "HTTPClient", "Dispatch", "AdminProtocol", "NodeSetup",
       ]
     ),
     (
@@ -198,17 +222,15 @@ import Testing
       [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
-        "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials", "Inspection",
-        "Sites", "Problems", "Controllers", "Dispatch",
+        "CLinux", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials", "Inspection",
+        "Problems", "Controllers", "Dispatch", "AdminProtocol", "NodeSetup",
       ]
     ),
     (
       "mesh-node",
       [
-        "Primitives", "HTTPCodec", "MeshObjects", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
-        "SnapshotModel", "EnvoyAPI", "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials", "Sites",
-        "Dispatch",
-        "Problems",
+        "Primitives", "MeshObjects", "Networking", "Cluster", "AdminProtocol", "NodeSetup", "Commands", "MeshActors",
+        "EnvoyAPI", "Admin", "Nodes", "Glibc", "Dispatch",
       ]
     ),
     (
@@ -222,9 +244,9 @@ import Testing
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
-        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "Glibc", "Synchronization",
+        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Glibc", "Synchronization",
         "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites", "Controllers", "Problems",
-        "CNGHTTP2", "ActorCluster",
+        "CNGHTTP2", "ActorCluster", "AdminProtocol", "NodeSetup",
       ]
     ),
     ("Runner", ["FuzzTargets", "Glibc"]),
@@ -252,7 +274,7 @@ import Testing
   /// The folders of `Sources`, lowest first.
   static let layers = [
     "Libraries/Base", "Transport", "Libraries/Cluster", "Libraries/Configuration", "Libraries/DataPlane", "Libraries/Features",
-    "MeshActors", "Libraries/Management", "Nodes", "mesh-node", "BookinfoDemo",
+    "Libraries/Operation", "MeshActors", "Libraries/Management", "Nodes", "mesh-node", "BookinfoDemo",
   ]
 
   @Test func `no layer imports one above it`() throws {

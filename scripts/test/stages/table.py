@@ -28,7 +28,7 @@ PROGRAM = ".build/release/mesh-node"
 # The tools of lint and of the Swift tests come from the stage `packages` alone.
 INSTALL_NOTHING = ("env", "MESH_INSTALL_NOTHING=1")
 # Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
-CONFIGURATION_TARGETS = ["MeshObjects", "MeshCompiler", "SnapshotModel", "KubernetesAPI", "EnvoyAPI", "Tidy"]
+CONFIGURATION_TARGETS = ["MeshObjects", "MeshCompiler", "SnapshotModel", "KubernetesAPI", "EnvoyAPI", "Commands", "Tidy"]
 PROTOCOL_TARGETS = ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "JOSE", "ACME", "Traffic", "Membership", "Consensus",
                     "Inspection", "Trials", "Sites", "Border"]
 CONFIGURATION, PROTOCOLS = (rf"^({'|'.join(targets)})Tests\." for targets in (CONFIGURATION_TARGETS, PROTOCOL_TARGETS))

@@ -1,5 +1,3 @@
-import Sites
-
 /// A node's `border` in the cluster file.
 public struct BorderSettings: Sendable, Hashable {
   /// The address at which other sites reach this border; nil if it only dials.

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Primitives
 
 /// The bootstrap files and environment variables that point an xDS client at its node.

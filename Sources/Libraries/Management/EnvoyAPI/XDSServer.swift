@@ -1,3 +1,4 @@
+import AdminProtocol
 import Glibc
 import HTTPServer
 import MeshActors

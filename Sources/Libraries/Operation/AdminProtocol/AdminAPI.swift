@@ -1,4 +1,3 @@
-import EnvoyAPI
 import MeshObjects
 
 /// The routes of the admin socket (docs/reference/admin-socket.md). `AdminHandler.all` has the function that answers each.
@@ -113,7 +112,6 @@ public enum AdminAPI {
   /// Identifies the node's process. A workload with a private network passes its sockets only to that process.
   public static let process = Route<NoBody, NodeProcessInfo>("GET", "/v1/process", .register)
   public static let reload = Route<ReloadRequest, ReloadReply>("POST", "/v1/reload", .administer)
-  public static let followReload: Route<ReplacedReport, ReplacedUpdate> = Route("POST", "/v1/reload/follow", .administer)
   /// The dashboard can change the configuration only if this client has the `administer` permission.
   public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .read)
   public static let kubernetesAccess = Route<KubernetesAccessRequest, KubernetesAccess>(

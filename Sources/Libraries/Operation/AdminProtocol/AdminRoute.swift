@@ -14,7 +14,7 @@ public struct AdminRoute<Request, Response>: Sendable {
   public let path: String
   public let permission: AdminPermission
 
-  init(_ method: String, _ path: String, _ permission: AdminPermission) {
+  public init(_ method: String, _ path: String, _ permission: AdminPermission) {
     self.method = method
     self.path = path
     self.permission = permission

@@ -1,5 +1,3 @@
-import MeshActors
-
 /// The applications that keep running when their node stops.
 public struct CutOffApplications {
   private static let namedMax: Int = 10
@@ -7,8 +5,6 @@ public struct CutOffApplications {
   private let names: [String]
 
   public init(named names: [String]) { self.names = names }
-
-  init(_ registrations: [WorkloadRegistration]) { names = registrations.filter { !$0.isGateway }.map { "\($0.key)" } }
 
   public var warning: String? {
     guard !names.isEmpty else { return nil }

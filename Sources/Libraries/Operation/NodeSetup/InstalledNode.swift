@@ -12,7 +12,7 @@ public enum InstalledNode {
   public static let tokenFile = "/run/mesh-join-token"
 
   /// The installed cluster file's settings. `accessLog` is explicit, since after a downgrade the default would log each request.
-  static let settings = """
+  public static let settings = """
       "dataDirectory": "\(stateDirectory)/{node}",
       "joinSecretFile": "\(stateDirectory)/join-secret",
       "adminGroup": "\(user)",

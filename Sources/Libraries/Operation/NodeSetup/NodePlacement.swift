@@ -5,11 +5,11 @@ import Networking
 import Primitives
 
 /// Chooses a node's listening addresses: those in the cluster file while the host has them, or else their replacements.
-struct NodePlacement: Sendable {
+public struct NodePlacement: Sendable {
   private let file: ClusterFile
   private let written: ClusterFile.Node
   /// The node's entry, with the addresses that it actually listens on.
-  private(set) var node: ClusterFile.Node
+  public private(set) var node: ClusterFile.Node
 
   private static let interval: Duration = .seconds(2)
   /// How many checks must agree before the node moves. A DHCP renewal or a replugged cable removes an address briefly.
@@ -17,7 +17,7 @@ struct NodePlacement: Sendable {
   /// Enough for an address of each family, with its prefix length.
   private static let subnetsBytesMax: Int = 128
 
-  init(of written: ClusterFile.Node, in file: ClusterFile) {
+  public init(of written: ClusterFile.Node, in file: ClusterFile) {
     self.file = file
     self.written = written
     node = written
@@ -25,13 +25,13 @@ struct NodePlacement: Sendable {
   }
 
   /// Looks at the host's addresses again. Only for a node that does not listen yet.
-  mutating func update() {
+  public mutating func update() {
     // A first start does not move: its address may be a mistake in the file, or belong to another host.
     if fileExists("\(file.dataDirectory(of: written))/node.json") { node = present }
   }
 
   /// Says what the node waits for, if it cannot listen at one of its addresses.
-  var lack: String? { waitText(for: node.ipAddresses.filter { !Self.canBind($0, port: file.ports.mesh) }) }
+  public var lack: String? { waitText(for: node.ipAddresses.filter { !Self.canBind($0, port: file.ports.mesh) }) }
 
   private func waitText(for missing: [IPAddress]) -> String? {
     guard !missing.isEmpty else { return nil }
@@ -43,7 +43,7 @@ struct NodePlacement: Sendable {
   private var savedSubnets: [UInt8] { (try? readFile(subnetsPath, bytesMax: Self.subnetsBytesMax)) ?? [] }
 
   /// Once an address is gone, the host no longer tells how large its subnet was. Without the file, the node moves less far.
-  func rememberSubnets() {
+  public func rememberSubnets() {
     let held = ClusterFile.hostInterfaces().filter {
       node.hosts.all.contains($0.address) && !AddressForm.isLoopback($0.address)
     }
@@ -51,14 +51,14 @@ struct NodePlacement: Sendable {
     if held.count >= node.hosts.all.count, text != savedSubnets { try? replaceFile(subnetsPath, with: text, mode: 0o600) }
   }
 
-  static func note(of node: ClusterFile.Node, in file: ClusterFile) -> String? {
+  public static func note(of node: ClusterFile.Node, in file: ClusterFile) -> String? {
     guard let written = file.nodes.first(where: { $0.name == node.name }), written.hosts != node.hosts else { return nil }
     return "this host does not have \(Set(written.hosts.all).subtracting(node.hosts.all).sorted().joined(separator: " and ")), "
       + "so the node runs at \(node.hosts.all.joined(separator: " and ")); correct \(file.path) when there is time"
   }
 
   /// Waits until the node must move, and returns its new addresses; nil if cancelled or if it will never move.
-  func nextAddresses(_ log: NodeLog) async -> [String]? {
+  public func nextAddresses(warn: @Sendable (String) -> Void, inform: @Sendable (String) -> Void) async -> [String]? {
     guard written.ipAddresses.contains(where: { !$0.isLoopback }) else { return nil }
     var differing = 0
     var awaited: [IPAddress] = []
@@ -69,7 +69,7 @@ struct NodePlacement: Sendable {
       let missing = next.ipAddresses.filter { !Self.canBind($0) }
       guard differing == 0, missing != awaited else { continue }
       awaited = missing
-      if let text = waitText(for: missing) { log.warning(text) } else { log.info("this host has the node's address again") }
+      if let text = waitText(for: missing) { warn(text) } else { inform("this host has the node's address again") }
     }
     return nil
   }

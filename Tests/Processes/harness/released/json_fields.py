@@ -39,7 +39,8 @@ def routes_and_fields(program: str, tree: pathlib.Path) -> set[Fact]:
     types = Types(program)
     bodies = dict(OWN_RESULTS)
     found: set[Fact] = set()
-    for request, answer, method, path, right in ROUTE.findall(next(tree.glob("Sources/**/AdminAPI.swift")).read_text()):
+    declarations = "".join(file.read_text() for file in sorted(tree.glob("Sources/**/AdminAPI*.swift")))
+    for request, answer, method, path, right in ROUTE.findall(declarations):
         found |= facts("route", f"{method} {path}", [right])
         for place, written in (f"body of {method} {path}", request), (f"{method} {path}", answer):
             name = re.findall(r"[\w.]+", written)[-1]

@@ -30,9 +30,10 @@ class Types:
         self._by_name: dict[str, int] = {self.name(each): each for each in every}
 
     def find(self, name: str) -> int:
-        """By the end of its name. Among several, that of the admin socket's module wins."""
+        """By the end of its name. Among several, that of the admin socket's modules wins."""
         found = [full for full in self._by_name if full.endswith(f".{name}")]
-        found = [full for full in found if full == f"Admin.{name}"] or [full for full in found if full.partition(".")[2] == name] or found
+        of_admin = [full for full in found if full in (f"AdminProtocol.{name}", f"Admin.{name}")]
+        found = of_admin or [full for full in found if full.partition(".")[2] == name] or found
         assert len(found) == 1, f"the program has not exactly one type {name}: {found}"
         return self._by_name[found[0]]
 

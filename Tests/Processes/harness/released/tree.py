@@ -72,7 +72,7 @@ def fallbacks(tree: pathlib.Path) -> Iterator[tuple[pathlib.Path, str, str]]:
     """The literal values that the code takes for options that were not given."""
     spellings = {r'\.value\("([a-z-]+)"\) \?\? "([^"]+)"': "", r'\.number\("([a-z-]+)"[^()]*\) \?\? (\d+)': "",
                  r'\.duration\("([a-z-]+)"\)\S* \?\? (?:\.seconds\()?(?:.* : )?(\d+)': "s", r'\(arguments, "([a-z-]+)", \.(\w+)\)': ""}
-    for path in tree.glob("Sources/mesh-node/**/*.swift"):
+    for path in (*tree.glob("Sources/mesh-node/**/*.swift"), *tree.glob("Sources/Libraries/*/Commands/**/*.swift")):
         for pattern, unit in spellings.items():
             yield from ((path, option, value + unit) for option, value in re.findall(pattern, path.read_text()))
 

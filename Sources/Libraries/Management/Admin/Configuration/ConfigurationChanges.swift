@@ -1,3 +1,4 @@
+import AdminProtocol
 import Cluster
 import MeshActors
 import MeshObjects
@@ -95,9 +96,6 @@ struct ConfigurationChanges {
 }
 
 extension FindingInfo {
-  /// Whether the finding reports a skipped document, which the list of changes already shows.
-  public var isOfSkipped: Bool { code == Finding.Code.skipped }
-
   init(_ finding: Finding) {
     let separator = finding.path.isEmpty ? "" : " "
     let object = finding.object.isEmpty ? "" : finding.object + separator

@@ -1,16 +1,8 @@
+import AdminProtocol
 import Consensus
 import KubernetesAPI
 import MeshActors
 import MeshObjects
-
-/// The form in which the client will show objects. The other forms are not made.
-public enum ObjectForm: String, Sendable {
-  case row, yaml, json
-  /// A table row that includes the virtual addresses allocated by the mesh.
-  case wide
-  /// JSON plus the creation time, from which the client fills the kind-specific table columns.
-  case columns
-}
 
 /// The status that the mesh adds to objects: Gateway API conditions and allocated addresses.
 struct ObjectStatus {

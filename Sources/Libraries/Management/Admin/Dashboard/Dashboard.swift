@@ -1,11 +1,10 @@
+import AdminProtocol
 import Cluster
 import Networking
 import Synchronization
 
 /// The sessions and the address of one node's dashboard.
 public final class Dashboard: Sendable {
-  public static let port: UInt16 = DashboardLimits.port
-
   private let sessions = Mutex(DashboardSessions())
   private let place = Mutex<SocketAddress?>(nil)
   private let storedAt = Mutex<ContinuousClock.Instant?>(nil)
@@ -35,7 +34,7 @@ public final class Dashboard: Sendable {
   public func listen(nodeAddress: String) throws -> Listener {
     let host = IPAddress(nodeAddress).flatMap { $0.isLoopback ? $0 : nil } ?? .loopback
     let listener: Listener
-    do { listener = try Listener(on: .ip(host, port: Self.port), reusePort: isShared) } catch {
+    do { listener = try Listener(on: .ip(host, port: DashboardAccess.usualPort), reusePort: isShared) } catch {
       listener = try Listener(on: .ip(host, port: 0))
     }
     let address = listener.address
@@ -70,13 +69,4 @@ public final class Dashboard: Sendable {
       StoredSession.store(sessions.withLock { $0.stored(at: .now, clock.milliseconds()) }, in: sessionFile)
     }
   }
-}
-
-/// The response to a request to open the dashboard.
-public struct DashboardAccess: Codable, Sendable, Hashable {
-  /// The URL includes a one-time login code.
-  public var url: String
-  public var address: String
-  public var port: UInt16
-  public var validSeconds: Int
 }

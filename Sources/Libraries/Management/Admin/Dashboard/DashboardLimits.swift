@@ -6,8 +6,6 @@ public enum DashboardLimits {
   static let callRowsMax: Int = 40
   /// The most nodes whose actors the page of nodes lists, since each is asked at every refresh. `actors` lists all.
   static let actorNodesMax: Int = 5
-  /// The dashboard's port, unless another program on the host uses it.
-  static let port: UInt16 = 15022
   /// The largest body that the page may send, which is a query that includes a request's headers.
   public static let bodyBytesMax = 128 << 10
   /// Long enough for a user to copy the URL to another machine.

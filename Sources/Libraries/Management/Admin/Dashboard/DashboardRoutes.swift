@@ -1,3 +1,4 @@
+import AdminProtocol
 import HTTPCodec
 
 /// Hands each request of the dashboard's page, `api/NAME`, to the panel that answers it.

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Dashboard
 import HTTPCodec
 import Networking

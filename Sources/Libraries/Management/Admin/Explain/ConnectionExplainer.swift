@@ -1,3 +1,4 @@
+import AdminProtocol
 import Membership
 import Networking
 import Primitives

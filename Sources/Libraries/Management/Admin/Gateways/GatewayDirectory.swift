@@ -1,3 +1,4 @@
+import AdminProtocol
 import Cluster
 import Membership
 import MeshActors
@@ -5,27 +6,6 @@ import MeshObjects
 import Primitives
 import Proxy
 import SnapshotModel
-
-/// A gateway workload of some node.
-public struct GatewayInfo: Codable, Sendable, Hashable {
-  public var name: String
-  public var namespace: String
-  public var node: String
-  public var serviceAccount: String
-  public var labels: [String: String]
-  public var addresses: [String]
-  /// The ports of the gateway's service, as `PORT` or `PORT:TARGET`.
-  public var ports: [String]
-  public var health: String
-}
-
-public struct GatewayReply: Codable, Sendable, Hashable {
-  public var message: String
-  /// The ports that the gateway has open, with their addresses.
-  public var open: [String]
-  /// The reasons why the gateway's other ports are not open.
-  public var problems: [String]
-}
 
 /// Lists the gateways of the cluster, and changes those of this node.
 struct GatewayDirectory {

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Cluster
 import Consensus
 import Inspection
@@ -6,29 +7,6 @@ import MeshCompiler
 import MeshObjects
 import Primitives
 import SnapshotModel
-
-public struct GatewayPreviewRequest: Codable, Sendable {
-  let sources: [ConfigSource]
-  let deleted: [ObjectKey]
-  let hosts: [String]
-  let namespace: String
-
-  public init(writing sources: [ConfigSource], deleting deleted: [ObjectKey], hosts: [String], in namespace: String) {
-    self.namespace = namespace
-    self.sources = sources
-    self.deleted = deleted
-    self.hosts = hosts
-  }
-}
-
-public struct GatewayPreviewAnswer: Codable, Sendable {
-  public let comparison: GatewayComparison
-  /// The namespaces of teams, except the namespace of the requested hosts.
-  public let teams: [String]
-  /// The nodes that would not serve a new Gateway, because their version gives its port to an Istio Gateway. Remove this when
-  /// support for 0.3 ends.
-  public var olderNodes: [String] = []
-}
 
 /// Says who would reach some hosts after a change, without making it.
 struct GatewayPreview {

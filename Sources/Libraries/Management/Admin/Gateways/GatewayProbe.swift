@@ -1,3 +1,4 @@
+import AdminProtocol
 import Cluster
 import Glibc
 import HTTPClient
@@ -11,45 +12,6 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Traffic
-
-public struct GatewayProbeRequest: Codable, Sendable {
-  /// `namespace/name` of a Gateway.
-  public let gateway: String
-  /// The `https` URL to request; nil only looks at the Gateway's ports.
-  public let url: String?
-
-  public init(gateway: String, url: String?) {
-    self.gateway = gateway
-    self.url = url
-  }
-}
-
-/// The result of sending the probe request through one node's gateways.
-public struct GatewayProbeResult: Codable, Sendable {
-  public enum Step: String, Codable, Sendable {
-    /// Another program holds a port.
-    case heldPort
-    case listener, address, gateway, backend
-  }
-
-  public let node: String
-  /// Whether the node has a listener for the URL.
-  public var serves: Bool = false
-  /// Nil where the request has passed.
-  public var failedStep: Step?
-  public var reason: String?
-  /// The application's status code, if it is 4xx.
-  public var status: Int?
-  /// The gateway's name for `mesh-node allow`; set if the backend denied it because no rule allows it.
-  public var unallowedCaller: String?
-  /// Nil from versions in which Istio's API and the Gateway API cannot share a port. Remove when support for 0.3 ends.
-  var sharesPorts: Bool? = true
-}
-
-public struct GatewayProbeAnswer: Codable, Sendable {
-  public var results: [GatewayProbeResult] = []
-  public var missing: [MissingNode] = []
-}
 
 /// Sends a real request through each gateway of a Gateway, and names the step at which it fails.
 struct GatewayProbe {

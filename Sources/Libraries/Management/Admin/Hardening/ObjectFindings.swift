@@ -1,3 +1,4 @@
+import AdminProtocol
 import MeshActors
 import MeshObjects
 import Networking

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Cluster
 import Consensus
 import Glibc
@@ -132,4 +133,8 @@ extension KubeconfigRecord {
     (user, role, readsSecrets, namespaces, node, expiresAt)
       == (other.user, other.role, other.readsSecrets, other.namespaces, other.node, other.expiresAt) && !other.isRevoked
   }
+}
+
+extension KubernetesAccessRequest {
+  public static let roles: [String] = APIUser.Role.allCases.map(\.rawValue)
 }

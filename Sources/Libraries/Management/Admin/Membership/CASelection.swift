@@ -1,3 +1,4 @@
+import AdminProtocol
 import Cluster
 import Consensus
 import MeshActors

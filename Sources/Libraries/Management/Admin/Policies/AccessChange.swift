@@ -1,3 +1,4 @@
+import AdminProtocol
 import Inspection
 import MeshActors
 import MeshCompiler

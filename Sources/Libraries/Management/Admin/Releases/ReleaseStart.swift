@@ -1,3 +1,4 @@
+import AdminProtocol
 import Consensus
 import Controllers
 import Inspection

@@ -3,40 +3,6 @@ import FoundationEssentials
 import MeshActors
 import Proxy
 
-/// The body of `POST /v1/reload`.
-public struct ReloadRequest: Codable, Sendable {
-  /// How long the replaced process and all before it may serve their open connections; nil: until those end.
-  public var drainSeconds: Double?
-  public init(drainSeconds: Double?) { self.drainSeconds = drainSeconds }
-}
-
-/// The process that is replaced, and the one that replaces it.
-public struct ReloadReply: Codable, Sendable {
-  public var previousProcess: Int32
-  public var process: Int32
-  /// Nil from versions whose replaced process gets no configuration updates and exits after 15 minutes.
-  public var keepsConnections: Bool?
-}
-
-/// The process that answers on the admin socket.
-public struct NodeProcessInfo: Codable, Sendable {
-  public var process: Int32
-  /// The process waits for the workloads of the previous one, and accepts no connection yet.
-  public var resuming: Bool
-}
-
-/// An earlier process of the node that still serves connections.
-public struct ReplacedProcessInfo: Codable, Sendable, Hashable {
-  public static let limit: Int = ReplacedProcesses.limit
-
-  public var process: Int32
-  /// Nil, as are the connections, for a version that does not report.
-  public var version: String?
-  public var ageSeconds: Double
-  public var connections: Int?
-  public var endsInSeconds: Double?
-}
-
 /// The report that a replaced process sends about once a second. All later versions must still support it.
 public struct ReplacedReport: Codable, Sendable {
   public var status: ReplacedStatus

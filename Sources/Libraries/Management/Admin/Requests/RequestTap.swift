@@ -1,3 +1,4 @@
+import AdminProtocol
 import HTTPServer
 import MeshActors
 import Primitives

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Glibc
 import HTTPCodec
 import HTTPServer

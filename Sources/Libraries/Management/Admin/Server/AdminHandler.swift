@@ -1,3 +1,4 @@
+import AdminProtocol
 import HTTPCodec
 import HTTPServer
 import Networking

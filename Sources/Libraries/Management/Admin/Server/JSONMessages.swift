@@ -1,3 +1,4 @@
+import AdminProtocol
 import FoundationEssentials
 import HTTPCodec
 import HTTPServer

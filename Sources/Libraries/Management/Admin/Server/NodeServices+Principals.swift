@@ -1,3 +1,4 @@
+import AdminProtocol
 import MeshActors
 import Primitives
 import Sites

@@ -1,42 +1,10 @@
+import AdminProtocol
 import Cluster
 import Consensus
 import Membership
 import MeshActors
 import Primitives
 import Transport
-
-/// `mesh-node actors`.
-public struct ActorsInfo: Codable, Sendable, Hashable {
-  public var actors: [ActorInfo]
-  public var missing: [MissingNode]
-}
-
-/// One actor of one node, with the calls that other nodes have made to it since the node's process started.
-public struct ActorInfo: Codable, Sendable, Hashable {
-  public var node: String
-  public var actor: String
-  /// The control role that the actor serves, while a leader confirms it.
-  public var role: String?
-  public var total: ActorCalls
-  /// The functions that have been called, by name.
-  public var functions: [String: ActorCalls]
-}
-
-public struct ActorCalls: Codable, Sendable, Hashable {
-  public var calls: UInt64
-  public var failures: UInt64
-  /// The number of calls by result: `ok`, or the code of the error.
-  public var results: [String: UInt64]
-  /// The time from a call's arrival to its reply. Nil without calls.
-  public var meanMilliseconds: Double?
-
-  init(_ rows: [ServedCalls]) {
-    results = Dictionary(rows.map { ($0.result, $0.count) }, uniquingKeysWith: +)
-    calls = results.values.reduce(0, +)
-    failures = calls - results[ServedCalls.success, default: 0]
-    meanMilliseconds = calls == 0 ? nil : rows.reduce(0) { $0 + $1.seconds } * 1000 / Double(calls)
-  }
-}
 
 /// Lists the actors of the nodes.
 struct ActorDirectory {
@@ -72,5 +40,14 @@ struct ActorDirectory {
     let inspection = NodeInspection(node: node)
     let (answers, missing) = await inspection.gather(from: nodes) { try await inspection.actors(on: $0, within: timeout) }
     return ActorsInfo(actors: nodes.sorted().flatMap { answers[$0] ?? [] }, missing: RequestSearch.list(missing))
+  }
+}
+
+extension ActorCalls {
+  fileprivate init(_ rows: [ServedCalls]) {
+    let results = Dictionary(rows.map { ($0.result, $0.count) }, uniquingKeysWith: +)
+    let calls = results.values.reduce(0, +)
+    self.init(calls: calls, failures: calls - results[ServedCalls.success, default: 0], results: results)
+    meanMilliseconds = calls == 0 ? nil : rows.reduce(0) { $0 + $1.seconds } * 1000 / Double(calls)
   }
 }

@@ -1,12 +1,9 @@
+import AdminProtocol
 import Cluster
 import MeshActors
 import MeshObjects
 
-/// A certificate that the cluster has ordered and its key, in PEM.
-public struct CertificateFiles: Codable, Sendable {
-  public let chain: String
-  public let key: String
-
+extension CertificateFiles {
   /// - Parameter name: `namespace/name` of the Certificate.
   init(of name: String, at node: NodeServices) throws(AdminFailure) {
     let control = node.cluster.view.control
@@ -19,7 +16,6 @@ public struct CertificateFiles: Codable, Sendable {
       let reason: String = node.cluster.isWorker ? "a worker node is not given its key" : "it is not issued yet"
       throw AdminFailure(code: .unavailable, message: "the certificate \(name) cannot be read: \(reason)")
     }
-    chain = String(decoding: files.chain, as: UTF8.self)
-    key = String(decoding: files.key, as: UTF8.self)
+    self.init(chain: String(decoding: files.chain, as: UTF8.self), key: String(decoding: files.key, as: UTF8.self))
   }
 }

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Capture
 import Cluster
 import Consensus

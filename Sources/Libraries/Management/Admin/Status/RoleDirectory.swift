@@ -1,19 +1,9 @@
+import AdminProtocol
 import Cluster
 import Consensus
 import Membership
 import MeshActors
 import Primitives
-
-/// One assignment of a role.
-public struct RoleMove: Codable, Sendable, Hashable {
-  public var time: String
-  public var epoch: UInt64
-  /// Nil if no node remembers the former holder.
-  public var from: String?
-  /// Nil if the role was given back.
-  public var to: String?
-  public var reason: String
-}
 
 /// The roles with their holders, and how they came to them.
 struct RoleDirectory {

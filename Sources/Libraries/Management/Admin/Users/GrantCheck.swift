@@ -4,6 +4,7 @@ import Membership
 import MeshActors
 import MeshObjects
 import Networking
+import NodeSetup
 import Primitives
 import SnapshotModel
 

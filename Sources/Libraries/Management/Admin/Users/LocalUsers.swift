@@ -1,6 +1,8 @@
+import AdminProtocol
 import Glibc
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 
 /// The rights that the cluster file gives to users who may not use the admin socket.

@@ -1,7 +1,9 @@
+import AdminProtocol
 import Glibc
 import Membership
 import MeshActors
 import Networking
+import NodeSetup
 import Primitives
 import Proxy
 import SnapshotModel

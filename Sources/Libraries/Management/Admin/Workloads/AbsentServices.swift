@@ -1,24 +1,8 @@
+import AdminProtocol
 import Cluster
 import Consensus
 import Primitives
 import SnapshotModel
-
-/// A service whose workloads have all gone, and whose name still resolves.
-public struct AbsentServiceInfo: Codable, Hashable, Sendable {
-  public let name: String
-  public let namespace: String
-  public let address: String
-}
-
-public struct ForgetServiceRequest: Codable, Sendable {
-  public let name: String
-  public let namespace: String
-
-  public init(name: String, namespace: String) {
-    self.name = name
-    self.namespace = namespace
-  }
-}
 
 /// Lists and removes the service names that still resolve after their workloads have gone.
 struct AbsentServices {

@@ -1,23 +1,8 @@
+import AdminProtocol
 import Capture
 import Primitives
 import Problems
 import Synchronization
-
-/// The problems found by the process that watches attached containers. The node may not query the container engine.
-public struct AttachmentReport: Codable, Sendable, Equatable {
-  /// How often a container watcher repeats its report.
-  public static let interval: Duration = .seconds(5)
-  /// `top` has no room for more.
-  public static let problemsMax: Int = 32
-
-  public var unit: String
-  public var problems: [Problem]
-
-  public init(unit: String, problems: [Problem]) {
-    self.unit = unit
-    self.problems = Array(problems.prefix(Self.problemsMax))
-  }
-}
 
 /// The latest report from each container watcher on this host.
 public final class AttachmentReports: Sendable {

@@ -1,15 +1,8 @@
+import AdminProtocol
 import MeshActors
 import Primitives
 
-/// Which other nodes can connect to a port of this host. `adopt` asks that.
-public struct PortSurvey: Codable, Sendable {
-  /// Each node tries all of them at once.
-  public static let portsMax: Int = 16
-
-  public let port: UInt16
-  public let reachedFrom: [String]
-  public let closedTo: [String]
-
+extension PortSurvey {
   /// - Parameter list: ports between commas.
   static func all(of list: String, at node: NodeServices) async throws -> [PortSurvey] {
     let ports = list.split(separator: ",").map { UInt16($0) ?? 0 }

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Glibc
 import Membership
 import MeshActors
@@ -7,19 +8,9 @@ import Primitives
 import SnapshotModel
 
 extension WorkloadRequest {
-  public static let portsMax: Int = RegistryLimits.portsMax
-
-  public var workloadName: String { name ?? "\(service)-" + String(version.lowercased().map { "._".contains($0) ? "-" : $0 }) }
-  public var ports: [UInt16] { (port == 0 ? [] : [port]) + (otherPorts ?? [:]).values.sorted() }
-
   /// Throws the validation errors for which any node would reject the registration.
   public func validate(nodeAddress: String) throws {
     _ = try WorkloadRegistration(self, nodeAddress: nodeAddress, from: nil)
-  }
-
-  /// Whether the application listens on loopback with no client address mode set, so that all callers look local.
-  public var takesCallersForLocal: Bool {
-    labels[ClientAddress.label] == nil && address.flatMap { IPAddress(AddressForm.unbracketed($0)) }?.isLoopback == true
   }
 
   /// The first given option that has no effect on a workload without a port.

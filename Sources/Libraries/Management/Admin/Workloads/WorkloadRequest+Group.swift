@@ -1,3 +1,4 @@
+import AdminProtocol
 import MeshObjects
 
 extension WorkloadRequest {

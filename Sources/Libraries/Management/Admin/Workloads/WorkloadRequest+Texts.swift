@@ -1,3 +1,4 @@
+import AdminProtocol
 import MeshObjects
 import Primitives
 

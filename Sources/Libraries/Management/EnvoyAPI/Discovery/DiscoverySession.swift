@@ -1,3 +1,5 @@
+import AdminProtocol
+
 /// The protocol state of one aggregated discovery (ADS) stream. It takes requests and resources, and returns encoded responses.
 ///
 /// A route must never name a cluster that the client lacks, so updates follow the "make before break" order. Listeners and

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Primitives
 
 /// The resources of one type that a stream has asked for, and those that it has been sent.

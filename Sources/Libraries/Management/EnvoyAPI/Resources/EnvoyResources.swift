@@ -1,3 +1,4 @@
+import AdminProtocol
 import SnapshotModel
 
 /// The resources of a workload whose sidecar, or gateway, is an Envoy.

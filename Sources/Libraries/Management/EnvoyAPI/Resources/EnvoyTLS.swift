@@ -1,3 +1,4 @@
+import AdminProtocol
 import Cluster
 import Primitives
 import SnapshotModel

@@ -10,12 +10,27 @@ public struct RevisionInfo: Codable, Sendable, Hashable {
   /// Nil unless a node that has seen the change still runs.
   public var time: String?
 
+  public init(revision: UInt64, previous: UInt64, author: String, changes: [Change], time: String? = nil) {
+    self.revision = revision
+    self.previous = previous
+    self.author = author
+    self.changes = changes
+    self.time = time
+  }
+
   public struct Change: Codable, Sendable, Hashable {
     /// created, configured or deleted.
     public var action: String
     public var kind: String
     public var namespace: String
     public var name: String
+
+    public init(action: String, kind: String, namespace: String, name: String) {
+      self.action = action
+      self.kind = kind
+      self.namespace = namespace
+      self.name = name
+    }
   }
 }
 
@@ -29,6 +44,11 @@ public struct ObjectEvent: Codable, Sendable, Hashable {
   public var type: Kind
   /// The current object, or its last version if it was deleted.
   public var object: StoredObjectInfo
+
+  public init(type: Kind, object: StoredObjectInfo) {
+    self.type = type
+    self.object = object
+  }
 }
 
 public struct RollbackRequest: Codable, Sendable {
@@ -68,11 +88,33 @@ public struct LiveConfiguration: Codable, Sendable {
   /// Findings on configuration that this node's compiler skipped. This and the domain are nil from older nodes.
   public var compilerFindings: [Finding]?
   public var domain: String?
+
+  public init(
+    objects: String, registry: String, isolatesTenants: Bool? = nil, credentialProblems: [String: String]? = nil,
+    reachablePorts: [ReachablePort]? = nil, sharedAccounts: [SharedAccount]? = nil, missing: [MissingNode]? = nil,
+    teamFindings: [Finding]? = nil, guardFacts: LiveGuardFacts? = nil, compilerFindings: [Finding]? = nil, domain: String? = nil
+  ) {
+    self.objects = objects
+    self.registry = registry
+    self.isolatesTenants = isolatesTenants
+    self.credentialProblems = credentialProblems
+    self.reachablePorts = reachablePorts
+    self.sharedAccounts = sharedAccounts
+    self.missing = missing
+    self.teamFindings = teamFindings
+    self.guardFacts = guardFacts
+    self.compilerFindings = compilerFindings
+    self.domain = domain
+  }
 }
 
 /// `mesh-node describe`.
 public struct DescriptionInfo: Codable, Sendable, Hashable {
   public var sections: [Section]
+
+  public init(sections: [Section]) {
+    self.sections = sections
+  }
 
   public struct Section: Codable, Sendable, Hashable {
     public var title: String
@@ -142,23 +184,6 @@ public struct DeleteRequest: Codable, Sendable {
   }
 }
 
-/// The answer to apply and delete.
-public struct ApplyReport: Codable, Sendable, Hashable {
-  /// The revision that holds the change; the current one when nothing changed.
-  public var revision: UInt64
-  public var changes: [ObjectChange]
-  public var findings: [FindingInfo]
-  /// With `wait`: nodes that serve the revision, and those that did not within the time.
-  public var serving: [String]
-  public var lagging: [String]
-  public var elapsedMilliseconds: Double
-  /// Set with `wait`: the ports that lagging nodes failed to open, and the members that were not waited for.
-  public var unopened: [UnopenedPortInfo]?
-  public var unreached: [UnreachedNode]?
-  /// The recorded calls that the change would newly deny; nil if it touches no policy.
-  public var recordedCalls: PolicyCheckAnswer?
-}
-
 public struct FindingInfo: Codable, Sendable, Hashable {
   /// error, warning or info.
   public var level: String
@@ -172,6 +197,24 @@ public struct FindingInfo: Codable, Sendable, Hashable {
   public var hint: String?
   /// The Gateway or ListenerSet that loses a listener by the change, as `Kind namespace/name`.
   public var displaced: String?
+
+  public init(
+    level: String, code: String, file: String, line: Int, column: Int, field: String, message: String, hint: String? = nil,
+    displaced: String? = nil
+  ) {
+    self.level = level
+    self.code = code
+    self.file = file
+    self.line = line
+    self.column = column
+    self.field = field
+    self.message = message
+    self.hint = hint
+    self.displaced = displaced
+  }
+
+  /// Whether the finding reports a skipped document, which the list of changes already shows.
+  public var isOfSkipped: Bool { code == Finding.Code.skipped }
 }
 
 public struct StoredObjectInfo: Codable, Sendable, Hashable {
@@ -193,4 +236,31 @@ public struct StoredObjectInfo: Codable, Sendable, Hashable {
   public var addresses: [String]?
   /// `metadata.generation`; nil from nodes that do not know it, and for kinds without one.
   public var generation: Int?
+
+  public init(
+    kind: String, apiVersion: String, namespace: String, name: String, labels: [String: String], creationIndex: UInt64,
+    resourceVersion: UInt64, yaml: String, json: String, enforced: Bool, addresses: [String]? = nil, generation: Int? = nil
+  ) {
+    self.kind = kind
+    self.apiVersion = apiVersion
+    self.namespace = namespace
+    self.name = name
+    self.labels = labels
+    self.creationIndex = creationIndex
+    self.resourceVersion = resourceVersion
+    self.yaml = yaml
+    self.json = json
+    self.enforced = enforced
+    self.addresses = addresses
+    self.generation = generation
+  }
+}
+
+/// The form in which the client will show objects. The other forms are not made.
+public enum ObjectForm: String, Sendable {
+  case row, yaml, json
+  /// A table row that includes the virtual addresses allocated by the mesh.
+  case wide
+  /// JSON plus the creation time, from which the client fills the kind-specific table columns.
+  case columns
 }

@@ -2,7 +2,7 @@ import Primitives
 
 /// Lists of objects are read and written by hand, as `Codable` does it but at a tenth of its cost: there may be tens of thousands.
 extension StoredObjectInfo {
-  static func json(_ objects: [StoredObjectInfo]) -> [UInt8] {
+  public static func json(_ objects: [StoredObjectInfo]) -> [UInt8] {
     var bytes: [UInt8] = [ASCII.leftBracket]
     for object in objects {
       if bytes.count > 1 { bytes.append(ASCII.comma) }

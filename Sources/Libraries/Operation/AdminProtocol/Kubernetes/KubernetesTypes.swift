@@ -1,9 +1,5 @@
-import KubernetesAPI
-
 /// Asks for a user's client certificate.
 public struct KubernetesAccessRequest: Codable, Sendable {
-  public static let roles = APIUser.Role.allCases.map(\.rawValue)
-
   /// DER of the `SubjectPublicKeyInfo`, in base64.
   public var publicKey: String
   /// Nil means the requesting user's name on this host.
@@ -53,6 +49,22 @@ public struct KubernetesAccess: Codable, Sendable {
   /// The team's namespaces. Nil from versions without teams, which ignore the requested namespaces.
   public var namespaces: [String]?
   public var warning: String?
+
+  public init(
+    cluster: String, server: String, serverName: String, user: String, authorities: String, certificate: String,
+    expires: String, id: String? = nil, namespaces: [String]? = nil, warning: String? = nil
+  ) {
+    self.cluster = cluster
+    self.server = server
+    self.serverName = serverName
+    self.user = user
+    self.authorities = authorities
+    self.certificate = certificate
+    self.expires = expires
+    self.id = id
+    self.namespaces = namespaces
+    self.warning = warning
+  }
 }
 
 public struct KubeconfigInfo: Codable, Sendable {
@@ -69,9 +81,29 @@ public struct KubeconfigInfo: Codable, Sendable {
   public var created: String
   /// Nil for a kubeconfig that fetches its certificates from the node.
   public var expires: String?
+
+  public init(
+    id: String, state: String, user: String, role: String, readsSecrets: Bool, namespaces: [String], node: String,
+    created: String, expires: String? = nil
+  ) {
+    self.id = id
+    self.state = state
+    self.user = user
+    self.role = role
+    self.readsSecrets = readsSecrets
+    self.namespaces = namespaces
+    self.node = node
+    self.created = created
+    self.expires = expires
+  }
 }
 
 public struct KubeconfigList: Codable, Sendable {
   public var kubeconfigs: [KubeconfigInfo]
   public var teamNamespaces: [String]
+
+  public init(kubeconfigs: [KubeconfigInfo], teamNamespaces: [String]) {
+    self.kubeconfigs = kubeconfigs
+    self.teamNamespaces = teamNamespaces
+  }
 }

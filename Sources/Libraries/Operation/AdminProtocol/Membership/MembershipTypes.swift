@@ -11,6 +11,17 @@ public struct AuthorityInfo: Codable, Sendable {
   public var changing: [String]
   /// Always empty. Clients of earlier releases require the field.
   public var tooOld: [String] = []
+
+  public init(
+    source: String, subject: String, notAfter: String? = nil, roots: [String], changing: [String], tooOld: [String] = []
+  ) {
+    self.source = source
+    self.subject = subject
+    self.notAfter = notAfter
+    self.roots = roots
+    self.changing = changing
+    self.tooOld = tooOld
+  }
 }
 
 public struct AuthorityRequest: Codable, Sendable {
@@ -41,6 +52,13 @@ public struct TokenReply: Codable, Sendable {
   public var expires: String
   /// The ids of tokens that had to be revoked for this one.
   public var revoked: [String]?
+
+  public init(id: String, token: String, expires: String, revoked: [String]? = nil) {
+    self.id = id
+    self.token = token
+    self.expires = expires
+    self.revoked = revoked
+  }
 }
 
 /// One row of `mesh-node token list`.
@@ -58,6 +76,21 @@ public struct TokenInfo: Codable, Sendable, Hashable {
   public var allow: [String]?
   /// The only node name that may join with this token.
   public var node: String?
+
+  public init(
+    id: String, state: String, usesLeft: Int, expires: String, author: String, joined: [String], nodeClass: String? = nil,
+    allow: [String]? = nil, node: String? = nil
+  ) {
+    self.id = id
+    self.state = state
+    self.usesLeft = usesLeft
+    self.expires = expires
+    self.author = author
+    self.joined = joined
+    self.nodeClass = nodeClass
+    self.allow = allow
+    self.node = node
+  }
 }
 
 /// Replaces the grant of a worker node.

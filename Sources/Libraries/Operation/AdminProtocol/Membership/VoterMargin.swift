@@ -31,7 +31,7 @@ public struct VoterMargin {
     return "\(down.isEmpty ? fewVoters : statesOfDown), so without \(name) the mesh has no quorum"
   }
 
-  var statesOfDown: String {
+  public var statesOfDown: String {
     down.map { member in
       let isSilent = member.state == "alive" && member.health?.preventsVoting != true
       return isSilent ? "\(member.name) does not answer" : "the state of \(member.name) is '\(member.shownState)'"

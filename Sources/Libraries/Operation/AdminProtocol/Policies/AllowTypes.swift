@@ -34,4 +34,10 @@ public struct AllowAnswer: Codable, Sendable, Hashable {
   /// Consequences that the policy does not show.
   public var notes: [String]
   public var report: ApplyReport
+
+  public init(policy: String, notes: [String], report: ApplyReport) {
+    self.policy = policy
+    self.notes = notes
+    self.report = report
+  }
 }

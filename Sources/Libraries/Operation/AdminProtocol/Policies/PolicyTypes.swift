@@ -10,6 +10,13 @@ public struct RecordingNode: Codable, Sendable, Hashable {
   public var problem: String?
   /// The number of calls that were not recorded because the node's record was full.
   public var missed: UInt64
+
+  public init(name: String, since: String? = nil, problem: String? = nil, missed: UInt64) {
+    self.name = name
+    self.since = since
+    self.problem = problem
+    self.missed = missed
+  }
 }
 
 /// The response to `mesh-node policy suggest`.
@@ -22,6 +29,17 @@ public struct SuggestionAnswer: Codable, Sendable, Hashable {
   public var sharedAccounts: [SharedAccount]?
   /// The calls made before their callers joined the mesh, which the policies do not allow; nil from older nodes.
   public var earlier: [PolicyCheckAnswer.Line]?
+
+  public init(
+    text: String, policies: [PolicySuggestion.Policy], nodes: [RecordingNode], sharedAccounts: [SharedAccount]? = nil,
+    earlier: [PolicyCheckAnswer.Line]? = nil
+  ) {
+    self.text = text
+    self.policies = policies
+    self.nodes = nodes
+    self.sharedAccounts = sharedAccounts
+    self.earlier = earlier
+  }
 }
 
 /// The request of `mesh-node policy check`.
@@ -50,6 +68,18 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
   /// The shared service accounts among the allowed callers; nil from older nodes.
   public var sharedAccounts: [SharedAccount]?
 
+  public init(
+    calls: UInt64 = 0, refused: [Line] = [], open: [Line] = [], earlier: [Line]? = nil, nodes: [RecordingNode],
+    sharedAccounts: [SharedAccount]? = nil
+  ) {
+    self.calls = calls
+    self.refused = refused
+    self.open = open
+    self.earlier = earlier
+    self.nodes = nodes
+    self.sharedAccounts = sharedAccounts
+  }
+
   public struct Line: Codable, Sendable, Hashable {
     /// SPIFFE id; empty: without identity.
     public var caller: String
@@ -68,5 +98,23 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
     public var last: UInt64?
     /// The addresses of callers without an identity, where all are known.
     public var sources: [String]?
+
+    public init(
+      caller: String, namespace: String, workload: String, port: UInt16, protocol: String, method: String, path: String,
+      host: String, count: UInt64, reason: String, last: UInt64? = nil, sources: [String]? = nil
+    ) {
+      self.caller = caller
+      self.namespace = namespace
+      self.workload = workload
+      self.port = port
+      self.protocol = `protocol`
+      self.method = method
+      self.path = path
+      self.host = host
+      self.count = count
+      self.reason = reason
+      self.last = last
+      self.sources = sources
+    }
   }
 }

@@ -11,6 +11,13 @@ public struct SharedAccount: Codable, Sendable, Hashable {
   /// Sorted. Versions and instances of one application count once.
   public var applications: [String]
 
+  public init(namespace: String, serviceAccount: String, principal: String, applications: [String]) {
+    self.namespace = namespace
+    self.serviceAccount = serviceAccount
+    self.principal = principal
+    self.applications = applications
+  }
+
   /// The most applications that `reason` lists by name; the rest are only counted.
   private static let namesShown = 8
   public static let hint = "give each its own: mesh-node attach or run with --service-account NAME"
@@ -27,7 +34,7 @@ public struct SharedAccount: Codable, Sendable, Hashable {
       reason: reason, hint: Self.hint)
   }
 
-  static func all(among workloads: some Sequence<WorkloadFacts>) -> [SharedAccount] {
+  public static func all(among workloads: some Sequence<WorkloadFacts>) -> [SharedAccount] {
     Dictionary(grouping: workloads, by: \.principal).compactMap { principal, workloads in
       let applications = Set(workloads.map(\.canonicalService))
       guard applications.count > 1, let first = workloads.first else { return nil }

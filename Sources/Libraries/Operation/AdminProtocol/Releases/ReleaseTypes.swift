@@ -17,6 +17,24 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
     /// The median time until the response began; nil without responses.
     public var p50Milliseconds: Double?
     public var p99Milliseconds: Double?
+
+    public init(
+      name: String, selector: [String: String], weight: Int, healthyWorkloads: Int, requests: UInt64, failures: UInt64,
+      slow: UInt64, redirects: UInt64? = nil, rejections: UInt64? = nil, p50Milliseconds: Double? = nil,
+      p99Milliseconds: Double? = nil
+    ) {
+      self.name = name
+      self.selector = selector
+      self.weight = weight
+      self.healthyWorkloads = healthyWorkloads
+      self.requests = requests
+      self.failures = failures
+      self.slow = slow
+      self.redirects = redirects
+      self.rejections = rejections
+      self.p50Milliseconds = p50Milliseconds
+      self.p99Milliseconds = p99Milliseconds
+    }
   }
 
   public var namespace: String
@@ -47,6 +65,29 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
   public var isReverted: Bool?
   /// What needs attention: routes that bypass the release, or a Service that still selects a failed version.
   public var notes: [String]?
+
+  public init(
+    namespace: String, service: String, name: String, phase: String, isUnderWay: Bool, message: String, primary: Side,
+    canary: Side? = nil, weights: [Int], doubt: Double, doubtMax: Double, slowMilliseconds: Double? = nil,
+    failedRequest: String? = nil, began: UInt64? = nil, isReverted: Bool? = nil, notes: [String]? = nil
+  ) {
+    self.namespace = namespace
+    self.service = service
+    self.name = name
+    self.phase = phase
+    self.isUnderWay = isUnderWay
+    self.message = message
+    self.primary = primary
+    self.canary = canary
+    self.weights = weights
+    self.doubt = doubt
+    self.doubtMax = doubtMax
+    self.slowMilliseconds = slowMilliseconds
+    self.failedRequest = failedRequest
+    self.began = began
+    self.isReverted = isReverted
+    self.notes = notes
+  }
 
   public var isFailed: Bool { phase == "Failed" }
 
@@ -97,4 +138,9 @@ public struct ReleaseRequest: Codable, Sendable {
 public struct ReleaseReply: Codable, Sendable {
   public var release: ReleaseInfo
   public var warnings: [String]
+
+  public init(release: ReleaseInfo, warnings: [String]) {
+    self.release = release
+    self.warnings = warnings
+  }
 }

@@ -5,6 +5,12 @@ public struct SitesInfo: Codable, Sendable {
     /// Nil for a border that only dials out.
     public var address: String?
     public var isLive: Bool
+
+    public init(node: String, address: String? = nil, isLive: Bool) {
+      self.node = node
+      self.address = address
+      self.isLive = isLive
+    }
   }
 
   public struct Service: Codable, Sendable {
@@ -12,6 +18,12 @@ public struct SitesInfo: Codable, Sendable {
     public var name: String
     public var healthy: Int
     public var workloads: Int
+
+    public init(name: String, healthy: Int, workloads: Int) {
+      self.name = name
+      self.healthy = healthy
+      self.workloads = workloads
+    }
   }
 
   public struct Site: Codable, Sendable {
@@ -29,6 +41,21 @@ public struct SitesInfo: Codable, Sendable {
     /// The border addresses that this site dials.
     public var addresses: [String]
     public var imports: [Service]
+
+    public init(
+      name: String, relation: String, trustDomain: String? = nil, state: String, roundTripMilliseconds: Int? = nil,
+      newsAgeSeconds: Double? = nil, via: [String], addresses: [String], imports: [Service]
+    ) {
+      self.name = name
+      self.relation = relation
+      self.trustDomain = trustDomain
+      self.state = state
+      self.roundTripMilliseconds = roundTripMilliseconds
+      self.newsAgeSeconds = newsAgeSeconds
+      self.via = via
+      self.addresses = addresses
+      self.imports = imports
+    }
   }
 
   public var site: String
@@ -37,6 +64,15 @@ public struct SitesInfo: Codable, Sendable {
   public var exports: [Service]
   public var sites: [Site]
   public var problems: [String]
+
+  public init(site: String, trustDomain: String, borders: [Border], exports: [Service], sites: [Site], problems: [String]) {
+    self.site = site
+    self.trustDomain = trustDomain
+    self.borders = borders
+    self.exports = exports
+    self.sites = sites
+    self.problems = problems
+  }
 }
 
 public struct SiteInvitation: Codable, Sendable {

@@ -1,6 +1,5 @@
 import Cluster
 import Consensus
-import EnvoyAPI
 import Membership
 import MeshObjects
 import Problems
@@ -36,6 +35,33 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public var maintenance: Bool?
   /// The version of its program; nil while unknown.
   public var version: String?
+
+  public init(
+    name: String, address: String, secondAddress: String? = nil, state: String, incarnation: UInt64, locality: String,
+    since: Double, consensus: String, roles: [String], workloads: Int, revision: UInt64? = nil, gateway: Bool, isLocal: Bool,
+    health: MemberHealthInfo? = nil, posture: String? = nil, nodeClass: String? = nil, allow: [String]? = nil,
+    maintenance: Bool? = nil, version: String? = nil
+  ) {
+    self.name = name
+    self.address = address
+    self.secondAddress = secondAddress
+    self.state = state
+    self.incarnation = incarnation
+    self.locality = locality
+    self.since = since
+    self.consensus = consensus
+    self.roles = roles
+    self.workloads = workloads
+    self.revision = revision
+    self.gateway = gateway
+    self.isLocal = isLocal
+    self.health = health
+    self.posture = posture
+    self.nodeClass = nodeClass
+    self.allow = allow
+    self.maintenance = maintenance
+    self.version = version
+  }
 }
 
 extension MemberInfo {
@@ -67,6 +93,22 @@ public struct RoleInfo: Codable, Sendable, Hashable {
   public var hasLeader: Bool?
   /// The latest, newest first, if they were asked for.
   public var moves: [RoleMove]?
+
+  public init(
+    role: String, holder: String? = nil, epoch: UInt64, holderState: String, holderPosture: String? = nil,
+    assignedAt: String? = nil, reason: String, isConfirmed: Bool? = nil, hasLeader: Bool? = nil, moves: [RoleMove]? = nil
+  ) {
+    self.role = role
+    self.holder = holder
+    self.epoch = epoch
+    self.holderState = holderState
+    self.holderPosture = holderPosture
+    self.assignedAt = assignedAt
+    self.reason = reason
+    self.isConfirmed = isConfirmed
+    self.hasLeader = hasLeader
+    self.moves = moves
+  }
 
   /// The holder's state in tables.
   public var shownHolderState: String {
@@ -130,6 +172,54 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var leftoverConnections: Int?
   /// This host's systemd services that have not been restarted since they were detached from the mesh.
   public var unitsToRestart: [String]?
+
+  public init(
+    cluster: String, node: String, version: String, address: String, secondAddress: String? = nil, uptimeSeconds: Double,
+    ready: Bool, notes: [String], problems: [Problem]? = nil, consensus: ConsensusInfo, revision: UInt64,
+    servedRevision: UInt64, registryDigest: String, trustBundleVersion: UInt64, joinSecretFile: String? = nil,
+    members: MemberCount, stoppedNodes: [String]? = nil, unseenNodes: [String]? = nil, waitingFor: [String]? = nil,
+    listeners: [ListenerInfo], certificates: [CertificateInfo]? = nil, requests: RequestCount, links: [LinkInfo],
+    notEnforced: [String], openGuards: [String]? = nil, xdsClients: [XDSClientStatus]? = nil,
+    movingAddresses: [VIPOwnership]? = nil, nodeClass: String? = nil, allow: [String]? = nil, hardened: Bool? = nil,
+    replacedProcesses: [ReplacedProcessInfo]? = nil, floatingAddresses: [String: String]? = nil,
+    stoppedUnits: [StoppedUnitInfo]? = nil, leftoverConnections: Int? = nil, unitsToRestart: [String]? = nil
+  ) {
+    self.cluster = cluster
+    self.node = node
+    self.version = version
+    self.address = address
+    self.secondAddress = secondAddress
+    self.uptimeSeconds = uptimeSeconds
+    self.ready = ready
+    self.notes = notes
+    self.problems = problems
+    self.consensus = consensus
+    self.revision = revision
+    self.servedRevision = servedRevision
+    self.registryDigest = registryDigest
+    self.trustBundleVersion = trustBundleVersion
+    self.joinSecretFile = joinSecretFile
+    self.members = members
+    self.stoppedNodes = stoppedNodes
+    self.unseenNodes = unseenNodes
+    self.waitingFor = waitingFor
+    self.listeners = listeners
+    self.certificates = certificates
+    self.requests = requests
+    self.links = links
+    self.notEnforced = notEnforced
+    self.openGuards = openGuards
+    self.xdsClients = xdsClients
+    self.movingAddresses = movingAddresses
+    self.nodeClass = nodeClass
+    self.allow = allow
+    self.hardened = hardened
+    self.replacedProcesses = replacedProcesses
+    self.floatingAddresses = floatingAddresses
+    self.stoppedUnits = stoppedUnits
+    self.leftoverConnections = leftoverConnections
+    self.unitsToRestart = unitsToRestart
+  }
 }
 
 public struct StoppedUnitInfo: Codable, Sendable, Hashable {
@@ -137,6 +227,12 @@ public struct StoppedUnitInfo: Codable, Sendable, Hashable {
   public var ports: [UInt16]
   /// The ports on which connections from other hosts are refused.
   public var closedPorts: [UInt16]
+
+  public init(unit: String, ports: [UInt16], closedPorts: [UInt16]) {
+    self.unit = unit
+    self.ports = ports
+    self.closedPorts = closedPorts
+  }
 }
 
 public struct ConsensusInfo: Codable, Sendable, Hashable {
@@ -147,6 +243,15 @@ public struct ConsensusInfo: Codable, Sendable, Hashable {
   public var voters: [String]
   public var learners: [String]
 
+  public init(state: String, term: UInt64, leader: String? = nil, commitIndex: UInt64, voters: [String], learners: [String]) {
+    self.state = state
+    self.term = term
+    self.leader = leader
+    self.commitIndex = commitIndex
+    self.voters = voters
+    self.learners = learners
+  }
+
   /// The Raft state as displayed to users.
   public var shownState: String { state == RaftStatus.State.preCandidate.rawValue ? "pre-candidate" : state }
 }
@@ -156,6 +261,13 @@ public struct MemberCount: Codable, Sendable, Hashable {
   public var suspect: Int
   public var dead: Int
   public var left: Int
+
+  public init(alive: Int, suspect: Int, dead: Int, left: Int) {
+    self.alive = alive
+    self.suspect = suspect
+    self.dead = dead
+    self.left = left
+  }
 }
 
 public struct ListenerInfo: Codable, Sendable, Hashable {
@@ -163,6 +275,13 @@ public struct ListenerInfo: Codable, Sendable, Hashable {
   public var address: String
   public var detail: String
   public var error: String?
+
+  public init(kind: String, address: String, detail: String, error: String? = nil) {
+    self.kind = kind
+    self.address = address
+    self.detail = detail
+    self.error = error
+  }
 }
 
 public struct RequestCount: Codable, Sendable, Hashable {
@@ -170,6 +289,12 @@ public struct RequestCount: Codable, Sendable, Hashable {
   /// The number of requests sent from this node that got a 5xx response.
   public var serverErrors: UInt64
   public var active: UInt64
+
+  public init(total: UInt64, serverErrors: UInt64, active: UInt64) {
+    self.total = total
+    self.serverErrors = serverErrors
+    self.active = active
+  }
 }
 
 public struct LinkInfo: Codable, Sendable, Hashable {
@@ -177,6 +302,13 @@ public struct LinkInfo: Codable, Sendable, Hashable {
   public var state: String
   public var roundTripMilliseconds: Double?
   public var detail: String
+
+  public init(peer: String, state: String, roundTripMilliseconds: Double? = nil, detail: String) {
+    self.peer = peer
+    self.state = state
+    self.roundTripMilliseconds = roundTripMilliseconds
+    self.detail = detail
+  }
 }
 
 /// One certificate of `mesh-node certificates`.
@@ -194,6 +326,21 @@ public struct CertificateInfo: Codable, Sendable, Hashable {
   public var note: String?
   /// The host names in a gateway's certificate.
   public var hosts: [String]?
+
+  public init(
+    name: String, kind: String, issuer: String, serial: String, notBefore: String, notAfter: String, state: String,
+    note: String? = nil, hosts: [String]? = nil
+  ) {
+    self.name = name
+    self.kind = kind
+    self.issuer = issuer
+    self.serial = serial
+    self.notBefore = notBefore
+    self.notAfter = notAfter
+    self.state = state
+    self.note = note
+    self.hosts = hosts
+  }
 }
 
 public struct VersionInfo: Codable, Sendable, Hashable {
@@ -231,5 +378,24 @@ public struct ReachabilityInfo: Codable, Sendable {
   public init(reachedFrom: [String], problem: String?) {
     self.reachedFrom = reachedFrom
     self.problem = problem
+  }
+}
+
+/// One assignment of a role.
+public struct RoleMove: Codable, Sendable, Hashable {
+  public var time: String
+  public var epoch: UInt64
+  /// Nil if no node remembers the former holder.
+  public var from: String?
+  /// Nil if the role was given back.
+  public var to: String?
+  public var reason: String
+
+  public init(time: String, epoch: UInt64, from: String? = nil, to: String? = nil, reason: String) {
+    self.time = time
+    self.epoch = epoch
+    self.from = from
+    self.to = to
+    self.reason = reason
   }
 }

@@ -10,6 +10,18 @@ public struct TrafficInfo: Codable, Sendable, Hashable {
   public var refusals: [RefusalInfo]?
   /// The first warning of `analyze` about each object; nil where that would take too long.
   public var findings: [FindingInfo]?
+
+  public init(
+    problems: [ProblemInfo], services: [ServiceTraffic], edges: [EdgeTraffic], missing: [String: String],
+    refusals: [RefusalInfo]? = nil, findings: [FindingInfo]? = nil
+  ) {
+    self.problems = problems
+    self.services = services
+    self.edges = edges
+    self.missing = missing
+    self.refusals = refusals
+    self.findings = findings
+  }
 }
 
 /// Calls of one caller to one service that the mesh itself has refused in the last 15 minutes.
@@ -25,6 +37,18 @@ public struct RefusalInfo: Codable, Sendable, Hashable {
   public var lastMinute: UInt64
   /// The time of the last refusal in RFC 3339 format, which may be up to 10 s late.
   public var last: String
+
+  public init(
+    source: String, destination: String, reason: String, detail: String, count: UInt64, lastMinute: UInt64, last: String
+  ) {
+    self.source = source
+    self.destination = destination
+    self.reason = reason
+    self.detail = detail
+    self.count = count
+    self.lastMinute = lastMinute
+    self.last = last
+  }
 }
 
 public struct ProblemInfo: Codable, Sendable, Hashable {
@@ -45,6 +69,21 @@ public struct ProblemInfo: Codable, Sendable, Hashable {
   public var nodes: [String]?
   /// The TCP dependencies that may be its cause, unseen by the mesh, as `namespace/name`; nil without any.
   public var unjudged: [String]?
+
+  public init(
+    level: String, since: String, message: String, service: String? = nil, code: String? = nil, remedy: String? = nil,
+    consequences: [ProblemInfo]? = nil, nodes: [String]? = nil, unjudged: [String]? = nil
+  ) {
+    self.level = level
+    self.since = since
+    self.message = message
+    self.service = service
+    self.code = code
+    self.remedy = remedy
+    self.consequences = consequences
+    self.nodes = nodes
+    self.unjudged = unjudged
+  }
 }
 
 public struct ServiceTraffic: Codable, Sendable, Hashable {
@@ -67,6 +106,26 @@ public struct ServiceTraffic: Codable, Sendable, Hashable {
   public var attemptsPerSecond: Double?
   /// The cluster member whose host address this name is, if any.
   public var node: String?
+
+  public init(
+    namespace: String, name: String, kind: String, state: String, requestsPerSecond: Double, failedPercent: Double,
+    p50Milliseconds: Double? = nil, p99Milliseconds: Double? = nil, endpointsUp: Int, endpoints: Int,
+    clientErrorPercent: Double? = nil, attemptsPerSecond: Double? = nil, node: String? = nil
+  ) {
+    self.namespace = namespace
+    self.name = name
+    self.kind = kind
+    self.state = state
+    self.requestsPerSecond = requestsPerSecond
+    self.failedPercent = failedPercent
+    self.p50Milliseconds = p50Milliseconds
+    self.p99Milliseconds = p99Milliseconds
+    self.endpointsUp = endpointsUp
+    self.endpoints = endpoints
+    self.clientErrorPercent = clientErrorPercent
+    self.attemptsPerSecond = attemptsPerSecond
+    self.node = node
+  }
 }
 
 /// The traffic from one service to another, as the callers' nodes see it.
@@ -91,4 +150,26 @@ public struct EdgeTraffic: Codable, Sendable, Hashable {
   /// Set if that end of the edge is the host address of a cluster member, and names the member.
   public var sourceNode: String?
   public var destinationNode: String?
+
+  public init(
+    sourceNamespace: String, source: String, destinationNamespace: String, destination: String, state: String,
+    requestsPerSecond: Double, failedPercent: Double, p50Milliseconds: Double? = nil, p99Milliseconds: Double? = nil,
+    mutualTLS: Bool, clientErrorPercent: Double? = nil, attemptsPerSecond: Double? = nil, sourceNode: String? = nil,
+    destinationNode: String? = nil
+  ) {
+    self.sourceNamespace = sourceNamespace
+    self.source = source
+    self.destinationNamespace = destinationNamespace
+    self.destination = destination
+    self.state = state
+    self.requestsPerSecond = requestsPerSecond
+    self.failedPercent = failedPercent
+    self.p50Milliseconds = p50Milliseconds
+    self.p99Milliseconds = p99Milliseconds
+    self.mutualTLS = mutualTLS
+    self.clientErrorPercent = clientErrorPercent
+    self.attemptsPerSecond = attemptsPerSecond
+    self.sourceNode = sourceNode
+    self.destinationNode = destinationNode
+  }
 }

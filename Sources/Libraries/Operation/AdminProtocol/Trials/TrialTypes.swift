@@ -29,6 +29,16 @@ public struct TrialReport: Codable, Sendable {
   public var trial: TrialInfo?
   /// Why the trial cannot start yet; the client retries. Only 0.3.0 sends this, so remove it when support for 0.3 ends.
   public var waitsFor: String?
+
+  public init(
+    change: ApplyReport? = nil, nodes: [String] = [], uncovered: String? = nil, trial: TrialInfo? = nil, waitsFor: String? = nil
+  ) {
+    self.change = change
+    self.nodes = nodes
+    self.uncovered = uncovered
+    self.trial = trial
+    self.waitsFor = waitsFor
+  }
 }
 
 /// One row of `mesh-node trial list`.
@@ -55,7 +65,7 @@ public struct TrialInfo: Codable, Sendable, Hashable {
 
   public var isRunning: Bool { phase == "\(TrialStatus.Phase.running)" }
 
-  init(_ status: TrialStatus) {
+  public init(_ status: TrialStatus) {
     number = status.number
     phase = "\(status.phase)"
     reason = status.reason

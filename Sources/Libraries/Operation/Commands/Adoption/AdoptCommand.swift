@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import Capture
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 
 extension Command {
   static let adopt = Command(

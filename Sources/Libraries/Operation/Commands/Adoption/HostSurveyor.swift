@@ -1,10 +1,10 @@
-import Admin
+import AdminProtocol
 import Capture
 import Cluster
 import Glibc
 import MeshObjects
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Asks systemd, /proc, the container engines and the node what runs on this host.

@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Capture
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Tries ports of this host from the other nodes and from this host's containers.

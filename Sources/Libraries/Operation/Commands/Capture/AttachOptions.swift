@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Capture
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// The options of `attach` that describe a workload, as a unit passes them on.
@@ -29,7 +29,7 @@ struct AttachOptions {
     place = ["--config=\(path)", "--node=\(node.name)"]
     run = place + defaults.filter { !named.contains($0.prefix { $0 != "=" }) } + given
     request = try WorkloadRequest(Arguments(run, for: .run))
-    try request.validate(nodeAddress: node.address)
+    try Server.code.validate(request, nodeAddress: node.address)
     address = IPAddress(AddressForm.unbracketed(request.address ?? node.address)) ?? .any
   }
 }

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Capture
 
 /// The values of `run --capture`.

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 
 /// Waits until a program that has just been attached works as it did before.
 struct RestartWatch {

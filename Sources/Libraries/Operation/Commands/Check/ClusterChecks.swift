@@ -1,6 +1,6 @@
-import Admin
+import AdminProtocol
 import Cluster
-import Nodes
+import NodeSetup
 import Problems
 
 /// Checks of what the cluster needs from a running node: that it can be called, and that it holds the join secret.

@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Capture
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Asks firewalld whether it admits the node's ports, which no connection from this host can try.

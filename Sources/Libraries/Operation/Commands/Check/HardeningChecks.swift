@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 
 /// Reports the security gaps that remain on this node. These are only warnings, since hardening is optional.
 enum HardeningChecks {

@@ -3,7 +3,7 @@ import Capture
 import Cluster
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 
 /// Checks of the host, which need neither a cluster file nor a node.
 enum HostChecks {
@@ -99,6 +99,6 @@ enum HostChecks {
 
   /// Checks the open files limit that a node started from this shell would get. A running node reports its own.
   static var openFiles: CheckResult {
-    OpenFiles.warning.map { .warning(.resources, $0) } ?? .ok(.resources, "the limit of open files is high enough")
+    Server.code.openFilesWarning.map { .warning(.resources, $0) } ?? .ok(.resources, "the limit of open files is high enough")
   }
 }

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 
 /// Checks that policies can tell the mesh's applications apart.
 enum IdentityChecks {

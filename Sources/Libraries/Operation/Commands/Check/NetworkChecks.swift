@@ -1,6 +1,6 @@
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Checks of this host's ports, and of connectivity to other nodes.

@@ -1,6 +1,6 @@
-import Admin
+import AdminProtocol
 import MeshObjects
-import Nodes
+import NodeSetup
 import Primitives
 import Problems
 
@@ -119,7 +119,7 @@ enum NodeChecks {
         .node, "\(one.words) still serves", why: "its connections lack the fixes of version \(status.version)",
         fix: "restart its clients at a time of your choice, or run: mesh-node node reload --drain 10m")
     }
-    guard all.count >= ReplacedProcessInfo.limit else { return results }
+    guard all.count >= Server.code.replacedProcessesMax else { return results }
     return results + [
       .warning(
         .node, "the node keeps no more than these \(all.count) replaced processes", why: "the next reload may end the oldest",

@@ -1,5 +1,5 @@
 import Capture
-import Nodes
+import NodeSetup
 
 /// Why the package's service does not run.
 enum ServiceChecks {

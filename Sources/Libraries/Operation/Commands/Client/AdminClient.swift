@@ -1,12 +1,12 @@
-import Admin
+import AdminProtocol
 import FoundationEssentials
 import Glibc
 import HTTPCodec
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Talks HTTP/1.1 to a node's admin socket: one request a connection, blocking.
-struct AdminClient: Sendable {
+public struct AdminClient: Sendable {
   private let own: AdminSocket
   /// The admin sockets of all nodes in the cluster file. Only those of this host exist.
   private var all: [AdminSocket] = []
@@ -29,7 +29,7 @@ struct AdminClient: Sendable {
     if arguments.scope == .cluster, arguments.namedNode == nil { fallback = arguments.fallback }
   }
 
-  init(of node: ClusterFile.Node, in file: ClusterFile) {
+  public init(of node: ClusterFile.Node, in file: ClusterFile) {
     own = AdminSocket(of: node, in: file)
     all = file.nodes.map { AdminSocket(of: $0, in: file) }
   }
@@ -43,7 +43,7 @@ struct AdminClient: Sendable {
     try decode(exchange(route, query: query, body: [], timeout: timeout))
   }
 
-  func call<Request: Encodable, Response: Decodable>(
+  public func call<Request: Encodable, Response: Decodable>(
     _ route: AdminRoute<Request, Response>, _ body: Request, timeout: Duration = .seconds(10)
   ) throws -> Response {
     // Send no body, so that the node refuses and audits the action itself instead of rejecting the body's size.

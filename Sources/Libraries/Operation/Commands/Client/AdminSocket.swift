@@ -1,9 +1,9 @@
-import Admin
+import AdminProtocol
 import CLinux
 import Cluster
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Where one node of this host listens for commands. A user who may not use its admin socket gets the registration socket, where

@@ -1,5 +1,5 @@
 import Cluster
-import Nodes
+import NodeSetup
 import Synchronization
 
 /// Chooses between this folder's cluster file and the installed one, where the user has named none.
@@ -7,7 +7,7 @@ final class ClusterFileChoice: Sendable {
   /// Cached, since a command may stop the node on which the choice was based.
   private let chosen: Mutex<String?> = Mutex(nil)
 
-  enum Choice {
+  enum Choice: Equatable {
     /// There is only one cluster file to choose.
     case only(String)
     case local
@@ -23,6 +23,14 @@ final class ClusterFileChoice: Sendable {
     }
   }
 
+  /// What the choice asks about cluster files, by their paths. Tests give their own answers.
+  struct Files: Sendable {
+    var exists: @Sendable (String) -> Bool = { fileExists($0) }
+    var areSame: @Sendable (String, String) -> Bool = { (try? existingPath($0)) == (try? existingPath($1)) }
+    var hasRunningNode: @Sendable (String) -> Bool = { ClusterFileChoice.hasRunningNode($0) }
+    var isDemos: @Sendable (String) -> Bool = { DemoFiles.isDemos($0) }
+  }
+
   private let command: Command
   private let mayMeanDemo: Bool
 
@@ -35,13 +43,20 @@ final class ClusterFileChoice: Sendable {
   func path(for scope: Scope) throws(CommandFailure) -> String {
     if let path = chosen.withLock({ $0 }) { return path }
     let choice = Self.choose(for: scope)
+    if let note = try note(on: choice) { Terminal.errorLine(note) }
+    chosen.withLock { $0 = choice.path }
+    return choice.path
+  }
+
+  /// Returns what the user has to know of a choice, or throws if the command must not act on it.
+  func note(on choice: Choice, among files: Files = Files()) throws(CommandFailure) -> String? {
     let local = "./\(ClusterFile.standardPath)"
     let installed = InstalledNode.clusterFile
     switch choice {
-    case .only: break
-    case .local: Terminal.errorLine("note: using \(local); for this host's installed node, add --config \(installed)")
-    case .installed where command.fitsEitherCluster || (DemoFiles.isDemos(local) && !mayMeanDemo):
-      Terminal.errorLine("note: using \(installed), because no node of \(local) runs")
+    case .only: return nil
+    case .local: return "note: using \(local); for this host's installed node, add --config \(installed)"
+    case .installed where command.fitsEitherCluster || (files.isDemos(local) && !mayMeanDemo):
+      return "note: using \(installed), because no node of \(local) runs"
     case .installed:
       // A command that cleans up after a finished demo must not fall back to the installed cluster.
       throw CommandFailure(
@@ -50,16 +65,14 @@ final class ClusterFileChoice: Sendable {
         For the installed one, add --config \(installed), change to another folder, or remove \(local).
         """)
     }
-    chosen.withLock { $0 = choice.path }
-    return choice.path
   }
 
-  static func choose(for scope: Scope) -> Choice {
+  static func choose(for scope: Scope, among files: Files = Files()) -> Choice {
     let local = ClusterFile.standardPath
     let installed = InstalledNode.clusterFile
-    guard fileExists(installed) else { return .only(local) }
-    guard fileExists(local), (try? existingPath(local)) != (try? existingPath(installed)) else { return .only(installed) }
-    return scope != .stoppedNode && !hasRunningNode(local) && hasRunningNode(installed) ? .installed : .local
+    guard files.exists(installed) else { return .only(local) }
+    guard files.exists(local), !files.areSame(local, installed) else { return .only(installed) }
+    return scope != .stoppedNode && !files.hasRunningNode(local) && files.hasRunningNode(installed) ? .installed : .local
   }
 
   private static func hasRunningNode(_ path: String) -> Bool {

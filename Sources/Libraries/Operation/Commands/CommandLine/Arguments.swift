@@ -1,7 +1,7 @@
 import Primitives
 
 /// The parsed command line of one command.
-struct Arguments: Sendable {
+public struct Arguments: Sendable {
   let command: String
   private(set) var subcommand: Subcommand?
   private(set) var scope: Scope
@@ -10,12 +10,12 @@ struct Arguments: Sendable {
   private let formats: [String]
   private var flags: Set<String> = []
   var values: [String: [String]] = [:]
-  private(set) var operands: [String] = []
+  public private(set) var operands: [String] = []
   /// Everything after `--`; nil when there was none.
   private(set) var trailing: [String]?
 
-  func flag(_ name: String) -> Bool { flags.contains(name) }
-  func value(_ name: String) -> String? { values[name]?.last }
+  public func flag(_ name: String) -> Bool { flags.contains(name) }
+  public func value(_ name: String) -> String? { values[name]?.last }
   func allValues(_ name: String) -> [String] { values[name] ?? [] }
 
   /// Parses `words` against the command's options; `--name=value`, `--name value`, `-s value` and `-svalue` are alike.
@@ -134,7 +134,7 @@ struct Arguments: Sendable {
   }
 
   /// A decimal option within bounds.
-  func number(_ name: String, in range: ClosedRange<UInt64>) throws(UsageError) -> UInt64? {
+  public func number(_ name: String, in range: ClosedRange<UInt64>) throws(UsageError) -> UInt64? {
     guard let text = value(name) else { return nil }
     guard let number = parseDecimal(text.utf8), range.contains(number) else {
       throw UsageError("--\(name) is a number from \(range.lowerBound) to \(range.upperBound), not '\(text)'")
@@ -145,7 +145,7 @@ struct Arguments: Sendable {
   func port(_ name: String) throws(UsageError) -> UInt16? { try number(name, in: 1...65_535).map { UInt16($0) } }
 
   /// A time such as `500ms`, `1.5h`, `1h30m` or `7d`.
-  func duration(_ name: String) throws(UsageError) -> Duration? {
+  public func duration(_ name: String) throws(UsageError) -> Duration? {
     guard let text = value(name) else { return nil }
     let units: [Substring: Double] = ["ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
     guard let milliseconds = DurationForm.value(of: text, units: units) else {
@@ -158,7 +158,7 @@ struct Arguments: Sendable {
   }
 
   /// As in kubectl, `wide` is the table where a command has no further columns.
-  var format: OutputFormat {
+  public var format: OutputFormat {
     get throws(UsageError) {
       guard let text = value("output"), text != "wide" else { return .table }
       guard let format = OutputFormat(rawValue: text) else {

@@ -161,7 +161,7 @@ let commonOptions: [CommandOption] = CommandOption.section(
     .flag("help", short: "h", "show this help"),
   ])
 
-enum ExitStatus: Int32, Sendable, CaseIterable {
+public enum ExitStatus: Int32, Sendable, CaseIterable {
   case done = 0
   case failed = 1
   case usage = 2
@@ -192,21 +192,21 @@ enum ExitStatus: Int32, Sendable, CaseIterable {
 }
 
 /// The command line was wrong: printed with a pointer to `--help`, exit 2.
-struct UsageError: Error {
-  let message: String
-  init(_ message: String) { self.message = message }
+public struct UsageError: Error {
+  public let message: String
+  public init(_ message: String) { self.message = message }
 }
 
 /// The command could not do its work: printed as is, exit 1.
-struct CommandFailure: Error, CustomStringConvertible {
+public struct CommandFailure: Error, CustomStringConvertible {
   let message: String
   /// The underlying `errno`, for callers that need to distinguish causes.
   let code: Int32?
   /// An extra line of advice. It is costly to compute, so it is lazy, and callers that only retry skip it.
   var advice: (@Sendable () -> String?)?
-  var description: String { message }
+  public var description: String { message }
 
-  init(_ message: String, code: Int32? = nil) {
+  public init(_ message: String, code: Int32? = nil) {
     self.message = message
     self.code = code
   }

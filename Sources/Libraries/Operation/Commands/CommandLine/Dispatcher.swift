@@ -1,13 +1,13 @@
-import Admin
+import AdminProtocol
 import CLinux
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 
 /// The command line: finds the command, parses its options, runs it, and turns errors into words and exit codes.
-@main
-struct MeshNode {
-  static func main() {
+public enum Dispatcher {
+  public static func main(with server: any ServerCode) {
+    Server.link(server)
     ProcessSettings.ignoreBrokenPipe()
     DispatchLog.silence()
     let words = Array(ProgramArguments.all.dropFirst())
@@ -29,7 +29,7 @@ struct MeshNode {
     let name = command.name
     do {
       // Install before any other thread exists, so that all threads block these signals and leave them to the descriptor.
-      if name == Command.start.name { try Signals.install(adding: [NodeProcess.restartSignal]) }
+      if name == Command.start.name { try Signals.install(adding: [Server.code.restartSignal]) }
       if [Command.run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
       if name == Command.exec.name { try Signals.install(adding: ForegroundCommand.forwardedSignals) }
       if name == Command.attach.name, rest.contains(where: { $0.hasPrefix("--pid") || $0.hasPrefix("--foreground") }) {

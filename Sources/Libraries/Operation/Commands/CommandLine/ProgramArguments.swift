@@ -1,10 +1,10 @@
 import Cluster
 
 /// The arguments of this process, its own name first.
-enum ProgramArguments {
+public enum ProgramArguments {
   /// Falls back to the kernel's copy. Swift's runtime locates the arguments through `environ`, which fails if a preloaded library
   /// such as libfaketime has called `setenv`.
-  static let all: [String] = CommandLine.arguments.isEmpty ? fromKernel() : CommandLine.arguments
+  public static let all: [String] = CommandLine.arguments.isEmpty ? fromKernel() : CommandLine.arguments
 
   /// What Linux allows for arguments and environment together.
   private static let bytesMax = 6 * 1024 * 1024

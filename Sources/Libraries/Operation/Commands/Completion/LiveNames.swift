@@ -1,6 +1,6 @@
-import Admin
+import AdminProtocol
 import MeshObjects
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Names that the cluster file or a running node knows.

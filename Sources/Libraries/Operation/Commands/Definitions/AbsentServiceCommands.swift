@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 
 extension Command {
   /// `services absent` and `services forget NAME`.

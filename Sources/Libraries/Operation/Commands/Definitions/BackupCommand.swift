@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 
 extension Command {

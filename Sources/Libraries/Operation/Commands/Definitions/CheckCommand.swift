@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import Capture
 import Cluster
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 extension Command {

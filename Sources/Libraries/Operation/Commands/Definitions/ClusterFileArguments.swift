@@ -1,6 +1,6 @@
 import Cluster
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 
 extension ClusterFile {
@@ -11,7 +11,7 @@ extension ClusterFile {
     try arguments.namedFile ?? arguments.fileChoice.path(for: arguments.scope)
   }
 
-  static func load(_ arguments: Arguments) throws -> ClusterFile {
+  public static func load(_ arguments: Arguments) throws -> ClusterFile {
     let path = try path(arguments)
     guard arguments.namedFile != nil || fileExists(path) else {
       throw CommandFailure(
@@ -24,7 +24,7 @@ extension ClusterFile {
   }
 
   /// The node that `--node` or `$MESH_NODE` names, else the one of this host.
-  func chosenNode(_ arguments: Arguments) throws -> Node {
+  public func chosenNode(_ arguments: Arguments) throws -> Node {
     guard let name = arguments.namedNode else {
       if let hostMismatch { throw CommandFailure(hostMismatch) }
       return (arguments.scope == .stoppedNode ? nodeBesideOtherHost : nil) ?? nodeOfThisHost

@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Glibc
 import MeshObjects
-import Nodes
+import NodeSetup
 import Primitives
 
 extension Command {

@@ -1,6 +1,6 @@
-import Admin
+import AdminProtocol
 import Glibc
-import Nodes
+import NodeSetup
 import SnapshotModel
 
 extension Command {
@@ -39,7 +39,7 @@ extension Command {
     var request = try WorkloadRequest(arguments, defaultService: WorkloadFacts.commandService)
     // This name is also used for the command's control group.
     request.name = "exec-pid-\(getpid())"
-    try request.validate(nodeAddress: node.address)
+    try Server.code.validate(request, nodeAddress: node.address)
     try client.requirePermission(for: "exec")
     // Do this before changing anything, since it may re-execute this program.
     let network = mode == .private ? try ApplicationNetwork(with: applicationAddress(node.address), for: client) : nil

@@ -1,9 +1,9 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Glibc
 import MeshObjects
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 extension Command {
@@ -114,9 +114,9 @@ private struct Kubeconfig {
     self.arguments = arguments
     node = client.node
     let role = arguments.value("role") ?? "admin"
-    guard KubernetesAccessRequest.roles.contains(role) else {
+    guard Server.code.kubeconfigRoles.contains(role) else {
       throw UsageError(
-        "--role is one of \(KubernetesAccessRequest.roles.joined(separator: ", ")), not '\(Terminal.clean(role))'")
+        "--role is one of \(Server.code.kubeconfigRoles.joined(separator: ", ")), not '\(Terminal.clean(role))'")
     }
     guard arguments.value("server")?.hasPrefix("https://") != false else { throw UsageError("--server begins with https://") }
     let namespaces = arguments.allValues("namespace")

@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import CLinux
 import Cluster
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Tokens, draining, forgetting, keys: what operators do to the cluster's nodes.
@@ -209,11 +209,11 @@ func tokenLines(_ tokens: [TokenInfo]) -> [String] {
 }
 
 /// What `start` needs beside the cluster file when a node joins with a token.
-struct TokenStart {
-  let token: JoinTokenText
+public struct TokenStart {
+  public let token: JoinTokenText
 
   /// Reads `--token`, or the token that `mesh-node join` has left for the service.
-  static func text(_ arguments: Arguments) throws -> String? {
+  public static func text(_ arguments: Arguments) throws -> String? {
     let isOffered = try ClusterFile.path(arguments) == InstalledNode.clusterFile && fileExists(InstalledNode.tokenFile)
     guard let text = arguments.value("token") ?? (isOffered ? "@\(InstalledNode.tokenFile)" : nil) else {
       if arguments.value("join") != nil { throw UsageError("--join needs a token: --token @FILE") }
@@ -222,12 +222,12 @@ struct TokenStart {
     return try TokenArgument.text(text)
   }
 
-  init(_ text: String) throws {
+  public init(_ text: String) throws {
     do { token = try JoinTokenText(parsing: text) } catch { throw CommandFailure("\(error)") }
   }
 
   /// Writes the new node's cluster file unless one exists, as when a removed node rejoins.
-  func writeClusterFile(_ arguments: Arguments) throws {
+  public func writeClusterFile(_ arguments: Arguments) throws {
     let path = try ClusterFile.path(arguments)
     guard !fileExists(path) else { return try check(ClusterFile(readingFile: path), name: arguments.value("node")) }
     guard let text = arguments.value("node"), let name = try? NodeName(text),

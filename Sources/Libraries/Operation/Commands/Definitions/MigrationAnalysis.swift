@@ -1,6 +1,6 @@
-import Admin
+import AdminProtocol
 import MeshObjects
-import Nodes
+import NodeSetup
 
 /// `analyze --summary`: the verdict on a repository. It reads files and asks no node.
 struct MigrationAnalysis {
@@ -11,8 +11,8 @@ struct MigrationAnalysis {
 
   func run(failingFrom threshold: Finding.Severity) throws -> ExitStatus {
     let ports = MeshPorts()
-    let verdict = MigrationVerdict.onThisHost(
-      try sources(), namespace: arguments.value("namespace") ?? "default", adopting: arguments.allValues("adopt"),
+    let verdict = Server.code.migrationVerdict(
+      of: try sources(), namespace: arguments.value("namespace") ?? "default", adopting: arguments.allValues("adopt"),
       nodePorts: NodePorts(
         mesh: ports.mesh, link: ports.link, metrics: ports.metrics, health: ports.health, outboundFirst: ports.outboundFirst))
     try show(verdict, as: arguments.format) { MigrationSummary(verdict: $0).lines }

@@ -1,14 +1,14 @@
-import Nodes
+import NodeSetup
 import Primitives
 
 /// The options that describe a new node. Once the node has a cluster file, the file takes precedence.
-struct NodeOptions {
+public struct NodeOptions {
   private let arguments: Arguments
 
-  init(_ arguments: Arguments) { self.arguments = arguments }
+  public init(_ arguments: Arguments) { self.arguments = arguments }
 
   /// Names the options that the file contradicts, and how to get their effect.
-  func conflict(with node: ClusterFile.Node, in file: ClusterFile) -> String? {
+  public func conflict(with node: ClusterFile.Node, in file: ClusterFile) -> String? {
     let name = differing("node", from: node.name.string)
     var options = [
       name,

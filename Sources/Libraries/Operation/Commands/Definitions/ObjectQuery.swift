@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import MeshObjects
 import Primitives
 
@@ -108,7 +108,7 @@ struct ObjectQuery {
         return Terminal.line(sentences.joined(separator: " "))
       }
       let gateways = onlyKind == .gateway ? try client.call(AdminAPI.gateways) : []
-      let columns = onlyKind.map { ObjectColumns.columns(of: objects, $0, gateways: gateways) } ?? []
+      let columns = onlyKind.map { Server.code.columns(of: objects, $0, gateways: gateways) } ?? []
       var table = Table(columns: heads(with: columns.map(\.head)))
       for (row, object) in objects.enumerated() { table.row(cells(object, with: columns.map { $0.cells[row] })) }
       Terminal.write(table.lines.joined(separator: "\n") + "\n")

@@ -1,9 +1,8 @@
-import Admin
+import AdminProtocol
 import Cluster
-import Dispatch
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 extension Command {
@@ -70,8 +69,8 @@ private func reloadCuts(_ status: NodeStatus, drain: Duration?) -> [String] {
     let time = age(drain.inSeconds)
     return replaced.map { "\($0.words) ends within \(time)" } + ["connections that are open now end within \(time)"]
   }
-  return replaced.dropLast(ReplacedProcessInfo.limit - 1).map {
-    "\($0.words) ends if the present process keeps a connection: a node keeps \(ReplacedProcessInfo.limit) replaced ones"
+  return replaced.dropLast(Server.code.replacedProcessesMax - 1).map {
+    "\($0.words) ends if the present process keeps a connection: a node keeps \(Server.code.replacedProcessesMax) replaced ones"
   }
 }
 
@@ -84,15 +83,6 @@ extension ReplacedProcessInfo {
 }
 
 extension AdminClient {
-  /// Runs on its own thread, since the call is a long poll.
-  func follow(_ report: ReplacedReport, timeout: Duration) async throws -> ReplacedUpdate {
-    try await withCheckedThrowingContinuation { continuation in
-      DispatchQueue.global().async {
-        continuation.resume(with: Result { try call(AdminAPI.followReload, report, timeout: timeout) })
-      }
-    }
-  }
-
   /// Waits until another process serves as this node.
   fileprivate func process(after reload: ReloadReply) async throws -> Int32 {
     let deadline = ContinuousClock.now + ReloadLimits.total

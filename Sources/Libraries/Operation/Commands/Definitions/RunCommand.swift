@@ -1,9 +1,9 @@
-import Admin
+import AdminProtocol
 import Capture
 import Glibc
 import MeshObjects
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 import SnapshotModel
 

@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 import Problems
 
@@ -39,7 +39,7 @@ extension Command {
       .flag("without-secrets", "with --restore: continue even if the Secrets cannot be decrypted"),
     ] + nodeOptions
   ) { arguments in
-    let source = try arguments.value("restore").map { try RestoreSource($0, arguments) }
+    let source = try arguments.value("restore").map { try Server.code.backup(named: $0, arguments) }
     let text = try bootstrapFile(arguments, restoring: source)
     let service = try SystemService(arguments)
     guard !fileExists(InstalledNode.clusterFile) || DepartedNode() != nil else {
@@ -58,7 +58,7 @@ extension Command {
     }
     let (status, restored) = try await service.setUp(clusterFile: text, restoring: source) { $0.ready }
     try show(status, as: arguments.format) { status in
-      (restored?.lines ?? []) + [
+      (restored ?? []) + [
         "node \(status.node) of the new cluster \(status.cluster) \(status.ready ? "is ready" : "is not ready, see mesh-node status"); to add a host: mesh-node token create",
         "for the day that all hosts are lost, \(ClusterChecks.whatToKeep(secretAt: file.joinSecretPath))",
       ]
@@ -66,7 +66,7 @@ extension Command {
     return .done
   }
 
-  private static func bootstrapFile(_ arguments: Arguments, restoring source: RestoreSource?) throws -> String {
+  private static func bootstrapFile(_ arguments: Arguments, restoring source: (any RestorableBackup)?) throws -> String {
     guard source != nil || (arguments.value("former-secret") == nil && !arguments.flag("without-secrets")) else {
       throw UsageError("--former-secret and --without-secrets go with --restore FILE")
     }

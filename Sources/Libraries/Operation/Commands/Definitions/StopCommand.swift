@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 extension Command {

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import MeshObjects
 import Primitives
 import Problems

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import BookinfoConfiguration
 import MeshObjects
 import Primitives

@@ -1,9 +1,9 @@
-import Admin
+import AdminProtocol
 import BookinfoConfiguration
 import Cluster
 import Glibc
 import MeshObjects
-import Nodes
+import NodeSetup
 import Primitives
 
 /// `demo --bookinfo`: all of Bookinfo on each node that runs on this host. The cluster may be in real use, so no object is replaced,

@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Cluster
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 
 /// The demo's processes: starts them, notices their deaths, starts them again, ends them all.
@@ -83,7 +83,7 @@ final class DemoCluster {
       }
     }
     for gateway in plan.gateways.prefix(1) { standIn(for: gateway, among: plan.gateways, port: plan.gatewayPort) }
-    for node in plan.nodes { standIn(for: node, among: plan.nodes, port: Dashboard.port) }
+    for node in plan.nodes { standIn(for: node, among: plan.nodes, port: DashboardAccess.usualPort) }
   }
 
   func startAll() throws {

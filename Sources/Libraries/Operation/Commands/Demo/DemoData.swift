@@ -1,7 +1,7 @@
 import Cluster
 import FoundationEssentials
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// The data directories of the demo's nodes. While this value lives it has their locks, so no node runs on them.

@@ -1,7 +1,7 @@
 import BookinfoConfiguration
 import Cluster
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Writes the demo's files into a folder that has no cluster file. Other commands find them there too, and the user owns them

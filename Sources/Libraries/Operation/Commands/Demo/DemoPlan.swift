@@ -1,5 +1,5 @@
 import MeshObjects
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Which processes the demo runs, and where.

@@ -1,7 +1,7 @@
 import Cluster
 import FoundationEssentials
 import Networking
-import Nodes
+import NodeSetup
 
 /// What has to be true before the demo starts nodes. Every check comes before anything is deleted.
 enum DemoPreflight {

@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import FoundationEssentials
 import Glibc
 import MeshObjects
-import Nodes
+import NodeSetup
 import Primitives
 
 /// The demo until Ctrl-C: supervises the processes, generates traffic, and shows what happens.

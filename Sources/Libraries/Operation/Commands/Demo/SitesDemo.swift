@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import BookinfoConfiguration
 import Cluster
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Bookinfo over two sites of one node each. East has the page and its ratings, west the details, and both have reviews.

@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Glibc
 import MeshObjects
-import Nodes
+import NodeSetup
 import Primitives
 
 /// A check that did not hold: what was expected and what was seen.

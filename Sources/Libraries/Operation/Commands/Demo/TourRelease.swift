@@ -1,5 +1,5 @@
-import Admin
-import Nodes
+import AdminProtocol
+import NodeSetup
 import Primitives
 
 extension Tour {

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import MeshObjects
 
 /// The cluster state that `expose` reads before planning a change.

@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 
 /// A local user account, for running a command as someone other than the caller.
-struct HostUser: Sendable {
+public struct HostUser: Sendable {
   private static let noGroup: gid_t = 65_534
 
   let name: String

@@ -3,8 +3,8 @@ import Glibc
 import Primitives
 
 /// Signals as a descriptor to poll. Installed on the main thread before any other thread starts, so all inherit the mask.
-enum Signals {
-  nonisolated(unsafe) private(set) static var descriptor: Int32 = -1
+public enum Signals {
+  nonisolated(unsafe) public private(set) static var descriptor: Int32 = -1
 
   static func install(adding others: [Int32] = []) throws {
     let wanted = [SIGTERM, SIGINT, SIGHUP, SIGCHLD, SIGWINCH] + others
@@ -14,7 +14,7 @@ enum Signals {
   }
 
   /// The signals that have arrived.
-  static func pending() -> [Int32] { pendingWithOrigin().map(\.number) }
+  public static func pending() -> [Int32] { pendingWithOrigin().map(\.number) }
 
   /// Signals from terminal keys, such as Ctrl-C, count as sent by the kernel.
   static func pendingWithOrigin() -> [(number: Int32, isFromKernel: Bool)] {

@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import Capture
 import Cluster
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Takes this host out of service, the applications before their node, and brings it back in the opposite order.

@@ -1,5 +1,5 @@
 import Glibc
-import Nodes
+import NodeSetup
 
 extension Command {
   static let maintenance = Command(

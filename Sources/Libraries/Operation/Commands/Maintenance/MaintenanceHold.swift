@@ -1,6 +1,6 @@
 import Capture
 import Cluster
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Drop-ins that keep a reboot or a package's script from starting the node and the attached units during maintenance.

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Primitives
 
 /// The `status` lines about anything other than workloads that keeps connections open or ports closed.

@@ -1,16 +1,16 @@
-import Admin
+import AdminProtocol
 import FoundationEssentials
 import MeshObjects
 import Primitives
 
-enum OutputFormat: String, Sendable, CaseIterable {
+public enum OutputFormat: String, Sendable, CaseIterable {
   case table, json, yaml
 
   static let names: [String] = allCases.map(\.rawValue)
 }
 
 /// Prints one value as a table, as JSON or as YAML.
-func show<Value: Encodable>(_ value: Value, as format: OutputFormat, table: (Value) -> [String]) throws {
+public func show<Value: Encodable>(_ value: Value, as format: OutputFormat, table: (Value) -> [String]) throws {
   switch format {
   case .table:
     // One write, so that a reader such as `head` cannot leave between two lines and make the command fail.

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Glibc
 
 extension [PolicyCheckAnswer.Line] {

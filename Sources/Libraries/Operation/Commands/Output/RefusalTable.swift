@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 
 /// The mesh's own refusals under a heading, after an empty line; nothing where there are none.
 func refusalLines(_ refusals: [RefusalInfo]?) -> [String] {

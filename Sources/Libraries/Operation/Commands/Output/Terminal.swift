@@ -1,12 +1,12 @@
 import CLinux
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 import Synchronization
 
 /// Standard output and error as a person sees them: colour only on a terminal, and never when NO_COLOR is set.
-enum Terminal {
+public enum Terminal {
   static let isInteractive = isatty(STDOUT_FILENO) == 1
   static let hasColour = isInteractive && getenv("NO_COLOR") == nil
   /// The `errno` of the first write to standard output that has failed, or 0.
@@ -43,10 +43,10 @@ enum Terminal {
   /// Writes a line to standard output, with control characters escaped but for tabs and line ends.
   static func line(_ text: String = "") { write(clean(text, keeping: layout) + "\n", to: STDOUT_FILENO) }
   /// Writes a line to standard error, escaped as in `line`.
-  static func errorLine(_ text: String) { write(clean(text, keeping: layout) + "\n", to: STDERR_FILENO) }
+  public static func errorLine(_ text: String) { write(clean(text, keeping: layout) + "\n", to: STDERR_FILENO) }
 
-  static func warn(_ text: String) { errorLine(Journal.marked(styled("warning: ", .yellow) + text, as: .warning)) }
-  static func error(_ text: String) { errorLine(Journal.marked(styled("error: ", .red) + text, as: .error)) }
+  public static func warn(_ text: String) { errorLine(Journal.marked(styled("warning: ", .yellow) + text, as: .warning)) }
+  public static func error(_ text: String) { errorLine(Journal.marked(styled("error: ", .red) + text, as: .error)) }
   private static let layout: [Unicode.Scalar] = ["\n", "\t"]
 
   /// Replaces the previously drawn lines without flicker, cutting off whatever does not fit the window.

@@ -1,4 +1,4 @@
-import EnvoyAPI
+import AdminProtocol
 import Primitives
 
 /// The xDS clients in `status`, with what they have rejected or cannot be given.

@@ -1,6 +1,6 @@
 import Cluster
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 
 /// The files of the installed node after `node leave`. They stay in place, so that the node can return, until another node is

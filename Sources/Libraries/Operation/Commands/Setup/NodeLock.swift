@@ -1,7 +1,7 @@
 import Cluster
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 
 /// Inspects the lock on a node's data directory without acquiring it.

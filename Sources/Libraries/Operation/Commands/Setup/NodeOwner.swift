@@ -1,7 +1,7 @@
 import Cluster
 import FoundationEssentials
 import Glibc
-import Nodes
+import NodeSetup
 
 extension ClusterFile {
   /// The package's user, if the data directory lies in that user's folder.
@@ -19,7 +19,7 @@ extension ClusterFile {
   /// The service could not use the files that root's node writes.
   ///
   /// The node goes on as root if its data belongs to root already, or if the user could not read the cluster file or write the log.
-  func userInsteadOfRoot(of node: Node, logFile: String?) -> HostUser? {
+  public func userInsteadOfRoot(of node: Node, logFile: String?) -> HostUser? {
     guard geteuid() == 0, Self.owner(of: dataDirectory(of: node)) != 0, let user = packageUser else { return nil }
     if (try? asOwner { Self.mayUse(path, R_OK) && logFile.map(Self.mayWrite) != false }) == true { return user }
     Terminal.warn(
@@ -35,7 +35,7 @@ extension ClusterFile {
   }
 
   /// What to do if another user has left files of the node that this one cannot use, as after one start with sudo.
-  func adviceOnOwner(of node: Node) -> String? {
+  public func adviceOnOwner(of node: Node) -> String? {
     guard let (path, owner, remedy) = foreignFile(of: node) else { return nil }
     guard let user = packageUser else {
       return "\(path) belongs to \(owner). Start the node as \(owner), or take its files over: \(remedy)"
@@ -76,7 +76,7 @@ extension ClusterFile {
   }
 
   /// Writes a stopped node's files. For the packaged node, root writes as the node's user, who could not read them otherwise.
-  func asOwner<Value>(_ write: () throws -> Value) throws -> Value {
+  public func asOwner<Value>(_ write: () throws -> Value) throws -> Value {
     guard geteuid() == 0, resolved(dataDirectory).hasPrefix("\(InstalledNode.stateDirectory)/"),
       let user = try? HostUser(InstalledNode.user)
     else { return try write() }
@@ -102,7 +102,7 @@ extension HostUser {
   }
 
   /// Replaces this process by one that runs the node as this user.
-  func startNode(_ arguments: [String], token: String?) throws -> Never {
+  public func startNode(_ arguments: [String], token: String?) throws -> Never {
     Terminal.errorLine("note: the data directory is the package's, so the node runs as the user \(name)")
     var command = ["setpriv", "--reuid=\(id)", "--regid=\(group)", "--init-groups"]
     command += ["--inh-caps=\(Self.nodeCapabilities)", "--ambient-caps=\(Self.nodeCapabilities)"]

@@ -2,7 +2,7 @@ import Cluster
 import Glibc
 import HTTPCodec
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 import SnapshotModel
 

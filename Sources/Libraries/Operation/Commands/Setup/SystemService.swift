@@ -1,8 +1,8 @@
-import Admin
+import AdminProtocol
 import Cluster
 import FoundationEssentials
 import Glibc
-import Nodes
+import NodeSetup
 import Primitives
 import Problems
 
@@ -56,8 +56,8 @@ struct SystemService {
   ///
   /// - Parameter text: nil keeps the file that is there. Otherwise the files of a node that has left are moved away.
   func setUp(
-    clusterFile text: String?, restoring source: RestoreSource? = nil, isDone: (NodeStatus) -> Bool
-  ) async throws -> (status: NodeStatus, restored: NodeRecovery.Restored?) {
+    clusterFile text: String?, restoring source: (any RestorableBackup)? = nil, isDone: (NodeStatus) -> Bool
+  ) async throws -> (status: NodeStatus, restored: [String]?) {
     let path = InstalledNode.clusterFile
     guard let text else { return (try await start(ClusterFile(readingFile: path), isDone), nil) }
     let file = try ClusterFile(parsing: Array(text.utf8), path: path)
@@ -73,13 +73,13 @@ struct SystemService {
     try replaceFile(path, with: Array(text.utf8), mode: 0o644)
     // Set the mode explicitly, regardless of root's umask.
     chmod(path, 0o644)
-    var restored: NodeRecovery.Restored?
+    var restored: [String]?
     do {
       if !file.hasJoined, !fileExists(file.joinSecretPath) {
         try ChildProcess.output(of: ["/proc/self/exe", "init", "--config", path], user: user)
       }
       restored = try source.map { source in
-        try file.asOwner { try NodeRecovery.restore(source, file: file, node: file.nodes[0]) }
+        try file.asOwner { try source.restore(into: file) }
       }
       // The ports of restored Gateways may be in use on this host, which is easier to fix with the node running.
       return (

@@ -1,15 +1,15 @@
-import Admin
+import AdminProtocol
 import Cluster
-import Nodes
+import NodeSetup
 import Primitives
 import Sites
 
 /// Sets this host up as a guest of the site that issued the token.
-struct GuestStart {
+public struct GuestStart {
   private let token: SiteToken
 
   /// Returns nil if the text is not a site token.
-  init?(_ text: String) throws {
+  public init?(_ text: String) throws {
     guard SiteToken.word(in: text) != nil else { return nil }
     do { token = try SiteToken(parsing: text) } catch { throw CommandFailure(error.description) }
     guard token.guestExports != nil else {
@@ -57,7 +57,7 @@ struct GuestStart {
   }
 
   /// `start --token`: writes the files that the node needs.
-  func prepare(_ arguments: Arguments) throws {
+  public func prepare(_ arguments: Arguments) throws {
     let path: String = try ClusterFile.path(arguments)
     if let text = try clusterFile(at: path, arguments, isInstalled: false) {
       let file = try ClusterFile(parsing: Array(text.utf8), path: path)

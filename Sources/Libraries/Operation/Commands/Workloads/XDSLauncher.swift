@@ -1,6 +1,5 @@
-import Admin
+import AdminProtocol
 import Cluster
-import EnvoyAPI
 import Glibc
 import HTTPCodec
 import Networking
@@ -121,13 +120,13 @@ final class XDSLauncher {
     let made = try Self.makeDirectory()
     directory = made
     hintTime = .now + .seconds(10)
-    let bootstrap = Bootstrap(socket: socket, directory: made, id: "\(registration.workload).\(namespace)")
+    let bootstrap = Server.code.xdsBootstrap(socket: socket, directory: made, id: "\(registration.workload).\(namespace)")
     guard options.role.isEnvoy else { return try write(Self.grpcFile, bootstrap.grpc) }
     try write(Self.envoyFile, bootstrap.envoy(isDelta: options.isDelta, adminSocket: path(Self.adminSocket)))
     try createDirectories(path(Self.adminDirectory))
     try handOver(path(Self.adminDirectory))
     var environment = currentEnvironment()
-    environment[Bootstrap.workloadVariable] = "\(namespace)/\(registration.workload)@\(registration.node)"
+    environment[type(of: bootstrap).workloadVariable] = "\(namespace)/\(registration.workload)@\(registration.node)"
     let defaults = Self.envoyDefaults.filter { !options.envoy.contains($0[0]) }.flatMap(\.self)
     envoy = try ChildProcess(
       options.envoy + defaults + ["--config-path", path(Self.envoyFile)], environment: environment, diesWithParent: true,

@@ -1,4 +1,3 @@
-import MeshActors
 import MeshObjects
 import Primitives
 import Sites

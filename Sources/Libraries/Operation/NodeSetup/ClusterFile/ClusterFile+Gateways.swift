@@ -2,7 +2,7 @@ import MeshObjects
 
 extension ClusterFile.Node {
   /// The entries of `gateways`, plus the default gateway if `gateway` is set and no entry has its name.
-  var allGateways: [GatewayDefinition] {
+  public var allGateways: [GatewayDefinition] {
     let isNamed = gateways.contains { $0.key == GatewayDefinition.nodeDefault.key }
     return gateways + (gateway && !isNamed ? [.nodeDefault] : [])
   }

@@ -40,7 +40,7 @@ extension ClusterFile {
   }
 
   /// The content of `node.json`, which identifies the node that owns a data directory.
-  func ownerMark(of node: Node) -> [UInt8] { Array("{\"cluster\": \"\(cluster)\", \"node\": \"\(node.name)\"}\n".utf8) }
+  public func ownerMark(of node: Node) -> [UInt8] { Array("{\"cluster\": \"\(cluster)\", \"node\": \"\(node.name)\"}\n".utf8) }
 
   /// Whether the node has data here. All nodes may share one path, and the user may be unable to read it.
   private func hasData(_ node: Node) -> Bool {
@@ -56,7 +56,7 @@ extension ClusterFile {
   /// The directory locked while `mesh-node demo` runs these nodes, which then share ports and dashboard sessions with it.
   public var demoDirectory: String { resolved(".mesh/demo") }
 
-  var isRunByDemo: Bool {
+  public var isRunByDemo: Bool {
     nodes[0].address.hasPrefix("127.") && fileExists(demoDirectory) && (try? DirectoryLock(directory: demoDirectory)) == nil
   }
 

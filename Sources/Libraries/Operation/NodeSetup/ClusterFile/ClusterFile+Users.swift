@@ -1,5 +1,3 @@
-import Admin
-import Glibc
 import MeshObjects
 import Primitives
 
@@ -8,13 +6,6 @@ extension ClusterFile {
   static func grants(of object: inout ClusterFileObject, path: String) throws(ClusterFileError) -> [WorkloadGrant] {
     guard try object.optionalObject("workloadUsers") != nil else { return [] }
     return try object.list("workloadUsers").map { node throws(ClusterFileError) in try WorkloadGrant(node, path: path) }
-  }
-
-  /// A group that this host lacks has no members.
-  var localUsers: LocalUsers {
-    LocalUsers(
-      grants: workloadUsers, viewerGroup: viewerGroup.flatMap { getgrnam($0)?.pointee.gr_gid },
-      firstOutboundPort: ports.outboundFirst)
   }
 
   /// Returns the cluster file's text with the grant added, preserving everything else as written.

@@ -1,12 +1,11 @@
-import Admin
 import Cluster
 import Consensus
 import FoundationEssentials
 import Glibc
 import Membership
-import MeshActors
 import MeshObjects
 import Primitives
+import Sites
 import SnapshotModel
 
 /// An error in a cluster file, with its position and the remedy.
@@ -23,7 +22,7 @@ public struct ClusterFile: Sendable {
     public var address: String
     /// The file's `address`, if it differs from `listen`.
     public var publicAddress: String?
-    var border: BorderSettings?
+    public var border: BorderSettings?
     /// An address of the other family, on a dual-stack host.
     public var secondAddress: String?
     public var locality: String
@@ -61,7 +60,7 @@ public struct ClusterFile: Sendable {
   /// The WebAssembly module servers and registries that may be reached at any address.
   public var moduleHosts: [String] = []
   public var hostGrants = HostGrants()
-  var dnsHooks = DNSHooks()
+  public var dnsHooks = DNSHooks()
   /// The cluster is hardened from its first start on.
   public var beginsHardened = false
   /// The OCI registries that are accessed without TLS.
@@ -78,7 +77,7 @@ public struct ClusterFile: Sendable {
   public var accessLog: String = "off"
   /// "stdout", "off", or a file name with `{node}`; nil: a file in the node's data directory.
   public var auditLog: String?
-  static let auditLogName = "mesh-audit.log"
+  public static let auditLogName = "mesh-audit.log"
   /// The Unix group that may use the admin socket. If nil, only root and the node's own user may.
   public var adminGroup: String?
   /// The Unix group that may read the state of the mesh.

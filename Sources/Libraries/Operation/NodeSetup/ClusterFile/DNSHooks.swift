@@ -1,6 +1,6 @@
 /// The programs that ACME `webhook` solvers may run, by `solverName`. Configuration objects never contain commands.
-struct DNSHooks: Sendable, Hashable {
-  private(set) var programs: [String: String] = [:]
+public struct DNSHooks: Sendable, Hashable {
+  public private(set) var programs: [String: String] = [:]
 
   init() {}
 

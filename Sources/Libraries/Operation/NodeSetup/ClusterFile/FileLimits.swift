@@ -10,5 +10,5 @@ public enum FileLimits {
   /// The maximum folder depth, which stops symbolic link loops.
   static let foldersDepthMax = 16
   /// The polling interval for the certificate files that objects name. Each poll is one `stat` per file.
-  static let tlsFileInterval: Duration = .seconds(1)
+  public static let tlsFileInterval: Duration = .seconds(1)
 }

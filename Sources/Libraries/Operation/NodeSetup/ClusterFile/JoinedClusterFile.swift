@@ -103,3 +103,24 @@ extension JoinTokenText {
   /// Where a member of that name is, if the token names it.
   public func address(of name: NodeName) -> String? { contacts.first { $0.name == name }?.address.host }
 }
+
+extension ClusterFile {
+  public var settings: ClusterSettings {
+    ClusterSettings([
+      .voters: UInt64(voters), .tenantIsolation: configuration.isolatesTenants ? 1 : 0,
+      .workloadSeconds: UInt64(certificates.workload.inSeconds), .nodeSeconds: UInt64(certificates.node.inSeconds),
+      .authoritySeconds: UInt64(certificates.authority.inSeconds), .forgetDeadNodesSeconds: forgetDeadNodesSeconds,
+    ])
+  }
+}
+
+/// The domains that a cluster's policies and host names use; nil if the backup shows the default or nothing.
+public struct RestoredDomains: Sendable {
+  public var trustDomain: String?
+  public var domain: String?
+
+  public init(trustDomain: String?, domain: String?) {
+    self.trustDomain = trustDomain
+    self.domain = domain
+  }
+}

@@ -2,7 +2,7 @@ import MeshObjects
 
 /// `kubernetesAPI` of the cluster file.
 public struct KubernetesSettings: Sendable, Hashable {
-  enum Listening: String, CaseIterable {
+  public enum Listening: String, CaseIterable, Sendable {
     /// The API listens on loopback, once `mesh-node kubeconfig` has first been run.
     case onRequest = "on-request"
     /// The API always listens on the node's addresses.
@@ -10,8 +10,8 @@ public struct KubernetesSettings: Sendable, Hashable {
     case off
   }
 
-  var listening = Listening.onRequest
-  var port: UInt16 = 15023
+  public var listening = Listening.onRequest
+  public var port: UInt16 = 15023
 
   public init() {}
 

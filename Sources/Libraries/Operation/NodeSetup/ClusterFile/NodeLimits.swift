@@ -1,5 +1,4 @@
 import MeshObjects
-import Proxy
 
 /// `limits` of the cluster file: the resources and timeouts of a node's proxy. An absent field keeps its default, which follows
 /// the host where that makes sense.
@@ -42,18 +41,5 @@ public struct NodeLimits: Sendable, Hashable {
   }
 
   /// The default outlasts another server's restart or start at boot, yet lets a Gateway take over its port automatically.
-  var foreignPortWait: Duration { .seconds(foreignPortSeconds ?? 45) }
-
-  func apply(to options: inout ProxyOptions) {
-    if let memoryMegabytes { options.overload.memoryBytes = memoryMegabytes << 20 }
-    if let connections {
-      options.overload.connections = connections
-      options.overload.connectionsPerSource = min(options.overload.connectionsPerSource, max(32, connections / 2))
-    }
-    if let connectionsPerSource { options.overload.connectionsPerSource = connectionsPerSource }
-    if let headerSeconds { options.headerTimeout = .seconds(headerSeconds) }
-    if let handshakeSeconds { options.handshakeTimeout = .seconds(handshakeSeconds) }
-    if let idleSeconds { options.idleTimeout = .seconds(idleSeconds) }
-    if let streamIdleSeconds { options.streamIdleTimeout = .seconds(streamIdleSeconds) }
-  }
+  public var foreignPortWait: Duration { .seconds(foreignPortSeconds ?? 45) }
 }

@@ -5,7 +5,7 @@ import Primitives
 
 /// The configuration that a cluster file names: files, and the YAML and JSON files directly in folders.
 public enum SeedConfiguration {
-  static func sources(_ file: ClusterFile) throws(FileError) -> [ConfigSource] {
+  public static func sources(_ file: ClusterFile) throws(FileError) -> [ConfigSource] {
     var sources: [ConfigSource] = []
     for name in file.config {
       for path in try files(at: file.resolved(name)) {

@@ -1,3 +1,4 @@
+import AdminProtocol
 import SnapshotModel
 
 /// Explains a request that the viewer describes.

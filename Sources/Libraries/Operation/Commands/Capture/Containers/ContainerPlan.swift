@@ -1,7 +1,7 @@
-import Admin
+import AdminProtocol
 import Capture
 import Networking
-import Nodes
+import NodeSetup
 import Primitives
 import SnapshotModel
 
@@ -131,7 +131,7 @@ struct ContainerPlan {
     if let obstacle = Self.obstacle(container) { return obstacle }
     do {
       let request = try request(for: container)
-      try request.validate(nodeAddress: "127.0.0.1")
+      try Server.code.validate(request, nodeAddress: "127.0.0.1")
       return request.ports.isEmpty || container.network?.isRootless != true ? nil : "\(container.name) \(Container.rootless)"
     } catch {
       return "\(container.name): \((error as? AdminFailure)?.message ?? (error as? UsageError)?.message ?? "\(error)")"

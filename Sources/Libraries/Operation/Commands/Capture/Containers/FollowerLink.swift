@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 
 /// Forwards the container's engine state from its `ContainerFollower` to the node.
 final class FollowerLink {

@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Primitives
 
 /// Arranges the demo's screen for a window. The URL, the nodes, the pages and the next commands come first; events and the

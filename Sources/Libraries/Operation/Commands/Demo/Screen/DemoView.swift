@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Primitives
 
 /// What the demo shows at one moment.

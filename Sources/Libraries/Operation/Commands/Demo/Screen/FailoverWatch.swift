@@ -1,4 +1,4 @@
-import Admin
+import AdminProtocol
 import Primitives
 
 /// Compares successive views of the cluster, and says in words which nodes died and where their duties went.

@@ -1,7 +1,7 @@
 import Cluster
 import Glibc
 import Networking
-import Nodes
+import NodeSetup
 
 /// The commands that the demo proposes for a second terminal, as they have to be typed there.
 struct NextCommands {

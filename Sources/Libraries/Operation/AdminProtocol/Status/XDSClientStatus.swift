@@ -9,6 +9,14 @@ public struct XDSClientStatus: Codable, Sendable, Hashable {
     public var revision: UInt64?
     /// The client's reason for a rejection.
     public var error: String?
+
+    public init(type: String, count: Int, state: State, revision: UInt64? = nil, error: String? = nil) {
+      self.type = type
+      self.count = count
+      self.state = state
+      self.revision = revision
+      self.error = error
+    }
   }
 
   public enum State: String, Codable, Sendable {
@@ -23,23 +31,17 @@ public struct XDSClientStatus: Codable, Sendable, Hashable {
   public var resources: [Resources]
   /// Configuration that this kind of client cannot be given, and the consequence.
   public var limitations: [String]
-}
 
-extension XDSClientStatus {
-  /// The type that `istioctl proxy-status` asks for.
-  static let syncTypeURL = "istio.io/debug/syncz"
-
-  func clientConfig(cluster: String) -> V3.ClientConfig {
-    var config = V3.ClientConfig()
-    config.node.id = "\(workload).\(namespace)"
-    config.node.metadata = V3.Struct(["CLUSTER_ID": cluster, "NAMESPACE": namespace, "ISTIO_VERSION": agent])
-    config.genericXdsConfigs = resources.map { own in
-      V3.GenericXdsConfig {
-        $0.typeUrl = ResourceType(rawValue: own.type)?.url ?? ""
-        $0.configStatus = if own.state == .synced { .synced } else if own.state == .stale { .stale } else { .error }
-        if let error = own.error { $0.errorState.details = error }
-      }
-    }
-    return config
+  public init(
+    namespace: String, workload: String, process: Int32, agent: String, isDelta: Bool, resources: [Resources],
+    limitations: [String]
+  ) {
+    self.namespace = namespace
+    self.workload = workload
+    self.process = process
+    self.agent = agent
+    self.isDelta = isDelta
+    self.resources = resources
+    self.limitations = limitations
   }
 }

@@ -1,0 +1,6 @@
+import Commands
+
+@main
+struct MeshNode {
+  static func main() { Dispatcher.main(with: LinkedServer()) }
+}
