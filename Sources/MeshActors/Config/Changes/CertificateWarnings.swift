@@ -1,5 +1,6 @@
 import MeshObjects
 import Networking
+import Primitives
 
 /// Warns about a change's effect on the certificates that gateways present, since clients refuse expired ones.
 enum CertificateWarnings {
