@@ -25,6 +25,11 @@ struct SourceFile: Sendable, CustomTestStringConvertible {
     strstr(characters, text) != nil
   }
 
+  /// Whether it has this name, or its path begins so.
+  func matches(_ place: String) -> Bool { path.hasPrefix(place) || path.hasSuffix("/\(place)") }
+
+  /// Such as `Worker.swift`.
+  var name: String { String(path.split(separator: "/").last ?? "") }
   /// The target it belongs to: `Proxy`, `TrafficTests`.
   var target: String { String(path.split(separator: "/")[targetDepth]) }
   /// The folder that holds the folder of its target, such as `Sources/Libraries/DataPlane`.
@@ -51,8 +56,10 @@ struct SourceFile: Sendable, CustomTestStringConvertible {
 
 /// The package around this test.
 enum SourceTree {
+  /// The Swift files of the product, sorted by path.
+  static let sources: [SourceFile] = read("Sources")
   /// All Swift files, sorted by path.
-  static let files: [SourceFile] = read("Sources") + read("Tests")
+  static let files: [SourceFile] = sources + read("Tests")
 
   private static func read(_ folder: String) -> [SourceFile] {
     let folderPath = Repository.root.appending(path: folder).resolvingSymlinksInPath().path

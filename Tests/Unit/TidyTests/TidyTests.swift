@@ -7,7 +7,7 @@ import Testing
     let instead: String
     /// Targets it holds for; nil means all.
     var targets: Set<String>?
-    /// File, or folder with a slash at its end → why it may.
+    /// A file's name or path, or a folder with a slash at its end → why it may.
     var exceptions: [String: String] = [:]
     /// Comments are judged too.
     var holdsInComments = false
@@ -23,12 +23,11 @@ import Testing
     Ban(
       token: "Task.detached", instead: "a Task that its owner keeps and cancels",
       exceptions: [
-        "Sources/Transport/Actors/DeadlineQueue.swift":
-          "the sleeper outlives the call that made it; its owner keeps and cancels it",
-        "Sources/Transport/Actors/InboundCall.swift": "a call from the wire has no task of ours to inherit from",
-        "Sources/Transport/Actors/LifecycleWatch.swift": "a notice must not inherit the context of the call that caused it",
-        "Sources/Transport/Actors/LinkExecutor.swift": "it stands in for a stopped loop, and ends with the jobs that wait",
-        "Sources/Transport/Actors/Mailbox.swift": "a call from the wire has no task of ours to inherit from",
+        "DeadlineQueue.swift": "the sleeper outlives the call that made it; its owner keeps and cancels it",
+        "InboundCall.swift": "a call from the wire has no task of ours to inherit from",
+        "LifecycleWatch.swift": "a notice must not inherit the context of the call that caused it",
+        "LinkExecutor.swift": "it stands in for a stopped loop, and ends with the jobs that wait",
+        "Mailbox.swift": "a call from the wire has no task of ours to inherit from",
       ]),
     Ban(token: "TaskGroup(of: (", instead: "askAll or TaskResult: release builds miscompile task groups of tuples"),
     Ban(token: "addTask { (", instead: "askAll or TaskResult: release builds miscompile task groups of tuples"),
@@ -44,7 +43,7 @@ import Testing
     Ban(
       token: " print(", instead: "Terminal in the command line, NodeLog in a node",
       exceptions: [
-        "Sources/BookinfoDemo/BookinfoDemo.swift": "the demo application's own --help",
+        "BookinfoDemo.swift": "the demo application's own --help",
         "Tests/Benchmarks/BenchActors/": "a program of its own, which prints what it measured",
         "Tests/Benchmarks/BenchCompile/": "a program of its own, which prints what it measured",
         "Tests/Processes/ClusterExample/": "a program of its own, which prints what it sees",
@@ -63,10 +62,7 @@ import Testing
       ]),
     Ban(
       token: " exit(", instead: "cl_end_process: the clean-up of libraries would free what other threads still use",
-      targets: [
-        "mesh-node", "Commands", "NodeSetup", "AdminProtocol", "Nodes", "Admin", "Controllers", "MeshActors", "Proxy",
-        "Cluster", "Networking", "BookinfoDemo",
-      ]),
+      targets: Set(SourceTree.sources.map(\.target))),
     Ban(token: "TODO", instead: "the work itself", holdsInComments: true),
     Ban(token: "FIXME", instead: "the work itself", holdsInComments: true),
     Ban(token: "UInt8(bitPattern: $0)", instead: "truncatingIfNeeded, since CChar is unsigned on arm64"),
@@ -88,14 +84,14 @@ import Testing
     Ban(
       token: "await ", instead: "a value of the snapshot: a request never waits for an actor", targets: ["Proxy"],
       exceptions: [
-        "Sources/Libraries/DataPlane/Proxy/ProxyRuntime.swift": "the bridge: control calls it, the workers never do"
+        "ProxyRuntime.swift": "the bridge: control calls it, the workers never do"
       ]),
   ]
 
   @Test(arguments: bans) func noFileUses(ban: Ban) {
     let judged = SourceTree.files.filter { file in
       !file.path.hasPrefix("Tests/Unit/TidyTests/") && ban.targets?.contains(file.target) != false
-        && !ban.exceptions.keys.contains(where: file.path.hasPrefix)
+        && !ban.exceptions.keys.contains(where: file.matches)
     }
     for file in judged where file.has(ban.token) {
       let lines = ban.holdsInComments ? file.lines.enumerated().map { ($0 + 1, $1) } : file.code
@@ -105,7 +101,7 @@ import Testing
     }
     for path in ban.exceptions.keys.sorted() {
       let isNeeded = SourceTree.files.contains {
-        $0.path.hasPrefix(path) && $0.has(ban.token) && $0.code.contains { $0.text.contains(ban.token) }
+        $0.matches(path) && $0.has(ban.token) && $0.code.contains { $0.text.contains(ban.token) }
       }
       #expect(isNeeded, "\(path) no longer uses '\(ban.token)': remove its exception")
     }
@@ -113,160 +109,54 @@ import Testing
 
   // MARK: Imports
 
-  /// Modules of this package, lowest first; each imports only what stands before it and is named for it.
-  static let fences: [(target: String, mayImport: Set<String>)] = [
-    ("Primitives", ["Synchronization"]),
-    ("Problems", []),
-    ("Protobuf", []),
-    ("Telemetry", ["Primitives", "Protobuf"]),
-    ("HTTPCodec", ["Primitives"]),
-    ("HTTP2", ["Primitives", "HTTPCodec"]),
-    ("Membership", ["Primitives"]),
-    ("Consensus", ["Primitives"]),
-    ("SnapshotModel", ["Primitives", "Telemetry", "CRE2", "Synchronization"]),
-    ("MeshObjects", ["Primitives", "Telemetry", "SnapshotModel", "CYAML", "Synchronization"]),
-    ("MeshCompiler", ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"]),
-    ("ACME", ["Primitives"]),
-    ("JOSE", ["Primitives", "COpenSSL"]),
-    ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
-    ("Inspection", ["Primitives", "Problems", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"]),
-    ("Trials", ["Primitives", "Telemetry", "Consensus", "Inspection"]),
-    ("Sites", ["Primitives", "SnapshotModel"]),
-    ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
-    ("Networking", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization"]),
-    ("Transport", ["Primitives", "Networking", "CLinux", "Glibc", "Synchronization", "Distributed", "FoundationEssentials"]),
-    ("ActorCluster", ["Primitives", "Membership", "Networking", "Transport", "Dispatch", "Distributed"]),
-    ("HTTPServer", ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc", "Synchronization"]),
-    ("Border", ["Primitives", "HTTPCodec", "HTTP2", "SnapshotModel", "Sites", "Networking", "Glibc"]),
-    ("Capture", ["Primitives", "Networking", "CLinux", "Glibc"]),
-    ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "Synchronization"]),
-    (
-      "Cluster",
-      [
-        "Primitives", "Membership", "Consensus", "Networking", "Transport", "ActorCluster", "CSQLite", "Glibc",
-        "Synchronization", "Dispatch",
-      ]
-    ),
-    (
-      "Proxy",
-      [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Networking", "CLinux",
-        "CAres", "CLua", "WebAssembly", "Glibc", "Synchronization",
-      ]
-    ),
-    (
-      "AdminProtocol",
-      [
-        "Primitives", "Problems", "Telemetry", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "Traffic",
-        "Inspection", "Networking", "Capture", "Cluster", "Trials", "FoundationEssentials",
-      ]
-    ),
-    (
-      "NodeSetup",
-      [
-        "Primitives", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "Networking", "Transport", "Cluster", "Sites",
-        "CLinux", "COpenSSL", "CSQLite", "AdminProtocol", "Glibc", "FoundationEssentials",
-      ]
-    ),
-    (
-      "Commands",
-      [
-        "Primitives", "Problems", "HTTPCodec", "SnapshotModel", "MeshObjects", "Networking", "Capture", "Cluster", "Sites",
-        "CLinux", "AdminProtocol", "NodeSetup", "BookinfoConfiguration", "Glibc", "Synchronization", "FoundationEssentials",
-      ]
-    ),
-    (
-      "MeshActors",
-      [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
-        "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch", "Trials", "ACME",
-        "Sites", "Border", "Problems",
-      ]
-    ),
-    (
-      "Controllers",
-      [
-        "Primitives", "Problems", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler",
-        "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Trials",
-        "ACME", "WebAssembly", "Sites", "Border", "MeshActors", "Distributed", "Glibc", "Synchronization", "Dispatch",
-      ]
-    ),
-    (
-      "EnvoyAPI",
-      [
-        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Inspection", "Networking", "HTTPServer",
-        "Cluster", "MeshActors", "Glibc", "AdminProtocol",
-      ]
-    ),
-    ("Dashboard", ["CDashboard"]),
-    (
-      "KubernetesAPI",
-      [
-        "Primitives", "Protobuf", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors", "Glibc",
-      ]
-    ),
-    (
-      "Admin",
-      [
-        "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-        "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials", "Trials", "Sites",
-        "Problems", "Controllers", "HTTPClient", "Dispatch", "AdminProtocol", "NodeSetup",
-      ]
-    ),
-    (
-      "Nodes",
-      [
-        "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
-        "CLinux", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials", "Inspection",
-        "Problems", "Controllers", "Dispatch", "AdminProtocol", "NodeSetup",
-      ]
-    ),
-    (
-      "mesh-node",
-      [
-        "Primitives", "MeshObjects", "Networking", "Cluster", "AdminProtocol", "NodeSetup", "Commands", "MeshActors",
-        "EnvoyAPI", "Admin", "Nodes", "Glibc", "Dispatch",
-      ]
-    ),
-    (
-      "BookinfoDemo",
-      ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "Dispatch", "Glibc", "Synchronization", "FoundationEssentials"]
-    ),
-    ("Simulation", ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"]),
-    ("Simulate", ["Primitives", "Simulation", "Networking", "Transport", "Glibc", "Dispatch"]),
-    (
-      "FuzzTargets",
-      [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
-        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Glibc", "Synchronization",
-        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites", "Controllers", "Problems",
-        "CNGHTTP2", "ActorCluster", "AdminProtocol", "NodeSetup",
-      ]
-    ),
-    ("Runner", ["FuzzTargets", "Glibc"]),
-    ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),
-    ("BenchActors", ["Primitives", "Transport", "Distributed", "Glibc", "Synchronization"]),
-    ("BenchCompile", ["Primitives", "SnapshotModel", "MeshObjects", "MeshCompiler", "Proxy", "Glibc"]),
-    ("TestSupport", ["Dispatch", "Glibc", "FoundationEssentials", "Synchronization"]),
-    ("ClusterExample", ["ActorCluster", "Distributed", "Glibc", "Transport"]),
-    ("CounterExample", ["Distributed", "Transport"]),
-    ("LibraryExample", ["Distributed", "Transport"]),
-    ("Rolling", ["TestSupport", "Glibc", "Synchronization"]),
+  /// The modules of the toolchain that the package uses.
+  static let systemModules: Set<String> = ["Dispatch", "Distributed", "FoundationEssentials", "Glibc", "Synchronization"]
+
+  /// The layers below `Operation` hold the pure targets and the request path. There, a target imports only these system modules.
+  static let systemModulesOfLowTargets: [String: Set<String>] = [
+    "Primitives": ["Synchronization"],
+    "WebAssembly": ["Dispatch", "Glibc", "Synchronization"],
+    "Networking": ["Glibc", "Synchronization"],
+    "HTTPServer": ["Glibc", "Synchronization"],
+    "HTTPClient": ["Synchronization"],
+    "Transport": ["Distributed", "FoundationEssentials", "Glibc", "Synchronization"],
+    "ActorCluster": ["Dispatch", "Distributed"],
+    "Cluster": ["Dispatch", "Glibc", "Synchronization"],
+    "SnapshotModel": ["Synchronization"],
+    "MeshObjects": ["Synchronization"],
+    "Traffic": ["Synchronization"],
+    "Capture": ["Glibc"],
+    "Proxy": ["Glibc", "Synchronization"],
+    "Border": ["Glibc"],
   ]
 
-  @Test(arguments: fences.map(\.target)) func importsOnlyWhatStandsBelow(target: String) throws {
-    let allowed = try #require(Self.fences.first { $0.target == target }).mayImport
-    let files = SourceTree.files.filter { $0.target == target }
-    #expect(!files.isEmpty, "no file of \(target) was found")
-    for file in files {
-      for line in file.imports where !allowed.contains(line.module) {
-        Issue.record("\(file.path):\(line.number): \(target) does not import \(line.module); see ARCHITECTURE.md, Targets")
+  /// The compiler also accepts the import of a module that merely happens to be built already.
+  @Test func `a target imports only its dependencies and its system modules`() throws {
+    let manifest = try Manifest.read()
+    let operation = try #require(Self.layers.firstIndex(of: "Libraries/Operation"))
+    for file in SourceTree.files where !file.target.hasSuffix("Tests") {
+      // An integration test builds this example as a package of its own.
+      let declared = file.target == "LibraryExample" ? ["Transport"] : manifest.dependencies(of: file)
+      let dependencies = try #require(declared, "\(file.path) lies in no target")
+      let isLow = Self.height(of: file).map { $0 < operation } ?? Self.pureTargets.contains(file.target)
+      let system = isLow ? Self.systemModulesOfLowTargets[file.target, default: []] : Self.systemModules
+      for line in file.imports where !dependencies.contains(line.module) && !system.contains(line.module) {
+        Issue.record("\(file.path):\(line.number): \(file.target) does not depend on \(line.module); see Package.swift")
+      }
+    }
+  }
+
+  /// The layers would allow these imports, but ARCHITECTURE.md promises that they do not exist.
+  static let separations: [(targets: Set<String>, neverImport: Set<String>)] = [
+    (pureTargets, ["CLinux", "Networking", "HTTPClient", "HTTPServer", "Transport", "ActorCluster", "Cluster", "Proxy"]),
+    (["Proxy", "Border"], ["Transport", "ActorCluster", "Cluster"]),
+    (["AdminProtocol", "NodeSetup", "Commands"], ["Proxy"]),
+  ]
+
+  @Test func `targets that are kept apart do not import each other`() {
+    for (targets, neverImport) in Self.separations {
+      for file in SourceTree.files where targets.contains(file.target) {
+        #expect(neverImport.intersection(file.imports.map(\.module)) == [], "\(file.path)")
       }
     }
   }
@@ -277,23 +167,17 @@ import Testing
     "Libraries/Operation", "MeshActors", "Libraries/Management", "Nodes", "mesh-node", "BookinfoDemo",
   ]
 
-  @Test func `no layer imports one above it`() throws {
-    let sources = SourceTree.files.filter { $0.path.hasPrefix("Sources/") }
-    var heights: [String: Int] = [:]
-    for file in sources {
-      let height = Self.layers.firstIndex { file.path.hasPrefix("Sources/\($0)/") }
-      heights[file.target] = try #require(height, "\(file.path) lies in no layer") as Int
-    }
-    for (target, mayImport) in Self.fences {
-      guard let height = heights[target] else { continue }
-      #expect(mayImport.filter { heights[$0, default: 0] > height } == [], "\(target)")
-    }
-  }
+  private static func height(of file: SourceFile) -> Int? { layers.firstIndex { file.path.hasPrefix("Sources/\($0)/") } }
 
-  @Test func everyTargetHasAFence() {
-    let fenced = Set(Self.fences.map(\.target))
-    let unfenced = Set(SourceTree.files.map(\.target)).filter { !$0.hasSuffix("Tests") && !fenced.contains($0) }
-    #expect(unfenced.isEmpty, "add a line to the fences for \(unfenced.sorted())")
+  @Test func `no layer imports one above it`() throws {
+    var heights: [String: Int] = [:]
+    for file in SourceTree.sources {
+      heights[file.target] = try #require(Self.height(of: file), "\(file.path) lies in no layer") as Int
+    }
+    for file in SourceTree.sources {
+      let height = heights[file.target, default: 0]
+      #expect(file.imports.map(\.module).filter { heights[$0, default: 0] > height } == [], "\(file.path)")
+    }
   }
 
   @Test func noFileImportsWholeFoundation() {
@@ -305,8 +189,8 @@ import Testing
   }
 
   @Test func `a file that sorts sees the shared sort`() {
-    let targets = Set(Self.fences.filter { $0.mayImport.contains("Primitives") }.map(\.target))
-    for file in SourceTree.files where file.path.hasPrefix("Sources/") && targets.contains(file.target) {
+    let targets = Set(SourceTree.sources.filter { $0.has("import Primitives") }.map(\.target))
+    for file in SourceTree.sources where targets.contains(file.target) {
       guard [".sort(", ".sort {", ".sorted(", ".sorted {"].contains(where: file.has) else { continue }
       #expect(file.has("import Primitives"), "without it, the optimiser makes a copy of the standard library's sort")
     }

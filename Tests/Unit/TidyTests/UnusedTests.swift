@@ -37,7 +37,7 @@ import Testing
   }
 
   @Test func `everything that is declared is used`() {
-    let sources = SourceTree.files.filter { $0.path.hasPrefix("Sources/") }
+    let sources = SourceTree.sources
     let uses = Self.words(sources)
     let usesInTests = Self.words(SourceTree.files.filter { $0.path.hasPrefix("Tests/") })
     let declarations = sources.flatMap(Self.declarations)

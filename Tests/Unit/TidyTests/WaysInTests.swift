@@ -10,26 +10,23 @@ import Testing
 
   /// The files that open connections for calls, each with the file that admits those calls first.
   static let callers = [
-    "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange.swift":
-      "Sources/Libraries/DataPlane/Proxy/Exchange/Exchange.swift",
-    "Sources/Libraries/DataPlane/Proxy/Upstream/ServiceCalls/ClusterCall.swift":
-      "Sources/Libraries/DataPlane/Proxy/Upstream/ServiceCalls/ClusterCall.swift",
-    "Sources/Libraries/DataPlane/Proxy/TCP/TCPForwarding.swift":
-      "Sources/Libraries/DataPlane/Proxy/TCP/TCPForwarding+Admission.swift",
+    "Exchange.swift": "Exchange.swift",
+    "ClusterCall.swift": "ClusterCall.swift",
+    "TCPForwarding.swift": "TCPForwarding+Admission.swift",
   ]
   /// The functions that open them, each with its file.
   static let openers = [
-    ".openUpstream(": "Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamConnector.swift",
-    ".openHTTP2Upstream(": "Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamConnector.swift",
-    ".connectEnd(": "Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamConnector+TCP.swift",
+    ".openUpstream(": "UpstreamConnector.swift",
+    ".openHTTP2Upstream(": "UpstreamConnector.swift",
+    ".connectEnd(": "UpstreamConnector+TCP.swift",
   ]
 
-  static func code(_ path: String) throws -> [String] {
-    try #require(SourceTree.files.first { $0.path == path }, "\(path) is gone").code.map { String($0.text) }
+  static func code(_ name: String) throws -> [String] {
+    try #require(SourceTree.sources.first { $0.name == name }, "\(name) is gone").code.map { String($0.text) }
   }
 
   @Test func `each kind of port is known`() throws {
-    let lines = try Self.code("Sources/Libraries/DataPlane/Proxy/State/ProxyState.swift")
+    let lines = try Self.code("ProxyState.swift")
     let begin = try #require(lines.firstIndex { $0.contains("enum Kind") })
     let cases = lines[begin...].prefix { $0 != "  }" }.compactMap { (line: String) -> String? in
       guard let at = line.firstRange(of: "case ") else { return nil }
@@ -39,18 +36,17 @@ import Testing
   }
 
   @Test func `who connects has asked the workload`() throws {
-    let files = SourceTree.files.filter { $0.target == "Proxy" }
+    let files = SourceTree.sources.filter { file in (Self.openers.keys + ["upstreamStream("]).contains(where: file.has) }
     let found = files.filter { file in
-      !Self.openers.values.contains(file.path)
+      !Self.openers.values.contains(file.name)
         && file.code.contains { line in Self.openers.keys.contains { line.text.contains($0) } }
     }
     #expect(
-      Set(found.map(\.path)) == Set(Self.callers.keys), "a call that does not pass the admission pipeline passes no policy")
-    for path in Set(Self.callers.values) {
-      #expect(try Self.code(path).contains { $0.contains("admit(to: ") }, "\(path) no longer asks the admission pipeline")
+      Set(found.map(\.name)) == Set(Self.callers.keys), "a call that does not pass the admission pipeline passes no policy")
+    for name in Set(Self.callers.values) {
+      #expect(try Self.code(name).contains { $0.contains("admit(to: ") }, "\(name) no longer asks the admission pipeline")
     }
-    let connecting = files.filter { $0.code.contains { $0.text.contains("upstreamStream(") } }.map(\.path)
-    #expect(
-      Set(connecting) == Set(Self.openers.values).union(["Sources/Libraries/DataPlane/Proxy/Upstream/UpstreamSecurity.swift"]))
+    let connecting = files.filter { $0.code.contains { $0.text.contains("upstreamStream(") } }.map(\.name)
+    #expect(Set(connecting) == Set(Self.openers.values).union(["UpstreamSecurity.swift"]))
   }
 }
