@@ -256,7 +256,8 @@ class Bench:
 
 def source_version() -> str:
     """bench-actors has no version of its own: make builds it from this tree."""
-    return re.search(r'let version = "([^"]+)"', Path(HERE, "../../../Sources/Libraries/Operation/NodeSetup/MeshVersion.swift").read_text())[1]
+    definition = next(Path(HERE, "../../../Sources").rglob("MeshVersion.swift"))
+    return re.search(r'let version = "([^"]+)"', definition.read_text())[1]
 
 
 def main():

@@ -56,7 +56,7 @@ def test_routes_and_json_fields(mesh_node):
 
 
 def test_names_in_the_tree():
-    check(tree.everything(ROOT), *tree.NAMES, "alert", "Ansible variable", "cluster.json", "metric")
+    check(tree.everything(ROOT), *tree.NAMES, "finding code", "alert", "Ansible variable", "cluster.json", "metric")
 
 
 def test_the_api_of_transport(mesh_node):

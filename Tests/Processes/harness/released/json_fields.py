@@ -7,6 +7,7 @@ import re
 
 from released.record import Fact, facts
 from released.reflection import Types
+from released.tree import sources
 
 # The other commands print what a route answers. The record has no type's name, so a renamed type changes only this table.
 OWN_RESULTS: dict[str, str] = {
@@ -39,7 +40,7 @@ def routes_and_fields(program: str, tree: pathlib.Path) -> set[Fact]:
     types = Types(program)
     bodies = dict(OWN_RESULTS)
     found: set[Fact] = set()
-    declarations = "".join(file.read_text() for file in sorted(tree.glob("Sources/**/AdminAPI*.swift")))
+    declarations = "".join(sources(tree).values())
     for request, answer, method, path, right in ROUTE.findall(declarations):
         found |= facts("route", f"{method} {path}", [right])
         for place, written in (f"body of {method} {path}", request), (f"{method} {path}", answer):
