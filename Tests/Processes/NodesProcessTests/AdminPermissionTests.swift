@@ -9,7 +9,8 @@ import Testing
 
 /// The admin server holds each client to the permission that a route declares.
 @Suite struct AdminPermissionTests {
-  @Test func `a client that may only read is refused every route that administers`() async throws {
+  /// Gives `body` the port at which a node answers a client with these permissions.
+  private func withServer(granting permissions: Set<AdminPermission>, _ body: (UInt16) -> Void) async throws {
     let cluster = try HostedCluster(nodes: 1)
     let node = try await cluster.start("n1")
     // Over TCP, since a Unix socket takes no client of its own process.
@@ -17,22 +18,44 @@ import Testing
     let port = listener.address.port ?? 0
     let admin = AdminServer(node: node.services)
     let made = SmallHTTPServer(loop: node.loop, listener: listener, bodyBytesMax: 0) {
-      await admin.answer($0, $1, permissions: [.read])
+      await admin.answer($0, $1, permissions: permissions)
     }
     let server = LoopBound(made, on: node.loop)
     node.loop.post { try? server.value.start() }
-
-    let refused = AdminHandler.all.filter { $0.permission == .administer }
-    #expect(refused.count > 15)
-    for handler in refused {
-      let response = try? RawClient("127.0.0.1", port).request(handler.method, handler.path)
-      #expect(response?.status == 403, "\(handler.method) \(handler.path)")
-      #expect(response?.body.contains("needs the permission to administer") == true, "\(handler.method) \(handler.path)")
-    }
-    #expect((try? RawClient("127.0.0.1", port).request("GET", "/v1/members"))?.status == 200)
-
+    body(port)
     node.loop.post { server.value.stop() }
     await cluster.stop()
+  }
+
+  @Test func `a client that may only read is refused every route that administers`() async throws {
+    try await withServer(granting: [.read]) { port in
+      let refused = AdminHandler.all.filter { $0.permission == .administer }
+      #expect(refused.count > 15)
+      for handler in refused {
+        let response = try? RawClient("127.0.0.1", port).request(handler.method, handler.path)
+        #expect(response?.status == 403, "\(handler.method) \(handler.path)")
+        #expect(response?.body.contains("needs the permission to administer") == true, "\(handler.method) \(handler.path)")
+      }
+      #expect((try? RawClient("127.0.0.1", port).request("GET", "/v1/members"))?.status == 200)
+    }
+  }
+
+  /// An unknown route is answered with 404. `DocumentationTests` holds the page to the declared routes.
+  @Test func `every described route has a handler, and refuses a client without permissions`() async throws {
+    let page = text(of: Repository.path("docs/reference/admin-socket.md"))
+    let sections = page.split(separator: "\n## ")
+    try await withServer(granting: []) { port in
+      for method in ["GET", "POST"] {
+        let lines = sections.filter { $0.hasPrefix("\(method) routes") }.flatMap { $0.split(separator: "\n") }
+        // The later cells of a row may refer to routes of the other method.
+        let firstCells = lines.compactMap { $0.split(separator: "|").first }.joined()
+        let paths = firstCells.matches(of: #/`(\/v1\/[a-z\/-]+)`/#).map { String($0.output.1) }
+        #expect(paths.count > 20)
+        for path in paths {
+          #expect((try? RawClient("127.0.0.1", port).request(method, path))?.status == 403, "\(method) \(path)")
+        }
+      }
+    }
   }
 
   @Test func `no route that changes something, or hands out a key, is open to readers`() {

@@ -2,6 +2,8 @@ import FoundationEssentials
 import TestSupport
 import Testing
 
+@testable import Commands
+
 /// What the pages name is there: files, types, tests, headings, make targets, commands and their options.
 @Suite struct DocumentationTests {
   struct Page: Sendable, CustomTestStringConvertible {
@@ -138,21 +140,23 @@ import Testing
     }
   }
 
-  @Test func `every route of the admin socket and every metric is described`() throws {
-    func names(_ pattern: Regex<(Substring, Substring)>, in place: String) -> Set<Substring> {
-      let files = SourceTree.files.filter { $0.path.hasPrefix("Sources/") && $0.path.contains(place) }
-      return Set(files.flatMap { $0.lines }.flatMap { line in line.matches(of: pattern).map(\.output.1) })
-    }
-    let routes = names(#/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "/AdminAPI")
+  /// What `pattern` captures in those files of the product that have one of the `marks`.
+  private static func captures(_ pattern: Regex<(Substring, Substring)>, inFilesWith marks: String...) -> Set<Substring> {
+    let files = SourceTree.sources.filter { marks.contains(where: $0.has) }
+    return Set(files.flatMap { $0.lines.joined(separator: "\n").matches(of: pattern).map(\.output.1) })
+  }
+
+  /// `AdminPermissionTests` asks a node for each route of that page.
+  @Test func `every route of the admin socket is described`() {
+    let routes = Self.captures(#/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)", \./#, inFilesWith: "\"/v1/")
     #expect(routes.count > 20)
-    let declared = names(#/static let (\w+)(?: =|:) Route</#, in: "/AdminAPI")
-    #expect(
-      declared == names(#/AdminAPI\.(\w+)/#, in: "Sources/Libraries/Management/Admin/Server/AdminHandler+All.swift"),
-      "a route has one handler")
     let socket = Self.contents(of: "docs/reference/admin-socket.md")
     #expect(routes.filter { !socket.contains("`\($0)`") }.sorted() == [])
+  }
 
-    let metrics = names(#/"((?:mesh|istio)_[a-z_]+)"/#, in: "Sources/Nodes/Metrics/")
+  @Test func `every metric is described`() {
+    // A node shows a metric only once it has a series, so the names are taken from where they stand before their help.
+    let metrics = Self.captures(#/"((?:mesh|istio)_[a-z0-9_]+)",\s*(?:help: )?"[^" ]* /#, inFilesWith: "\"mesh_", "\"istio_")
     #expect(metrics.count > 20)
     let monitoring = Self.contents(of: "docs/reference/monitoring.md")
     #expect(metrics.filter { !monitoring.contains("`\($0)`") }.sorted() == [])
@@ -167,27 +171,21 @@ import Testing
     }
   }
 
-  /// Names of commands and options, as the command line defines them.
-  private static let commandLine: (commands: Set<Substring>, options: Set<Substring>) = {
-    let files = SourceTree.files.filter { $0.target == "Commands" }
-    let text = files.map { $0.lines.joined(separator: "\n") }.joined(separator: "\n")
-    return (
-      // The list of commands is none of the list.
-      Set(text.matches(of: /(?:Command|Alias)\(\s*(?:name: )?"([a-z-]+)"/).map(\.output.1)).union(["help"]),
-      Set(text.matches(of: /\.(?:value|flag)\(\s*"([a-z-]+)"/).map(\.output.1))
-    )
+  private static let commands: Set<String> = {
+    let spellings = CommandTree.commands.map(\.name) + CommandTree.parents.map(\.name) + Alias.all.map(\.spelling)
+    // `help` prints the list of commands, and is not in it.
+    return Set(spellings).union(["help"])
   }()
+  private static let options = Set((CommandTree.commands.flatMap(\.options) + commonOptions).map(\.name))
 
   @Test(arguments: pages) func `every command and option that is named exists`(page: Page) {
-    let (commands, options) = Self.commandLine
-    #expect(commands.count > 20 && options.count > 20)
     for line in page.code {
       guard let match = line.prefixMatch(of: /(?:\$ )?(?:sudo )?mesh-node ([a-z][a-z-]*)/) else { continue }
-      #expect(commands.contains(match.output.1), "\(line)")
+      #expect(Self.commands.contains(String(match.output.1)), "\(line)")
       // What follows `--` is the command line of another program.
       let own = line.components(separatedBy: " -- ")[0].components(separatedBy: " | ")[0]
       for option in own.matches(of: /\s--([a-z][a-z-]*)/) {
-        #expect(options.contains(option.output.1), "\(line)")
+        #expect(Self.options.contains(String(option.output.1)), "\(line)")
       }
     }
   }

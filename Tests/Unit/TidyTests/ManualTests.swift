@@ -1,4 +1,5 @@
 import FoundationEssentials
+import NodeSetup
 import TestSupport
 import Testing
 
@@ -9,12 +10,6 @@ import Testing
     return String(decoding: try #require(FileManager.default.contents(atPath: path)), as: UTF8.self)
   }
 
-  /// What `pattern` captures in the program's files under a path.
-  private static func captures(_ pattern: Regex<(Substring, Substring)>, in folder: String) -> Set<String> {
-    let files = SourceTree.files.filter { $0.path.hasPrefix(folder) }
-    return Set(files.flatMap { $0.lines.joined(separator: "\n").matches(of: pattern).map { String($0.output.1) } })
-  }
-
   @Test func `hints spell each command as the table of commands does`() throws {
     let paths = try Self.page("commands.md").matches(of: #/\n\| `([a-z][a-z -]+)` \|/#).map {
       $0.output.1.split(separator: " ")
@@ -22,7 +17,7 @@ import Testing
     let moved = Set(paths.compactMap(\.last)).subtracting(paths.compactMap(\.first))
     let former = moved.union(["workloads", "certs", "sites", "keep-certificate"])
     #expect(former.contains("forget"))
-    for file in SourceTree.files where file.path.hasPrefix("Sources/") && file.has("mesh-node ") {
+    for file in SourceTree.sources where file.has("mesh-node ") {
       // Files that earlier releases wrote are recognised by their first line.
       for line in file.lines where line.contains("mesh-node ") && !line.contains("// ") && !line.contains("Written by") {
         for match in line.matches(of: #/mesh-node ([a-z-]+)/#) where former.contains(match.output.1) {
@@ -32,10 +27,28 @@ import Testing
     }
   }
 
+  /// The keys that the program names when it refuses an unknown one in this object of a cluster file.
+  private static func keys(of object: String) -> [String] {
+    func unknown(_ name: String) -> String { name == object ? "unknown: 1" : "" }
+    let text = """
+      {cluster: shop, nodes: [{name: a, address: 192.0.2.1, gateways: [{name: door, \(unknown("gateways"))}], \(unknown("nodes"))}],
+      workloadUsers: [{user: root, namespace: shop, accounts: [web], \(unknown("workloadUsers"))}],
+      \(sections.map { "\($0): {\(unknown($0))}" }.joined(separator: ", ")), \(unknown(""))}
+      """
+    do {
+      _ = try ClusterFile(parsing: Array(text.utf8), path: "cluster.json")
+      return []
+    } catch {
+      let list = error.description.firstMatch(of: #/\w+(?:, \w+)*$/#)?.output ?? ""
+      return list.split(separator: ", ").map(String.init)
+    }
+  }
+
+  private static let sections = ["ports", "certificates", "limits", "configuration", "kubernetesAPI"]
+
   @Test func `keys of the cluster file are those that the program reads`() throws {
     let page = try Self.page("cluster-file.md")
-    let read = #/object\.(?:optional)?(?:[lL]abel|[sS]trings?|StringMap|[bB]ool|[nN]umber|[oO]bject|[lL]ist)\("([A-Za-z]+)"/#
-    let keys = Self.captures(read, in: "Sources/Libraries/Operation/NodeSetup/")
+    let keys = Set((["", "nodes", "gateways", "workloadUsers"] + Self.sections).flatMap(Self.keys))
     #expect(keys.count > 20)
     let rows = page.split(separator: "\n").filter { $0.hasPrefix("| `") }
     let named = Set(rows.compactMap { $0.firstMatch(of: #/^\| `([A-Za-z]+)`/#).map { String($0.output.1) } })
