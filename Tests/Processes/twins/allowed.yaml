@@ -47,7 +47,7 @@
 - {pair: envoy, part: reached, call: ^POST grpc, reason: Envoy repeats a gRPC call that has failed as unavailable. The node does so only if a route asks for it.}
 - {pair: envoy, part: status, values: '^400 ', reason: Only the node refuses a path that an application may take for that of a stricter route.}
 - {pair: envoy, part: status, values: '^413 ', reason: Envoy holds a body against an authorizer's limit only if it arrives in several parts.}
-- {pair: envoy, part: body, values: Jwks remote fetch is failed|transport failure reason, reason: Each words these failures in its way.}
+- {pair: envoy, part: body, values: 'Jwks remote fetch is failed|transport failure reason|reset reason.* \| .*reset reason', reason: Each words these failures in its way.}
 - pair: envoy
   part: (tracestate|www-authenticate|location|guard's x-envoy-internal|guard's x-forwarded-(for|host)|received (x-forwarded-)?host)$
   reason: Envoy writes these headers a little differently.
@@ -76,7 +76,7 @@
 - {pair: envoy, call: carried, field: proxyProtocol, reason: So the requests behind it are read.}
 - {pair: envoy|release, field: x-none, reason: 'Envoy leaves a blank before a header''s value, which HTTP/2 forbids. So did 0.5.0.'}
 - {pair: envoy, part: 'x-[ad]$', field: route.headers.request and http.headers.request, reason: 'Envoy applies a destination''s header changes before the route''s.'}
-- {pair: envoy, part: status|grpc-status|body, call: got 503|^POST grpc, field: fault.abort, reason: Only Envoy injects faults without a destination.}
+- {pair: envoy, part: status|body|response, call: got 503|^POST grpc, field: fault.abort, reason: Only Envoy injects faults without a destination.}
 - {pair: envoy, part: response x-a$, field: route.headers.response and http.headers.response, reason: The same holds for responses.}
 - {pair: envoy, part: response x-, call: got 503|^POST grpc, field: destination.subset and route.headers.response, reason: "Envoy leaves out the header changes of a destination that does not exist."}
 - {pair: envoy, part: x-forwarded-client-cert, field: setCurrentClientCertDetails.(cert|chain), reason: A node tells whole certificates only at gateways.}
@@ -99,5 +99,6 @@
 - {pair: release, part: status, values: '\| 400', field: fault.abort, reason: Fault injection closed the paths beside its route.}
 - {pair: release, part: reached, values: '^\[''guard''\] \| \[\]', field: '[mM]irror and ^(Authorization|RequestAuth|PeerAuth)', reason: Within a node a refused request was not mirrored.}
 - {pair: release, part: guard's, field: fault.delay, reason: A mirror got the request of before its rewrite.}
+- {pair: release, part: reached, values: '^\[\] \| \[''guard''\]', field: 'fault.delay and [mM]irror', reason: Only after a delay was a request without a destination mirrored.}
 - {pair: release, part: host$, field: authority=Other, reason: Within a node a rewritten authority kept its spelling.}
 - {pair: release, part: (x-forwarded-proto|x-request-id)$, field: remove=x-(forwarded-proto|request-id), reason: It was put back only between nodes.}
