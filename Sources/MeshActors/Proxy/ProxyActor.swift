@@ -62,7 +62,7 @@ public distributed actor ProxyActor: MeshActor {
 
   /// Returns once this node's proxy routes by the signed registry entry, or by a later version of it.
   public distributed func awaitRouting(row entry: [UInt8]) async throws {
-    guard case .rows(let entries, _)? = try? RegistryMessage(decoding: entry), entries.count == 1,
+    guard case .entries(let entries, _)? = try? RegistryMessage(decoding: entry), entries.count == 1,
       let signed = entries.first, let named = try? RegistryEntry(payload: signed.payload)
     else { throw MeshError(.invalid, "not a registry entry") }
     try await publisher.awaitRouting(named.key, named.version)

@@ -62,7 +62,7 @@ extension NodeParts {
     local.beginsHardened = InitialHardening(file: file, storage: storage).isDue
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
-      rememberedRows: rememberedEntries, clock: clock, seed: seed, denied: denials.report)
+      savedRegistry: rememberedEntries, clock: clock, seed: seed, denied: denials.report)
   }
 
   /// The proxy's settings that do not depend on the configuration.
@@ -136,10 +136,10 @@ extension NodeParts {
     // Order matters: access controls are checked as stored, and a trial's objects must also pass through `Confinement`.
     let inputs: [any SnapshotInput] = [
       features.guardObjects, TrialFeed(cluster.local), features.confinement, sites, features.releases, features.keyServers,
-      features.logins, features.movingAddresses, capture, ChallengeFeed(),
+      features.logins, features.gatewayVIPs, capture, ChallengeFeed(),
     ]
     let subscribers: [any SnapshotSubscriber] =
-      [capture, features.movingAddresses, features.keyServers, features.sites] + readers
+      [capture, features.gatewayVIPs, features.keyServers, features.sites] + readers
     return SnapshotPublisher(
       cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, inputs: inputs, subscribers: subscribers,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },
@@ -198,7 +198,7 @@ extension NodeParts {
   ) -> JWKSCache {
     JWKSCache(
       client: Self.client(resolvingBy: proxy, on: loop),
-      mesh: KeyServerClient(snapshots: snapshots, servers: servers, proxy: proxy), reach: allowlist,
+      mesh: KeyServerClient(snapshots: snapshots, servers: servers, proxy: proxy), allowlist: allowlist,
       allowedHosts: Set(file.keySetHosts),
       directory: "\(directory)/key-sets", seed: seed,
       unixSeconds: { [clock] in clock.seconds }, tell: { [log] in log.note($0) },
@@ -212,7 +212,7 @@ extension NodeParts {
     LoginController(
       cluster: access, served: served, desk: proxy.logins,
       client: Self.client(resolvingBy: proxy, on: loop),
-      reach: allowlist, allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
+      allowlist: allowlist, allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
       warn: { [log] in log.warning($0) })
   }
 
@@ -220,7 +220,7 @@ extension NodeParts {
     CertificateController(
       on: OrderingNode(
         cluster: node.access, loop: node.loop, lookUp: { [proxy = node.proxy] in proxy.lookUp($0, $1) },
-        http: Self.client(resolvingBy: node.proxy, on: node.loop), reach: node.allowlist,
+        http: Self.client(resolvingBy: node.proxy, on: node.loop), allowlist: node.allowlist,
         hooks: file.dnsHooks.programs,
         tell: { [log] in log.note($0) }))
   }
@@ -231,7 +231,7 @@ extension NodeParts {
   ) -> WasmModuleLoader {
     for problem in Self.forwardProxies.problems { log.warning(problem) }
     let fetcher = ModuleFetcher(
-      client: Self.client(resolvingBy: proxy, on: loop), reach: allowlist, allowedHosts: file.moduleHosts,
+      client: Self.client(resolvingBy: proxy, on: loop), allowlist: allowlist, allowedHosts: file.moduleHosts,
       insecureRegistries: file.insecureRegistries)
     return WasmModuleLoader(
       cluster: cluster, system: system, proxy: proxy, fetcher: fetcher, directory: "\(directory)/modules",

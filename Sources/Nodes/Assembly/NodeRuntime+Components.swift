@@ -147,12 +147,12 @@ extension NodeRuntime {
   private var addressController: VIPController {
     let surroundings = VIPController.Surroundings(
       hook: file.addressHook.map { file.resolved($0) }, reasonNotReady: { [weak self] in await self?.reasonsNotReady.first },
-      publish: { [cluster] stances in cluster.assumeIsolated { (try? $0.publish(addresses: stances)) != nil } },
+      publish: { [cluster] vipClaims in cluster.assumeIsolated { (try? $0.publish(addresses: vipClaims)) != nil } },
       askWorkers: { [proxy] in proxy.afterEachWorkersTurn($0) }, tell: { [log] in log.note($0) },
       acquired: { [ownTraffic, clock = parts.clock, name = node.name] address, claim, reason in
         let event = ClusterEvent.role(address, to: name.string, epoch: claim, because: reason, at: clock.milliseconds())
         Task { await ownTraffic.note([event]) }
       })
-    return VIPController(cluster: access, addresses: features.movingAddresses, loop: loop, in: surroundings)
+    return VIPController(cluster: access, addresses: features.gatewayVIPs, loop: loop, in: surroundings)
   }
 }

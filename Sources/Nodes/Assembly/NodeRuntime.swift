@@ -126,7 +126,7 @@ actor NodeRuntime {
     catchingUp = StartupCatchUp(configuration, cluster: cluster, hasEarlierData: !UnusedMark(in: parts.directory).exists)
     kubernetes = KubernetesEndpoint(
       parts: parts, cluster: cluster, configuration: configuration, snapshots: snapshots,
-      gatewayVIPs: features.movingAddresses, catchingUp: catchingUp)
+      gatewayVIPs: features.gatewayVIPs, catchingUp: catchingUp)
     firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
     serving = RevisionPropagation(cluster: cluster, system: system)
     discovery = DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system)

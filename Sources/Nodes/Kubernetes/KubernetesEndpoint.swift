@@ -28,7 +28,7 @@ actor KubernetesEndpoint {
     self.cluster = cluster
     self.catchingUp = catchingUp
     node = KubernetesServer.Node(
-      cluster: cluster, configuration: configuration, snapshots: snapshots, movingAddresses: gatewayVIPs,
+      cluster: cluster, configuration: configuration, snapshots: snapshots, gatewayVIPs: gatewayVIPs,
       domain: parts.file.domain, clock: parts.clock
     ) { [audit = parts.audit] change, reply, user in
       audit?.note(change, reply) { line in

@@ -20,22 +20,22 @@ func fuzzInterfaceList(_ bytes: [UInt8]) {
   }
 }
 
-/// Any bytes as a peer's stances, which an election then acts on.
+/// Any bytes as a peer's VIP claims, which an election then acts on.
 func fuzzVIPClaims(_ bytes: [UInt8]) {
-  guard let stances = try? VIPClaim.decode(bytes[...]), let local = try? NodeName("n1"), let peer = try? NodeName("n2")
+  guard let vipClaims = try? VIPClaim.decode(bytes[...]), let local = try? NodeName("n1"), let peer = try? NodeName("n2")
   else { return }
   var election = VIPElection(address: [192, 0, 2, 100], local: local, asksLink: true, at: .zero)
   var (now, effects) = (Instant.zero, [VIPElection.Effect]())
-  for stance in stances {
+  for vipClaim in vipClaims {
     for state in [MemberState.alive, .dead, .dead, .dead, .dead, .dead] {
-      let peers = [VIPElection.Peer(name: peer, state: state, stance: stance)]
+      let peers = [VIPElection.Peer(name: peer, state: state, vipClaim: vipClaim)]
       election.update(.init(fitness: .ready, peers: peers, hardware: [2, 0, 0, 0, 0, 1]), at: now, into: &effects)
       promise(election.nextDeadline > now, "an election does not spin")
       now = election.nextDeadline
     }
-    election.heard(.claim, from: stance.hardware, at: now, into: &effects)
+    election.heard(.claim, from: vipClaim.hardware, at: now, into: &effects)
     var writer = ByteWriter()
-    VIPClaim.encode([stance, election.stance], into: &writer)
-    promise((try? VIPClaim.decode(writer.bytes[...])) == [stance, election.stance], "peers can read what a node says")
+    VIPClaim.encode([vipClaim, election.vipClaim], into: &writer)
+    promise((try? VIPClaim.decode(writer.bytes[...])) == [vipClaim, election.vipClaim], "peers can read what a node says")
   }
 }

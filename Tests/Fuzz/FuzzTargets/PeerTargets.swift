@@ -58,11 +58,11 @@ func fuzzRegistry(_ bytes: [UInt8]) {
   registry.peersChanged([peer, third], at: .zero)
   _ = try? registry.publish(node: NodeRegistryEntry(certificates: [[1]]), sign: sign, at: .zero, into: &effects)
   for (step, text) in bytes.messages.enumerated() {
-    // A row by itself has no length that a mutation would have to keep right.
-    let row = (try? RegistryEntry(payload: text)).map { _ in
-      RegistryMessage.rows([SignedEntry(payload: text, signature: [1])], continuations: [])
+    // An entry by itself has no length that a mutation would have to keep right.
+    let entry = (try? RegistryEntry(payload: text)).map { _ in
+      RegistryMessage.entries([SignedEntry(payload: text, signature: [1])], continuations: [])
     }
-    guard let message = (try? RegistryMessage(decoding: text)) ?? row else { continue }
+    guard let message = (try? RegistryMessage(decoding: text)) ?? entry else { continue }
     registry.handle(message, from: peer, verify: { _, _, _ in true }, at: time(step), into: &effects)
     registry.tick(at: time(step), into: &effects)
   }

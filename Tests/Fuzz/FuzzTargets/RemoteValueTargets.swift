@@ -69,7 +69,7 @@ private func borrow(_ source: DrawnValue) {
     } else {
       allowance.failed(at: now, denies: false)
     }
-    _ = allowance.standing(at: now)
+    _ = allowance.status(at: now)
   }
 }
 

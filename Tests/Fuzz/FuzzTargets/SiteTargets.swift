@@ -14,14 +14,14 @@ func fuzzSiteAdvertisement(_ bytes: [UInt8]) {
   channel.send(into: &output, at: .zero)
   guard let news = channel.news else { return }
   let record = SiteRecord(name: west, relation: .peer, trustDomain: "west.example")
-  var (rows, status) = (BorderEntries(), LinkStatus())
+  var (entries, status) = (BorderEntries(), LinkStatus())
   status.isConnected = true
-  rows.set(status, news: news, of: record)
-  for (key, row) in rows.rows {
-    promise((try? BorderEntry(decoding: row.bytes, at: key)) == row, "nodes read what the border writes")
+  entries.set(status, news: news, of: record)
+  for (key, entry) in entries.byKey {
+    promise((try? BorderEntry(decoding: entry.bytes, at: key)) == entry, "nodes read what the border writes")
   }
   let view = SiteView(
-    record, [SiteView.Report(of: node, isLive: true, rows: Array(rows.rows.values))], after: nil, atMilliseconds: 0)
+    record, [SiteView.Report(of: node, isLive: true, entries: Array(entries.byKey.values))], after: nil, atMilliseconds: 0)
   var compiler = SnapshotCompiler(
     settings: MeshSettings(
       cluster: "east", trustDomain: "east.example", localNode: node, localAddress: "10.0.0.1",

@@ -81,7 +81,7 @@ struct TestWorker {
       version: EntryVersion(incarnation: node.parts.incarnation, sequence: sequence), content: .workload(content)
     ).payload()
     let signed = SignedEntry(payload: payload, signature: await node.identities.holdings.node.key.sign(payload))
-    return RegistryMessage.rows([signed], continuations: []).encoded()
+    return RegistryMessage.entries([signed], continuations: []).encoded()
   }
 
   /// Dials a node under another name, with a certificate of this node's CA. Whether the link came up.

@@ -58,11 +58,12 @@ struct CostMeter {
 
   private func signatures() throws -> [CostTable.Item: Duration] {
     let key: PrivateKey = PrivateKey.generate()
-    let row: [UInt8] = [UInt8](repeating: 1, count: 300)
-    let (publicKey, signature): (PublicKey, [UInt8]) = (key.publicKey, key.sign(row))
+    let entry: [UInt8] = [UInt8](repeating: 1, count: 300)
+    let (publicKey, signature): (PublicKey, [UInt8]) = (key.publicKey, key.sign(entry))
     let node: LinkCredentials = try credentials(NodeName("a"))
     return [
-      .sign: cpu(ofEach: 200) { _ = key.sign(row) }, .verify: cpu(ofEach: 200) { _ = publicKey.isValid(signature, for: row) },
+      .sign: cpu(ofEach: 200) { _ = key.sign(entry) },
+      .verify: cpu(ofEach: 200) { _ = publicKey.isValid(signature, for: entry) },
       .chain: try cpu(ofEach: 50) {
         let chain: [Certificate] = try node.identity.chain.map { try Certificate(der: $0.der) }
         _ = try node.bundle.verify(chain: chain, at: now, as: .server)

@@ -38,7 +38,7 @@ enum Costs {
   private static func tell(_ step: String, _ figures: CostRun.Figures) {
     say(
       "  \(step): \(figures.time.map { "after \(text($0))" } ?? "NOT DONE"); CPU of all \(text(figures.allCPU)), "
-        + "of a follower \(text(figures.followerCPU)); \(figures.rowsWritten) rows written, \(figures.falseDeaths) false deaths"
+        + "of a follower \(text(figures.followerCPU)); \(figures.entriesWritten) entries written, \(figures.falseDeaths) false deaths"
     )
   }
 

@@ -76,8 +76,8 @@
       case .readWithoutAsking: ["linearizable reads"]
       case .actWithoutLease, .assignEarly, .actAfterHandingOver: Self.roles
       case .forgetFences: ["fenced roles"]
-      case .believeRows: ["rows are their owners'"]
-      case .takeOlderRows: ["rows never go back"]
+      case .believeEntries: ["entries are their owners'"]
+      case .takeOlderEntries: ["entries never go back"]
       case .neverRefute, .neverPull, .keepVoters: ["convergence"]
       case .noHashForVoters: ["no silent difference"]
       case .quorumByGossip: ["no silent outage"]

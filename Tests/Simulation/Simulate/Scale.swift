@@ -4,7 +4,7 @@ import Simulation
 
 /// Prints what a cluster of that size costs and how soon it knows: `simulate scale NODES [SECONDS]`.
 enum Scale {
-  /// Registries of more nodes do not fit one process: every node has a row of every other. Membership alone is looked at then.
+  /// Registries of more nodes do not fit one process: every node has an entry of every other. Membership alone is looked at then.
   private static let registryNodesMax = 2000
 
   static func report(_ size: Int, seconds: Int) {
@@ -18,13 +18,13 @@ enum Scale {
     say("  CPU at the beginning: \(tenths(warm)) s")
     sayMemory(size, since: before)
     sayCost("at rest", &run, size, seconds, changeEvery: nil)
-    if hasRegistry { say("  a row: " + words(run.rows(5, within: .seconds(30)))) }
+    if hasRegistry { say("  an entry: " + words(run.entries(5, within: .seconds(30)))) }
     say("  a join: " + words(run.joins(hasRegistry ? 5 : 2, within: .seconds(30))))
     say("  a death right after joins: " + words(run.deaths(1, within: .seconds(60))))
     run.run(for: .seconds(15))
     say("  a death: " + words(run.deaths(hasRegistry ? 5 : 1, within: .seconds(60))))
     for rate in [1, 10, 100] where hasRegistry {
-      sayCost("\(rate) rows change a second", &run, size, seconds, changeEvery: .seconds(1) / rate)
+      sayCost("\(rate) entries change a second", &run, size, seconds, changeEvery: .seconds(1) / rate)
     }
     if !hasRegistry { sayCost("after a death", &run, size, seconds, changeEvery: nil) }
     say("  nodes held for anything but alive: \(run.mistaken)")

@@ -25,7 +25,7 @@ extension MembershipCluster {
       && up.allSatisfy { nodes[$0].registry.digest == digest }
   }
 
-  /// No row differs from what its owner, if it runs, wrote under that version.
+  /// No entry differs from what its owner, if it runs, wrote under that version.
   public var alwaysRowsAreTheirOwners: Bool {
     upIndices.allSatisfy { holder in
       upIndices.allSatisfy { owner in

@@ -34,10 +34,10 @@ extension MembershipCluster {
     let name = nodes[index].name
     change(index) { registry, now, effects in
       let label = try DNSLabel(workload)
-      let row = WorkloadRegistryEntry(
+      let entry = WorkloadRegistryEntry(
         name: label, namespace: try DNSLabel("default"), service: label, serviceAccount: label, address: "10.1.0.1",
         ports: [.init(name: "http", port: 9080, appProtocol: "http")], health: health)
-      try registry.publish(workload: row, sign: Self.sign(as: name), at: now, into: &effects)
+      try registry.publish(workload: entry, sign: Self.sign(as: name), at: now, into: &effects)
     }
   }
 

@@ -17,7 +17,7 @@ public struct MembershipCluster {
     /// Steps this node saw, with their time.
     public var history: [(at: Instant, change: MemberChange)] = []
     public var claimsRejected: [SWIM.ClaimRejection] = []
-    public var rowsRejected: [EntryRejection] = []
+    public var entriesRejected: [EntryRejection] = []
     public var hasLeft = false
     public var starts: UInt64 = 1
     var arePeersStale = false
@@ -208,7 +208,7 @@ public struct MembershipCluster {
     if let to = indexByName[name] { network.sendStream(.registry(message), from: from, to: to) }
   }
 
-  mutating func noteRejection(_ rejection: EntryRejection, by index: Int) { nodes[index].rowsRejected.append(rejection) }
+  mutating func noteRejection(_ rejection: EntryRejection, by index: Int) { nodes[index].entriesRejected.append(rejection) }
 
   // MARK: Faults
 

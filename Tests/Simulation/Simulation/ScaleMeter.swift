@@ -6,7 +6,7 @@ struct ScaleMeter {
   /// What everybody is to learn.
   enum News: Hashable {
     case member(NodeName, MemberState)
-    case row(RegistryKey, EntryVersion)
+    case entry(RegistryKey, EntryVersion)
   }
 
   private(set) var datagrams = 0
@@ -42,7 +42,7 @@ struct ScaleMeter {
   }
 
   mutating func saw(_ changes: [RegistryChange], by index: Int, at now: Instant) {
-    guard case .row(let key, let version)? = news, delays[index] == nil else { return }
+    guard case .entry(let key, let version)? = news, delays[index] == nil else { return }
     if changes.contains(where: { $0.new?.key == key && $0.new.map { $0.version >= version } == true }) {
       delays[index] = now - since
     }

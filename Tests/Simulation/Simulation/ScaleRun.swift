@@ -64,7 +64,7 @@ public struct ScaleRun {
     cluster.publish(index, "w", health: health)
     guard let label = try? DNSLabel("w"), let space = try? DNSLabel("default") else { return nil }
     let key = RegistryKey.workload(cluster.nodes[index].name, namespace: space, name: label)
-    return cluster.nodes[index].registry.entry(key).map { .row(key, $0.version) }
+    return cluster.nodes[index].registry.entry(key).map { .entry(key, $0.version) }
   }
 
   private mutating func observe(_ news: ScaleMeter.News?, within limit: Duration, besides index: Int) -> Spread {
@@ -108,7 +108,7 @@ public struct ScaleRun {
     return all
   }
 
-  public mutating func rows(_ count: Int, within limit: Duration) -> Spread {
+  public mutating func entries(_ count: Int, within limit: Duration) -> Spread {
     var all = Spread()
     for _ in 0..<count {
       let up = cluster.upIndices

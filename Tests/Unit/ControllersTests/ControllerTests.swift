@@ -32,7 +32,7 @@ private struct Scene {
 enum Controlled: CaseIterable {
   case releases, trials, certificates, logins, sites
 
-  private static let reach = EgressAllowlist(confinement: { HostConfinement() }, nodes: { AddressRule.Nodes() })
+  private static let allowlist = EgressAllowlist(confinement: { HostConfinement() }, nodes: { AddressRule.Nodes() })
 
   fileprivate func scene(on cluster: FakeCluster) throws -> Scene {
     switch self {
@@ -76,7 +76,8 @@ enum Controlled: CaseIterable {
     let loop = try EventLoop(name: "test")
     try loop.start()
     let node = OrderingNode(
-      cluster: cluster, loop: loop, lookUp: { $1([]) }, http: HTTPClient(loop: loop) { $1([]) }, reach: reach, hooks: [:],
+      cluster: cluster, loop: loop, lookUp: { $1([]) }, http: HTTPClient(loop: loop) { $1([]) }, allowlist: allowlist,
+      hooks: [:],
       tell: { _ in })
     let issuer = """
       {apiVersion: cert-manager.io/v1, kind: ClusterIssuer, metadata: {name: a},
@@ -92,7 +93,8 @@ enum Controlled: CaseIterable {
     let (served, loop) = (ServedLogins(), try EventLoop(name: "test"))
     let old = try #require(CookieKey.successor(of: nil, members: ["gone"], cluster.secrets))
     let controller = LoginController(
-      cluster: cluster, served: served, desk: SharedLoginState(), client: HTTPClient(loop: loop) { $1([]) }, reach: reach,
+      cluster: cluster, served: served, desk: SharedLoginState(), client: HTTPClient(loop: loop) { $1([]) },
+      allowlist: allowlist,
       allowedHosts: [], directory: "/nonexistent", warn: { _ in })
     var change = AuxiliaryChange()
     change.puts = [ObjectPut(key: CookieKey.recordKey, bytes: old.bytes)]
@@ -175,19 +177,19 @@ final class Counter: Sendable {
     #expect(cluster.written == scene.writes)
   }
 
-  /// It writes only its own row, and has no role. A row that was written without a reply cannot be told from a refused one.
-  @Test func `the controller of addresses writes its row again after a failure, and gives up its place when it leaves`()
+  /// It writes only its own entry, and has no role. An entry that was written without a reply cannot be told from a refused one.
+  @Test func `the controller of addresses writes its entry again after a failure, and gives up its place when it leaves`()
     async throws
   {
     let (cluster, addresses, loop, attempts) = (try FakeCluster(), GatewayVIPs(), try EventLoop(name: "test"), Counter())
     try loop.start()
     defer { loop.stop() }
-    let (rows, sink) = AsyncStream.makeStream(of: [VIPClaim].self)
+    let (entries, sink) = AsyncStream.makeStream(of: [VIPClaim].self)
     let surroundings = VIPController.Surroundings(
       hook: nil, reasonNotReady: { nil },
-      publish: { stances in
+      publish: { vipClaims in
         guard attempts.increase() > 1 else { return false }
-        sink.yield(stances)
+        sink.yield(vipClaims)
         return true
       }, askWorkers: { $0() }, tell: { _ in }, acquired: { _, _, _ in })
     let controller = VIPController(cluster: cluster, addresses: addresses, loop: loop, in: surroundings)
@@ -207,8 +209,8 @@ final class Counter: Sendable {
     let topology = GatewayAPI.Topology(objects: objects, services: ChunkedArray(), domain: "cluster.local")
     await running(controller) {
       addresses.use(
-        topology.movingAddresses, servedBy: [ListenerStatus(listener: listener, address: listener.address)], of: nil)
-      var published = rows.makeAsyncIterator()
+        topology.gatewayVIPs, servedBy: [ListenerStatus(listener: listener, address: listener.address)], of: nil)
+      var published = entries.makeAsyncIterator()
       let first = await published.next()
       #expect(first?.map(\.phase) == [.unable] && attempts.value > 1)
       #expect(await controller.problems().contains { $0.code == .movingAddress && $0.severity == .error })

@@ -54,11 +54,11 @@ final class FakeCluster: ClusterAccess {
 
   func failNext(_ fault: Fault) { state.withLock { $0.faults.append(fault) } }
 
-  /// As a process finds the rows of the one that it replaces.
-  func inherit(_ rows: [(key: RegistryKey, body: [UInt8]?)]) throws {
+  /// As a process finds the entries of the one that it replaces.
+  func inherit(_ entries: [(key: RegistryKey, body: [UInt8]?)]) throws {
     var (registry, effects) = (Registry(owner: local.name, incarnation: 1, seed: 1, at: .zero), [Registry.Effect]())
     try registry.publish(node: NodeRegistryEntry(certificates: [[1]]), sign: { _ in [1] }, at: .zero, into: &effects)
-    try registry.publish(opaque: rows, sign: { _ in [1] }, at: .zero, into: &effects)
+    try registry.publish(opaque: entries, sign: { _ in [1] }, at: .zero, into: &effects)
     let fingerprint = try #require(Digest(bytes: [UInt8](repeating: 1, count: 32)))
     state.withLock { state in
       state.registry = registry

@@ -18,24 +18,24 @@ import Transport
   @Test func `a node reports the allowed addresses that its host has, also after a failure`() async throws {
     let cluster = try FakeCluster()
     let host = Mutex<Set<String>>(["127.0.0.1", "10.0.0.100", "10.0.1.1"])
-    let rows = Mutex<Set<String>>([])
+    let entries = Mutex<Set<String>>([])
     let fails = Mutex(true)
     let controller = FloatingAddressController(cluster: cluster) {
       host.withLock { $0 }
     } publish: { changes in
       if fails.withLock({ exchange(&$0, with: false) }) { throw MeshError(.unavailable, "the node is starting") }
-      rows.withLock { rows in
-        for (key, body) in changes { if body == nil { rows.remove(key.name) } else { rows.insert(key.name) } }
+      entries.withLock { entries in
+        for (key, body) in changes { if body == nil { entries.remove(key.name) } else { entries.insert(key.name) } }
       }
     }
     try await running(controller) {
       try cluster.apply(Self.ranges("10.0.0.0/24"))
-      try await eventually("the address is reported") { rows.withLock { $0 == ["10.0.0.100"] } }
+      try await eventually("the address is reported") { entries.withLock { $0 == ["10.0.0.100"] } }
       host.withLock { $0 = Set((1...70).map { "10.0.0.\($0)" }) }
-      try await eventually("64 others are") { rows.withLock { $0.count == 64 && !$0.contains("10.0.0.100") } }
+      try await eventually("64 others are") { entries.withLock { $0.count == 64 && !$0.contains("10.0.0.100") } }
       #expect(await controller.problems().map(\.code) == [.floatingAddress])
       try cluster.apply(Self.ranges(""))
-      try await eventually("none is") { rows.withLock { $0.isEmpty } }
+      try await eventually("none is") { entries.withLock { $0.isEmpty } }
     }
   }
 

@@ -13,7 +13,7 @@ struct ScaleTests {
     for spread in [run.joins(1, within: .seconds(20)), run.deaths(1, within: .seconds(20))] {
       #expect(spread.missing == 0 && spread.delays.count > 50)
     }
-    if hasRegistry { #expect(run.rows(1, within: .seconds(20)).missing == 0) }
+    if hasRegistry { #expect(run.entries(1, within: .seconds(20)).missing == 0) }
     #expect(run.mistaken == 0)
   }
 }

@@ -92,7 +92,7 @@ import Testing
     #expect(!helpers.isEmpty && Set(helpers).isSubset(of: bench.others.prefix(2).map(\.address)))
   }
 
-  @Test func `rows outside a worker's grant are hidden until it is granted, and claim no other address`() throws {
+  @Test func `entries outside a worker's grant are hidden until it is granted, and claim no other address`() throws {
     let worker = try NodeName("w")
     var own = Registry(owner: worker, incarnation: 1, seed: 1, at: .zero)
     var effects: [Registry.Effect] = []
@@ -101,14 +101,16 @@ import Testing
       node: NodeRegistryEntry(certificates: [MembershipCluster.certificate(of: worker)]), sign: sign, at: .zero, into: &effects)
     for (namespace, account) in [("shop", "cart"), ("shop", "till"), ("bank", "cart")] {
       let name = try DNSLabel(account)
-      let row = WorkloadRegistryEntry(
+      let entry = WorkloadRegistryEntry(
         name: name, namespace: try DNSLabel(namespace), service: name, serviceAccount: name, address: "10.0.0.1", ports: [],
         health: .healthy)
-      try own.publish(workload: row, sign: sign, at: .zero, into: &effects)
+      try own.publish(workload: entry, sign: sign, at: .zero, into: &effects)
     }
     var other = Registry(owner: try NodeName("n"), incarnation: 1, seed: 2, at: .zero)
-    guard case .rows(let rows, _) = own.difference([.init(owner: worker, after: .zero)]) else { throw ByteError.malformed }
-    _ = other.merge(rows, verify: MembershipCluster.verify, at: .zero)
+    guard case .entries(let entries, _) = own.difference([.init(owner: worker, after: .zero)]) else {
+      throw ByteError.malformed
+    }
+    _ = other.merge(entries, verify: MembershipCluster.verify, at: .zero)
     func shown(_ grants: Set<String>?) -> [String] {
       let mark = other.changeMark
       let workers = grants.map { [worker: NodeClasses.WorkerNode(host: "10.0.0.7", grants: $0)] } ?? [:]

@@ -23,7 +23,9 @@ import Testing
     try remote.publish(node: node, sign: { _ in [1] }, at: .zero, into: &effects)
     try remote.publish(workload: gateway, sign: { _ in [1] }, at: .zero, into: &effects)
     var registry = Registry(owner: local, incarnation: 1, seed: 1, at: .zero)
-    for case .send(.rows(let rows, _), _) in effects { _ = registry.merge(rows, verify: { _, _, _ in true }, at: .zero) }
+    for case .send(.entries(let entries, _), _) in effects {
+      _ = registry.merge(entries, verify: { _, _, _ in true }, at: .zero)
+    }
 
     let record = MemberRecord(name: other, address: NodeAddress(host: "10.0.0.2", port: 1), incarnation: 1)
     let raft = Raft(

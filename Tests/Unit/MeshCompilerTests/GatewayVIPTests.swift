@@ -19,20 +19,20 @@ import Testing
   }
 
   private static func compile(_ text: String, teams: Set<String> = [], gatewayIn namespace: String = "istio-system") throws
-    -> (places: [String], moving: [GatewayVIP])
+    -> (places: [String], vips: [GatewayVIP])
   {
     var compiler = SnapshotCompiler(settings: try Fixture.settings())
     compiler.use(teams: teams)
     compiler.replace(objects: Fixture.stored(text))
     compiler.replace(workloads: [try Fixture.workload(nil, namespace: namespace, labels: [:], isGateway: true)])
     let listeners = compiler.compile(revision: 1, registryVersion: 1).snapshot.gateways
-    return (listeners.map { "\($0.bind ?? "node") \($0.gateways.joined())" }.sorted(), compiler.movingAddresses)
+    return (listeners.map { "\($0.bind ?? "node") \($0.gateways.joined())" }.sorted(), compiler.gatewayVIPs)
   }
 
   @Test func `only the Gateway that names a pool's address is served there`() throws {
-    let (places, moving) = try Self.compile(Self.pool() + Self.gateway() + Self.gateway("other", at: ""))
+    let (places, vips) = try Self.compile(Self.pool() + Self.gateway() + Self.gateway("other", at: ""))
     #expect(places == ["127.0.0.1 shop/other", "192.0.2.100 shop/door"])
-    #expect(moving.map(\.gateways) == [["shop/door"]])
+    #expect(vips.map(\.gateways) == [["shop/door"]])
   }
 
   @Test(arguments: [
@@ -42,8 +42,8 @@ import Testing
     pool("serviceAllocation: {serviceSelectors: [{matchLabels: {a: b}}]}"),
   ])
   func `without the leave of a pool nothing moves`(pool: String) throws {
-    let (places, moving) = try Self.compile(pool + Self.gateway())
-    #expect(places.isEmpty && moving.isEmpty)
+    let (places, vips) = try Self.compile(pool + Self.gateway())
+    #expect(places.isEmpty && vips.isEmpty)
   }
 
   @Test func `a team needs a pool that names it, and a gateway of its own`() throws {
@@ -55,18 +55,18 @@ import Testing
   }
 
   @Test func `a worker node needs a gateway of the right namespace`() throws {
-    let moving = try #require(try Self.compile(Self.pool() + Self.gateway()).moving.first)
+    let vips = try #require(try Self.compile(Self.pool() + Self.gateway()).vips.first)
     let admitted = ["shop", "istio-system", "bank"].map { namespace in
-      moving.mayBeHeld(byWorkerWith: [GatewaySite(name: "g", namespace: namespace, labels: [:], hosts: ["192.0.2.200"])])
+      vips.mayBeHeld(byWorkerWith: [GatewaySite(name: "g", namespace: namespace, labels: [:], hosts: ["192.0.2.200"])])
     }
     #expect(admitted == [true, true, false])
   }
 
   @Test func `an advertisement chooses nodes and interfaces`() throws {
     let spec = "interfaces: [eth1], nodeSelectors: [{matchLabels: {topology.kubernetes.io/zone: a}}]"
-    let moving = try #require(try Self.compile(Self.pool() + Self.metal("L2Advertisement", spec) + Self.gateway()).moving.first)
-    #expect(moving.interfaces(onNode: try NodeName("n1"), at: "west/a") == ["eth1"])
-    #expect(moving.interfaces(onNode: try NodeName("n1"), at: "west/b") == nil)
+    let vips = try #require(try Self.compile(Self.pool() + Self.metal("L2Advertisement", spec) + Self.gateway()).vips.first)
+    #expect(vips.interfaces(onNode: try NodeName("n1"), at: "west/a") == ["eth1"])
+    #expect(vips.interfaces(onNode: try NodeName("n1"), at: "west/b") == nil)
   }
 
   @Test(arguments: [

@@ -105,12 +105,12 @@ import Testing
     #expect(plan.certificates.filter { $0.value.obstacle != nil }.map(\.key.name) == ["n999"])
   }
 
-  @Test func `the moving addresses beyond a team's share come last`() {
+  @Test func `the gateway VIPs beyond a team's share come last`() {
     let pool = Self.object(
       .ipAddressPool, "all", in: IPAddressPool.namespace,
       "addresses: [192.0.2.0/24], serviceAllocation: {namespaces: [team, bank]}")
     let text = pool + Self.many(9) { Self.claim(.addresses, $0) } + Self.gateway("late", in: "bank", at: "192.0.2.100")
     let topology = GatewayAPI.Topology(objects: Fixture.stored(text), services: [], domain: "cluster.local", teams: ["team"])
-    #expect(topology.movingAddresses.map(\.address).suffix(3) == ["192.0.2.8", "192.0.2.100", "192.0.2.9"])
+    #expect(topology.gatewayVIPs.map(\.address).suffix(3) == ["192.0.2.8", "192.0.2.100", "192.0.2.9"])
   }
 }

@@ -26,8 +26,8 @@ func service(_ name: String, workloads: Int = 1) throws -> ExportedService {
     SiteRecord(name: try DNSLabel(name), relation: relation, trustDomain: "\(name).example")
   }
 
-  private func names(in rows: BorderEntries, of site: String) -> Set<String> {
-    Set(rows.rows.compactMap { if $0.site == site, case .service(let service) = $1 { service.name } else { nil } })
+  private func names(in entries: BorderEntries, of site: String) -> Set<String> {
+    Set(entries.byKey.compactMap { if $0.site == site, case .service(let service) = $1 { service.name } else { nil } })
   }
 
   @Test func `an export beyond the limits is named, and displaces none that comes before it`() throws {
@@ -51,32 +51,33 @@ func service(_ name: String, workloads: Int = 1) throws -> ExportedService {
     #expect(receiver.news == nil)
   }
 
-  @Test func `a large service takes several rows, and comes out whole`() throws {
-    var rows = BorderEntries()
+  @Test func `a large service takes several entries, and comes out whole`() throws {
+    var entries = BorderEntries()
     let (large, west) = (try service("large", workloads: 3000), try site("west"))
-    rows.set(LinkStatus(), news: news([large]), of: west)
-    #expect(rows.rows.count > 3 && rows.rows.values.allSatisfy { $0.bytes.count < 16_000 })
+    entries.set(LinkStatus(), news: news([large]), of: west)
+    #expect(entries.byKey.count > 3 && entries.byKey.values.allSatisfy { $0.bytes.count < 16_000 })
     let report = SiteView.Report(
-      of: try NodeName("n1"), isLive: true, rows: Array(try BorderEntries(saved: rows.saved(atMilliseconds: 1)).rows.values))
+      of: try NodeName("n1"), isLive: true,
+      entries: Array(try BorderEntries(saved: entries.saved(atMilliseconds: 1)).byKey.values))
     #expect(Set(SiteView(west, [report], after: nil, atMilliseconds: 0).services.flatMap(\.workloads)) == Set(large.workloads))
   }
 
   @Test func `a site that finds the border full is named, and imported once there is room`() throws {
-    var rows = BorderEntries()
+    var entries = BorderEntries()
     let (many, late) = (news(try (0..<500).map { try service("s\($0)") }), try site("c"))
-    for name in ["a", "b", "c"] { rows.set(LinkStatus(), news: many, of: try site(name)) }
-    #expect(["a", "b", "c"].map { names(in: rows, of: $0).count } == [500, 500, 0])
-    #expect(rows.status(of: late.name)?.problem.hasPrefix("500 of its services are not imported") == true)
-    rows.keep(sites: ["b", "c"])
-    rows.set(LinkStatus(), news: many, of: late)
-    #expect(names(in: rows, of: "c").count == 500 && rows.status(of: late.name)?.problem == "")
+    for name in ["a", "b", "c"] { entries.set(LinkStatus(), news: many, of: try site(name)) }
+    #expect(["a", "b", "c"].map { names(in: entries, of: $0).count } == [500, 500, 0])
+    #expect(entries.status(of: late.name)?.problem.hasPrefix("500 of its services are not imported") == true)
+    entries.keep(sites: ["b", "c"])
+    entries.set(LinkStatus(), news: many, of: late)
+    #expect(names(in: entries, of: "c").count == 500 && entries.status(of: late.name)?.problem == "")
   }
 
   @Test func `of a guest only the invited services count, whatever it tells`() throws {
-    var (rows, guest) = (BorderEntries(), try site("anna", .guest))
+    var (entries, guest) = (BorderEntries(), try site("anna", .guest))
     guest.guestExports = ["shop/draft"]
-    rows.set(LinkStatus(), news: news([try service("draft"), try service("payments")]), of: guest)
-    #expect(names(in: rows, of: "anna") == ["draft"])
+    entries.set(LinkStatus(), news: news([try service("draft"), try service("payments")]), of: guest)
+    #expect(names(in: entries, of: "anna") == ["draft"])
   }
 
   @Test(arguments: [

@@ -6,14 +6,14 @@ import SnapshotModel
 import TestSupport
 import Testing
 
-/// Ten sites in virtual time, each pair on a line of its own. The compiler, the channels, the rows and the views are the product's;
+/// Ten sites in virtual time, each pair on a line of its own. The compiler, the channels, the entries and the views are the product's;
 /// a site is one border, without sockets, gossip or log.
 private struct TenSites {
   struct Site {
     let record: SiteRecord
     var compiler: SnapshotCompiler
     var news = SiteAdvertisement()
-    var rows = BorderEntries()
+    var entries = BorderEntries()
   }
 
   /// One end of a line.
@@ -95,13 +95,14 @@ private struct TenSites {
     ends[b][a].incoming += output
     bytesSent += output.count
     status.isConnected = ends[a][b].channel?.news != nil
-    sites[a].rows.set(status, news: ends[a][b].channel?.news, of: sites[b].record)
+    sites[a].entries.set(status, news: ends[a][b].channel?.news, of: sites[b].record)
     if let cut = ends[a][b].cutSince, now - cut > SiteLimits.silence { #expect(!status.isConnected) }
   }
 
   func view(of other: Int, at site: Int) -> SiteView {
-    let rows = sites[site].rows.rows.filter { $0.key.site == sites[other].record.name.string }.map(\.value)
-    return SiteView(sites[other].record, [SiteView.Report(of: node, isLive: true, rows: rows)], after: nil, atMilliseconds: 0)
+    let entries = sites[site].entries.byKey.filter { $0.key.site == sites[other].record.name.string }.map(\.value)
+    return SiteView(
+      sites[other].record, [SiteView.Report(of: node, isLive: true, entries: entries)], after: nil, atMilliseconds: 0)
   }
 }
 

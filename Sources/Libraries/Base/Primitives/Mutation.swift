@@ -35,9 +35,9 @@ public enum Mutation: Int, CaseIterable, Sendable {
   /// Commands with a stale epoch are accepted.
   case forgetFences
   /// Registry entries are accepted without verifying their signatures.
-  case believeRows
+  case believeEntries
   /// Registry entries are accepted although newer versions are known.
-  case takeOlderRows
+  case takeOlderEntries
   /// A node never refutes a SWIM suspicion.
   case neverRefute
   /// A node that is not a Raft member never pulls updates.

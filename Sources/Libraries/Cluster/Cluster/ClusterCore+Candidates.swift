@@ -22,7 +22,7 @@ extension ClusterCore {
           RoleCandidate(
             name: member.name, liveness: Self.liveness(member.state), canIssue: issuers.contains(member.name),
             isLeaving: raft.state.desiredState(of: member.name) != .active || absent.contains(member.name)
-              || [.cutOff, .diverged].contains(healthPoll.health.roll[member.name]?.trouble)
+              || [.cutOff, .diverged].contains(healthPoll.health.pollResult[member.name]?.trouble)
               || (membershipStatus.isLeaving && member.name == local.name), hasWrongClock: skewed.contains(member.name),
             isWorker: rights.isWorker(member.name))
         }))

@@ -56,7 +56,9 @@ extension ClusterCore {
     if let reason = membershipStatus.reasonApart { return reason }
     guard !raft.isLeader else { return nil }
     // Clock skew makes both sides refuse. A node that has no links and conflicts with several peers has the wrong clock.
-    let ofClocks = healthPoll.health.roll.refusals.filter { $0.kind == .unproved && linkLedger.clockLeads[$0.node] != nil }
+    let ofClocks = healthPoll.health.pollResult.refusals.filter {
+      $0.kind == .unproved && linkLedger.clockLeads[$0.node] != nil
+    }
     return membershipStatus.exclusion ?? (ofClocks.count > 1 && linkLedger.linked.isEmpty ? ofClocks.first?.reason : nil)
   }
 

@@ -22,7 +22,8 @@ extension ClusterCore {
   func reportProgress() {
     guard let written = registry.registry.progress(of: local.name, reported: nil) else { return }
     let own = NodeProgress(
-      revisionServed: ownEntries.node.revisionServed, trustBundleVersion: ownEntries.node.trustBundleVersion, row: written.row)
+      revisionServed: ownEntries.node.revisionServed, trustBundleVersion: ownEntries.node.trustBundleVersion,
+      entryVersion: written.entryVersion)
     let before: NodeProgress? = progress.table[local.name]
     progress.advance(to: own)
     progress.tell(liveVoters)

@@ -258,7 +258,8 @@ final class ClusterCore {
   }
 
   func verifiedWorkload(_ entry: [UInt8], of node: NodeName) -> WorkloadRegistryEntry? {
-    guard case .rows(let entries, _)? = try? RegistryMessage(decoding: entry), entries.count == 1, let signed = entries.first,
+    guard case .entries(let entries, _)? = try? RegistryMessage(decoding: entry), entries.count == 1,
+      let signed = entries.first,
       let claimed = try? RegistryEntry(payload: signed.payload), claimed.key.owner == node,
       case .workload(let workload) = claimed.content,
       membership.member(node)?.state.isLive == true,

@@ -28,7 +28,7 @@ public actor ClusterRuntime {
   /// Creates all components without starting them. Throws if the gossip port is in use or the stored state is unusable.
   public init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
-    identity: NodeIdentity, trust: TrustBundle, rememberedRows savedRegistry: SavedRegistry?,
+    identity: NodeIdentity, trust: TrustBundle, savedRegistry: SavedRegistry?,
     clock: WallClock, seed: UInt64, denied: @escaping DeniedAction.Report
   ) throws {
     self.loop = loop

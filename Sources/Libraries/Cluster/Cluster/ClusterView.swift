@@ -78,7 +78,9 @@ public struct ClusterView: Sendable {
   }
 
   /// Why a running node has no link to the cluster. Refusals of a clone with the same name are ignored.
-  public func refusal(of node: NodeName) -> Refusal? { health.roll.refusals.first { $0.node == node && $0.kind != .copy } }
+  public func refusal(of node: NodeName) -> Refusal? {
+    health.pollResult.refusals.first { $0.node == node && $0.kind != .copy }
+  }
 
   /// Whether the other live voters still form a majority without this node.
   public func isMajority(without node: NodeName) -> Bool {

@@ -220,7 +220,7 @@ public struct SnapshotCompiler: Sendable {
 
   /// The ports that a gateway could not open because another gateway on this node has them, as of the last compilation.
   public var displacedPorts: [DisplacedPort] { routes.gateways.displacedPorts }
-  public var movingAddresses: [GatewayVIP] { gatewayAPI?.movingAddresses ?? [] }
+  public var gatewayVIPs: [GatewayVIP] { gatewayAPI?.gatewayVIPs ?? [] }
 
   /// The services that a namespace sees.
   public func services(seenFrom namespace: String) -> [Service] {

@@ -66,17 +66,19 @@ final class SharedTokenBucket: Sendable {
     return false
   }
 
-  func standing(at now: Instant) -> (remaining: Int, resetSeconds: Int) {
+  func status(at now: Instant) -> (remaining: Int, resetSeconds: Int) {
     let state = fullAt.load(ordering: .relaxed)
     return (min(policy.maxTokens, bucket.tokens(state, at: now)), Int(bucket.wait(state, at: now).inSeconds.rounded(.up)))
   }
 
-  private static let standingNames = ["x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset"].map { Array($0.utf8) }
+  private static let statusFieldNames = ["x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset"].map {
+    Array($0.utf8)
+  }
 
   /// The rate limit response headers (draft-polli-ratelimit-headers-03).
-  func standingFields(at now: Instant) -> [HeaderOperations.Field] {
-    let standing = standing(at: now)
-    return zip(Self.standingNames, [policy.maxTokens, standing.remaining, standing.resetSeconds]).map {
+  func statusFields(at now: Instant) -> [HeaderOperations.Field] {
+    let status = status(at: now)
+    return zip(Self.statusFieldNames, [policy.maxTokens, status.remaining, status.resetSeconds]).map {
       HeaderOperations.Field(name: $0, value: Array(String($1).utf8))
     }
   }

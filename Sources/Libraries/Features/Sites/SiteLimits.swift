@@ -25,7 +25,7 @@ public enum SiteLimits {
   static let workloadBytesMax: Int = 8 << 10
   static let entryBytesMax: Int = 15 << 10
   /// The total for all sites. The rest of a node's 2,048 registry entries and 2 MiB is for its own workloads.
-  public static let importedRowsMax: Int = 1_000
+  public static let importedEntriesMax: Int = 1_000
   public static let importedBytesMax: Int = 1 << 20
 
   static let grantEntriesMax: Int = 1024

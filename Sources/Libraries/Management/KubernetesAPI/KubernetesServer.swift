@@ -31,7 +31,7 @@ public struct KubernetesServer: Sendable {
 
     public init(
       cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher,
-      movingAddresses gatewayVIPs: GatewayVIPs,
+      gatewayVIPs: GatewayVIPs,
       domain: String, clock: WallClock, audit: @escaping Audit
     ) {
       self.cluster = cluster

@@ -83,8 +83,8 @@ public struct NodePlacement: Sendable {
 
   private func place(_ wanted: String, now current: String) -> String {
     guard let lost = IPAddress(wanted), !lost.isLoopback else { return wanted }
-    let moving = AbsentAddresses.inForce.map(\.description)
-    let own = ClusterFile.hostInterfaces().filter { $0.address == wanted || !moving.contains($0.address) }
+    let gatewayVIPs = AbsentAddresses.inForce.map(\.description)
+    let own = ClusterFile.hostInterfaces().filter { $0.address == wanted || !gatewayVIPs.contains($0.address) }
     if own.contains(where: { $0.address == wanted }) || Self.canBind(lost) { return wanted }
     if own.contains(where: { $0.address == current }) { return current }
     let earlier = savedSubnets.split(separator: ASCII.newline).compactMap { AddressBlock(String(decoding: $0, as: UTF8.self)) }

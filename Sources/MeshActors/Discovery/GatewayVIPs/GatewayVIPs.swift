@@ -46,13 +46,13 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
 
   /// Lets listeners open at addresses that this host does not hold yet.
   package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
-    AbsentAddresses.inForce = Set(compiler.movingAddresses.compactMap { IPAddress($0.address) })
+    AbsentAddresses.inForce = Set(compiler.gatewayVIPs.compactMap { IPAddress($0.address) })
   }
 
   package nonisolated(nonsending) func willAnnounce(
     _ served: inout ServedSnapshot, _ round: SnapshotRound, _ compiler: SnapshotCompiler
   ) async {
-    use(compiler.movingAddresses, servedBy: served.listeners, of: served.snapshot)
+    use(compiler.gatewayVIPs, servedBy: served.listeners, of: served.snapshot)
   }
 
   func use(_ addresses: [GatewayVIP], servedBy listeners: [ListenerStatus], of snapshot: MeshSnapshot?) {
@@ -90,19 +90,19 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
   }
 
   private static func holding(_ definition: GatewayVIP, among all: [VIPElection.Peer]) -> VIPOwnership {
-    func words(_ peer: VIPElection.Peer) -> String { "\(peer.name): \(peer.stance.problem)" }
+    func words(_ peer: VIPElection.Peer) -> String { "\(peer.name): \(peer.vipClaim.problem)" }
     var holding = VIPOwnership(address: definition.address, gateways: definition.gateways)
     let live = all.filter(\.state.isLive)
-    let standby = live.filter(\.stance.isCandidate)
+    let standby = live.filter(\.vipClaim.isCandidate)
     holding.standby = standby.map(\.name.string)
-    holding.obstacles = live.filter { $0.stance.phase == .unable }.map(words)
-    if let holder = live.filter(\.stance.holds).max(by: { ($0.stance.claim, $1.name) < ($1.stance.claim, $0.name) }) {
+    holding.obstacles = live.filter { $0.vipClaim.phase == .unable }.map(words)
+    if let holder = live.filter(\.vipClaim.holds).max(by: { ($0.vipClaim.claim, $1.name) < ($1.vipClaim.claim, $0.name) }) {
       holding.holder = holder.name.string
-      holding.claim = holder.stance.claim
-      holding.problem = holder.stance.problem.isEmpty ? nil : holder.stance.problem
-    } else if let asking = standby.first(where: { !$0.stance.problem.isEmpty }) {
-      holding.problem = asking.stance.problem
-    } else if standby.isEmpty, !all.contains(where: { $0.stance.phase == .reloading }) {
+      holding.claim = holder.vipClaim.claim
+      holding.problem = holder.vipClaim.problem.isEmpty ? nil : holder.vipClaim.problem
+    } else if let asking = standby.first(where: { !$0.vipClaim.problem.isEmpty }) {
+      holding.problem = asking.vipClaim.problem
+    } else if standby.isEmpty, !all.contains(where: { $0.vipClaim.phase == .reloading }) {
       holding.problem = holding.obstacles.first ?? "no live gateway opens its ports; see: mesh-node analyze, gateway list"
     }
     return holding
@@ -112,13 +112,13 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
 /// The nodes' VIP claims in the registry, without the claims that a node has no right to make.
 package struct VIPEntries {
   private let view: ClusterView
-  private let registryEntries: [(owner: NodeName, stances: [VIPClaim])]
+  private let registryEntries: [(owner: NodeName, vipClaims: [VIPClaim])]
   /// Each node's gateways in the registry, which omits those outside a worker node's grant.
   private let gateways: [NodeName: [WorkloadRecord]]
 
   package init(_ view: ClusterView) {
     self.view = view
-    registryEntries = view.registry.addressStances
+    registryEntries = view.registry.vipClaimsByNode
     gateways = view.registry.classes == nil ? [:] : Dictionary(grouping: view.gateways, by: \.node)
   }
 
@@ -133,11 +133,11 @@ package struct VIPEntries {
   /// Returns the nodes that take part in the election for an address, including this one.
   package func peers(for entry: GatewayVIPs.Entry) -> [VIPElection.Peer] {
     let bytes = entry.address.bytes
-    return registryEntries.compactMap { owner, stances in
-      guard let stance = stances.first(where: { $0.address == bytes }) else { return nil }
-      let isOwnInability = stance.phase == .unable && owner == view.raft.local
+    return registryEntries.compactMap { owner, vipClaims in
+      guard let vipClaim = vipClaims.first(where: { $0.address == bytes }) else { return nil }
+      let isOwnInability = vipClaim.phase == .unable && owner == view.raft.local
       guard isOwnInability || admits(owner, to: entry.definition) else { return nil }
-      return VIPElection.Peer(name: owner, state: view.member(owner)?.state ?? .dead, stance: stance)
+      return VIPElection.Peer(name: owner, state: view.member(owner)?.state ?? .dead, vipClaim: vipClaim)
     }
   }
 }

@@ -28,7 +28,7 @@ public struct JWKSCache: Sendable {
   ///   - directory: where key sets are kept for the next start.
   ///   - changed: is told all key sets whenever some are others than before; calls may overtake each other.
   public init(
-    client: HTTPClient, mesh: KeyServerClient? = nil, reach allowlist: EgressAllowlist, allowedHosts: Set<String>,
+    client: HTTPClient, mesh: KeyServerClient? = nil, allowlist: EgressAllowlist, allowedHosts: Set<String>,
     directory: String,
     seed: UInt64,
     unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (Notice) -> Void,

@@ -17,7 +17,7 @@ public struct ModuleFetcher: Sendable {
   /// - Parameters:
   ///   - allowedHosts: may be at any address, loopback included.
   ///   - insecureRegistries: are asked without TLS.
-  public init(client: HTTPClient, reach allowlist: EgressAllowlist, allowedHosts: [String], insecureRegistries: [String]) {
+  public init(client: HTTPClient, allowlist: EgressAllowlist, allowedHosts: [String], insecureRegistries: [String]) {
     self.client = client
     self.insecureRegistries = insecureRegistries
     self.allowlist = allowlist

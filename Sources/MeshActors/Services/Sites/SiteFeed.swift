@@ -79,7 +79,7 @@ package struct SiteFeed: SnapshotInput {
     current.borders.sorted { FNV1a.hash("\($0.key)/\(local)/".utf8) < FNV1a.hash("\($1.key)/\(local)/".utf8) }.map {
       node, border in
       SiteView.Report(
-        of: node, isLive: border.isLive, rows: (entries[node]?[site.string] ?? [:]).sorted { $0.key < $1.key }.map(\.value))
+        of: node, isLive: border.isLive, entries: (entries[node]?[site.string] ?? [:]).sorted { $0.key < $1.key }.map(\.value))
     }
   }
 

@@ -143,8 +143,8 @@ extension CostCluster {
         if let to = numbers[name] { send(.registry(message), bytes: message.encoded().count, from: index, to: to) }
       case .changed:
         compileSoon(index)
-        guard now - node.rowsSavedAt >= .seconds(1) else { break }
-        node.rowsSavedAt = now
+        guard now - node.entriesSavedAt >= .seconds(1) else { break }
+        node.entriesSavedAt = now
         charge(.write)
       case .rejected, .compactionDue: break
       }
@@ -160,18 +160,18 @@ extension CostCluster {
 
   private func sign(_ payload: [UInt8]) -> [UInt8]? {
     charge(.sign)
-    rowsWritten += 1
+    entriesWritten += 1
     return [1]
   }
 
   /// The certificate is short, so that a thousand registries fit one process.
-  func nodeRow(of node: Node) -> NodeRegistryEntry {
+  func nodeEntry(of node: Node) -> NodeRegistryEntry {
     NodeRegistryEntry(certificates: [Array("\(node.name) \(node.certificate)".utf8)])
   }
 
   private func publishNode(_ index: Int) {
-    let row: NodeRegistryEntry = nodeRow(of: nodes[index])
-    withRegistry(index) { try $0.publish(node: row, sign: sign, at: now, into: &$1) }
+    let entry: NodeRegistryEntry = nodeEntry(of: nodes[index])
+    withRegistry(index) { try $0.publish(node: entry, sign: sign, at: now, into: &$1) }
   }
 
   /// It starts, gets a certificate, and is healthy.
@@ -180,10 +180,10 @@ extension CostCluster {
     for health in [WorkloadHealth.starting, .healthy] {
       withRegistry(index) { registry, effects in
         let label: DNSLabel = try DNSLabel(name)
-        let row: WorkloadRegistryEntry = WorkloadRegistryEntry(
+        let entry: WorkloadRegistryEntry = WorkloadRegistryEntry(
           name: label, namespace: label, service: label, serviceAccount: label, address: "10.1.0.1",
           ports: [.init(name: "http", port: 9080, appProtocol: "http")], health: health)
-        try registry.publish(workload: row, sign: sign, at: now, into: &effects)
+        try registry.publish(workload: entry, sign: sign, at: now, into: &effects)
       }
     }
   }

@@ -56,7 +56,7 @@ final class CostCluster {
     var applied: Int = 0
     var served: Int = 0
     var isCompiling: Bool = false
-    var rowsSavedAt: Instant = .zero
+    var entriesSavedAt: Instant = .zero
     /// Who waits for which revision here.
     var waiting: [(asker: Int, revision: Int)] = []
     /// As a relay: who asked, and the answers that are still to come.
@@ -88,7 +88,7 @@ final class CostCluster {
   var generator: SeededGenerator
   /// How often a node has called one dead that ran.
   var falseDeaths: Int = 0
-  var rowsWritten: Int = 0
+  var entriesWritten: Int = 0
   /// Of the question under way, at its asker.
   var openAnswers: Int = 0
   let addresses: [NodeAddress: Int]

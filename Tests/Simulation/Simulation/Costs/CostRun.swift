@@ -10,11 +10,11 @@ public struct CostRun {
     public let allCPU: Duration
     /// Of the median node that does not vote.
     public let followerCPU: Duration
-    public let rowsWritten: Int
+    public let entriesWritten: Int
     public let falseDeaths: Int
   }
 
-  /// Larger clusters begin formed and without workloads: the rows of their joins take too long, and too much memory.
+  /// Larger clusters begin formed and without workloads: the entries of their joins take too long, and too much memory.
   public static let formedByJoinsMax: Int = 200
 
   private let cluster: CostCluster
@@ -59,15 +59,15 @@ public struct CostRun {
     let records: [MemberRecord] = nodes.map(\.swim.local).sorted { $0.name < $1.name }
     var effects: [Registry.Effect] = []
     for node in nodes {
-      try node.registry.publish(node: cluster.nodeRow(of: node), sign: { _ in [1] }, at: .zero, into: &effects)
+      try node.registry.publish(node: cluster.nodeEntry(of: node), sign: { _ in [1] }, at: .zero, into: &effects)
     }
-    let rows: [SignedEntry] = nodes.compactMap { $0.registry.signedEntry(.node($0.name)) }
+    let entries: [SignedEntry] = nodes.compactMap { $0.registry.signedEntry(.node($0.name)) }
     for (index, node) in nodes.enumerated() {
       node.swim = SWIM(
         local: node.swim.local, knowing: records, configuration: SWIMConfiguration(), seed: UInt64(index), at: .zero)
-      for start in stride(from: 0, to: rows.count, by: RegistryLimits.entriesPerMessageMax) {
+      for start in stride(from: 0, to: entries.count, by: RegistryLimits.entriesPerMessageMax) {
         _ = node.registry.merge(
-          Array(rows[start...].prefix(RegistryLimits.entriesPerMessageMax)), verify: { _, _, _ in true }, at: .zero)
+          Array(entries[start...].prefix(RegistryLimits.entriesPerMessageMax)), verify: { _, _, _ in true }, at: .zero)
       }
       node.isUp = true
     }
@@ -141,7 +141,7 @@ public struct CostRun {
 
   private func measure(_ step: () -> Bool) -> Figures {
     let (start, before): (Instant, [Duration]) = (cluster.now, cluster.nodes.map(\.spent))
-    let (rows, deaths): (Int, Int) = (cluster.rowsWritten, cluster.falseDeaths)
+    let (entries, deaths): (Int, Int) = (cluster.entriesWritten, cluster.falseDeaths)
     let time: Duration? = step() ? cluster.now - start : nil
     // What follows on the result, and whole periods of the timers at rest.
     cluster.run(for: .seconds(3))
@@ -149,7 +149,7 @@ public struct CostRun {
     let spent: [Duration] = cluster.nodes.indices.map { cluster.nodes[$0].spent - before[$0] - resting[$0] * seconds }
     return Figures(
       time: time, allCPU: max(.zero, spent.reduce(.zero, +)), followerCPU: max(.zero, median(spent)),
-      rowsWritten: cluster.rowsWritten - rows, falseDeaths: cluster.falseDeaths - deaths)
+      entriesWritten: cluster.entriesWritten - entries, falseDeaths: cluster.falseDeaths - deaths)
   }
 
   private func median(_ values: [Duration]) -> Duration {

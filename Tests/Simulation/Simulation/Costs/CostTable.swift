@@ -1,7 +1,7 @@
 /// The processor time that the simulation charges for each thing a node does.
 public struct CostTable: Sendable {
   public enum Item: String, CaseIterable, Sendable {
-    /// Of a row, with P-256.
+    /// Of an entry, with P-256.
     case sign, verify
     /// Verifying a certificate that was not seen before.
     case chain

@@ -133,7 +133,7 @@ public struct MachineRun {
         cluster.nodes[index].disk = SimulatedDisk(authority: Array("authority \(generator.next())".utf8))
         cluster.start(index)
       }
-      for refusal in process.health.roll.refusals where refusal.kind == .copy { stopCopies(of: refusal.node) }
+      for refusal in process.health.pollResult.refusals where refusal.kind == .copy { stopCopies(of: refusal.node) }
       if process.withdrawal == .copy, index < cluster.listed.count {
         stopCopies(of: process.raft.local)
         record("remedy: delete the mark of a copy")
@@ -142,8 +142,10 @@ public struct MachineRun {
       }
       guard index == cluster.leader else { continue }
       for host in cluster.up where cluster.beingForgotten == 0 {
-        let keepsHistory = process.health.roll[cluster.nodes[host].name]?.trouble == .diverged
-        let isDeclined = process.health.roll.refusals.contains { $0.kind == .noMember && $0.node == cluster.nodes[host].name }
+        let keepsHistory = process.health.pollResult[cluster.nodes[host].name]?.trouble == .diverged
+        let isDeclined = process.health.pollResult.refusals.contains {
+          $0.kind == .noMember && $0.node == cluster.nodes[host].name
+        }
         let hasAnotherAuthority = process.control.trust.nodes.contains(cluster.nodes[host].name) && !cluster.knows(index, host)
         guard keepsHistory || isDeclined && hasAnotherAuthority else { continue }
         record("remedy: forget the node that has another \(keepsHistory ? "history" : "certificate authority")")
@@ -184,8 +186,8 @@ extension NodeCluster {
       if index >= listed.count { return "a copy of \(name) runs" }
       if process.reportsOutage(at: clock(index)) { return "\(name) reports an outage" }
       if process.control.nodes[name]?.address != nodes[index].address.host { return "the log lacks the address of \(name)" }
-      if let refusal = process.health.roll.refusals.first { return "\(name) reports a refusal of \(refusal.node)" }
-      return process.health.roll.members.first { !$0.isFit }.map { "\(name) reports that \($0.name) is in trouble" }
+      if let refusal = process.health.pollResult.refusals.first { return "\(name) reports a refusal of \(refusal.node)" }
+      return process.health.pollResult.members.first { !$0.isFit }.map { "\(name) reports that \($0.name) is in trouble" }
     }
     return errors.isEmpty ? lacking : errors
   }

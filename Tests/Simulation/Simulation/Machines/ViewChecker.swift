@@ -41,8 +41,8 @@ struct ViewChecker {
     guard let before = differences[pair], cluster.areLinked(pair.from, pair.to) else { return }
     let names = [a.raft.local, b.raft.local]
     let isTold = [a.health, b.health].contains { health in
-      health.outage != nil || names.contains { health.roll[$0]?.trouble == .diverged }
-        || health.roll.refusals.contains { names.contains($0.node) }
+      health.outage != nil || names.contains { health.pollResult[$0]?.trouble == .diverged }
+        || health.pollResult.refusals.contains { names.contains($0.node) }
     }
     guard !isTold else { return }
     differences[pair] = before + time

@@ -70,26 +70,27 @@ public struct NodeChecker: Sendable {
     answered = max(answered, place)
   }
 
-  // MARK: Rows
+  // MARK: Entries
 
-  mutating func wrote(_ row: RegistryEntry) { written[row.key, default: [:]][row.version] = row.payload() }
+  mutating func wrote(_ entry: RegistryEntry) { written[entry.key, default: [:]][entry.version] = entry.payload() }
 
-  /// A node begins with no rows.
+  /// A node begins with no entries.
   mutating func began(_ node: NodeName) { held = held.filter { $0.key.node != node } }
 
   mutating func forgot(_ node: NodeName, _ key: RegistryKey) { held[HeldEntry(node: node, key: key)] = nil }
 
-  /// A row that a node holds.
-  mutating func holds(_ node: NodeName, _ row: RegistryEntry) {
-    let place = HeldEntry(node: node, key: row.key)
-    if let known = held[place], row.version < known {
-      note("rows never go back", "\(node) holds \(row.key) \(row.version) after \(known)")
+  /// An entry that a node holds.
+  mutating func holds(_ node: NodeName, _ entry: RegistryEntry) {
+    let place = HeldEntry(node: node, key: entry.key)
+    if let known = held[place], entry.version < known {
+      note("entries never go back", "\(node) holds \(entry.key) \(entry.version) after \(known)")
     }
-    held[place] = row.version
-    guard let payload = written[row.key]?[row.version] else {
-      return note("rows are their owners'", "\(node) holds \(row.key) \(row.version), which \(row.key.owner) never wrote")
+    held[place] = entry.version
+    guard let payload = written[entry.key]?[entry.version] else {
+      return note(
+        "entries are their owners'", "\(node) holds \(entry.key) \(entry.version), which \(entry.key.owner) never wrote")
     }
-    if payload != row.payload() { note("rows are their owners'", "\(node) holds \(row.key) \(row.version) changed") }
+    if payload != entry.payload() { note("entries are their owners'", "\(node) holds \(entry.key) \(entry.version) changed") }
   }
 
   // MARK: Bounds

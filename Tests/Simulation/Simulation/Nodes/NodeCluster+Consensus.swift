@@ -249,7 +249,7 @@ extension NodeCluster {
     let candidates = names.sorted().map { name in
       VoterCandidate(
         name, runs: seen[name]?.state == .alive, zone: seen[name]?.locality ?? "", raft: status, state: process.control,
-        roll: process.health.roll, at: clock(index))
+        pollResult: process.health.pollResult, at: clock(index))
     }
     if candidates.contains(where: { $0.name == nodes[index].name && $0.isGoing }),
       status.followers.contains(where: { $0.isActive && status.configuration.isVoter($0.name) })

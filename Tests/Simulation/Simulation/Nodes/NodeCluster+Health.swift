@@ -2,14 +2,14 @@ import Consensus
 import Membership
 import Primitives
 
-/// The roll call and what follows from it, as `HealthPollDriver` and `ClusterCore` have them.
+/// The health poll and what follows from it, as `HealthPollDriver` and `ClusterCore` have them.
 extension NodeCluster {
   enum FencingReason { case copy, formerVoter, diverged }
 
-  mutating func callRoll(_ index: Int) {
+  mutating func pollHealth(_ index: Int) {
     guard let process = nodes[index].process else { return }
     feedHealthPoll(index, .tick)
-    process.nextCall = process.rollCall.nextDeadline
+    process.nextCall = process.healthPoll.nextDeadline
     let isVoter = process.raft.status.configuration.isVoter(nodes[index].name)
     if process.takesPart, process.watch.isProbeDue(isVoter: isVoter, at: clock(index)) { giveToDisk(nil, on: index) }
   }
@@ -22,7 +22,7 @@ extension NodeCluster {
 
   mutating func receiveHealthPoll(_ bytes: [UInt8], of generation: Generation, from peer: NodeName, at index: Int) {
     guard let message = try? HealthPollMessage(decoding: bytes), let own = nodes[index].process?.control.generation else {
-      return checker.note("codecs", "a message of the roll call does not decode")
+      return checker.note("codecs", "a message of the health poll does not decode")
     }
     switch message {
     case .ask, .answer: feedHealthPoll(index, .received(message, from: peer), updatesHealth: false)
@@ -34,7 +34,7 @@ extension NodeCluster {
     guard let process = nodes[index].process else { return }
     let situation = process.situation(at: clock(index))
     var effects: [HealthPoll.Effect] = []
-    process.rollCall.handle(input, in: situation, at: clock(index), into: &effects)
+    process.healthPoll.handle(input, in: situation, at: clock(index), into: &effects)
     for effect in effects {
       switch effect {
       case .send(let message, let peers):
@@ -46,8 +46,8 @@ extension NodeCluster {
       }
     }
     guard updatesHealth else { return }
-    process.slowestFollower = process.rollCall.slowestSync(among: situation.raft.configuration.voters)
-    process.health = process.rollCall.health(in: situation, at: clock(index))
+    process.slowestFollower = process.healthPoll.slowestSync(among: situation.raft.configuration.voters)
+    process.health = process.healthPoll.health(in: situation, at: clock(index))
   }
 
   // MARK: Other histories

@@ -58,7 +58,7 @@ extension NodeCluster {
         name: member.name, liveness: liveness,
         canIssue: process.control.trust.anchors.contains { $0.node == member.name },
         isLeaving: process.control.desiredState(of: member.name) != .active || absent.contains(member.name)
-          || process.health.roll[member.name]?.trouble == .cutOff,
+          || process.health.pollResult[member.name]?.trouble == .cutOff,
         isWorker: isWorker(member.name, at: index))
     }
     feedAssignment(index, .members(candidates))
@@ -71,7 +71,7 @@ extension NodeCluster {
     var effects: [Registry.Effect] = []
     do { try body(&registry, clock(index), &effects) } catch { checker.note("publishing", "\(nodes[index].name): \(error)") }
     nodes[index].process?.registry = registry
-    noteOwnRows(index)
+    noteOwnEntries(index)
     for effect in effects {
       switch effect {
       case .send(let message, let name): send(.registry(message), from: index, to: name)
@@ -85,8 +85,8 @@ extension NodeCluster {
         }
       case .changed(let changes):
         for change in changes {
-          if let row = change.new {
-            if row.key.owner != nodes[index].name { checker.holds(nodes[index].name, row) }
+          if let entry = change.new {
+            if entry.key.owner != nodes[index].name { checker.holds(nodes[index].name, entry) }
           } else if let key = change.old?.key {
             checker.forgot(nodes[index].name, key)
           }
@@ -97,18 +97,18 @@ extension NodeCluster {
     feed(index, .registryDigest(nodes[index].process?.registry.digestHash ?? 0))
   }
 
-  private mutating func noteOwnRows(_ index: Int) {
+  private mutating func noteOwnEntries(_ index: Int) {
     guard let registry = nodes[index].process?.registry else { return }
     let name = nodes[index].name
-    if let row = registry.entry(.node(name)) { checker.wrote(row) }
+    if let entry = registry.entry(.node(name)) { checker.wrote(entry) }
     for placed in registry.workloads(live: []) where placed.owner == name {
-      if let row = registry.entry(.workload(name, namespace: placed.entry.namespace, name: placed.entry.name)) {
-        checker.wrote(row)
+      if let entry = registry.entry(.workload(name, namespace: placed.entry.namespace, name: placed.entry.name)) {
+        checker.wrote(entry)
       }
     }
     for number in 0..<Self.workloadsMax {
       guard let label = try? DNSLabel("w\(number)"), let space = try? DNSLabel("default") else { continue }
-      if let row = registry.entry(.workload(name, namespace: space, name: label)), row.isTombstone { checker.wrote(row) }
+      if let entry = registry.entry(.workload(name, namespace: space, name: label)), entry.isTombstone { checker.wrote(entry) }
     }
   }
 
@@ -130,7 +130,7 @@ extension NodeCluster {
     }
   }
 
-  mutating func receiveRows(_ message: RegistryMessage, from peer: NodeName, at index: Int) {
+  mutating func receiveEntries(_ message: RegistryMessage, from peer: NodeName, at index: Int) {
     let verify = verify(index)
     withRegistry(index) { registry, now, effects in
       registry.handle(message, from: peer, verify: verify, at: now, into: &effects)
@@ -143,9 +143,9 @@ extension NodeCluster {
   }
 
   mutating func publishNode(_ index: Int) {
-    let row = NodeRegistryEntry(certificates: [nodes[index].disk.authority])
+    let entry = NodeRegistryEntry(certificates: [nodes[index].disk.authority])
     withRegistry(index) { [sign = sign(index)] registry, now, effects in
-      try registry.publish(node: row, sign: sign, at: now, into: &effects)
+      try registry.publish(node: entry, sign: sign, at: now, into: &effects)
     }
   }
 
@@ -165,10 +165,10 @@ extension NodeCluster {
       if isWithdrawn {
         try registry.withdraw(namespace: space, name: label, deletedAtMilliseconds: 1, sign: sign, at: now, into: &effects)
       } else {
-        let row = WorkloadRegistryEntry(
+        let entry = WorkloadRegistryEntry(
           name: label, namespace: space, service: label, serviceAccount: label, address: "10.1.0.1",
           ports: [.init(name: "http", port: 9080, appProtocol: "http")], health: health)
-        try registry.publish(workload: row, sign: sign, at: now, into: &effects)
+        try registry.publish(workload: entry, sign: sign, at: now, into: &effects)
       }
     }
   }

@@ -68,20 +68,22 @@ extension NodeCluster {
     transmit(tampered(parcel), from: from, to: to)
   }
 
-  /// Somebody in between changes rows that are not its own.
+  /// Somebody in between changes entries that are not its own.
   private mutating func tampered(_ parcel: Parcel) -> Parcel {
-    guard case .registry(.rows(var rows, let continuations)) = parcel, !rows.isEmpty, generator.chance(faults.tampering) else {
+    guard case .registry(.entries(var entries, let continuations)) = parcel, !entries.isEmpty,
+      generator.chance(faults.tampering)
+    else {
       return parcel
     }
     counts.tampered += 1
-    let victim = generator.index(below: rows.count)
-    var payload = rows[victim].payload
+    let victim = generator.index(below: entries.count)
+    var payload = entries[victim].payload
     guard !payload.isEmpty else { return parcel }
-    // Behind the head, so that it still reads as a row: an address, a port, a label.
+    // Behind the head, so that it still reads as an entry: an address, a port, a label.
     let at = payload.count - 1 - generator.index(below: max(1, payload.count / 3))
     payload[at] ^= 1 << UInt8(generator.below(7))
-    rows[victim] = SignedEntry(payload: payload, signature: rows[victim].signature)
-    return .registry(.rows(rows, continuations: continuations))
+    entries[victim] = SignedEntry(payload: payload, signature: entries[victim].signature)
+    return .registry(.entries(entries, continuations: continuations))
   }
 
   // MARK: Receiving
@@ -114,7 +116,7 @@ extension NodeCluster {
     case .raft where isForeign, .renew where isForeign, .acknowledge where isForeign: break
     case .rollCall(let bytes): receiveHealthPoll(bytes, of: generation, from: name, at: receiver)
     case .swim(let message, _): feed(receiver, .stream(message, from: name))
-    case .registry(let message): receiveRows(message, from: name, at: receiver)
+    case .registry(let message): receiveEntries(message, from: name, at: receiver)
     case .raft(let bytes):
       guard let message = try? RaftMessage(decoding: bytes) else {
         return checker.note("codecs", "a Raft message does not decode")

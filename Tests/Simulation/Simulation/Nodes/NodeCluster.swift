@@ -98,7 +98,7 @@ public struct NodeCluster {
     var diskJobSince: Instant = .zero
     /// Proposals that came during a write, and share the next one.
     var gathered: [Proposal] = []
-    var rollCall: HealthPoll
+    var healthPoll: HealthPoll
     var nextCall: Instant
     var health: ClusterHealth = ClusterHealth()
     var slowestFollower: Duration = .zero
@@ -132,7 +132,7 @@ public struct NodeCluster {
       self.snapshotIndex = snapshotIndex
       nextLook = clock
       nextHead = clock
-      rollCall = HealthPoll(at: clock)
+      healthPoll = HealthPoll(at: clock)
       nextCall = clock
       startedAt = clock
     }
@@ -387,7 +387,7 @@ public struct NodeCluster {
     if clock >= process.assignment.nextDeadline { feedAssignment(index, .tick) }
     if clock >= process.lease.nextDeadline { feedLease(index, .tick) }
     if clock >= process.observer.nextDeadline { feedObserver(index, .tick) }
-    if clock >= process.nextCall { callRoll(index) }
+    if clock >= process.nextCall { pollHealth(index) }
     if clock >= process.nextLook { lookAround(index) }
     process.timer = .distantFuture
     rearm(index)

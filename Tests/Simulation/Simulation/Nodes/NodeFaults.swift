@@ -6,7 +6,7 @@ public struct NodeFaults: Sendable {
   public var duplication = 0.0
   public var delay: ClosedRange<Duration> = .microseconds(100) ... .milliseconds(2)
   public var writeDelay: ClosedRange<Duration> = .microseconds(50) ... .milliseconds(3)
-  /// Chance that rows on their way are changed.
+  /// Chance that entries on their way are changed.
   public var tampering = 0.0
   /// Mean times between faults of the whole cluster; nil for none.
   public var crashInterval: Duration?
@@ -102,7 +102,7 @@ public struct NodeFaultCounts: Sendable, Equatable {
 extension NodeFaultCounts {
   private static let fields: [(String, any (WritableKeyPath<NodeFaultCounts, Int> & Sendable))] = [
     ("messages lost", \.lost), ("messages doubled", \.duplicated), ("messages cut off", \.blocked),
-    ("rows tampered", \.tampered),
+    ("entries tampered", \.tampered),
     ("crashes", \.crashes), ("writes lost in crashes", \.writesLost),
     ("writes refused by full disks", \.writesRefused), ("restarts of all at once", \.blackouts),
     ("damaged logs", \.corruptions),

@@ -35,22 +35,22 @@ struct IssuerRuleTests {
     let leaves = try signers.prefix(2).map {
       try $0.issue(to: PrivateKey.generate().publicKey, identity: id, now: 1_700_000_000, lifetime: 10)
     }
-    var row = NodeRegistryEntry(certificates: [leaves[0].der])
-    row.authorities.issuers = IssuerRule.issuers(of: leaves)
+    var entry = NodeRegistryEntry(certificates: [leaves[0].der])
+    entry.authorities.issuers = IssuerRule.issuers(of: leaves)
     var registry = Registry(owner: try NodeName("n4"), incarnation: 1, seed: 1, at: .zero)
     var effects: [Registry.Effect] = []
-    try registry.publish(node: row, sign: { _ in [1] }, at: .zero, into: &effects)
-    #expect(signers.map { IssuerRule.dependsOn([$0.certificate.subject], row) } == [true, true, false])
+    try registry.publish(node: entry, sign: { _ in [1] }, at: .zero, into: &effects)
+    #expect(signers.map { IssuerRule.dependsOn([$0.certificate.subject], entry) } == [true, true, false])
   }
 
-  @Test func `only a node's row that comes, goes or has another trust bundle makes the issuers be decided again`() {
-    func row(revision: UInt64, bundle: UInt64) -> RegistryEntry.Content {
+  @Test func `only a node's entry that comes, goes or has another trust bundle makes the issuers be decided again`() {
+    func entry(revision: UInt64, bundle: UInt64) -> RegistryEntry.Content {
       .node(NodeRegistryEntry(certificates: [], revisionServed: revision, trustBundleVersion: bundle))
     }
-    let first = row(revision: 1, bundle: 0)
+    let first = entry(revision: 1, bundle: 0)
     #expect(IssuerRule.isConcerned(byChangeFrom: nil, to: first) && IssuerRule.isConcerned(byChangeFrom: first, to: nil))
-    #expect(IssuerRule.isConcerned(byChangeFrom: first, to: row(revision: 1, bundle: 2)))
-    #expect(!IssuerRule.isConcerned(byChangeFrom: first, to: row(revision: 2, bundle: 0)))
+    #expect(IssuerRule.isConcerned(byChangeFrom: first, to: entry(revision: 1, bundle: 2)))
+    #expect(!IssuerRule.isConcerned(byChangeFrom: first, to: entry(revision: 2, bundle: 0)))
     #expect(!IssuerRule.isConcerned(byChangeFrom: nil, to: .tombstone(deletedAtMilliseconds: 1)))
   }
 

@@ -120,13 +120,13 @@ struct JoinSecretTests {
     let nodes = try ["n1", "n2", "n3"].map { try NodeName($0) }
     let (right, wrong) = ([UInt8](repeating: 1, count: 32), [UInt8](repeating: 2, count: 32))
     func agreed(_ checks: [[UInt8]], founders: Int = 3) -> [UInt8]? {
-      var rows: [NodeName: NodeRegistryEntry] = [:]
+      var entries: [NodeName: NodeRegistryEntry] = [:]
       for (node, check) in zip(nodes, checks) {
-        var row = NodeRegistryEntry(certificates: [])
-        row.secretCheck = check
-        rows[node] = row
+        var entry = NodeRegistryEntry(certificates: [])
+        entry.secretCheck = check
+        entries[node] = entry
       }
-      return IdentityRule.agreedSecret(of: Set(nodes), founders: Set(nodes.prefix(founders)), rows)
+      return IdentityRule.agreedSecret(of: Set(nodes), founders: Set(nodes.prefix(founders)), entries)
     }
     #expect(agreed([right, right, right]) == right)
     #expect(agreed([right, wrong, right]) == right)

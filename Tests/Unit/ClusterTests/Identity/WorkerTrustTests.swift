@@ -58,7 +58,7 @@ import Testing
   }
 
   @Test(arguments: ["n1", "w1"], [PeerRole.client, .server])
-  func `links and rows believe a worker node's CA for its own name alone`(node: String, role: PeerRole) throws {
+  func `links and entries believe a worker node's CA for its own name alone`(node: String, role: PeerRole) throws {
     let bundle = try bundle(of: node)
     #expect(try bundle.verifyNode(chain: chain("node/w1", by: worker), at: Self.now, as: role).node?.string == "w1")
     for forged in [try chain("node/n1", by: worker), try chain("node/w2", by: worker), try chain("ns/shop/sa/api", by: worker)]

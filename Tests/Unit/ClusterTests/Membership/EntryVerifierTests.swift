@@ -26,19 +26,19 @@ struct EntryVerifierTests {
     get throws { try state.trustBundle(of: n1, own: issuer.certificate, trustDomain: "cluster.local", operatorRoots: []) }
   }
 
-  @Test(arguments: [true, false]) mutating func `a forgotten node's rows are refused`(wasJoinSeen: Bool) throws {
+  @Test(arguments: [true, false]) mutating func `a forgotten node's entries are refused`(wasJoinSeen: Bool) throws {
     let leaf = try issuer.issue(
       to: key.publicKey, identity: .node(trustDomain: "cluster.local", name: n2), now: Self.now, lifetime: 3_600,
       mark: NodeMark(authority: owner.certificate.publicKey, since: 2))
-    let row = SignedEntry(payload: [1], signature: key.sign([1]))
+    let entry = SignedEntry(payload: [1], signature: key.sign([1]))
     let verifier = EntryVerifier(trust: try bundle) { Self.now }
-    #expect(verifier.verify(row, n2, [leaf.der]) && !verifier.verify(row, n1, [leaf.der]))
+    #expect(verifier.verify(entry, n2, [leaf.der]) && !verifier.verify(entry, n1, [leaf.der]))
     _ = state.addAnchor(n2, owner.certificate.der, at: LogIndex(2))
     if wasJoinSeen { verifier.update(try bundle) }
     // A remembered chain is known by its leaf: the rest is not read again.
-    #expect(verifier.verify(row, n2, [leaf.der, [0]]))
+    #expect(verifier.verify(entry, n2, [leaf.der, [0]]))
     _ = state.forget(n2, at: LogIndex(3))
     verifier.update(try bundle)
-    #expect(!verifier.verify(row, n2, [leaf.der]))
+    #expect(!verifier.verify(entry, n2, [leaf.der]))
   }
 }

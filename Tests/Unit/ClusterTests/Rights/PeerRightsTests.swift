@@ -55,7 +55,7 @@ import Testing
     #expect(try peerClass(.joinSecret, after: joined + [.forgetNode(peer)]) == .unknown)
   }
 
-  @Test func `a node tells classes apart before its log has a worker node, and its row shows that`() throws {
+  @Test func `a node tells classes apart before its log has a worker node, and its entry shows that`() throws {
     let commands = token(grant: WorkerGrant([]))
     let (before, prepared) = (try state(after: Array(commands.prefix(1))), try state(after: commands))
     #expect(before.nodeClasses == nil)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Cluster
 
-/// The rows of other nodes in `local.db`.
+/// The entries of other nodes in `local.db`.
 struct SavedRegistryTests {
   private let directory: StorageTests.Directory
   private var registry: Registry
@@ -15,13 +15,13 @@ struct SavedRegistryTests {
     registry = Registry(owner: try NodeName("local"), incarnation: 1, seed: 1, at: .zero)
   }
 
-  /// Takes a node's row as it is in that life.
+  /// Takes a node's entry as it is in that life.
   private mutating func hear(_ name: String, life: UInt64 = 1) throws {
     let owner = try NodeName(name)
     var other = Registry(owner: owner, incarnation: life, seed: 1, at: .zero)
     var effects: [Registry.Effect] = []
-    let row = NodeRegistryEntry(certificates: [[UInt8](repeating: 7, count: 500)], meshPort: 15008, trustBundleVersion: 1)
-    try other.publish(node: row, sign: { _ in [1] }, at: .zero, into: &effects)
+    let entry = NodeRegistryEntry(certificates: [[UInt8](repeating: 7, count: 500)], meshPort: 15008, trustBundleVersion: 1)
+    try other.publish(node: entry, sign: { _ in [1] }, at: .zero, into: &effects)
     #expect(
       registry.merge([try #require(other.signedEntry(.node(owner)))], verify: { _, _, _ in true }, at: .zero).accepted == 1)
   }
@@ -37,7 +37,7 @@ struct SavedRegistryTests {
     return stat("\(directory.path)/local.db-wal", &status) == 0 ? Int(status.st_size) : 0
   }
 
-  @Test mutating func `a changed row costs a few pages however many there are`() throws {
+  @Test mutating func `a changed entry costs a few pages however many there are`() throws {
     let store = try LocalStore(directory: directory.path)
     for number in 0..<300 { try hear("n\(number)") }
     try store.keep(registry, wallSeconds: 100)
@@ -54,7 +54,7 @@ struct SavedRegistryTests {
     #expect(try store.savedEntries()?.savedAt == 200)
   }
 
-  @Test mutating func `rows of a forgotten node go, also when it was forgotten between two processes`() throws {
+  @Test mutating func `entries of a forgotten node go, also when it was forgotten between two processes`() throws {
     for name in ["n1", "n2", "n3"] { try hear(name) }
     var effects: [Registry.Effect] = []
     do {
@@ -82,9 +82,9 @@ struct SavedRegistryTests {
     saved.count(owners.count)
     for keys in owners.values {
       saved.count(keys.count)
-      for row in keys.compactMap(registry.signedEntry) {
-        saved.lengthPrefixed(row.payload)
-        saved.lengthPrefixed(row.signature)
+      for entry in keys.compactMap(registry.signedEntry) {
+        saved.lengthPrefixed(entry.payload)
+        saved.lengthPrefixed(entry.signature)
       }
     }
     try store.set(StoredFact.registryEntries, saved.bytes)

@@ -4,7 +4,7 @@ import Testing
 @testable import Consensus
 
 struct HealthTests {
-  /// The roll call of n1, which leads three voters.
+  /// The health poll of n1, which leads three voters.
   private struct Leader {
     var bench: RaftBench = RaftBench()
     var state: ControlState = ControlState()
@@ -59,14 +59,14 @@ struct HealthTests {
     other.head = CatchUpMessage.Head(index: other.head.index, digest: .zero)
     leader.run(seconds: 10, ["n2": leader.report, "n3": other])
     #expect(leader.effects.contains(.send(.diverged(other.head), to: [name("n3")])))
-    #expect(leader.health.roll.members.map(\.trouble) == [.diverged, nil, nil])
+    #expect(leader.health.pollResult.members.map(\.trouble) == [.diverged, nil, nil])
     for case .send(let message, _) in leader.effects { #expect(try HealthPollMessage(decoding: message.encoded()) == message) }
   }
 
   @Test func `a leader hands over once to the voter that reaches all`() throws {
     var leader = try Leader()
     leader.run(seconds: 20, ["n2": leader.report])
-    #expect(leader.health.roll[name("n3")]?.trouble == .cutOff && leader.health.outage == nil)
+    #expect(leader.health.pollResult[name("n3")]?.trouble == .cutOff && leader.health.outage == nil)
     #expect(leader.effects.count { $0 == .transferLeadership(to: name("n2")) } == 1)
   }
 

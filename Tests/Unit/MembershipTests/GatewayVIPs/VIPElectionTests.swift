@@ -15,7 +15,7 @@ private struct Link {
     var runs = true
     var isPlugged = true
     var hasPeers = true
-    var known: [Int: (stance: VIPClaim, at: Instant)] = [:]
+    var known: [Int: (vipClaim: VIPClaim, at: Instant)] = [:]
     var lastSituation: VIPElection.Situation?
   }
 
@@ -64,11 +64,11 @@ private struct Link {
   private mutating func step(_ index: Int) {
     func talks(_ host: Host) -> Bool { host.runs && host.isPlugged && host.hasPeers }
     for other in hosts.indices where other != index && talks(hosts[index]) && talks(hosts[other]) && generator.chance(0.5) {
-      hosts[index].known[other] = (hosts[other].election.stance, now)
+      hosts[index].known[other] = (hosts[other].election.vipClaim, now)
     }
     let peers = hosts[index].known.sorted { $0.key < $1.key }.map { other, seen in
       let state: MemberState = now - seen.at > deadAfter ? .dead : now - seen.at > .milliseconds(350) ? .suspect : .alive
-      return VIPElection.Peer(name: hosts[other].name, state: state, stance: seen.stance)
+      return VIPElection.Peer(name: hosts[other].name, state: state, vipClaim: seen.vipClaim)
     }
     var situation = VIPElection.Situation(fitness: hosts[index].fitness, peers: peers, hardware: hosts[index].hardware)
     situation.isInherited = hosts[index].expiry > now
@@ -213,10 +213,10 @@ private struct Link {
     link.hasStranger = true
     link.run(.seconds(6))
     #expect(link.acquisitions.isEmpty)
-    #expect(link.hosts.count { $0.election.stance.problem.contains("a stranger answers for it (02:09:09:09:09:09)") } == 1)
+    #expect(link.hosts.count { $0.election.vipClaim.problem.contains("a stranger answers for it (02:09:09:09:09:09)") } == 1)
     link.hasStranger = false
     link.run(.seconds(1))
-    #expect(link.acquisitions == [1] && link.hosts.allSatisfy { $0.election.stance.problem.isEmpty })
+    #expect(link.acquisitions == [1] && link.hosts.allSatisfy { $0.election.vipClaim.problem.isEmpty })
   }
 
   @Test func `a holder that returns after its successor has died draws the traffic back`() throws {
@@ -275,14 +275,14 @@ private struct Link {
     }
   }
 
-  @Test func `a row has room for all addresses with their longest problems`() throws {
+  @Test func `an entry has room for all addresses with their longest problems`() throws {
     let name = try NodeName(String(repeating: "n", count: 63))
-    var stance = VIPClaim(address: [UInt8](repeating: 1, count: 16), phase: .holding, claim: ElectionLimits.claimMax)
-    (stance.hardware, stance.heir) = ([2, 0, 0, 0, 0, 1], name)
-    stance.report("\u{1B}" + String(repeating: "ü", count: 999))
-    let content = RegistryEntry.Content.addresses(Array(repeating: stance, count: ElectionLimits.addressesMax))
-    let row = RegistryEntry(key: .addresses(name), version: EntryVersion(incarnation: 1, sequence: 1), content: content)
-    #expect(try RegistryEntry(payload: row.payload()) == row)
-    #expect(stance.problem == String(repeating: "ü", count: 75))
+    var vipClaim = VIPClaim(address: [UInt8](repeating: 1, count: 16), phase: .holding, claim: ElectionLimits.claimMax)
+    (vipClaim.hardware, vipClaim.heir) = ([2, 0, 0, 0, 0, 1], name)
+    vipClaim.report("\u{1B}" + String(repeating: "ü", count: 999))
+    let content = RegistryEntry.Content.addresses(Array(repeating: vipClaim, count: ElectionLimits.addressesMax))
+    let entry = RegistryEntry(key: .addresses(name), version: EntryVersion(incarnation: 1, sequence: 1), content: content)
+    #expect(try RegistryEntry(payload: entry.payload()) == entry)
+    #expect(vipClaim.problem == String(repeating: "ü", count: 75))
   }
 }

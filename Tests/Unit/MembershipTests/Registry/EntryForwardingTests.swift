@@ -12,21 +12,21 @@ final class EntryForwardingTests {
     owners = try (0..<40).map { number in
       var owner = Registry(owner: try NodeName("n\(number)"), incarnation: 1, seed: 1, at: .zero)
       var effects: [Registry.Effect] = []
-      let row = NodeRegistryEntry(certificates: [MembershipCluster.certificate(of: owner.owner)])
-      try owner.publish(node: row, sign: MembershipCluster.sign(as: owner.owner), at: .zero, into: &effects)
+      let entry = NodeRegistryEntry(certificates: [MembershipCluster.certificate(of: owner.owner)])
+      try owner.publish(node: entry, sign: MembershipCluster.sign(as: owner.owner), at: .zero, into: &effects)
       return owner
     }
     registry = Registry(owner: try NodeName("z"), incarnation: 1, seed: 2, at: .zero)
     registry.peersChanged(names, at: .zero)
   }
 
-  /// The owner's node row, and that of its workload.
-  private func rows(of index: Int, _ health: WorkloadHealth) throws -> [SignedEntry] {
+  /// The owner's node entry, and that of its workload.
+  private func entries(of index: Int, _ health: WorkloadHealth) throws -> [SignedEntry] {
     let (web, name) = (try DNSLabel("web"), names[index])
-    let row = WorkloadRegistryEntry(
+    let entry = WorkloadRegistryEntry(
       name: web, namespace: web, service: web, serviceAccount: web, address: "10.0.0.1", ports: [], health: health)
     var effects: [Registry.Effect] = []
-    try owners[index].publish(workload: row, sign: MembershipCluster.sign(as: name), at: .zero, into: &effects)
+    try owners[index].publish(workload: entry, sign: MembershipCluster.sign(as: name), at: .zero, into: &effects)
     return [.node(name), .workload(name, namespace: web, name: web)].compactMap(owners[index].signedEntry)
   }
 
@@ -40,11 +40,11 @@ final class EntryForwardingTests {
   private func forwarded(after time: Duration = .zero) -> [[SignedEntry]] {
     var effects: [Registry.Effect] = []
     registry.tick(at: .zero + time, into: &effects)
-    return effects.compactMap { if case .send(.rows(let rows, _), _) = $0 { rows } else { nil } }
+    return effects.compactMap { if case .send(.entries(let entries, _), _) = $0 { entries } else { nil } }
   }
 
-  @Test func `rows that arrive together go on at once, in one message to each peer`() throws {
-    for index in 0..<3 { receive(.rows(try rows(of: index, .healthy), continuations: []), from: index) }
+  @Test func `entries that arrive together go on at once, in one message to each peer`() throws {
+    for index in 0..<3 { receive(.entries(try entries(of: index, .healthy), continuations: []), from: index) }
     #expect(forwarded().map(\.count) == [6, 6, 6, 6])
     #expect(forwarded().isEmpty)
   }
@@ -52,12 +52,12 @@ final class EntryForwardingTests {
   @Test(arguments: [true, false]) func `a starting workload waits for its next version, and not for long`(
     becomesHealthy: Bool
   ) throws {
-    var latest = try rows(of: 0, .starting)
-    for row in latest { receive(.rows([row], continuations: [])) }
+    var latest = try entries(of: 0, .starting)
+    for entry in latest { receive(.entries([entry], continuations: [])) }
     #expect(forwarded().isEmpty)
     if becomesHealthy {
-      latest = try rows(of: 0, .healthy)
-      receive(.rows(latest, continuations: []))
+      latest = try entries(of: 0, .healthy)
+      receive(.entries(latest, continuations: []))
     }
     #expect(
       forwarded(after: becomesHealthy ? .zero : .milliseconds(100)).map(Set.init) == Array(repeating: Set(latest), count: 4))
@@ -65,16 +65,16 @@ final class EntryForwardingTests {
 
   @Test func `under overload arrivals wait, unless a workload goes`() throws {
     registry.gracePeriod = .seconds(8)
-    for index in 0..<2 { receive(.rows(try rows(of: index, .healthy), continuations: [])) }
+    for index in 0..<2 { receive(.entries(try entries(of: index, .healthy), continuations: [])) }
     #expect(forwarded().isEmpty)
-    receive(.rows(try rows(of: 0, .leaving), continuations: []))
+    receive(.entries(try entries(of: 0, .leaving), continuations: []))
     #expect(forwarded().first?.count == 4)
-    receive(.rows(try rows(of: 2, .healthy), continuations: []))
+    receive(.entries(try entries(of: 2, .healthy), continuations: []))
     #expect(forwarded().first?.count == 2)
   }
 
   @Test func `a node that catches up passes nothing on`() throws {
-    receive(.rows(try (0..<40).flatMap { try rows(of: $0, .healthy) }, continuations: []))
+    receive(.entries(try (0..<40).flatMap { try entries(of: $0, .healthy) }, continuations: []))
     #expect(registry.workloads(live: []).count == 40 && forwarded(after: .seconds(1)).isEmpty)
   }
 

@@ -50,7 +50,7 @@ import Testing
     #expect(RelayTree(asking: all, from: all[5], relays: []).direct == all)
   }
 
-  @Test func `a report counts until its node writes a later row`() throws {
+  @Test func `a report counts until its node writes a later entry`() throws {
     let node = try NodeName("n1")
     var registry = Registry(owner: node, incarnation: 1, seed: 1, at: .zero)
     var effects: [Registry.Effect] = []

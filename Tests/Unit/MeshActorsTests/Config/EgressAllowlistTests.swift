@@ -20,7 +20,7 @@ extension EgressAllowlist {
 }
 
 @Suite struct EgressAllowlistTests {
-  private func reach(isHardened: Bool) -> EgressAllowlist {
+  private func allowlist(isHardened: Bool) -> EgressAllowlist {
     var grants = HostGrants()
     grants.localEndpointNamespaces = ["trusted"]
     return EgressAllowlist(HostConfinement(grants, isHardened: isHardened, teams: ["shop", "trusted"]))
@@ -31,8 +31,10 @@ extension EgressAllowlist {
   }
 
   @Test(arguments: [false, true]) func `a team reaches a node only at its gateway`(isHardened: Bool) async {
-    let reach = reach(isHardened: isHardened)
-    let rules = [await reach.rule(in: "shop", allowing: []), await reach.rule(ofIssuerIn: "shop", calling: "server.test")]
+    let allowlist = allowlist(isHardened: isHardened)
+    let rules = [
+      await allowlist.rule(in: "shop", allowing: []), await allowlist.rule(ofIssuerIn: "shop", calling: "server.test"),
+    ]
     for rule in rules + rules.map(\.withoutPrivateNetworks) {
       for address in ["192.0.2.1", "::ffff:192.0.2.1", "64:ff9b::c000:201", "127.0.0.1"] { #expect(!admits(rule, address)) }
       #expect(admits(rule, "192.0.2.1", port: 443) && admits(rule, "192.0.2.2"))
@@ -40,9 +42,9 @@ extension EgressAllowlist {
   }
 
   @Test func `the cluster file opens the nodes to a team`() async {
-    let reach = reach(isHardened: false)
+    let allowlist = allowlist(isHardened: false)
     let (listed, trusted) = (
-      await reach.rule(in: "shop", allowing: ["server.test"]), await reach.rule(in: "trusted", allowing: [])
+      await allowlist.rule(in: "shop", allowing: ["server.test"]), await allowlist.rule(in: "trusted", allowing: [])
     )
     #expect(admits(listed, "192.0.2.1") && admits(trusted, "192.0.2.1") && !admits(trusted, "127.0.0.1"))
   }
@@ -50,10 +52,10 @@ extension EgressAllowlist {
   @Test(arguments: [false, true]) func `hardening confines the Issuers of others, and not their providers`(isHardened: Bool)
     async
   {
-    let reach = reach(isHardened: isHardened)
-    let provider = await reach.rule(in: "bank", allowing: [])
-    let issuer = await reach.rule(ofIssuerIn: "bank", calling: "server.test")
-    let clusterIssuer = await reach.rule(ofIssuerIn: nil, calling: "server.test")
+    let allowlist = allowlist(isHardened: isHardened)
+    let provider = await allowlist.rule(in: "bank", allowing: [])
+    let issuer = await allowlist.rule(ofIssuerIn: "bank", calling: "server.test")
+    let clusterIssuer = await allowlist.rule(ofIssuerIn: nil, calling: "server.test")
     #expect(admits(provider, "192.0.2.1") && admits(issuer, "192.0.2.1") != isHardened && admits(clusterIssuer, "127.0.0.1"))
   }
 }

@@ -29,25 +29,26 @@ import Testing
       var effects: [Registry.Effect] = []
       if index != 0 { registries[index].peersChanged([registries[0].owner], at: .zero) }
       try body(&registries[index], &effects)
-      let rows = effects.flatMap { effect -> [SignedEntry] in if case .send(.rows(let rows, _), _) = effect { rows } else { [] }
+      let entries = effects.flatMap { effect -> [SignedEntry] in
+        if case .send(.entries(let entries, _), _) = effect { entries } else { [] }
       }
-      if index != 0 { _ = registries[0].merge(rows, verify: { _, _, _ in true }, at: .zero) }
+      if index != 0 { _ = registries[0].merge(entries, verify: { _, _, _ in true }, at: .zero) }
     }
 
     mutating func publish(node index: Int, port: UInt16) throws {
       try change(index) { registry, effects in
-        let row = NodeRegistryEntry(certificates: [[1]], meshPort: port, revisionServed: registry.changeMark)
-        try registry.publish(node: row, sign: { _ in [1] }, at: .zero, into: &effects)
+        let entry = NodeRegistryEntry(certificates: [[1]], meshPort: port, revisionServed: registry.changeMark)
+        try registry.publish(node: entry, sign: { _ in [1] }, at: .zero, into: &effects)
       }
     }
 
     mutating func publish(_ name: String, on index: Int, health: WorkloadHealth) throws {
       let label = try DNSLabel(name)
-      let row = WorkloadRegistryEntry(
+      let entry = WorkloadRegistryEntry(
         name: label, namespace: try DNSLabel("default"), service: label, serviceAccount: label, labels: [],
         address: "10.1.0.1", ports: [.init(name: "http", servicePort: 80, port: 9080, appProtocol: "http")], health: health)
       try change(index) { registry, effects in
-        try registry.publish(workload: row, sign: { _ in [1] }, at: .zero, into: &effects)
+        try registry.publish(workload: entry, sign: { _ in [1] }, at: .zero, into: &effects)
       }
     }
 
@@ -82,7 +83,7 @@ import Testing
     }
   }
 
-  @Test func `a changed row costs one row, however many there are`() throws {
+  @Test func `a changed entry costs one entry, however many there are`() throws {
     var mesh = try Mesh()
     for number in 0..<300 { try mesh.publish("w\(number)", on: number % 3, health: .healthy) }
     var feed = WorkloadFeed(local: try NodeName("n1"))

@@ -43,7 +43,7 @@ import Testing
     let (news, sink) = AsyncStream.makeStream(of: Notice.self)
     let holdings = Mutex(JWKSCache.Holdings())
     let keeper = JWKSCache(
-      client: HTTPClient(loop: loop) { _, answer in answer([]) }, reach: EgressAllowlist(), allowedHosts: hosts,
+      client: HTTPClient(loop: loop) { _, answer in answer([]) }, allowlist: EgressAllowlist(), allowedHosts: hosts,
       directory: directory, seed: 1,
       unixSeconds: { Int64(time(nil)) }, tell: { sink.yield($0) },
       changed: { new in holdings.withLock { if new.version > $0.version { $0 = new } } })
@@ -80,7 +80,7 @@ import Testing
     defer { loop.stop() }
     let holdings = Mutex(JWKSCache.Holdings())
     let cache = JWKSCache(
-      client: HTTPClient(loop: loop) { _, answer in answer([]) }, reach: EgressAllowlist(), allowedHosts: ["127.0.0.1"],
+      client: HTTPClient(loop: loop) { _, answer in answer([]) }, allowlist: EgressAllowlist(), allowedHosts: ["127.0.0.1"],
       directory: directory, seed: 1,
       unixSeconds: { Int64(time(nil)) }, tell: { _ in },
       changed: { new in holdings.withLock { if new.version > $0.version { $0 = new } } })

@@ -48,7 +48,7 @@ struct FieldScene {
     let canaries = objects.compactMap { if case .canary(let canary) = $0.spec { canary } else { nil } }
     let orders = CertificatePlan(objects.map { StoredObject($0, created: 0) })
     return (
-      fingerprint(of: (snapshot, compiler.namesToResolve, compiler.movingAddresses, orders.issuers, orders.certificates))
+      fingerprint(of: (snapshot, compiler.namesToResolve, compiler.gatewayVIPs, orders.issuers, orders.certificates))
         ^ canaries.hashValue,
       findings
     )

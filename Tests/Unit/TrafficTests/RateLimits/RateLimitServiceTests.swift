@@ -17,7 +17,7 @@ import Testing
   #expect(try RateLimitResponse(parsing: []) == RateLimitResponse())
   #expect(throws: (any Error).self) { try RateLimitResponse(parsing: [0x12, 9, 1]) }
   let unlimited = try RateLimitResponse(parsing: [0x08, 1, 0x12, 2, 0x08, 1])
-  #expect(!unlimited.isOverLimit && unlimited.standings.isEmpty)
+  #expect(!unlimited.isOverLimit && unlimited.statuses.isEmpty)
 }
 
 @Test func `gRPC callers are told that their share is exhausted where the filter says so`() {

@@ -82,13 +82,13 @@ private func passed(_ bucket: LocalLimiter, _ count: Int, at now: Instant = star
   #expect(total.withLock { $0 } == 1000)
 }
 
-@Test func `the standing tells what is left and when there is more`() {
+@Test func `the status tells what is left and when there is more`() {
   let bucket = SharedTokenBucket(LocalRateLimit.Bucket(maxTokens: 3, fillInterval: .seconds(10)))
-  #expect(bucket.standing(at: start) == (3, 0))
+  #expect(bucket.status(at: start) == (3, 0))
   for _ in 0..<3 { _ = bucket.take(at: start) }
-  #expect(bucket.standing(at: start) == (0, 10))
-  #expect(bucket.standing(at: start + .seconds(4)) == (0, 6))
-  #expect(bucket.standing(at: start + .seconds(10)) == (1, 0))
+  #expect(bucket.status(at: start) == (0, 10))
+  #expect(bucket.status(at: start + .seconds(4)) == (0, 6))
+  #expect(bucket.status(at: start + .seconds(10)) == (1, 0))
 }
 
 @Test func `extreme policies neither trap nor block`() {

@@ -76,7 +76,7 @@ final class HealthPollDriver: TimerHandler {
     let before = exchange(&health, with: core.health(in: situation, at: now))
     let faultBefore = exchange(&fault, with: situation.report.fault)
     outputs.healthChanged(
-      (before.outage == nil) != (health.outage == nil) || before.roll.refusals != health.roll.refusals
+      (before.outage == nil) != (health.outage == nil) || before.pollResult.refusals != health.pollResult.refusals
         || faultBefore?.stopsVoting != fault?.stopsVoting)
   }
 }

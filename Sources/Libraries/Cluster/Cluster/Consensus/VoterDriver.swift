@@ -63,7 +63,7 @@ final class VoterDriver {
     return names.sorted().map { name in
       VoterCandidate(
         name, runs: seen[name]?.state == .alive, zone: Self.zone(seen[name]?.locality ?? ""), raft: status, state: control,
-        roll: healthPoll.health.roll, at: now)
+        pollResult: healthPoll.health.pollResult, at: now)
     }
   }
 

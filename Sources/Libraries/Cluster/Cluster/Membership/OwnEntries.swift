@@ -76,7 +76,7 @@ final class OwnEntries {
 
   func signedEntry(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? {
     registry.registry.signedEntry(.workload(local, namespace: namespace, name: name)).map { signed in
-      RegistryMessage.rows([signed], continuations: []).encoded()
+      RegistryMessage.entries([signed], continuations: []).encoded()
     }
   }
 

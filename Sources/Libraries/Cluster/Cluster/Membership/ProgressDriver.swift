@@ -86,6 +86,6 @@ final class ProgressDriver {
   }
 
   private static func isEarlier(_ a: NodeProgress, than b: NodeProgress) -> Bool {
-    (a.row, a.trustBundleVersion, a.revisionServed) < (b.row, b.trustBundleVersion, b.revisionServed)
+    (a.entryVersion, a.trustBundleVersion, a.revisionServed) < (b.entryVersion, b.trustBundleVersion, b.revisionServed)
   }
 }

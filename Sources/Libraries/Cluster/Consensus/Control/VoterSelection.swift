@@ -30,10 +30,10 @@ extension VoterCandidate {
   ///
   /// - Parameter runs: gossip knows where it is.
   public init(
-    _ name: NodeName, runs: Bool, zone: String, raft: RaftStatus, state: ControlState, roll: PollResult, at now: Instant
+    _ name: NodeName, runs: Bool, zone: String, raft: RaftStatus, state: ControlState, pollResult: PollResult, at now: Instant
   ) {
     // Another node's certificate authority has to be known before it may vote.
-    let isFit = runs && state.trust.nodes.contains(name) && roll[name]?.isFit != false
+    let isFit = runs && state.trust.nodes.contains(name) && pollResult[name]?.isFit != false
     self.init(
       name: name, isAlive: name == raft.local || isFit,
       absence: now - (raft.followers.first { $0.name == name }?.heardAt ?? now),

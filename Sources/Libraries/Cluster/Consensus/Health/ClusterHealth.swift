@@ -68,7 +68,7 @@ public struct ClusterHealth: Hashable, Sendable {
 
   public var outage: Outage?
   /// The latest poll result. Without a leader, it holds only the refusals that this node has seen.
-  public var roll = PollResult()
+  public var pollResult = PollResult()
 
   public init() {}
 }

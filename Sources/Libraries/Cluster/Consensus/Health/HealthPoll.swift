@@ -94,9 +94,9 @@ public struct HealthPoll: Sendable {
     var health = ClusterHealth()
     let duration = unwritable + (now - lookedAt)
     if let heard, now - heard.at < situation.memberTimeout {
-      health.roll = heard.result
+      health.pollResult = heard.result
     } else {
-      health.roll.refusals = situation.refusals
+      health.pollResult.refusals = situation.refusals
     }
     guard duration >= situation.outageTimeout, !mutated(.quorumByGossip) else { return health }
     let voters = situation.raft.configuration.voters

@@ -75,7 +75,7 @@ public struct VIPClaim: Hashable, Sendable {
 
 extension Registry {
   /// The VIP claims of all nodes that have any, sorted by node.
-  public var addressStances: [(owner: NodeName, stances: [VIPClaim])] {
+  public var vipClaimsByNode: [(owner: NodeName, vipClaims: [VIPClaim])] {
     ownerNames.compactMap { name in
       guard case .addresses(let vipClaims)? = entry(.addresses(name))?.content, !vipClaims.isEmpty else { return nil }
       return (name, vipClaims)

@@ -24,12 +24,12 @@ public struct VIPElection: Sendable {
   public struct Peer: Hashable, Sendable {
     public let name: NodeName
     public let state: MemberState
-    public let stance: VIPClaim
+    public let vipClaim: VIPClaim
 
-    public init(name: NodeName, state: MemberState, stance: VIPClaim) {
+    public init(name: NodeName, state: MemberState, vipClaim: VIPClaim) {
       self.name = name
       self.state = state
-      self.stance = stance
+      self.vipClaim = vipClaim
     }
   }
 
@@ -114,31 +114,31 @@ public struct VIPElection: Sendable {
     return min(tenure.renewedAt + ElectionLimits.renewal, tenure.announcements.first ?? .distantFuture)
   }
 
-  public var stance: VIPClaim {
-    var stance = VIPClaim(address: address, phase: .unable, claim: tenure?.claim ?? highestClaim)
-    stance.hardware = situation.hardware
-    stance.heir = heir
+  public var vipClaim: VIPClaim {
+    var vipClaim = VIPClaim(address: address, phase: .unable, claim: tenure?.claim ?? highestClaim)
+    vipClaim.hardware = situation.hardware
+    vipClaim.heir = heir
     if let tenure {
-      stance.phase = isReloading ? .reloading : .holding
-      if case .stranded(let reason) = situation.fitness { stance.report(reason) }
-      if let stranger = tenure.stranger { stance.report(words(for: stranger.hardware)) }
-      return stance
+      vipClaim.phase = isReloading ? .reloading : .holding
+      if case .stranded(let reason) = situation.fitness { vipClaim.report(reason) }
+      if let stranger = tenure.stranger { vipClaim.report(words(for: stranger.hardware)) }
+      return vipClaim
     }
     switch isReloading ? .leaving : situation.fitness {
-    case .ready: stance.phase = .ready
-    case .reserve, .stranded: stance.phase = .reserve
-    case .leaving: stance.report("it stops or reloads")
-    case .unable(let reason): stance.report(reason)
+    case .ready: vipClaim.phase = .ready
+    case .reserve, .stranded: vipClaim.phase = .reserve
+    case .leaving: vipClaim.report("it stops or reloads")
+    case .unable(let reason): vipClaim.report(reason)
     }
     if let probing, let other = probing.answeredBy, steppedAt - probing.since >= ElectionLimits.conflictTimeout {
-      stance.report(words(for: other))
+      vipClaim.report(words(for: other))
     }
-    return stance
+    return vipClaim
   }
 
   private var isStranded: Bool { if case .stranded = situation.fitness { true } else { false } }
 
-  private func peer(at hardware: [UInt8]) -> Peer? { situation.peers.first { $0.stance.hardware == hardware } }
+  private func peer(at hardware: [UInt8]) -> Peer? { situation.peers.first { $0.vipClaim.hardware == hardware } }
 
   private func words(for hardware: [UInt8]) -> String {
     if let peer = peer(at: hardware) { return "\(peer.name) answers for it, but its gossip does not arrive" }
@@ -156,7 +156,7 @@ public struct VIPElection: Sendable {
   }
 
   private func beats(_ rival: Peer, with claim: UInt64) -> Bool {
-    claim == rival.stance.claim ? local < rival.name : claim > rival.stance.claim
+    claim == rival.vipClaim.claim ? local < rival.name : claim > rival.vipClaim.claim
   }
 
   // MARK: Inputs
@@ -172,7 +172,7 @@ public struct VIPElection: Sendable {
       probing = nil
     }
     self.situation = situation
-    highestClaim = situation.peers.reduce(highestClaim) { max($0, $1.stance.claim) }
+    highestClaim = situation.peers.reduce(highestClaim) { max($0, $1.vipClaim.claim) }
     if let tenure, now - tenure.renewedAt >= (isReloading ? ElectionLimits.lifeInReload : ElectionLimits.life) {
       giveUp(because: "the node has not run for longer than the address lives", into: &effects)
     }
@@ -204,7 +204,7 @@ public struct VIPElection: Sendable {
       return defend(notWithin: ElectionLimits.strangerDefenceGap, at: now, into: &effects)
     }
     // If the rival's registry entry shows no claim yet, it claimed later, with a number above all those it knew.
-    if rival.stance.holds, beats(rival, with: tenure.claim) {
+    if rival.vipClaim.holds, beats(rival, with: tenure.claim) {
       defend(notWithin: ElectionLimits.defenceGap, at: now, into: &effects)
     } else {
       giveUp(because: "\(rival.name) answers for it with a later claim", into: &effects)
@@ -241,13 +241,13 @@ public struct VIPElection: Sendable {
 
   private mutating func review(at now: Instant, into effects: inout [Effect]) {
     guard let own = tenure?.claim else { return }
-    let rivals = situation.peers.filter { $0.state.isLive && $0.stance.holds }
+    let rivals = situation.peers.filter { $0.state.isLive && $0.vipClaim.holds }
     if let winner = rivals.first(where: { !beats($0, with: own) }) {
       return giveUp(because: "\(winner.name) has a higher claim", into: &effects)
     }
     // A higher claim without a live holder came and went while this node was partitioned, so traffic may still go there.
-    for other in situation.peers where rivals.contains(other) || other.stance.claim > (tenure?.claim ?? own) {
-      guard tenure?.beaten.updateValue(other.stance.claim, forKey: other.name) != other.stance.claim else { continue }
+    for other in situation.peers where rivals.contains(other) || other.vipClaim.claim > (tenure?.claim ?? own) {
+      guard tenure?.beaten.updateValue(other.vipClaim.claim, forKey: other.name) != other.vipClaim.claim else { continue }
       if rivals.contains(other) {
         tenure?.announcements = [now] + (asksLink ? ElectionLimits.announcementDelays.map { now + $0 } : [])
       } else {
@@ -256,28 +256,28 @@ public struct VIPElection: Sendable {
         tenure?.announcements = ElectionLimits.announcementDelays.suffix(asksLink ? .max : 1).map { now + $0 }
       }
     }
-    var heirs = situation.peers.filter { $0.state == .alive && $0.stance.isCandidate }
+    var heirs = situation.peers.filter { $0.state == .alive && $0.vipClaim.isCandidate }
     let reason: String
     var mayStay = true
     switch situation.fitness {
     case .ready: return
     case .reserve(let why), .stranded(let why):
       reason = why
-      heirs = heirs.filter { $0.stance.phase == .ready }
+      heirs = heirs.filter { $0.vipClaim.phase == .ready }
     case .leaving: reason = "the node stops"
     case .unable(let why):
       reason = why
       mayStay = false
     }
     if heirs.isEmpty, mayStay { return }
-    heir = first(of: heirs.map { ($0.name, $0.stance.phase == .ready) })
+    heir = first(of: heirs.map { ($0.name, $0.vipClaim.phase == .ready) })
     predecessor = (local, now)
     giveUp(because: reason, into: &effects)
   }
 
   private mutating func keep(at now: Instant, into effects: inout [Effect]) {
     guard var kept = tenure else { return }
-    if situation.peers.contains(where: { $0.state != .alive && $0.stance.phase != .unable }) {
+    if situation.peers.contains(where: { $0.state != .alive && $0.vipClaim.phase != .unable }) {
       kept.watchesUntil = now + ElectionLimits.watchAfterReturn
     }
     if now - kept.renewedAt >= ElectionLimits.renewal {
@@ -309,7 +309,7 @@ public struct VIPElection: Sendable {
   // MARK: Waiting
 
   private mutating func seek(at now: Instant, into effects: inout [Effect]) {
-    let holders = situation.peers.filter { $0.state.isLive && $0.stance.holds }
+    let holders = situation.peers.filter { $0.state.isLive && $0.vipClaim.holds }
     let holder = holders.first { $0.state == .alive } ?? holders.first
     var isCandidate = situation.fitness == .ready
     if case .reserve = situation.fitness { isCandidate = true }
@@ -329,7 +329,7 @@ public struct VIPElection: Sendable {
     }
     let former = situation.peers.first { $0.name == predecessor?.name }
     // The former holder removed the address before publishing the handover, and named exactly one successor.
-    if isCandidate, isHandoverFresh, let former, former.stance.heir == local {
+    if isCandidate, isHandoverFresh, let former, former.vipClaim.heir == local {
       return take(because: "\(former.name) has handed it over", at: now, into: &effects)
     }
     guard isCandidate, isFirst(after: former), !awaitsReload(of: former, at: now) else {
@@ -356,15 +356,15 @@ public struct VIPElection: Sendable {
   private var isHandoverFresh: Bool { predecessor.map { steppedAt - $0.seenAt < ElectionLimits.stall } ?? false }
 
   private func isFirst(after former: Peer?) -> Bool {
-    let others = situation.peers.filter { $0.state.isLive && $0.stance.isCandidate }
+    let others = situation.peers.filter { $0.state.isLive && $0.vipClaim.isCandidate }
     // Give the named successor a moment to take the address before the usual order applies.
-    if isHandoverFresh, others.contains(where: { $0.name == (former?.stance.heir ?? heir) }) { return false }
-    return first(of: others.map { ($0.name, $0.stance.phase == .ready) } + [(local, situation.fitness == .ready)]) == local
+    if isHandoverFresh, others.contains(where: { $0.name == (former?.vipClaim.heir ?? heir) }) { return false }
+    return first(of: others.map { ($0.name, $0.vipClaim.phase == .ready) } + [(local, situation.fitness == .ready)]) == local
   }
 
   /// Whether to wait for a reloading holder. Without network probes, a reload looks the same as a crash.
   private func awaitsReload(of former: Peer?, at now: Instant) -> Bool {
-    guard !asksLink, former?.stance.phase == .reloading, let predecessor else { return false }
+    guard !asksLink, former?.vipClaim.phase == .reloading, let predecessor else { return false }
     return now - predecessor.seenAt < ElectionLimits.lifeInReload
   }
 

@@ -6,12 +6,12 @@ public struct NodeProgress: Hashable, Sendable {
   public var revisionServed: UInt64
   public var trustBundleVersion: UInt64
   /// The version of the node's registry entry at that time. A newer entry has newer progress, even after a restart.
-  public var row: EntryVersion
+  public var entryVersion: EntryVersion
 
-  public init(revisionServed: UInt64, trustBundleVersion: UInt64, row: EntryVersion) {
+  public init(revisionServed: UInt64, trustBundleVersion: UInt64, entryVersion: EntryVersion) {
     self.revisionServed = revisionServed
     self.trustBundleVersion = trustBundleVersion
-    self.row = row
+    self.entryVersion = entryVersion
   }
 }
 
@@ -19,8 +19,9 @@ extension Registry {
   /// The newer of the progress in a node's registry entry and in its report. Nil if it has no entry here.
   public func progress(of node: NodeName, reported: NodeProgress?) -> NodeProgress? {
     guard let stored = self.entry(.node(node)), case .node(let entry) = stored.content else { return nil }
-    if let reported, reported.row >= stored.version { return reported }
-    return NodeProgress(revisionServed: entry.revisionServed, trustBundleVersion: entry.trustBundleVersion, row: stored.version)
+    if let reported, reported.entryVersion >= stored.version { return reported }
+    return NodeProgress(
+      revisionServed: entry.revisionServed, trustBundleVersion: entry.trustBundleVersion, entryVersion: stored.version)
   }
 }
 
@@ -80,12 +81,12 @@ extension NodeProgress {
   fileprivate func encode(into writer: inout ByteWriter) {
     writer.varint(revisionServed)
     writer.varint(trustBundleVersion)
-    row.encode(into: &writer)
+    entryVersion.encode(into: &writer)
   }
 
   fileprivate init(from reader: inout ByteReader) throws(ByteError) {
     revisionServed = try reader.varint()
     trustBundleVersion = try reader.varint()
-    row = try EntryVersion(from: &reader)
+    entryVersion = try EntryVersion(from: &reader)
   }
 }

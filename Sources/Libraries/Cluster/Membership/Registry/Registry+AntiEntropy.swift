@@ -128,7 +128,7 @@ extension Registry {
       page += sent
       bytes += sent.reduce(0) { $0 + $1.bytes }
     }
-    return .rows(page, continuations: continuations)
+    return .entries(page, continuations: continuations)
   }
 
   /// Takes a message from a peer over its authenticated link.
@@ -143,7 +143,7 @@ extension Registry {
       ask(peer, for: missing(comparedTo: theirs), isAnswer: !wantsReply, at: now, into: &effects)
     case .request(let requests):
       effects.append(.send(difference(requests), to: peer))
-    case .rows(let entries, let continuations):
+    case .entries(let entries, let continuations):
       take(entries, from: peer, verify: verify, at: now, into: &effects)
       guard let pull = pulls[peer] else { return }
       ask(peer, for: continuations + pull.rest, isAnswer: true, at: now, into: &effects)

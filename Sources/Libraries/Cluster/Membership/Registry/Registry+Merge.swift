@@ -58,7 +58,7 @@ extension Registry {
     let version = entry.version
     guard version > (forgotten[entry.key.owner] ?? .zero) else { return false }
     guard let entries = owners[entry.key.owner] else { return true }
-    if let stored = entries.byKey[entry.key] { return version > stored.entry.version || mutated(.takeOlderRows) }
+    if let stored = entries.byKey[entry.key] { return version > stored.entry.version || mutated(.takeOlderEntries) }
     return version >= entries.floor
   }
 
@@ -81,7 +81,7 @@ extension Registry {
         result.rejected.append(.unknownOwner(key))
         return
       }
-      guard mutated(.believeRows) || chains.contains(where: { verify(candidate.signed, key.owner, $0) }) else {
+      guard mutated(.believeEntries) || chains.contains(where: { verify(candidate.signed, key.owner, $0) }) else {
         result.rejected.append(.signature(key))
         return
       }

@@ -126,7 +126,7 @@ extension Registry {
   mutating func send(_ entries: [SignedEntry], toAsManyAs count: Int, except: NodeName?, into effects: inout [Effect]) {
     guard !entries.isEmpty else { return }
     for peer in choosePeers(count, except: except) {
-      for page in Self.pages(of: entries) { effects.append(.send(.rows(page, continuations: []), to: peer)) }
+      for page in Self.pages(of: entries) { effects.append(.send(.entries(page, continuations: []), to: peer)) }
     }
   }
 

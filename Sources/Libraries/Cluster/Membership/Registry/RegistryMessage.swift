@@ -7,7 +7,7 @@ public enum RegistryMessage: Hashable, Sendable {
   /// Requests the receiver's entries for these owners.
   case request([OwnerRequest])
   /// Registry entries, ordered so that they can be verified. `continuations` are the requests for those that did not fit.
-  case rows([SignedEntry], continuations: [OwnerRequest])
+  case entries([SignedEntry], continuations: [OwnerRequest])
 
   /// A summary of one owner's entries.
   public struct OwnerDigest: Hashable, Sendable {
@@ -32,7 +32,7 @@ public enum RegistryMessage: Hashable, Sendable {
 
 extension RegistryMessage {
   private static let format: UInt8 = 1
-  private enum Tag: UInt8 { case digest = 1, request, rows }
+  private enum Tag: UInt8 { case digest = 1, request, entries }
   /// The size of the largest message. A page of entries may exceed its budget by one entry.
   public static let bytesMax = RegistryLimits.pageBytesMax + 2 * RegistryLimits.payloadBytesMax
 
@@ -53,8 +53,8 @@ extension RegistryMessage {
     case .request(let requests):
       writer.uint8(Tag.request.rawValue)
       Self.encode(requests, into: &writer)
-    case .rows(let entries, let continuations):
-      writer.uint8(Tag.rows.rawValue)
+    case .entries(let entries, let continuations):
+      writer.uint8(Tag.entries.rawValue)
       writer.count(entries.count)
       for entry in entries { entry.encode(into: &writer) }
       Self.encode(continuations, into: &writer)
@@ -87,9 +87,9 @@ extension RegistryMessage {
       self = .digest(owners, wantsReply: wantsReply)
     case .request:
       self = .request(try Self.requests(from: &reader))
-    case .rows:
+    case .entries:
       let entries = try reader.list(max: RegistryLimits.entriesPerMessageMax, SignedEntry.init(from:))
-      self = .rows(entries, continuations: try Self.requests(from: &reader))
+      self = .entries(entries, continuations: try Self.requests(from: &reader))
     }
     try reader.finish()
   }

@@ -64,7 +64,7 @@ public struct ExposedHost: Encodable, Sendable {
   }
 
   /// Returns the addresses that are gateway VIPs, meaning that they are in an IPAddressPool.
-  public static func moving(_ addresses: @autoclosure () -> [String], among objects: [MeshObject]) -> [String] {
+  public static func gatewayVIPs(in addresses: @autoclosure () -> [String], among objects: [MeshObject]) -> [String] {
     let pools: [StoredObject] = objects.filter { $0.key.kind == .ipAddressPool }.map { StoredObject($0, created: 0) }
     if pools.isEmpty { return [] }
     let known = AddressPools(among: pools, teams: [])

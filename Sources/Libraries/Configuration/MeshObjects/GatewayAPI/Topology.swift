@@ -47,7 +47,7 @@ extension GatewayAPI {
     package private(set) var placements: [ObjectKey: Placement] = [:]
     package private(set) var created: [ObjectKey: UInt64] = [:]
     /// The gateway VIPs, with those of the oldest Gateway first.
-    package private(set) var movingAddresses: [GatewayVIP] = []
+    package private(set) var gatewayVIPs: [GatewayVIP] = []
     /// A Gateway's own listeners, then those of its ListenerSets.
     package private(set) var listeners: [ServedListener] = []
     /// Oldest first, then by name.
@@ -136,7 +136,7 @@ extension GatewayAPI {
         placements[stored.key] = placement
         created[stored.key] = stored.created
       }
-      movingAddresses = pools.addresses(of: gateways.compactMap { placements[$0.key] }, among: find)
+      gatewayVIPs = pools.addresses(of: gateways.compactMap { placements[$0.key] }, among: find)
     }
 
     /// Returns the condition that rejects a Gateway for a reason other than its listeners, if any.

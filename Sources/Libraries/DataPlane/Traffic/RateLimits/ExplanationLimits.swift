@@ -51,10 +51,10 @@ extension RateLimitPolicy {
   /// - Parameters:
   ///   - place: the gateway or workload, for people.
   ///   - isServed: whether the service that keeps the limits has instances.
-  ///   - standing: what is known of a budget, and who keeps it.
+  ///   - budgetStatus: what is known of a budget, and who keeps it.
   public func views(
     of request: some RequestView, at place: String, _ call: RateLimitCall,
-    isServed: Bool, _ standing: ([UInt8]) -> (remaining: Int?, resetSeconds: Int?, keeper: String?)
+    isServed: Bool, _ budgetStatus: ([UInt8]) -> (remaining: Int?, resetSeconds: Int?, keeper: String?)
   ) -> [Explanation.RateLimitView] {
     guard let question = question(about: request, call) else { return [] }
     if isServed {
@@ -66,7 +66,7 @@ extension RateLimitPolicy {
     let matches = limits?.limits(for: question.descriptors) ?? []
     return zip(question.descriptors, matches).compactMap { descriptor, match in
       guard let match else { return nil }
-      let known = standing(match.budget)
+      let known = budgetStatus(match.budget)
       return Explanation.RateLimitView(
         place: place, domain: filter.domain, descriptor: descriptor.words, requests: match.limit.requests,
         unit: match.limit.unit.rawValue, remaining: known.remaining, resetSeconds: known.resetSeconds, keeper: known.keeper)

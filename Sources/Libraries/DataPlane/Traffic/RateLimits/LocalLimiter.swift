@@ -30,7 +30,7 @@ public final class LocalLimiter: Sendable {
     let own = descriptors.isEmpty ? [] : descriptors.compactMap(bucket).sorted { $0.tokensPerSecond < $1.tokensPerSecond }
     var empty = own.first { !$0.take(at: now) }
     if empty == nil, own.isEmpty || policy.alwaysTakesUsualToken, !usual.take(at: now) { empty = usual }
-    let fields = policy.addsRateLimitHeaders ? (empty ?? own.first ?? usual).standingFields(at: now) : []
+    let fields = policy.addsRateLimitHeaders ? (empty ?? own.first ?? usual).statusFields(at: now) : []
     guard empty != nil else { return .passes(fields) }
     guard Self.isChosen(policy.enforcedPartsPerMillion, &random) else { return .passes(fields + policy.responseHeaders) }
     var refusal = Admission.Refusal(.rateLimited)

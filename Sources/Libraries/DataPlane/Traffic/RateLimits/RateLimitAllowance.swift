@@ -180,7 +180,7 @@ public final class RateLimitAllowance: Sendable {
   }
 
   /// The remaining quota as far as this node knows, and the seconds until the window ends.
-  public func standing(at now: Instant) -> (remaining: Int, resetSeconds: Int) {
+  public func status(at now: Instant) -> (remaining: Int, resetSeconds: Int) {
     let holding = current(Holding(bits: state.load(ordering: .acquiring)), at: now.milliseconds)
     let lent = last.withLock { $0.flatMap { isSameWindow($0.endsAt, holding.endsAt) ? $0.loan.lent : nil } } ?? 0
     let left = holding.endsAt - min(holding.endsAt, now.milliseconds)

@@ -29,7 +29,7 @@ public struct RateLimitRequest {
 /// A rate limit decision, from an external service (`envoy.service.ratelimit.v3.RateLimitResponse`) or from the mesh.
 public struct RateLimitResponse: Sendable, Equatable {
   public var isOverLimit = false
-  public var standings: [DescriptorStatus] = []
+  public var statuses: [DescriptorStatus] = []
   public var responseFields: [CheckResponse.Field] = []
   public var requestFields: [CheckResponse.Field] = []
   public var body: [UInt8] = []
@@ -54,7 +54,7 @@ public struct RateLimitResponse: Sendable, Equatable {
     while let field = try message.next() {
       switch field.number {
       case 1: isOverLimit = field.unsigned == 2
-      case 2: if let status = try DescriptorStatus(field.message) { standings.append(status) }
+      case 2: if let status = try DescriptorStatus(field.message) { statuses.append(status) }
       case 3: responseFields.append(try Self.field(field.message, .append))
       case 4: requestFields.append(try Self.field(field.message, .overwrite))
       case 5: body = Array(field.bytes ?? [])
@@ -131,7 +131,7 @@ extension RateLimitFilter {
         Admission.Refusal(
           answer: LocalReply(status: failureStatus, body: "", flags: .rateLimitServiceError, details: "rate_limiter_error")))
     }
-    let limitFields = addsRateLimitHeaders ? Self.fields(of: response.standings) : []
+    let limitFields = addsRateLimitHeaders ? Self.fields(of: response.statuses) : []
     guard response.isOverLimit else {
       var changes = CheckResponse.Changes()
       changes.requestFields = response.requestFields

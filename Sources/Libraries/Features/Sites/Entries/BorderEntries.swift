@@ -4,25 +4,25 @@ import SnapshotModel
 /// Computes one border's registry entries. An unreachable site's services are kept, so that their names still lead to this site's
 /// workloads.
 public struct BorderEntries: Sendable {
-  public private(set) var rows: [BorderEntry.Key: BorderEntry] = [:]
+  public private(set) var byKey: [BorderEntry.Key: BorderEntry] = [:]
   /// For each site, the services from which its registry entries were built, and a message about any left out.
   private var imports: [String: (services: [String: ExportedService], problem: String?)] = [:]
   private var sizes: [BorderEntry.Key: Int] = [:]
 
   public init() {}
 
-  public mutating func set(_ status: BorderStatus) { rows[.border] = .border(status) }
+  public mutating func set(_ status: BorderStatus) { byKey[.border] = .border(status) }
 
   public mutating func keep(sites: Set<String>) {
-    guard rows.keys.contains(where: { $0 != .border && !sites.contains($0.site) }) else { return }
-    rows = rows.filter { $0.key == .border || sites.contains($0.key.site) }
+    guard byKey.keys.contains(where: { $0 != .border && !sites.contains($0.site) }) else { return }
+    byKey = byKey.filter { $0.key == .border || sites.contains($0.key.site) }
     sizes = sizes.filter { sites.contains($0.key.site) }
     // There may be room now for services that were left out.
     imports = [:]
   }
 
   public func status(of site: DNSLabel) -> LinkStatus? {
-    if case .link(let status)? = rows[BorderEntry.Key(site: site.string)] { status } else { nil }
+    if case .link(let status)? = byKey[BorderEntry.Key(site: site.string)] { status } else { nil }
   }
 
   /// - Parameter news: nil keeps the services that there are.
@@ -38,7 +38,7 @@ public struct BorderEntries: Sendable {
       if !old.isConnected, old.heardAt > 0 { status.heardAt = old.heardAt }
     }
     if status.isConnected { status.heardAt = 0 }
-    rows[BorderEntry.Key(site: site.name.string)] = .link(status)
+    byKey[BorderEntry.Key(site: site.name.string)] = .link(status)
   }
 
   private mutating func take(_ services: [String: ExportedService], of site: SiteRecord) {
@@ -46,10 +46,10 @@ public struct BorderEntries: Sendable {
       BorderEntry.Key(site: site.name.string, name: "\(String(FNV1a.hash(id.utf8), radix: 16))-\(part)")
     }
     let wanted: [String] = services.keys.filter { site.relation != .guest || site.guestExports.contains($0) }.sorted()
-    let known: Set<String> = Set(wanted.filter { rows[key($0, part: 0)] != nil })
+    let known: Set<String> = Set(wanted.filter { byKey[key($0, part: 0)] != nil })
     let bytesBefore: Int = sizes.values.reduce(0, +)
     for key in sizes.keys where key.site == site.name.string {
-      rows[key] = nil
+      byKey[key] = nil
       sizes[key] = nil
     }
     var bytes = sizes.values.reduce(0, +)
@@ -57,21 +57,21 @@ public struct BorderEntries: Sendable {
     for id in wanted.filter(known.contains) + wanted.filter({ !known.contains($0) }) {
       let parts: [ExportedService] = services[id]?.parts ?? []
       let counts: [Int] = parts.map(\.bytes.count)
-      guard sizes.count + parts.count <= SiteLimits.importedRowsMax, counts.reduce(bytes, +) <= SiteLimits.importedBytesMax
+      guard sizes.count + parts.count <= SiteLimits.importedEntriesMax, counts.reduce(bytes, +) <= SiteLimits.importedBytesMax
       else {
         leftOut.append(id)
         continue
       }
       bytes = counts.reduce(bytes, +)
       for part in parts.indices {
-        rows[key(id, part: part)] = .service(parts[part])
+        byKey[key(id, part: part)] = .service(parts[part])
         sizes[key(id, part: part)] = counts[part]
       }
     }
     if bytes < bytesBefore { imports = imports.filter { $0.value.problem == nil } }
     let problem: String? = leftOut.first.map {
       "\(leftOut.count) of its services are not imported, \($0) among them: the limit for all sites together is "
-        + "\(SiteLimits.importedRowsMax) services in \(SiteLimits.importedBytesMax >> 20) MiB"
+        + "\(SiteLimits.importedEntriesMax) services in \(SiteLimits.importedBytesMax >> 20) MiB"
     }
     imports[site.name.string] = (services, problem)
   }
@@ -81,7 +81,7 @@ public struct BorderEntries: Sendable {
   /// Serialises the entries as if all links had been lost at the given time.
   public func saved(atMilliseconds now: UInt64) -> [UInt8] {
     ByteWriter.bytes { writer in
-      for (key, var entry) in rows where key != .border {
+      for (key, var entry) in byKey where key != .border {
         if case .link(let status) = entry {
           var silent = LinkStatus()
           silent.roundTrip = status.roundTrip
@@ -101,7 +101,7 @@ public struct BorderEntries: Sendable {
       let key = BorderEntry.Key(
         site: try reader.dnsLabel().string, name: try reader.plainText(max: DNSLabel.bytesMax))
       let body: [UInt8] = Array(try reader.lengthPrefixed(max: 2 * SiteLimits.entryBytesMax))
-      rows[key] = try BorderEntry(decoding: body, at: key)
+      byKey[key] = try BorderEntry(decoding: body, at: key)
       if !key.name.isEmpty { sizes[key] = body.count }
     }
   }

@@ -13,7 +13,7 @@ public struct SiteView: Sendable, Equatable {
     var services: [String: ExportedService] = [:]
 
     /// - Parameter entries: in the order of their keys.
-    public init(of border: NodeName, isLive: Bool, rows entries: [BorderEntry]) {
+    public init(of border: NodeName, isLive: Bool, entries: [BorderEntry]) {
       self.border = border
       self.isLive = isLive
       for entry in entries {

@@ -89,7 +89,7 @@ struct ConfigurationReader {
       GatewayAPI.Status(
         objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: node.settings.domain,
         address: node.settings.address, secondAddress: node.settings.secondAddress,
-        fleet: node.cluster.view.fleet(seenFrom: node.name, snapshot, node.features.movingAddresses),
+        fleet: node.cluster.view.fleet(seenFrom: node.name, snapshot, node.features.gatewayVIPs),
         teams: control.rights.teamNames,
         after: times, at: node.clock.seconds)
     }

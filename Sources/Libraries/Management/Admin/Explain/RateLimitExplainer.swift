@@ -26,7 +26,7 @@ struct RateLimitExplainer {
       context: RequestContext(port: gateway.port),
       addressText: Self.text)
     return PatchedRoute(patches, at: place).globalLimits.flatMap { policy in
-      policy.views(of: head, at: "the gateway", call, isServed: isServed(policy, snapshot), standing)
+      policy.views(of: head, at: "the gateway", call, isServed: isServed(policy, snapshot), budgetStatus)
     }
   }
 
@@ -43,7 +43,7 @@ struct RateLimitExplainer {
       destinationCluster: "inbound|\(port)||", context: RequestContext(port: port), addressText: Self.text)
     let place = PatchedRoute.Place(inbound: port, isTLS: call.facts.peer != nil)
     return PatchedRoute(patches, at: place).globalLimits.flatMap { policy in
-      policy.views(of: head, at: workload, counted, isServed: isServed(policy, snapshot), standing)
+      policy.views(of: head, at: workload, counted, isServed: isServed(policy, snapshot), budgetStatus)
     }
   }
 
@@ -56,8 +56,8 @@ struct RateLimitExplainer {
     }
   }
 
-  private func standing(of budget: [UInt8]) -> (remaining: Int?, resetSeconds: Int?, keeper: String?) {
-    let known = node.proxy.budgets.standing(of: budget)
+  private func budgetStatus(of budget: [UInt8]) -> (remaining: Int?, resetSeconds: Int?, keeper: String?) {
+    let known = node.proxy.budgets.status(of: budget)
     return (known?.remaining, known?.resetSeconds, node.cluster.owner(ofRateLimit: budget)?.string)
   }
 }

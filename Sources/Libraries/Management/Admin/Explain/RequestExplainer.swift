@@ -82,7 +82,7 @@ struct RequestExplainer {
   func addState(of listener: GatewayListener, to answer: inout ExplainAnswer) async {
     if listener.isAtVIP {
       answer.movingAddress =
-        node.features.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
+        node.features.gatewayVIPs.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
     }
     for conflict in await node.gatewayConflicts(at: listener.port) where !answer.notes.contains(conflict) {
       answer.notes.append(conflict)

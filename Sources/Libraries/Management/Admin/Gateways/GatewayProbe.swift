@@ -84,7 +84,7 @@ struct GatewayProbe {
   /// Sends the probe request to the listener. Returns nil if this node cannot act as its client.
   private func ask(_ listener: GatewayListener, for url: HTTPURL) async throws(Failure) -> HTTPClient.Response? {
     if listener.isAtVIP {
-      let holding = node.features.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }
+      let holding = node.features.gatewayVIPs.holdings(in: node.cluster.view).first { $0.address == listener.bind }
       if let holding, holding.holder == nil || holding.problem != nil { throw Failure(.address, holding.text) }
       guard holding?.holder == node.name.string else { return nil }
     }

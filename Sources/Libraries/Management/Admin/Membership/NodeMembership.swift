@@ -66,7 +66,7 @@ struct NodeMembership {
 
   /// Gateway VIPs need no quorum, so a node hands over its VIPs even if the drain cannot be stored.
   private func store(isDraining: Bool, of name: NodeName) async throws {
-    let addresses = node.features.movingAddresses
+    let addresses = node.features.gatewayVIPs
     do { try await log.commit(.setDesiredState(name, isDraining ? .draining : .active)) } catch {
       guard name == node.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
       addresses.drainsWithoutQuorum = isDraining

@@ -8,7 +8,7 @@ package final class ServedFeatures: Sendable {
   package let sites = LocalSites()
   package let logins = ServedLogins()
   package let releases = LocalReleases()
-  package let movingAddresses = GatewayVIPs()
+  package let gatewayVIPs = GatewayVIPs()
   package let keyServers = KeyServers()
   package let guardObjects = GuardObjects()
   package let confinement: Confinement

@@ -136,7 +136,7 @@ struct ClusterStatus {
       links: await links(), notEnforced: serving?.notEnforced ?? [],
       openGuards: openGuards,
       xdsClients: await node.xds.status,
-      movingAddresses: node.features.movingAddresses.holdings(in: view),
+      movingAddresses: node.features.gatewayVIPs.holdings(in: view),
       nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view),
       hardened: view.control.rights.isHardened, replacedProcesses: ReplacedProcessFeed(node: node).processes,
       floatingAddresses: serving?.floatingHolders,

@@ -21,8 +21,8 @@ package struct ConsensusProblems {
   package var all: [Found] {
     // A node that the cluster rejects would wrongly see all other nodes as faulty.
     guard view.apart == nil else { return [] }
-    let roll = view.health.roll
-    return roll.refusals.map(problem) + ([outage] + roll.members.map(problem) + [singleVoter]).compactMap(\.self)
+    let pollResult = view.health.pollResult
+    return pollResult.refusals.map(problem) + ([outage] + pollResult.members.map(problem) + [singleVoter]).compactMap(\.self)
   }
 
   private func problem(_ refusal: Refusal) -> Found {
@@ -54,7 +54,7 @@ package struct ConsensusProblems {
     guard let trouble = member.trouble, view.refusal(of: member.name) == nil, view.isTrusted(member.name) else { return nil }
     let published = trouble == .cutOff ? view.registry.progress(of: member.name, reported: nil)?.revisionServed ?? 0 : 0
     let revisions = member.report.map {
-      "revision \(max($0.revisionServed, published)), the cluster has \(view.health.roll.revision)"
+      "revision \(max($0.revisionServed, published)), the cluster has \(view.health.pollResult.revision)"
     }
     let (text, remedy): (String, String) =
       switch trouble {

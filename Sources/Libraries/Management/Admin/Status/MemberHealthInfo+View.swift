@@ -5,7 +5,7 @@ import Primitives
 
 extension MemberHealthInfo {
   init?(of node: NodeName, in view: ClusterView) {
-    let health = view.health.roll[node]
+    let health = view.health.pollResult[node]
     let refusal = view.apart == nil ? view.refusal(of: node)?.reason : nil
     let report = health?.report ?? view.health.outage?.reports[node]
     guard health != nil || report != nil || refusal != nil else { return nil }

@@ -23,7 +23,7 @@ package struct OrderingNode: Sendable {
   let tell: @Sendable (Notice) -> Void
 
   package init(
-    cluster: any ClusterAccess, loop: EventLoop, lookUp: @escaping LookUp, http: HTTPClient, reach allowlist: EgressAllowlist,
+    cluster: any ClusterAccess, loop: EventLoop, lookUp: @escaping LookUp, http: HTTPClient, allowlist: EgressAllowlist,
     hooks: [String: String], tell: @escaping @Sendable (Notice) -> Void
   ) {
     self.cluster = cluster

@@ -40,7 +40,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
   ///   - directory: where logouts are kept for the next start.
   package init(
     cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient,
-    reach allowlist: EgressAllowlist,
+    allowlist: EgressAllowlist,
     allowedHosts: Set<String>, directory: String, warn: @escaping @Sendable (String) -> Void
   ) {
     self.cluster = cluster

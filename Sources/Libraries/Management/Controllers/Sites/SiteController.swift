@@ -205,7 +205,7 @@ package actor SiteController: NodeComponent {
       }
       entries.set(status, news: seen.sites[name]?.news, of: record)
     }
-    let next: [BorderEntry.Key: BorderEntry] = entries.rows
+    let next: [BorderEntry.Key: BorderEntry] = entries.byKey
     // Write removals first to make room, and a site's services before the entry that marks it as connected.
     let keys: [BorderEntry.Key] =
       published.keys.filter { next[$0] == nil } + next.keys.filter { published[$0] != next[$0] }.sorted(by: >)

@@ -109,7 +109,7 @@ private struct ExposeCommand {
     for host in hosts {
       var own = exposure
       if own.addresses.isEmpty, !present.contains(where: { $0.host == host && !$0.isClosed }) {
-        own.addresses = ExposedHost.moving(ExposureCheck.addresses(of: host), among: objects)
+        own.addresses = ExposedHost.gatewayVIPs(in: ExposureCheck.addresses(of: host), among: objects)
       }
       if second.contains(host) {
         own.service = served[0]

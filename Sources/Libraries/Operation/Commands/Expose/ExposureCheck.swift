@@ -86,7 +86,7 @@ struct ExposureCheck {
   private func misdirections(among objects: [MeshObject]) throws -> [String] {
     let own = ExposedHost.all(among: objects).filter { $0.host == host && $0.namespace == exposure.namespace }.flatMap(
       \.addresses)
-    var others = ExposedHost.moving(Self.addresses(of: host), among: objects)
+    var others = ExposedHost.gatewayVIPs(in: Self.addresses(of: host), among: objects)
     if !own.isEmpty {
       let ofNodes = try client.call(AdminAPI.gateways).flatMap(\.addresses)
       others += Self.addresses(of: host).filter(ofNodes.contains)

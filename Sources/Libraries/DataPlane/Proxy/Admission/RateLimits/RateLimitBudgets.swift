@@ -29,8 +29,8 @@ public final class RateLimitBudgets: Sendable {
   }
 
   /// The budget's remaining quota as this node knows it; nil if the node has not used the budget recently.
-  public func standing(of budget: [UInt8]) -> (remaining: Int, resetSeconds: Int)? {
-    book.withLock { $0.found[budget] }?.allowance.standing(at: EventLoop.monotonicNow())
+  public func status(of budget: [UInt8]) -> (remaining: Int, resetSeconds: Int)? {
+    book.withLock { $0.found[budget] }?.allowance.status(at: EventLoop.monotonicNow())
   }
 
   /// Nil while the node has no cluster to ask.

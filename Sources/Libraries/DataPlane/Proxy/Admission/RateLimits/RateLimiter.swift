@@ -141,7 +141,7 @@ final class RateLimiter {
       }
       if asks { budget.borrow(for: outcome == .waits ? 1 : 0, denies: filter.deniesOnFailure, at: now) }
       if filter.addsRateLimitHeaders {
-        response.standings.append(RateLimitResponse.DescriptorStatus(match.limit, budget.allowance, at: now))
+        response.statuses.append(RateLimitResponse.DescriptorStatus(match.limit, budget.allowance, at: now))
       }
       if outcome == .admitted {
         taken.append(budget.allowance)
@@ -173,6 +173,6 @@ extension RateLimitResponse.DescriptorStatus {
   fileprivate init(_ limit: RateLimit, _ allowance: RateLimitAllowance, at now: Instant) {
     self.init(limit: allowance.limit, seconds: limit.unit.seconds)
     name = Array(limit.name.utf8)
-    (remaining, resetSeconds) = allowance.standing(at: now)
+    (remaining, resetSeconds) = allowance.status(at: now)
   }
 }

@@ -69,7 +69,7 @@ struct GatewaysPanel {
       nodes: Set(view.gateways.map(\.node.string)).sorted(),
       listeners: listeners.filter { !$0.role.isUDP }.map {
         GatewayListenerView($0, failure: Self.failure(of: $0, serving?.listeners ?? []))
-      }, addresses: node.features.movingAddresses.holdings(in: view),
+      }, addresses: node.features.gatewayVIPs.holdings(in: view),
       certificates: node.certificateReports.all, logins: logins(at: listeners, counts),
       udpPorts: listeners.compactMap { Self.udpPort($0, serving?.listeners ?? []) }, udpTraffic: Self.udpTraffic(counts),
       responses: Self.responses(ResponsePolicyReport(serving), ResponsePolicyReport.names(in: view.control), counts),
