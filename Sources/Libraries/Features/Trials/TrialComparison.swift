@@ -148,9 +148,10 @@ struct TrialComparison: Sendable {
       let baselines = baselines(of: pair, beside: hasGrown(pair, by: \.total) ? former[pair.countingEnd] ?? [] : [])
       // Each step used the pair's own baseline, which is meaningless if the pair has taken over another pair's calls.
       let isMoved = baselines.contains { $0.answers != others[pair]?.answers && $0.answers != past[pair]?.answers }
+      let candidates = isMoved ? Regression.allCases : tried.lasting
       // Blame the change only if the pair is worse than every baseline: the other nodes and its own history.
       guard let first = baselines.first,
-        let found = (isMoved ? Regression.allCases : tried.lasting).first(where: { kind in
+        let found = candidates.first(where: { kind in
           baselines.allSatisfy {
             isAtEnd ? kind.isLikely(answers, beside: $0.answers) : kind.isClear(answers, beside: $0.answers)
           }

@@ -93,7 +93,10 @@ public actor TrafficRecorder {
     let names = TrafficNames(snapshot: proxy.snapshot)
     return await proxy.longLivedStreams(olderThan: .seconds(trial.seconds))
       .filter { $0.isOpaque ? trial.limitsConnections : trial.limitsResponses }
-      .map { TrialCounts.pair(names.flow($0.labels)?.call.caller.kind == .gateway ? .gateway : .sent, $0.labels) }
+      .map { stream in
+        let isFromGateway = names.flow(stream.labels)?.call.caller.kind == .gateway
+        return TrialCounts.pair(isFromGateway ? .gateway : .sent, stream.labels)
+      }
       .filter(trial.scope.contains)
   }
 

@@ -322,7 +322,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   func cancel() {
     guard observer != nil else { return }
     if let stream {
-      isEstablishedTunnel ? session.cut(stream, .cancel) : session.reset(stream, .cancel)
+      if isEstablishedTunnel { session.cut(stream, .cancel) } else { session.reset(stream, .cancel) }
       connection.flush()
     } else {
       connection.stopWaiting(self)

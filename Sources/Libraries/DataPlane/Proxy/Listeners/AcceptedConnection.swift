@@ -89,7 +89,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard found > 0 else {
       if found == -Int(EAGAIN) { return }
       // On the mesh port, a connection that closes without data is another node's reachability probe, not an error.
-      return port.isMeshInbound ? close() : fail("the client ended before its PROXY header")
+      if port.isMeshInbound { return close() }
+      return fail("the client ended before its PROXY header")
     }
     let isOptional = port.isMeshInbound || servers?.admitsWithoutProxyHeader == true
     switch ProxyProtocol.read(bytes.span) {

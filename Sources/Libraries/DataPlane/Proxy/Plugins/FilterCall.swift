@@ -172,7 +172,8 @@ final class FilterCall: ClusterCallObserver {
   func callReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard call != nil else { return }
     guard messages != nil else {
-      return response.body.count + bytes.count > FilterLimits.bodyBytes ? end(nil) : response.body.append(contentsOf: bytes)
+      if response.body.count + bytes.count > FilterLimits.bodyBytes { return end(nil) }
+      return response.body.append(contentsOf: bytes)
     }
     // End the call if too many messages have queued up while the VM was busy.
     guard instance.callBytes <= FilterLimits.callBytes else { return end(nil) }

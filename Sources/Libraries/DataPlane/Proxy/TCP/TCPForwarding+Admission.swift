@@ -33,7 +33,7 @@ extension TCPForwarding: ConnectionSubject {
     var target = EndpointAddress(original.host, original.port)
     target.security = UpstreamSecurity(
       cluster.tls, host: cluster.host.hasPrefix("*") ? original.host : cluster.host, source: routeInput.sourceLocal, state)
-    original.host.isEmpty ? connectFailed(.dns) : connect(target)
+    if original.host.isEmpty { connectFailed(.dns) } else { connect(target) }
   }
 
   /// Whether the connection bypasses the mesh: no service has its destination, and no policy or filter applies.

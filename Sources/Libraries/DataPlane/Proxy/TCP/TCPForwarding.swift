@@ -180,7 +180,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     phase = .connecting
     client.observer = nil
     // ServiceEntries for TLS and for HTTP may share a port.
-    serverName.isEmpty && caller.routesByAuthority ? begin() : route()
+    if serverName.isEmpty && caller.routesByAuthority { begin() } else { route() }
   }
 
   // MARK: Route
@@ -564,7 +564,7 @@ extension TCPForwarding {
       if !carriesHTTP { report() }
     case detectionTimer:
       detectionTimer = .none
-      phase == .peeking ? endPeeking(serverName: []) : detectionTimedOut()
+      if phase == .peeking { endPeeking(serverName: []) } else { detectionTimedOut() }
     case waitTimer: beginAgain()
     case durationTimer:
       durationTimer = .none

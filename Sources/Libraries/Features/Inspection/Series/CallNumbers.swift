@@ -102,7 +102,8 @@ public struct CallNumbers: Hashable, Sendable, Codable {
     let good = isOpaque ? CallResult(.connectionOpened) : CallResult(.request, status: 200)
     let bad = CallResult(
       isOpaque ? .connectionEnded : .request, status: fault.status, grpcStatus: fault.grpcStatus, flags: fault.flags)
-    return [(good, isOpaque ? requests : requests - min(requests, failures)), (bad, failures)].filter { $1 > 0 }.map {
+    let successes = isOpaque ? requests : requests - min(requests, failures)
+    return [(good, successes), (bad, failures)].filter { $1 > 0 }.map {
       ($0, $1 == durations.total ? durations : DurationCounts([$1]))
     }
   }

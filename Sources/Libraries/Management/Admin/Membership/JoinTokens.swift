@@ -60,8 +60,9 @@ struct JoinTokens {
     let control = cluster.view.control
     return control.tokens.map { token in
       let terms = control.rights.admissions.terms[token.id]
+      let state = token.refusal(at: now).map { $0 == .tokenExpired ? "expired" : "used" } ?? "valid"
       return TokenInfo(
-        id: "\(token.id)", state: token.refusal(at: now).map { $0 == .tokenExpired ? "expired" : "used" } ?? "valid",
+        id: "\(token.id)", state: state,
         usesLeft: Int(token.usesLeft), expires: UTCTime.text(milliseconds: token.expiresAt), author: token.author,
         joined: token.joined.map(\.string), nodeClass: terms?.grant == nil ? "control" : "worker",
         allow: terms?.grant?.entries.map(\.description), node: terms?.node?.string)

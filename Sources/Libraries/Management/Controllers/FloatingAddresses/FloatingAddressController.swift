@@ -36,7 +36,8 @@ package actor FloatingAddressController: NodeComponent {
     let local = cluster.local
     let allowed = claims.allowed
     let own = Set(local.hosts.all + local.listenHosts.all)
-    let found = (allowed.ranges.isEmpty ? [] : hostAddresses().subtracting(own)).sorted().filter {
+    let candidates = allowed.ranges.isEmpty ? [] : hostAddresses().subtracting(own)
+    let found = candidates.sorted().filter {
       allowed.allows($0, onWorkerNode: cluster.isWorker ? local.name.string : nil)
     }
     excess = max(0, found.count - Self.addressesMax)

@@ -36,12 +36,15 @@ public struct ApplyReport: Codable, Sendable, Hashable {
   public var shortfalls: [String] {
     let closed = Set((unopened ?? []).map(\.node))
     let late = lagging.filter { !closed.contains($0) }
-    return (late.isEmpty ? [] : ["not yet served by \(late.joined(separator: ", "))"])
-      + (unopened ?? []).map {
-        let owner = $0.gateways.isEmpty ? "a Sidecar" : "Gateway \($0.gateways.joined(separator: ", "))"
-        return "\($0.node) cannot open \($0.address) for \(owner): \($0.reason)"
-      }
-      + (unreached ?? []).map { $0.state == "left" ? "\($0.node) has stopped" : "not reached: \($0.node) (\($0.state))" }
+    let lateLines: [String] = late.isEmpty ? [] : ["not yet served by \(late.joined(separator: ", "))"]
+    let unopenedLines: [String] = (unopened ?? []).map {
+      let owner = $0.gateways.isEmpty ? "a Sidecar" : "Gateway \($0.gateways.joined(separator: ", "))"
+      return "\($0.node) cannot open \($0.address) for \(owner): \($0.reason)"
+    }
+    let unreachedLines: [String] = (unreached ?? []).map {
+      $0.state == "left" ? "\($0.node) has stopped" : "not reached: \($0.node) (\($0.state))"
+    }
+    return lateLines + unopenedLines + unreachedLines
   }
 }
 

@@ -108,10 +108,10 @@ func siteLines(_ info: SitesInfo) -> [String] {
   var services = Table("SERVICE", "EXPORTED BY", "HEALTHY")
   for service in info.exports { services.row(service.name, "this site", "\(service.healthy)/\(service.workloads)") }
   for site in info.sites {
-    sites.row(
-      site.name, site.relation, site.trustDomain ?? "-", site.state, site.roundTripMilliseconds.map { "\($0) ms" } ?? "-",
-      site.newsAgeSeconds.map { site.via.isEmpty ? "\(age($0)) old" : "current" } ?? "-",
-      site.via.isEmpty ? "-" : site.via.joined(separator: ","))
+    let roundTrip = site.roundTripMilliseconds.map { "\($0) ms" } ?? "-"
+    let freshness = site.newsAgeSeconds.map { site.via.isEmpty ? "\(age($0)) old" : "current" } ?? "-"
+    let via = site.via.isEmpty ? "-" : site.via.joined(separator: ",")
+    sites.row(site.name, site.relation, site.trustDomain ?? "-", site.state, roundTrip, freshness, via)
     for service in site.imports { services.row(service.name, site.name, "\(service.healthy)/\(service.workloads)") }
   }
   let borderList = borders.isEmpty ? "none" : borders.joined(separator: ", ")

@@ -105,9 +105,9 @@ final class LoginCookies {
   ///
   /// - Parameter verifier: nil clears it.
   func attemptHeader(challenge: String, verifier: String?) -> String {
-    header(
-      attemptName(challenge), verifier ?? "", path: oidc.callbackPath, seconds: verifier == nil ? 0 : oidc.attemptSeconds,
-      oidc.sameSite == .strict ? .lax : oidc.sameSite)
+    let seconds = verifier == nil ? 0 : oidc.attemptSeconds
+    let sameSite = oidc.sameSite == .strict ? .lax : oidc.sameSite
+    return header(attemptName(challenge), verifier ?? "", path: oidc.callbackPath, seconds: seconds, sameSite)
   }
 
   /// The attempt's PKCE code verifier; nil if a different browser started the attempt.

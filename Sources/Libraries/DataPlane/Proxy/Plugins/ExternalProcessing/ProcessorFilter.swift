@@ -50,7 +50,8 @@ final class ProcessorFilter: StreamFilter {
   override func onBody(_ direction: FilterDirection, ends: Bool) {
     if let body = replaced[direction] {
       self[direction].held.body = body
-      return ends ? resume(direction) : buffer(direction)
+      if ends { resume(direction) } else { buffer(direction) }
+      return
     }
     switch processor[direction].body {
     case .skipped: resume(direction)
