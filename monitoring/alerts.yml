@@ -72,7 +72,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "No other node could take the moving address {{ $labels.address }}"
+          summary: "No other node could take the gateway VIP {{ $labels.address }}"
           action: mesh-node status
       - alert: MeshTrialDropped
         expr: max by (cluster) (increase(mesh_trials_total{outcome="dropped"}[15m])) > 0

@@ -77,7 +77,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No node can serve the moving address {{ $labels.address }}"
+          summary: "No node can serve the gateway VIP {{ $labels.address }}"
           action: mesh-node status
       - alert: MeshFilterFails
         expr: sum by (workload_namespace, workload, filter) (rate(mesh_filter_failures_total[5m])) > 0

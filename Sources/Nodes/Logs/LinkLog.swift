@@ -25,9 +25,9 @@ actor LinkLog {
 
   func note(_ event: LinkEvent) {
     switch event {
-    case .introduced(let node, _, _): log.info("\(node) proved the join secret")
+    case .introduced(let node, _, _): log.info("\(node) authenticated with the join secret")
     case .joining(let node, let token, _, let address):
-      log.info("\(node) at \(address) proved the join token \(JoinTokenID(token))")
+      log.info("\(node) at \(address) authenticated with the join token \(JoinTokenID(token))")
     case .clockDiffers(let node, 0):
       clockLeads[node] = nil
       log.info("the clock of \(node) agrees with this node's again")

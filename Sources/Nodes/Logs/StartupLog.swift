@@ -45,7 +45,8 @@ struct StartupLog: NodeComponent {
     let (isReachable, missing) = view.quorum
     guard !isReachable, !missing.isEmpty, view.exclusion == nil else { return nil }
     let voters = view.raft.configuration
-    return "waiting for \(list(missing)): changes need \(voters.quorum) of the \(voters.voters.count) voters"
+    return
+      "waiting for \(list(missing)): a change of the configuration needs \(voters.quorum) of the \(voters.voters.count) voters"
   }
 
   private static func list(_ nodes: [NodeName]) -> String { nodes.map(\.string).joined(separator: ", ") }

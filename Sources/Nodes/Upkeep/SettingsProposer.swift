@@ -32,7 +32,7 @@ struct SettingsProposer: NodeComponent {
     if change.isEmpty || cluster.isWorker { return true }
     guard isNeeded(view) else { return false }
     switch try? await cluster.propose(.changeSettings(change)) {
-    case .applied?: log.info("the cluster goes by these settings of \(file.path) now: \(change.words)")
+    case .applied?: log.info("the cluster now uses these settings from \(file.path): \(change.words)")
     case .unchanged?: break
     default: return false
     }
@@ -66,7 +66,7 @@ struct SettingsProposer: NodeComponent {
     }
     guard !file.hasJoined, !overruled.isEmpty else { return nil }
     let words = ClusterSettings(Dictionary(uniqueKeysWithValues: overruled)).words
-    return "the cluster goes by \(words), as set on another node; \(file.path) says otherwise: correct it"
+    return "the cluster uses the setting \(words), which was set on another node; change \(file.path) to match"
   }
 }
 

@@ -19,7 +19,7 @@ extension ProcessTests {
       #expect(suggested.status == 0 && suggested.errors.isEmpty, "\(suggested)")
       #expect(
         suggested.output.contains("app: details") && suggested.output.contains(#"paths: ["/details/{*}"]"#), "\(suggested)")
-      #expect(suggested.output.contains("# n1 has looked since") && suggested.output.contains("# Gateways stay open"))
+      #expect(suggested.output.contains("# n1 has recorded calls since") && suggested.output.contains("# Gateways stay open"))
       let elsewhere = try cluster.command(["policy", "suggest", "-n", "shop"], node: "n1")
       #expect(elsewhere.output.contains("No call to a workload was seen"), "\(elsewhere)")
 

@@ -224,7 +224,7 @@ def test_expose_takes_no_guard_from_a_host(door):
     door.command(*expose)
     status, head = ask(door, host, {"key": "open", "x-user": "admin"})
     assert status == 200 and "admin" not in head, head
-    assert f"SecurityPolicy default/login guards web at {host}, but not" in door.outcome("expose", "web", f"second.{ZONE}", *expose[3:], "--dry-run")[1]
+    assert f"SecurityPolicy default/login protects web at {host}, but not" in door.outcome("expose", "web", f"second.{ZONE}", *expose[3:], "--dry-run")[1]
 
     # While the command waits for a new certificate, somebody edits the route that it has just written.
     door.command("expose", "--remove", host)
@@ -281,7 +281,7 @@ def test_of_many_who_create_one_secret_at_once_one_succeeds(door):
 
 
 def test_expose_says_what_is_wrong(door):
-    for arguments, code, words in [(["web"], 2, "specify a service and its host"), (["web", "https://a.test/"], 2, "not a host name"),
+    for arguments, code, words in [(["web"], 2, "specify a service and its host name"), (["web", "https://a.test/"], 2, "not a host name"),
                                    (["web", "a.test.."], 2, "not a host name"), (["web", "a_b.test"], 2, "not a host name"),
                                    (["wep", "a.test"], 1, "there is no service 'wep'"),
                                    (["web", "a.test", "--acme", "http://127.0.0.1/"], 2, "https URL"),

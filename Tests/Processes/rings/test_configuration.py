@@ -434,7 +434,7 @@ def test_an_unfinished_comparison_is_a_warning(mesh):
             for first in range(0, 150, 50)]
 
     with mesh.applied(gateway, *routes("PathPrefix", "/p{}"), *routes("RegularExpression", ".*[.]e{}")):
-        assert "may open guarded pages" in mesh.apply(route, options=("--strict",), check=False)
+        assert "may open protected pages" in mesh.apply(route, options=("--strict",), check=False)
         assert "large-route" not in mesh.command("get", "httproute")
         route["spec"]["rules"][0]["matches"] = [{"path": {"type": "PathPrefix", "value": "/small"}}]
         mesh.apply(route, options=("--strict", "--dry-run"))

@@ -114,7 +114,7 @@ def test_no_run_changes_the_guard_of_a_route_that_it_does_not_name(door):
     for options in (f"--allow-from {NAS}", "--without allow-from", "--rate-limit 1/h"):
         refused("--whole-host", f"web {host} --path /partner {options}")
     refused("a site of its own", f"web {other} --redirect-from {host}")
-    assert "gets the options of its host: allow-from" in door.outcome("expose", "web", host, "--path", "/partner")[1]
+    assert "gets the options of its host name: allow-from" in door.outcome("expose", "web", host, "--path", "/partner")[1]
     assert [door.ask(f"https://{host}/admin", source=source).status for source in (INSIDE, NAS)] == [200, 403]
     said = door.outcome("expose", "web", host, "--path", "/partner", "--allow-from", NAS, "--rate-limit", "9/s", "--whole-host")[1]
     assert "values are kept" not in said

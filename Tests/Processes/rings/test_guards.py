@@ -243,11 +243,11 @@ def test_lifting_the_policies_opens_no_gateway(mesh_node):
         lab.open()
         lab.apply(DOOR, at_door("default/all", to("site")), policy("wide", "DENY", secret), policy("nothing", "ALLOW", []))
         said = lift(check=False)
-        assert "wide also guards the Gateway default/door" in said and "nothing also guards" in said and names() == ["nothing", "wide"]
+        assert "wide also protects the Gateway default/door" in said and "nothing also protects" in said and names() == ["nothing", "wide"]
         lab.apply(policy("open", "ALLOW", [{}], **door), policy("own", "DENY", secret, **door))
         said = lift(check=False)
-        assert "wide also guards" in said and "nothing also guards" not in said
-        assert "own stays, as it guards the Gateway default/door" in lift("--force")
+        assert "wide also protects" in said and "nothing also protects" not in said
+        assert "own stays, as it protects the Gateway default/door" in lift("--force")
         assert names() == ["open", "own"] and [status(lab, path) for path in ("/", "/secret")] == [200, 403]
         lab.apply(made("AuthorizationPolicy", "idle/deny-all", {}), made("PeerAuthentication", "idle/strict", {"mtls": {"mode": "STRICT"}}))
         said = lift("-n", "idle")

@@ -223,10 +223,10 @@ def test_a_drain_without_a_quorum_hands_the_address_over(hosts):
     hosts.start_node("n4")
     assert hosts.settle("n1", "n4")[FIRST] == "n1"
     # There and back, so that a control node and a worker node drain, and one that was undrained takes the address.
-    for node, undrained in [("n1", "n1 stands by for moving addresses again"), ("n4", "may not end a drain")]:
+    for node, undrained in [("n1", "n1 can take gateway VIPs again"), ("n4", "may not end a drain")]:
         with Watch(hosts) as watch:
             said = hosts.said("drain", node=node)
-            assert "no quorum" in said and f"{node} hands its moving addresses" in said
+            assert "no quorum" in said and f"{node} hands its gateway VIPs" in said
             hosts.await_move(FIRST, node)
             assert undrained in hosts.said("undrain", node=node)
             heir = hosts.settle("n1", "n4")[FIRST]

@@ -77,7 +77,7 @@ private func explain(_ request: TestRequest, port: UInt16 = 9080) throws -> Expl
     retries       2 on connect-failure,refused-stream,retriable-status-codes,cancelled,unavailable
     delay         7.0 s for 50.0 %
     abort         status 555 for 0.0001 %
-    cluster       outbound|9080||reviews.default.svc.cluster.local: LEAST_REQUEST, TLS automatic
+    upstream      outbound|9080||reviews.default.svc.cluster.local: LEAST_REQUEST, TLS automatic
       ✓ 10.0.0.1:9080         healthy     priority 0 weight 1 r/z/0 default/reviews-v1 on n1
       ✗ 10.0.0.2:9080         unhealthy   priority 0 weight 1 r/z/0
 

@@ -159,8 +159,8 @@ extension Problem.Code {
         advice: "Follow the message. See [gaps in access controls](../reference/access-control.md#guards-with-gaps).")
     case .gatewayConflict:
       Entry(
-        .error, "A listener of a Gateway is left out, because another one has its port or host.",
-        advice: "Give one of them another port or host.", remedy: "change or delete one of the two")
+        .error, "A listener of a Gateway is left out, because another one has its port or host name.",
+        advice: "Give one of them another port or host name.", remedy: "change or delete one of the two")
     case .gatewayClosed:
       Entry(
         .warning,
@@ -193,7 +193,7 @@ extension Problem.Code {
         remedy: "when the work is done, run there: mesh-node node maintenance end")
     case .attachedContainer:
       Entry(
-        .error, "An attached container is not captured, or the host of its label is not exposed.",
+        .error, "An attached container is not captured, or the host name in its label is not exposed.",
         advice: "Follow the message. `journalctl -u 'mesh-container@*'` has the details.")
     case .captureBlocked:
       Entry(
@@ -257,7 +257,7 @@ extension Problem.Code {
         advice: "Start it again. Changing mutual TLS does not help.", remedy: "start it again")
     case .missingDestination:
       Entry(
-        .error, "A route leads to a host or subset that is not defined.",
+        .error, "A route leads to a host name or subset that is not defined.",
         advice: "Add the Service, ServiceEntry or subset, or correct the route.", remedy: "define it, or correct the route")
     case .endpointEjected:
       Entry(

@@ -55,7 +55,8 @@ extension ClusterView {
       return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. \(outcome)See its log.")
     }
     let words = missingVoters.map { name in
-      "\(name) is \(refusal(of: name).map { "refused (\($0.reason))" } ?? member(name).map(shownState) ?? "not seen yet")"
+      let state = refusal(of: name).map { "refused (\($0.reason))" } ?? member(name).map(shownState) ?? "not seen yet"
+      return "\(name) \(MemberState.phrase(for: state))"
     }.joined(separator: ", ")
     guard hasBegun else {
       return MeshError(

@@ -55,7 +55,7 @@ struct GatewayReview {
           hint: "a hardened cluster permits that only if you delete \(login.owner) too, or first")
       }
       let hint: String? =
-        unasked.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same guard"
+        unasked.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same access control"
       return Finding(
         severity: unasked.isEmpty ? .info : .warning, code: Finding.Code.widenedAccess,
         reason: "this opens \(gain.pages) to \(audience)\(lacking)", hint: hint)
@@ -67,7 +67,9 @@ struct GatewayReview {
     }
     if comparison.isComplete { return findings }
     let mayLoseLogin = refusesLostLogins && keepsLogins && change.changed.contains { $0.key.kind != .securityPolicy }
-    return findings + [unfinished(mayLoseLogin ? .error : .warning, "there are too many hosts, routes or policies to compare")]
+    return findings + [
+      unfinished(mayLoseLogin ? .error : .warning, "there are too many host names, routes or policies to compare")
+    ]
   }
 
   /// Names what the edited ALLOW policies admit beyond the earlier rules.
@@ -82,8 +84,8 @@ struct GatewayReview {
   /// An unfinished comparison is reported with the worst severity that it could have found.
   private func unfinished(_ severity: Finding.Severity, _ cause: String) -> Finding {
     Finding(
-      severity: severity, code: Finding.Code.widenedAccess, reason: "this may open guarded pages: \(cause)",
-      hint: severity == .error ? "delete fewer objects at once, or the SecurityPolicies of these hosts too" : nil)
+      severity: severity, code: Finding.Code.widenedAccess, reason: "this may open protected pages: \(cause)",
+      hint: severity == .error ? "delete fewer objects at once, or the SecurityPolicies of these host names too" : nil)
   }
 
   private var ofCertificates: [Finding] {

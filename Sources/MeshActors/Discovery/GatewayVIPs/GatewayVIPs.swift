@@ -84,7 +84,7 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
     return entries.map { Self.holding($0.definition, among: registryEntries.peers(for: $0)) }
       + excess.map { definition in
         var holding = VIPOwnership(address: definition.address, gateways: definition.gateways)
-        holding.problem = "a cluster has at most \(ElectionLimits.addressesMax) moving addresses; let Gateways share one"
+        holding.problem = "a cluster has at most \(ElectionLimits.addressesMax) gateway VIPs; let Gateways share one"
         return holding
       }
   }

@@ -108,7 +108,7 @@ extension MeshSnapshot {
       own[index].use(logins)
     }
     for index in envoys.indices where !places.isEmpty {
-      envoys[index].table.close(because: "the safe start leaves out an object that guards this host") { _, host in
+      envoys[index].table.close(because: "the safe start leaves out an access control of this host name") { _, host in
         places.contains { HostName.narrower($0.host, host) != nil }
       }
     }

@@ -8,7 +8,7 @@ struct LocalStoreRepair {
   /// The stored values that cannot be recovered from peers, each with a message that explains the effect of losing it.
   private static let ownFacts: KeyValuePairs<String, String> = [
     StoredFact.gateways: "gateways that were added by command have to be added again (mesh-node gateway add)",
-    StoredFact.attachedUnits: "the ports of a stopped attached unit are not guarded until it has run again",
+    StoredFact.attachedUnits: "the ports of a stopped attached unit are not protected until it has run again",
     StoredFact.departure: "a node that had left the cluster joins it again",
     StoredFact.hardened: "\"hardened\" in the cluster file takes effect again",
   ]

@@ -214,7 +214,7 @@ final class RaftStore {
     if let target = state.healUntil {
       return [
         "the Raft log on this disk ends at entry \(state.last.index), but had entry \(target.index): this node neither votes nor leads "
-          + "until the others have given back what is missing; check the disk"
+          + "until the other voters have sent it the missing entries; check the disk"
       ]
     }
     return isOlder

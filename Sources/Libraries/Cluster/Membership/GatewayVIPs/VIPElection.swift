@@ -342,7 +342,8 @@ public struct VIPElection: Sendable {
       let isForgiven = holder != nil && now - asking.since < ElectionLimits.suspicion
       if asksLink ? asking.unanswered >= ElectionLimits.probes && !isForgiven : hasGathered {
         let reason = former.map {
-          $0.state.isLive && holder == nil ? "\($0.name) has given it up" : "\($0.name) is \($0.state)"
+          $0.state.isLive && holder == nil
+            ? "\($0.name) has given it up" : "\($0.name) \(MemberState.phrase(for: $0.state.description))"
         }
         return take(because: reason ?? "nobody held it", at: now, into: &effects)
       }

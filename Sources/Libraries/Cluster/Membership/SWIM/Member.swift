@@ -88,6 +88,9 @@ public enum MemberState: UInt8, Hashable, Sendable, CaseIterable, CustomStringCo
 
   /// Whether traffic and gossip may still be sent to the member.
   public var isLive: Bool { self == .alive || self == .suspect }
+
+  /// Returns the words that follow a node's name in a sentence about its state, such as "is dead" or "has left".
+  public static func phrase(for state: String) -> String { state == left.description ? "has left" : "is \(state)" }
 }
 
 /// A node as this node sees it.

@@ -44,7 +44,7 @@ enum ExposureAnalysis {
         report.add(
           Code.sharedGatewayPort, own.owner, at: (.spec / "listeners")[own.position] / "port",
           "port \(port) has the same address as that of the Gateway \(other.gateway.fullName), so whoever reaches one reaches "
-            + "the routes of both; of two TLS listeners for one host only the older is served. Give each its own port, an "
+            + "the routes of both; of two TLS listeners for one host name only the older is served. Give each its own port, an "
             + "AuthorizationPolicy with targetRefs, or its own address: \(command(for: own.gateway)) --address ADDRESS")
       }
     }

@@ -28,7 +28,9 @@ public struct LiveGuardFacts: Codable, Sendable {
 /// Reports access controls that protect less traffic than they appear to.
 enum GuardAnalysis {
   static let analyzers: [Analyzer] = [
-    Analyzer("guards.Coverage", "guards that are attached to nothing, or cannot judge what they select", .everything, coverage),
+    Analyzer(
+      "guards.Coverage", "access controls that select nothing, or cannot check the traffic that they select", .everything,
+      coverage),
     Analyzer("guards.PathSpellings", "rules on paths that another spelling evades", .everything, spellings),
   ]
 

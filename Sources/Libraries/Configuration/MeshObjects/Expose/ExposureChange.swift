@@ -121,7 +121,9 @@ public struct ExposureChange: Sendable {
   ///
   /// - Parameter teams: their guards cannot keep the administrator from a host.
   public mutating func judge(by comparison: GatewayComparison, teams: Set<String>) {
-    if !comparison.isComplete { refusals.append("these hosts have too many routes and policies to tell who would gain access") }
+    if !comparison.isComplete {
+      refusals.append("these host names have too many routes and policies to tell who would gain access")
+    }
     for gain in comparison.gains {
       let given = gain.gateways.compactMap { options[$0] }.first
       // A host that is split off from a wildcard need not keep the wildcard's settings, except access controls.
@@ -148,12 +150,12 @@ public struct ExposureChange: Sendable {
         refusals.append("\(route) would no longer be served; delete or move it first")
       } else {
         let name = objects.keys.contains { $0.description == route } ? route : "the route of an Ingress or a patch"
-        remarks.append("\(name) is no longer served, because its host gets a listener of its own")
+        remarks.append("\(name) is no longer served, because its host name gets a listener of its own")
       }
     }
     for (route, url) in comparison.closedPages.sorted(by: <) where !changed.contains(route) && !isAttachedToHost(route) {
       refusals.append(
-        "\(url) would no longer be served, because expose takes over the whole host; expose it without --path first")
+        "\(url) would no longer be served, because expose takes over the whole host name; expose it without --path first")
     }
     for host in hosts { judgeHolders(comparison.holders.filter { $0.host == host }) }
     refusals = refusals.removingRepeats()

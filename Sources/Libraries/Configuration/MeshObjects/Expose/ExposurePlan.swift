@@ -84,11 +84,11 @@ public struct ExposurePlan: Sendable {
     guard present.routes.contains(where: { $0.path != exposure.path }) else { return }
     if let path = exposure.path, exposure.options.changesAllPaths, !exposure.options.isForWholeHost {
       change.refusals.append(
-        "guards, limits and headers hold for all paths of \(host), not only for \(path); "
+        "access controls, limits and headers apply to all paths of \(host), not only for \(path); "
           + "add --whole-host if you want that, or give \(path) a host name of its own")
     } else if !present.options.isEmpty, !present.routes.contains(where: { $0.path == exposure.path }) {
       change.remarks.append(
-        "\(host)\(exposure.path ?? "/") gets the options of its host: \(present.options.joined(separator: " "))")
+        "\(host)\(exposure.path ?? "/") gets the options of its host name: \(present.options.joined(separator: " "))")
     }
   }
 }

@@ -97,7 +97,7 @@ public struct GatewayLogins: Sendable, Hashable {
     var login = Login(policy: index == Self.closed ? "mesh/safe-start" : "mesh/conflict", created: 0)
     login.problem =
       index == Self.closed
-      ? "the safe start leaves out an object that guards this request"
+      ? "the safe start leaves out an access control of this request"
       : "the request's Gateways or VirtualServices disagree about its login; see mesh-node status"
     return login
   }

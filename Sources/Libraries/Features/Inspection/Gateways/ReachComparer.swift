@@ -202,7 +202,7 @@ public struct ReachComparer {
         guard let (host, shared) = open[service], shared.allSatisfy({ $0.conditions.isEmpty || page.guards.contains($0) }),
           let lacking = page.guards.first(where: { !$0.conditions.isEmpty && !shared.contains($0) })
         else { continue }
-        sentences.insert("\(lacking.owner) guards \(service.prefix { $0 != "." }) at \(other), but not at \(host)")
+        sentences.insert("\(lacking.owner) protects \(service.prefix { $0 != "." }) at \(other), but not at \(host)")
       }
     }
     whole.unguardedNames = Array(sentences.sorted().prefix(Self.otherHostsShownMax))

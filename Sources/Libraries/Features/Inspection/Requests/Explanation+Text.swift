@@ -36,7 +36,7 @@ extension Explanation {
 
   private static func lines(_ cluster: ClusterView) -> [String] {
     let rule = cluster.destinationRule.map { ", DestinationRule \($0)" } ?? ""
-    var lines = ["cluster       \(cluster.name): \(cluster.loadBalancer), TLS \(cluster.tls)\(rule)"]
+    var lines = ["upstream      \(cluster.name): \(cluster.loadBalancer), TLS \(cluster.tls)\(rule)"]
     for endpoint in cluster.endpoints {
       let place = [endpoint.workload, endpoint.node.map { "on \($0)" }].compactMap(\.self).joined(separator: " ")
       let mark = endpoint.isEligible ? "✓" : "✗"

@@ -73,7 +73,7 @@ extension RequestTree {
       lines.append("routed    by \(hop.told.node): \(routing.virtualHost ?? "no virtual host")")
       lines += routing.rules.flatMap(Explanation.lines(of:))
       if routing.rulesNotShown > 0 { lines.append("    \(routing.rulesNotShown) more") }
-      if !routing.cluster.isEmpty { lines.append("cluster   \(routing.cluster)") }
+      if !routing.cluster.isEmpty { lines.append("upstream  \(routing.cluster)") }
       if let endpoint = routing.endpoint {
         lines.append("endpoint  \(endpoint)\(routing.node.map { " on \($0)" } ?? ""): \(routing.choice)")
       }

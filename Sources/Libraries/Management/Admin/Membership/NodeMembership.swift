@@ -71,7 +71,7 @@ struct NodeMembership {
       guard name == node.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
       addresses.drainsWithoutQuorum = isDraining
       let failure = AdminFailure(error)
-      let effect = isDraining ? "hands its moving addresses to a node that is ready" : "stands by for moving addresses again"
+      let effect = isDraining ? "hands its gateway VIPs to a node that is ready" : "can take gateway VIPs again"
       throw AdminFailure(code: failure.code, message: "\(failure.message)\nall the same, \(name) \(effect)")
     }
   }

@@ -74,7 +74,7 @@ struct PolicyAdvisor {
     remarks += shared.map { "\($0.reason); \(SharedAccount.hint)." }
     for node in nodes {
       remarks.append(
-        node.problem.map { "\(node.name) is missing: \($0)." } ?? "\(node.name) has looked since \(node.since ?? "").")
+        node.problem.map { "\(node.name) is missing: \($0)." } ?? "\(node.name) has recorded calls since \(node.since ?? "").")
       if node.missed > 0 { remarks.append("\(node.name) had no room for \(node.missed) calls, which may be refused.") }
     }
     for (workload, calls) in suggestion.unselectable.sorted(by: { $0.key < $1.key }) {

@@ -1,4 +1,4 @@
-// The front door: listeners, routes and traffic, then moving addresses, certificates by ACME, logins, UDP, error pages and compression.
+// The front door: listeners, routes and traffic, then gateway VIPs, certificates by ACME, logins, UDP, error pages and compression.
 // A part that is not used is left out.
 import { h } from './dom.js'
 import { bucket, count, percent, rate, when } from './format.js'

@@ -17,9 +17,9 @@ extension Command {
       policy is also the namespace's default deny.
       """,
     examples: [
-      "mesh-node policy allow web worker db --dry-run",
+      "mesh-node policy allow web jobs db --dry-run",
       "mesh-node policy allow monitoring/prometheus db --port 9187",
-      "mesh-node policy allow worker db --remove",
+      "mesh-node policy allow jobs db --remove",
       "mesh-node policy allow default/operator --everywhere --dry-run",
     ],
     options: [

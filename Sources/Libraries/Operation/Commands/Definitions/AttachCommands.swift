@@ -11,7 +11,8 @@ extension Command {
       the command captures the network of a process and runs until that process ends. All forms need root.
 
       A Compose project becomes a namespace, and each of its services a service with its own account. --port is SERVICE=PORT
-      there. Every TCP port of a unit or container is guarded; --port gives one a name, a protocol and the health check.
+      there. Policies apply to every TCP port of a unit or container; --port gives one a name, a protocol and the
+      health check.
 
       --service defaults to the name of the unit or container, and --port to the ports of a socket or container. If the
       application listens on 127.0.0.1 only, add --address 127.0.0.1.

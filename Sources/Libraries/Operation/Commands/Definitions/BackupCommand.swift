@@ -56,7 +56,8 @@ private struct BackupCommand {
     if isLocal { Terminal.errorLine("warning: this is the state of node \(client.node), which may lack the last changes") }
     let hasSecret = access(secretPath, F_OK) == 0 || errno == EACCES
     if !hasSecret { Terminal.errorLine(adviceWithoutSecret) }
-    let advice = "keep it away from the cluster's hosts, with a copy of \(secretPath): its Secrets open with that alone"
+    let advice =
+      "keep it away from the cluster's hosts, with a copy of \(secretPath): the backup's Secrets cannot be decrypted without that file"
     // If the backup is written to standard output, print nothing else there.
     if ownDescriptor(path) == STDOUT_FILENO {
       if hasSecret, isatty(STDERR_FILENO) == 1 { Terminal.errorLine(advice) }

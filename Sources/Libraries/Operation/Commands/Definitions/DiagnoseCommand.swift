@@ -26,7 +26,8 @@ extension Command {
     try folder.add(from: client, node: nil, parts: ["configuration"])
     for member in members {
       guard ["alive", "suspect"].contains(member.state) else {
-        folder.note("\(member.name): it is \(member.state)")
+        let reason = member.state == "left" ? "it has left" : "it is \(member.state)"
+        folder.note("\(member.name): \(reason)")
         continue
       }
       try folder.add(from: client, node: member.name, parts: ["state", "proxy", "log", "metrics"])

@@ -18,7 +18,7 @@ extension Command {
         name: "lift", scope: .cluster, summary: "delete all AuthorizationPolicies and PeerAuthentications in one revision",
         discussion:
           """
-          Every workload admits every caller afterwards. Policies that select only gateways stay. If a policy guards both
+          Every workload admits every caller afterwards. Policies that select only gateways stay. If a policy protects both
           workloads and a gateway, the command refuses. mesh-node rollback undoes it.
           """,
         examples: ["mesh-node policy lift --dry-run"], options: ["namespace", "all-namespaces", "dry-run", "force"]),
@@ -28,7 +28,7 @@ extension Command {
       .value(
         "namespace", short: "n", "NAMESPACE",
         "suggest and lift: only this namespace; check: the default for objects that specify none"),
-      .flag("force", "lift: also delete the policies that guard both workloads and a gateway"),
+      .flag("force", "lift: also delete the policies that protect both workloads and a gateway"),
       .flag("all-namespaces", short: "A", "suggest and lift: all namespaces, which is the default"),
       .flag("dry-run", "suggest: mark the policies with istio.io/dry-run, so that they refuse nothing; lift: change nothing"),
       .value(

@@ -25,7 +25,7 @@ struct PolicyLift {
       if kept.gateways.isEmpty { mayStillRefuse = true }
       let reason =
         kept.gateways.isEmpty
-        ? "selects no workload that runs; lift it again when one does" : "guards \(kept.gateways.joined(separator: " and "))"
+        ? "selects no workload that runs; lift it again when one does" : "protects \(kept.gateways.joined(separator: " and "))"
       note("\(Self.title(object)) stays, as it \(reason)")
     }
     let ofWorkloads = all.filter { Self.entry(of: $0, in: obstacles.staying) == nil }
@@ -69,7 +69,7 @@ struct PolicyLift {
   private func judgeGateways(losing lifted: [StoredObjectInfo], _ obstacles: LiftObstacles) throws {
     let losses = lifted.compactMap { object in
       Self.entry(of: object, in: obstacles.shared).map {
-        "\(Self.title(object)) also guards \($0.gateways.joined(separator: " and "))"
+        "\(Self.title(object)) also protects \($0.gateways.joined(separator: " and "))"
       }
     }
     guard losses.isEmpty || arguments.flag("force") else {

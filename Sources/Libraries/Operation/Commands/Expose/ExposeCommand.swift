@@ -7,17 +7,17 @@ extension Command {
     "expose", .traffic, scope: .cluster, operands: "SERVICE HOST ...",
     summary: "serve a service over HTTPS with an ACME certificate",
     discussion: """
-      For each host, it writes a Certificate, a Gateway, a route, a redirect from HTTP and the policies of its options. It prints
-      them, waits for the certificates, and tries a request through each gateway. The hosts' DNS records must point to the
-      gateways. In place of a service, you can give ADDRESS:PORT or the host of a ServiceEntry.
+      For each host name, it writes a Certificate, a Gateway, a route, a redirect from HTTP and the policies of its options.
+      It prints them, waits for the certificates, and tries a request through each gateway. The names' DNS records must point
+      to the gateways. In place of a service, you can give ADDRESS:PORT or the host name of a ServiceEntry.
 
       The first time, choose the certificate authority with --acme, which also accepts its terms of service. Later runs use
       the cluster's issuer. After a failure, run the command again to retry at once. With --issuer none, or in a cluster
       without an issuer, it uses your own certificate: for wiki.lan, the one in the Secret wiki-lan-tls.
 
       A later run keeps the options that it does not name, and your edits of the objects. A list of users, groups or
-      addresses replaces the former one. The command says who gains access, and changes nothing if a page would lose a
-      guard that you have not named.
+      addresses replaces the former one. The command says who gains access, and changes nothing if a page would lose an
+      access control that you have not named.
       """,
     examples: [
       "mesh-node expose web shop.example --acme letsencrypt --email you@example.com",
@@ -26,11 +26,13 @@ extension Command {
       "mesh-node expose --list", "mesh-node expose --remove shop.example",
     ],
     options: [
-      .flag("list", "list the exposed hosts"), .flag("remove", "remove these hosts, or only their --path; give no service"),
+      .flag("list", "list the exposed host names"),
+      .flag("remove", "remove these host names, or only their --path; give no service"),
       .value("port", "PORT", "the port of the service (default: its only one)"),
-      .value("http-port", "PORT", "the gateway's port for HTTP (default: the host's present one, or 80)"),
-      .value("https-port", "PORT", "the gateway's port for HTTPS (default: the host's present one, or 443)"),
-      .value("address", "IP", "an address for the Gateway (default: a moving one that a new host's name has); repeatable"),
+      .value("http-port", "PORT", "the gateway's port for HTTP (default: the host name's present one, or 80)"),
+      .value("https-port", "PORT", "the gateway's port for HTTPS (default: the host name's present one, or 443)"),
+      .value(
+        "address", "IP", "an address for the Gateway (default: the gateway VIP to which a new host name resolves); repeatable"),
       .flag("dry-run", "only print the objects"),
       .flag("no-wait", "write the objects, and neither wait for the certificates nor retry a failed order"),
       .value("timeout", "TIME", "stop waiting after this time (default: 3m); the order continues"), namespaceOption,
@@ -68,13 +70,13 @@ private struct ExposeCommand {
 
   init(_ arguments: Arguments) throws {
     guard arguments.operands.count >= 2, let service = arguments.operands.first else {
-      throw UsageError("specify a service and its host: mesh-node expose web shop.example")
+      throw UsageError("specify a service and its host name: mesh-node expose web shop.example")
     }
     let served = Set(try arguments.operands.dropFirst().map { try ExposeOperands.host($0) }).sorted()
     let second = Set(try arguments.allValues("redirect-from").map { try ExposeOperands.host($0) }).sorted()
     let hasRedirectTarget = served.count == 1 && !second.contains(served[0]) && !served[0].hasPrefix("*")
     guard second.isEmpty || hasRedirectTarget else {
-      throw UsageError("--redirect-from needs one other host to redirect to, and no wildcard")
+      throw UsageError("--redirect-from needs one other host name to redirect to, and no wildcard")
     }
     try CertificateOrders.validate(arguments)
     let options = try HostOptions(arguments)
@@ -128,7 +130,9 @@ private struct ExposeCommand {
   }
 
   private static func common(_ ports: [UInt16]) throws(CommandFailure) -> UInt16? {
-    guard Set(ports).count <= 1 else { throw CommandFailure("these hosts have different ports; run expose for each by itself") }
+    guard Set(ports).count <= 1 else {
+      throw CommandFailure("these host names have different ports; run expose for each by itself")
+    }
     return ports.first
   }
 
@@ -174,7 +178,8 @@ private struct ExposeCommand {
     let report = try await write(orElse: Self.interrupted)
     guard report.lagging.isEmpty else { return report.shortfalls }
     guard targetExists else {
-      warn("there is no service \(exposure.service) in \(namespace) yet, so its hosts answer with an error until it starts")
+      warn(
+        "there is no service \(exposure.service) in \(namespace) yet, so its host names answer with an error until it starts")
       return []
     }
     let objects = try ExposureState(asking: client).objects

@@ -21,14 +21,15 @@ extension HostOptions {
       [
         .value("path", "PREFIX", "send only the paths below this one to the target"),
         .flag("strip-path", "with --path: remove the prefix from requests"),
-        .flag("whole-host", "with --path: confirm that guards, limits and headers hold for the other paths, too"),
-        .value("redirect-from", "HOST", "add a second name, which redirects to the host until you --remove it; repeatable"),
+        .flag("whole-host", "with --path: confirm that access controls, limits and headers apply to the other paths, too"),
+        .value(
+          "redirect-from", "HOST", "add a second host name, which redirects to the first until you --remove it; repeatable"),
         .flag("hsts", "tell browsers to use only HTTPS for a year"),
         .flag("compress", "compress responses; their ETags become weak, which If-Match does not accept"),
         .value("max-body", "SIZE", "refuse longer request bodies with 413, such as 10MB"),
         .value("rate-limit", "RATE", "the requests of one client address at one gateway, such as 20/s, 100/m or 1000/h"),
         .value(
-          "without", "OPTION", "take a guard, limit or header from the host; repeatable",
+          "without", "OPTION", "remove an access control, limit or header from the host name; repeatable",
           values: .oneOf(Name.allCases.map(\.rawValue))),
       ])
 
@@ -182,11 +183,11 @@ enum ExposeOperands {
   private static func split(_ written: String) throws(UsageError) -> (name: String, port: UInt16?) {
     if AddressForm.isAddress(written) { return (written, nil) }
     guard !written.lowercased().hasPrefix("https://") else {
-      throw UsageError("for a server with TLS, apply a ServiceEntry and a DestinationRule, and expose the entry's host")
+      throw UsageError("for a server with TLS, apply a ServiceEntry and a DestinationRule, and expose the entry's host name")
     }
     let bare: String = written.lowercased().hasPrefix("http://") ? String(written.dropFirst(7)) : written
     guard let url = try? HTTPURL(parsing: "http://\(bare.hasPrefix(":") ? "127.0.0.1" : "")\(bare)"), url.target == "/" else {
-      throw UsageError("'\(written)' is no target: write a service, the host of a ServiceEntry, or ADDRESS:PORT")
+      throw UsageError("'\(written)' is no target: write a service, the host name of a ServiceEntry, or ADDRESS:PORT")
     }
     return (url.host, bare.contains(":") && !bare.hasSuffix("]") ? url.port : nil)
   }

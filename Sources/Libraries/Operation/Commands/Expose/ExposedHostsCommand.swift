@@ -8,7 +8,7 @@ struct ExposedHostsCommand {
 
   func list() throws -> ExitStatus {
     guard arguments.operands.isEmpty || arguments.operands == ["list"] else {
-      throw UsageError("--list takes no service or host")
+      throw UsageError("--list takes no service or host name")
     }
     try refuseOptions(beside: "list", but: ["namespace"])
     let client = try AdminClient(arguments)
@@ -33,17 +33,17 @@ struct ExposedHostsCommand {
           table.row(name + (route.path ?? ""), one.namespace, target, state, options)
         }
       }
-      return table.isEmpty ? ["No host is exposed. Expose one with: mesh-node expose SERVICE HOST"] : table.lines
+      return table.isEmpty ? ["No host name is exposed. Expose one with: mesh-node expose SERVICE HOST"] : table.lines
     }
     return .done
   }
 
   func remove() async throws -> ExitStatus {
-    guard !arguments.operands.isEmpty else { throw UsageError("specify the host: mesh-node expose --remove shop.example") }
+    guard !arguments.operands.isEmpty else { throw UsageError("specify the host name: mesh-node expose --remove shop.example") }
     try refuseOptions(beside: "remove", but: ["namespace", "path", "dry-run"])
     let hosts = try arguments.operands.map { try ExposeOperands.host($0) }
     let path = try ExposeOperands.path(arguments)
-    guard path != nil || arguments.value("path") == nil else { throw UsageError("--path / is the whole host; leave it out") }
+    guard path != nil || arguments.value("path") == nil else { throw UsageError("--path / covers all paths; leave it out") }
     let client = try AdminClient(arguments)
     let namespace = arguments.value("namespace") ?? "default"
     let isDryRun = arguments.flag("dry-run")

@@ -34,7 +34,8 @@ struct ExposureWriter {
     change.judge(by: answer.comparison, teams: Set(answer.teams))
     if !answer.olderNodes.isEmpty {
       let nodes = answer.olderNodes.joined(separator: ", ")
-      change.refusals.append("the version on \(nodes) cannot serve this host beside Istio's Gateways; finish the upgrade first")
+      change.refusals.append(
+        "the version on \(nodes) cannot serve this host name beside Istio's Gateways; finish the upgrade first")
     }
     return change
   }

@@ -10,8 +10,8 @@ extension Command {
     "keep-certificate", .security, scope: .cluster, mainOptions: "--directory DIRECTORY", operands: "HOST ...",
     summary: "keep an ACME certificate in files, and run a command after each renewal",
     discussion: """
-      It writes one Certificate for the hosts, waits for it, and writes fullchain.pem and privkey.pem into the directory. Then
-      it goes on running, and does so again after each renewal. With --install, a systemd service takes that over.
+      It writes one Certificate for the host names, waits for it, and writes fullchain.pem and privkey.pem into the directory.
+      Then it goes on running, and does so again after each renewal. With --install, a systemd service takes that over.
       """,
     examples: ["sudo mesh-node cert keep mail.example --directory /etc/postfix/tls --run 'postfix reload' --install"],
     options: [
@@ -41,7 +41,7 @@ private struct KeepCertificateCommand {
 
   init(_ arguments: Arguments) throws {
     guard !arguments.operands.isEmpty, let written = arguments.value("directory"), !written.isEmpty else {
-      throw UsageError("specify a host and a directory: mesh-node cert keep mail.example --directory /etc/postfix/tls")
+      throw UsageError("specify a host name and a directory: mesh-node cert keep mail.example --directory /etc/postfix/tls")
     }
     try CertificateOrders.validate(arguments)
     guard !arguments.flag("install") || (geteuid() == 0 && Systemctl.isRunning) else {

@@ -40,8 +40,8 @@ final class ShadowedRoutes {
     let isVisible: Bool = winner.key.namespace == key.namespace || !targets.settings.teams.contains(key.namespace)
     return GuardGap(
       .unattached, of: owner, code: code, at: .spec,
-      "\(isVisible ? "the older \(winner.key)" : "an older route") takes requests that the \(key) matches, so they do not meet this guard",
-      hint: "guard that route too, or remove its rule")
+      "\(isVisible ? "the older \(winner.key)" : "an older route") takes requests that the \(key) matches, so this access control does not check them",
+      hint: "protect that route too, or remove its rule")
   }
 
   private func index<Key: Hashable>(_ kinds: [ObjectKind], by keys: (StoredObject) -> [Key]) -> [Key: [StoredObject]] {

@@ -122,7 +122,8 @@ extension MeshConfiguration: FieldDecodable {
 
   private static let unread: [(name: String, consequence: String)] = [
     ("ca", "nodes issue their own certificates"), ("zoneAwareLbSetting", "zones do not change the choice"),
-    ("inboundClusterStatName", "clusters have their own names"), ("outboundClusterStatName", "clusters have their own names"),
+    ("inboundClusterStatName", "upstream clusters have their own names"),
+    ("outboundClusterStatName", "upstream clusters have their own names"),
   ]
 
   private struct Outbound: FieldDecodable {
@@ -221,7 +222,7 @@ extension ProxyDefaults: FieldDecodable {
     fields.object("proxyStatsMatcher") { Self.checkStatsMatcher(&$0) }
     // Zero asks for a thread for each core.
     if fields.has("concurrency"), fields.tree("concurrency").number != 0 {
-      fields.report.notEnforced(fields.path / "concurrency", "`start --workers` says how many threads serve")
+      fields.report.notEnforced(fields.path / "concurrency", "`start --threads` sets the number of proxy threads")
     }
     for (name, value) in fields.tree("proxyMetadata").entries where name != "OTEL_RESOURCE_ATTRIBUTES" {
       let path = fields.path / "proxyMetadata" / name

@@ -28,16 +28,19 @@ struct IdlePatches {
       return "a listener serves all services of its workload; write a workloadSelector instead of targetRefs"
     }
     if patch.effects[ClusterPatch.self]?.settings.isEmpty == false {
-      if !filter.targets.isEmpty { return "clusters are patched by workload; write a workloadSelector instead of targetRefs" }
+      if !filter.targets.isEmpty {
+        return "upstream clusters are patched by workload; write a workloadSelector instead of targetRefs"
+      }
       if patch.match.cluster.name?.contains("|") == false {
-        return "only the clusters of services are patched; write a ServiceEntry"
+        return "only the upstream clusters of services are patched; write a ServiceEntry"
       }
     }
     if patch.applyTo == .cluster, patch.operation == .add, patch.effects.isEmpty, patch.name.hasPrefix("outbound|") {
-      return "a name with outbound| always means the service in it; give the cluster another name, or write a ServiceEntry"
+      return
+        "a name with outbound| always means the service in it; give the upstream cluster another name, or write a ServiceEntry"
     }
     if patch.effects[AddedCluster.self] != nil, inserted.isEmpty {
-      return "only filters call an added cluster; for routes, write a ServiceEntry instead"
+      return "only filters call an added upstream cluster; for routes, write a ServiceEntry instead"
     }
     if patch.applyTo == .httpFilter, let problem = problem(withPlaceOf: patch, inserted) { return problem }
     let removesFilter = patch.applyTo == .httpFilter && patch.operation == .remove

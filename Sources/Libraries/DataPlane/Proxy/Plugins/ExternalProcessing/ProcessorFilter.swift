@@ -150,7 +150,7 @@ final class ProcessorFilter: StreamFilter {
 
   private func send(_ message: [UInt8], _ step: ProcessingStep, isTimed: Bool = true) {
     if call == nil { call = FilterCall(processor.cluster, grpc: Self.method, of: instance, in: nil) { [self] in handle($0) } }
-    guard let call else { return fail("the cluster \(processor.cluster) does not exist or has too many calls") }
+    guard let call else { return fail("the upstream cluster \(processor.cluster) does not exist or has too many calls") }
     // If the gRPC stream has ended, its end event follows shortly and says whether it failed.
     guard call.send(message) || call.hasEnded else { return fail("the service does not take its messages") }
     extended.remove(step)

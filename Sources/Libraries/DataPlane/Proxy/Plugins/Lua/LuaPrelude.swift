@@ -152,7 +152,7 @@ enum LuaPrelude {
       local operation = options.asynchronous and "post" or "call"
       if not on(self, operation, cluster, options.timeout_ms or 0, body or "", flatten(headers)) then
         -- A service without workloads has no cluster here. An error would let the request pass unchecked.
-        host("error", "httpCall needs :method, :path, :authority and an existing cluster: " .. cluster)
+        host("error", "httpCall needs :method, :path, :authority and an existing upstream cluster: " .. cluster)
         return { [":status"] = "503" }, "upstream failure"
       end
       if options.asynchronous then return end

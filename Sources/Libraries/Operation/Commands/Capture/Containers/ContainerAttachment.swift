@@ -42,7 +42,7 @@ extension AttachedContainers {
     }
     let containers = all.filter(plan.selects)
     guard plan.guardRules == nil || !containers.isEmpty || plan.arguments.contains(where: { $0.hasPrefix("--port=") }) else {
-      throw UsageError("there is no such container yet; say which ports --fail-closed is to guard: --port PORT")
+      throw UsageError("there is no such container yet; say which ports --fail-closed should protect: --port PORT")
     }
     try refuseSecondAttachment(of: containers, among: plan.engine)
     if case .project = selector, !joins, !Self.all.contains(self) { try refuseSharing(plan, containers) }
