@@ -147,11 +147,11 @@ import Testing
 
   @Test func `a cached caching_sha2 password and a change of method are followed`() throws {
     let cached = try Self.server(
-      [Self.packet(2, [1, 3]) + Self.packet(3, Self.ok), Self.entries(["5"])], method: "caching_sha2_password")
+      [Self.packet(2, [1, 3]) + Self.packet(3, Self.ok), Self.rows(["5"])], method: "caching_sha2_password")
     #expect(try ratings(cached.port).firstTwoRatings().first == .integer(5))
     let change = [0xFE] + Array("mysql_native_password".utf8) + [0] + Self.challenge + [0]
     let changed = try Self.server(
-      [Self.packet(2, change), Self.packet(4, Self.ok), Self.entries(["3"])], method: "caching_sha2_password")
+      [Self.packet(2, change), Self.packet(4, Self.ok), Self.rows(["3"])], method: "caching_sha2_password")
     #expect(try ratings(changed.port).firstTwoRatings().first == .integer(3))
   }
 
@@ -171,7 +171,7 @@ import Testing
       let isRight = sealed[3] == 5 && password == Array("secret".utf8) + [0]
       try? stream.write(Self.packet(6, isRight ? Self.ok : [0xFF, 0x15, 0x04]), until: .soon)
       _ = next()
-      try? stream.write(Self.entries(["5", "4"]), until: .soon)
+      try? stream.write(Self.rows(["5", "4"]), until: .soon)
     }
     #expect(try ratings(server.port).firstTwoRatings().second == .integer(4))
     #expect(MySQLPassword.sealed("secret", challenge: Self.challenge, publicKey: Array("no key".utf8)) == nil)
@@ -183,7 +183,7 @@ import Testing
       let isTunnel = String(decoding: request, as: UTF8.self).hasPrefix("CONNECT mysqldb:3306 HTTP/1.1\r\n")
       try? stream.write(
         Array("HTTP/1.1 \(isTunnel ? 200 : 400) x\r\n\r\n".utf8) + Self.greeting("mysql_native_password"), until: .soon)
-      for answer in [Self.packet(2, Self.ok), Self.entries(["5", "4"])] {
+      for answer in [Self.packet(2, Self.ok), Self.rows(["5", "4"])] {
         guard let bytes = try? stream.read(until: .soon), !bytes.isEmpty else { return }
         try? stream.write(answer, until: .soon)
       }

@@ -305,7 +305,7 @@ import Testing
       #expect(cluster.alwaysRowsAreTheirOwners, "seed \(seed)")
       // Two were withdrawn, and node 5 has forgotten its own.
       #expect(cluster.nodes[0].registry.workloads(live: []).count == 3 + 5, "seed \(seed)")
-      let forgeries = cluster.nodes.flatMap(\.rowsRejected).filter { if case .signature = $0 { true } else { false } }
+      let forgeries = cluster.nodes.flatMap(\.entriesRejected).filter { if case .signature = $0 { true } else { false } }
       #expect(forgeries.isEmpty, "seed \(seed)")
     }
   }
