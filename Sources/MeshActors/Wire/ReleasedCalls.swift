@@ -1,6 +1,7 @@
 // The wire names of remote calls in released versions, which are the identifiers that the Swift compiler generated.
 //
 // The strings are frozen, whatever is renamed or moved. A new call needs no line here: it travels under its readable name.
+// An actor of another target lists its released names itself.
 
 extension CertificateAuthorityActor {
   public static let wireNames = [
@@ -9,10 +10,6 @@ extension CertificateAuthorityActor {
     "issueWorkloadCertificate(request:row:)":
       "$s10MeshActors25CertificateAuthorityActorC013issueWorkloadC07request3rowAA06IssuedC0VSays5UInt8VG_AKtYaKFTE",
   ]
-}
-
-extension ChallengeActor {
-  public static let wireNames = ["serve(_:)": "$s10MeshActors14ChallengeActorC5serveySbs6UInt64VYaKFTE"]
 }
 
 extension ConfigActor {
@@ -51,15 +48,6 @@ extension JoinSecretActor {
     "share()": "$s10MeshActors15JoinSecretActorC5shareSays5UInt8VGyYaKFTE",
     "keep(_:)": "$s10MeshActors15JoinSecretActorC4keepySbSays5UInt8VGYaKFTE",
     "sealAnew()": "$s10MeshActors15JoinSecretActorC8sealAnews6UInt64VyYaKFTE",
-  ]
-}
-
-extension LoginActor {
-  public static let wireNames = [
-    "key(_:)": "$s10MeshActors10LoginActorC3keyySays5UInt8VGSSYaKFTE",
-    "refresh(_:_:)": "$s10MeshActors10LoginActorC7refreshySays5UInt8VGSS_AGtYaKFTE",
-    "revoke(_:_:)": "$s10MeshActors10LoginActorC6revokeyySS_Says5UInt8VGtYaKFTE",
-    "revoked(_:_:)": "$s10MeshActors10LoginActorC7revokedySays5UInt8VGSS_AGtYaKFTE",
   ]
 }
 

@@ -1,10 +1,12 @@
+import ACMEControl
 import Admin
 import Cluster
 import Consensus
-import Controllers
+import FeatureSupport
 import FoundationEssentials
 import Glibc
 import HTTPClient
+import LoginControl
 import Membership
 import MeshActors
 import MeshCompiler
@@ -13,6 +15,7 @@ import Networking
 import NodeSetup
 import Primitives
 import Proxy
+import SiteControl
 import SnapshotModel
 import Synchronization
 import Transport
@@ -109,7 +112,9 @@ extension NodeParts {
       workers: workers, serving: ProxyState(snapshot: empty.snapshot, options: layout.options), seed: seed)
   }
 
-  func features(_ settings: MeshSettings, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> ServedFeatures {
+  func features(_ settings: MeshSettings, _ sites: LocalSites, for proxy: ProxyRuntime, _ cluster: ClusterRuntime)
+    -> ServedFeatures
+  {
     let replaced = ReplacedProcesses()
     let capture = HostCapture(
       node: node.name, incarnation: incarnation, directory: directory,
@@ -122,24 +127,26 @@ extension NodeParts {
       storage.set(StoredFact.attachedUnits, records.isEmpty ? nil : (try? JSONEncoder().encode(records)).map { Array($0) })
     }
     return ServedFeatures(
-      cluster: cluster, settings: settings, grants: file.hostGrants, hostCapture: capture, attachedUnits: attached,
+      cluster: cluster, settings: settings, grants: file.hostGrants, sites: sites, hostCapture: capture,
+      attachedUnits: attached,
       replaced: replaced)
   }
 
   func snapshots(
-    _ layout: SnapshotPublisher.Layout, _ features: ServedFeatures, for proxy: ProxyRuntime, _ cluster: ClusterRuntime,
+    _ layout: SnapshotPublisher.Layout, _ features: ServedFeatures, _ sites: LocalSites, _ logins: ServedLogins,
+    for proxy: ProxyRuntime, _ cluster: ClusterRuntime,
     waking readers: [Wakeup]
   ) -> SnapshotPublisher {
     let ports = PortLog(log)
     let capture = CaptureFeed(node: node.name, rules: features.hostCapture, units: features.attachedUnits)
-    let sites = SiteFeed(cluster.local, isBorder: node.border != nil, clock: clock, for: features.sites)
+    let siteFeed = sites.feed(for: cluster.local, isBorder: node.border != nil, clock: clock)
     // Order matters: access controls are checked as stored, and a trial's objects must also pass through `Confinement`.
     let inputs: [any SnapshotInput] = [
-      features.guardObjects, TrialFeed(cluster.local), features.confinement, sites, features.releases, features.keyServers,
-      features.logins, features.gatewayVIPs, capture, ChallengeFeed(),
+      features.guardObjects, TrialFeed(cluster.local), features.confinement, siteFeed, features.releases, features.keyServers,
+      logins, features.gatewayVIPs, capture, ChallengeFeed(),
     ]
     let subscribers: [any SnapshotSubscriber] =
-      [capture, features.gatewayVIPs, features.keyServers, features.sites] + readers
+      [capture, features.gatewayVIPs, features.keyServers, sites] + readers
     return SnapshotPublisher(
       cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, inputs: inputs, subscribers: subscribers,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },
@@ -165,7 +172,7 @@ extension NodeParts {
       CredentialActor(cluster: cluster, snapshots: snapshots, authority: authority, clock: clock, actorSystem: system),
       ConfigActor(
         cluster: cluster, domain: file.domain, isolatesTenants: file.configuration.isolatesTenants, nodePorts: file.nodePorts,
-        hostGrants: file.hostGrants, snapshots: snapshots, otherSites: { features.sites.current.sorted },
+        hostGrants: file.hostGrants, snapshots: snapshots, otherSites: { features.sites.served },
         wallSeconds: wallSeconds, decided: decided, actorSystem: system),
       CertificateAuthorityActor(
         cluster: cluster, authority: authority, lifetimes: lifetimes, wallSeconds: wallSeconds, actorSystem: system),
@@ -206,23 +213,36 @@ extension NodeParts {
   }
 
   func logins(
-    _ access: ConnectedCluster, _ served: ServedLogins, _ allowlist: EgressAllowlist, for proxy: ProxyRuntime,
-    on loop: EventLoop
-  ) -> LoginController {
-    LoginController(
-      cluster: access, served: served, desk: proxy.logins,
-      client: Self.client(resolvingBy: proxy, on: loop),
-      allowlist: allowlist, allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
-      warn: { [log] in log.warning($0) })
+    _ served: ServedLogins, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher,
+    _ allowlist: EgressAllowlist, for proxy: ProxyRuntime
+  ) -> LoginsFeature {
+    LoginsFeature(
+      served, cluster: cluster, system: system, snapshots: snapshots, desk: proxy.logins,
+      client: Self.client(resolvingBy: proxy, on: cluster.links.loop), allowlist: allowlist,
+      allowedHosts: Set(file.keySetHosts),
+      clock: clock, directory: "\(directory)/logouts", warn: { [log] in log.warning($0) })
   }
 
-  func certificateController(of node: NodeRuntime) -> CertificateController {
-    CertificateController(
-      on: OrderingNode(
-        cluster: node.access, loop: node.loop, lookUp: { [proxy = node.proxy] in proxy.lookUp($0, $1) },
-        http: Self.client(resolvingBy: node.proxy, on: node.loop), allowlist: node.allowlist,
-        hooks: file.dnsHooks.programs,
-        tell: { [log] in log.note($0) }))
+  func acme(
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ secrets: SecretFetcher,
+    _ allowlist: EgressAllowlist, resolvingBy proxy: ProxyRuntime
+  ) -> ACMEFeature {
+    let loop = cluster.links.loop
+    let ordering = OrderingNode(
+      cluster: ConnectedCluster(cluster, system: system, clock: clock), loop: loop, lookUp: { proxy.lookUp($0, $1) },
+      http: Self.client(resolvingBy: proxy, on: loop), allowlist: allowlist, hooks: file.dnsHooks.programs,
+      tell: { [log] in log.note($0) })
+    return ACMEFeature(on: ordering, cluster: cluster, system: system, snapshots: snapshots, secrets: secrets)
+  }
+
+  func sites(
+    _ served: LocalSites, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher,
+    _ identities: CertificateManager, resolvingBy proxy: ProxyRuntime
+  ) -> SitesFeature {
+    SitesFeature(
+      served, as: node.border, cluster: cluster, system: system, snapshots: snapshots, identities: identities, storage: storage,
+      clock: clock, directory: directory, clusterFilePath: file.path, lookUp: { proxy.lookUp($0, $1) },
+      tell: { [log] in log.note($0) })
   }
 
   func modules(

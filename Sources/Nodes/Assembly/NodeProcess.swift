@@ -1,7 +1,7 @@
 import Admin
 import CLinux
 import Cluster
-import Controllers
+import FeatureSupport
 import FoundationEssentials
 import Glibc
 import MeshActors
@@ -153,7 +153,7 @@ public enum NodeProcess {
         }
         await ReplacedProcess(
           parts: runtime.parts, proxy: runtime.proxy, snapshots: runtime.snapshots, identities: runtime.identities,
-          sites: runtime.sites, ownTraffic: runtime.ownTraffic, drain: drain, ask: askSuccessor
+          sites: runtime.nodeFeatures.sites, ownTraffic: runtime.ownTraffic, drain: drain, ask: askSuccessor
         ).serve { pending().contains(where: isEnd) }
         return await runtime.stopProxy()
       }

@@ -22,6 +22,8 @@ extension NodeRuntime: NodeControl {
       loop: loop, audit: parts.audit, state: adminState, control: self)
   }
 
+  nonisolated var adminServer: AdminServer { AdminServer(node: services, features: nodeFeatures.all) }
+
   nonisolated var recentLog: String { log.latest }
 
   nonisolated func metricsText() async -> [UInt8] { await metricsPage.beginning() }

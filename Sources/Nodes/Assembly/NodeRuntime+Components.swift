@@ -1,10 +1,14 @@
+import ACMEControl
 import Admin
 import Cluster
 import Controllers
+import FeatureSupport
+import LoginControl
 import MeshActors
 import NodeSetup
 import Primitives
 import Proxy
+import SiteControl
 import Synchronization
 import Telemetry
 import Trials
@@ -28,7 +32,7 @@ extension NodeRuntime {
       FencingController(parts: parts, cluster: cluster, access: access, restart: { await self.restart(with: $0) }),
       identities,
       secretFetcher,
-      logins,
+      nodeFeatures.logins.component,
       BackgroundJob { await self.followCluster() },
       firstConfiguration,
       DiscoveryRole(parts: parts, access: access, discovery: discovery, discoveryWakeup: discoveryWakeup),
@@ -47,11 +51,11 @@ extension NodeRuntime {
       CertificateWatch(
         parts: parts, cluster: cluster, proxy: proxy, snapshots: snapshots, identities: identities,
         certificates: { await self.certificates }),
-      parts.certificateController(of: self),
+      nodeFeatures.acme.component,
       MetricsPush(parts: parts, proxy: proxy, snapshots: snapshots, families: { await self.metricFamilies() }),
       HostSetupProblems(parts: parts, cluster: cluster),
       LogProblems(audit: parts.audit),
-      sites,
+      nodeFeatures.sites.component,
       addressController,
       FloatingAddressController(cluster: access, hostAddresses: ClusterFile.addressesOfThisHost) { [cluster] in
         try await cluster.publish(opaque: $0)

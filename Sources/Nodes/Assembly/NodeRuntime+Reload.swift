@@ -1,7 +1,7 @@
 import Admin
 import AdminProtocol
 import Cluster
-import Controllers
+import FeatureSupport
 import Glibc
 import HTTPServer
 import MeshActors
@@ -9,6 +9,7 @@ import Networking
 import NodeSetup
 import Primitives
 import Proxy
+import SiteControl
 
 /// How far a reload of this process has come.
 enum ReloadState {
@@ -143,7 +144,7 @@ extension NodeRuntime {
     await awaitModules()
     await snapshots.openListeners()
     isResuming = false
-    tasks.append(Task { await self.sites.takeOverCalls() })
+    tasks.append(Task { await self.nodeFeatures.sites.takeOverCalls() })
   }
 
   /// Waits for workloads to re-register for as long as more keep arriving, since there may be a thousand.

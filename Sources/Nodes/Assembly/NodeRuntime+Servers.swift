@@ -17,7 +17,7 @@ extension NodeRuntime {
       if let obstacle = group.obstacle(above: parts.directory) { log.warning(obstacle) }
     }
     try serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, audience: file.adminGroup == nil ? .owner : .group) {
-      [server = AdminServer(node: services)] request, exchange in
+      [server = adminServer] request, exchange in
       // The socket's file mode decides who may connect, and anybody who can connect has all permissions.
       await server.answer(request, exchange, permissions: [.read, .register, .administer])
     }
@@ -46,7 +46,7 @@ extension NodeRuntime {
       let listener = try Listener(on: .unix(path: path))
       guard chmod(path, 0o666) == 0 else { throw SystemError("open \(path) to all users", code: errno) }
       try serve(listener, bodyBytesMax: AdminLimits.openBodyBytesMax, audience: .everyone) {
-        [server = AdminServer(node: services), users = parts.users] request, exchange in
+        [server = adminServer, users = parts.users] request, exchange in
         await server.answer(request, exchange, permissions: users.permissions(of: exchange.peer, in: exchange.peerGroups))
       }
     } catch { log.warning("workloadUsers and viewerGroup are not served: \(error)") }

@@ -2,15 +2,17 @@ import Admin
 import AdminProtocol
 import Cluster
 import Consensus
-import Controllers
 import EnvoyAPI
+import FeatureSupport
 import HTTPServer
+import LoginControl
 import Membership
 import MeshActors
 import Networking
 import NodeSetup
 import Primitives
 import Proxy
+import SiteControl
 import SnapshotModel
 import Synchronization
 import Transport
@@ -25,7 +27,6 @@ actor NodeRuntime {
   nonisolated let proxy: ProxyRuntime
   nonisolated let snapshots: SnapshotPublisher
   nonisolated let features: ServedFeatures
-  nonisolated let allowlist: EgressAllowlist
   nonisolated let discoveryWakeup = Wakeup()
   var gatewayCertificates = GatewayCertificates()
   private nonisolated let xdsWakeup = Wakeup()
@@ -36,7 +37,7 @@ actor NodeRuntime {
   nonisolated let discovery: DiscoveryActor
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
-  nonisolated let sites: SiteController
+  nonisolated let nodeFeatures: NodeFeatures
   nonisolated let identities: CertificateManager
   nonisolated let secretFetcher: SecretFetcher
   nonisolated let configuration: ConfigurationClient
@@ -44,7 +45,6 @@ actor NodeRuntime {
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: SPIFFEBundleCache
   nonisolated let keySets: JWKSCache
-  nonisolated let logins: LoginController
   nonisolated let xds: XDSServer
   nonisolated let modules: WasmModuleLoader
   nonisolated let startedAt = ContinuousClock.now
@@ -85,6 +85,8 @@ actor NodeRuntime {
     applicationMetrics = ApplicationMetricsReader(log: log)
     var seeds = SeededGenerator(seed: UInt64.random(in: .min ... .max))
     let (linkEvents, linkEventSink) = AsyncStream.makeStream(of: LinkEvent.self, bufferingPolicy: .bufferingNewest(4_096))
+    let localSites = LocalSites()
+    let servedLogins = ServedLogins()
     do {
       loop = try EventLoop(name: "control")
       try loop.start()
@@ -93,12 +95,13 @@ actor NodeRuntime {
       system = parts.actorSystem(of: cluster)
       let layout = try parts.proxyLayout()
       proxy = try parts.proxy(layout, seed: seeds.next())
-      features = parts.features(layout.settings, for: proxy, cluster)
-      snapshots = parts.snapshots(layout, features, for: proxy, cluster, waking: [discoveryWakeup, xdsWakeup])
+      features = parts.features(layout.settings, localSites, for: proxy, cluster)
+      snapshots = parts.snapshots(
+        layout, features, localSites, servedLogins, for: proxy, cluster, waking: [discoveryWakeup, xdsWakeup])
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
-    allowlist = EgressAllowlist(cluster: cluster, snapshots: snapshots, served: features.confinement) {
+    let allowlist = EgressAllowlist(cluster: cluster, snapshots: snapshots, served: features.confinement) {
       ClusterFile.addressesOfThisHost()
     }
     ownTraffic = TrafficRecorder(proxy: proxy, capture: features.hostCapture, clock: clock) { [releases = features.releases] in
@@ -112,12 +115,8 @@ actor NodeRuntime {
     secretFetcher = SecretFetcher(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
     keySets = parts.keySets(for: snapshots, features.keyServers, allowlist, resolvingBy: proxy, on: loop, seed: seeds.next())
-    let access = ConnectedCluster(cluster, system: system, clock: clock)
-    logins = parts.logins(access, features.logins, allowlist, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, features, ownTraffic, secretFetcher, keySets, borrowingFor: proxy) + [
-        LoginActor(sessions: logins, served: features.logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
-        ChallengeActor(cluster: cluster, snapshots: snapshots, secrets: secretFetcher, actorSystem: system),
         ModuleActor(loader: modules, actorSystem: system),
         RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
       ]
@@ -133,10 +132,10 @@ actor NodeRuntime {
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
-    let border = SiteController.Surroundings(
-      cluster: cluster, snapshots: snapshots, identities: identities, lookUp: { [proxy] in proxy.lookUp($0, $1) },
-      storage: parts.storage, tell: { log.note($0) })
-    sites = SiteController(as: node.border, cluster: access, sites: features.sites, directory: parts.directory, in: border)
+    nodeFeatures = NodeFeatures(
+      logins: parts.logins(servedLogins, system, cluster, snapshots, allowlist, for: proxy),
+      acme: parts.acme(system, cluster, snapshots, secretFetcher, allowlist, resolvingBy: proxy),
+      sites: parts.sites(localSites, system, cluster, snapshots, identities, resolvingBy: proxy))
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }
@@ -170,7 +169,7 @@ actor NodeRuntime {
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     await ownTraffic.use(lapses: { [workloads] in await workloads.repeatedLapses })
     await ownTraffic.use(problems: { [weak self] in await self?.reportedProblems ?? [] })
-    await logins.use { [weak self] in await self?.dashboardBehindLogin($0) }
+    await nodeFeatures.logins.serve { [weak self] in await self?.dashboardBehindLogin($0) }
     KeptCalls(proxy: proxy, storage: parts.storage).restore(isResuming: parts.isResuming)
     await workloads.require(certificatesOf: identities)
     if parts.isResuming { await holdListeners() }
@@ -221,7 +220,7 @@ actor NodeRuntime {
 
   func joinSite(by token: String) async {
     do {
-      _ = try await SitePairing(node: services).join(SiteJoinRequest(token: token))
+      try await nodeFeatures.sites.join(by: token)
     } catch let refusal as AdminFailure where refusal.code == .conflict {
       end(because: refusal.message)
     } catch {

@@ -1,5 +1,5 @@
 import Admin
-import Controllers
+import FeatureSupport
 import Networking
 import Problems
 

@@ -1,7 +1,7 @@
 import Admin
 import Cluster
 import Consensus
-import Controllers
+import FeatureSupport
 import Inspection
 import Membership
 import MeshActors

@@ -1,5 +1,5 @@
 import Cluster
-import Controllers
+import FeatureSupport
 import NodeSetup
 import Problems
 import Telemetry

@@ -1,4 +1,4 @@
-import Controllers
+import FeatureSupport
 import Problems
 
 /// The logs that lose lines.

@@ -1,6 +1,6 @@
 import Cluster
 import Consensus
-import Controllers
+import FeatureSupport
 import Primitives
 
 /// Writes into the log what a node that starts waits for, and when it is ready.

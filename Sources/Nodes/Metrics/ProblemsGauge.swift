@@ -1,5 +1,5 @@
 import AdminProtocol
-import Controllers
+import FeatureSupport
 import Primitives
 import Problems
 import Telemetry

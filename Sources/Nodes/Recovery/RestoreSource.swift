@@ -5,6 +5,7 @@ import MeshObjects
 import Networking
 import NodeSetup
 import Primitives
+import SiteControl
 
 /// A backup and the secret that decrypts it. Both are read before anything is written, possibly as a different user.
 public struct RestoreSource: Sendable {
@@ -83,7 +84,7 @@ public struct RestoreSource: Sendable {
       }
       return object.stored(sealing: sealing.seal)
     }
-    if !SiteRecords(state).records.isEmpty { state.keepSiteName(of: cluster) }
+    if SitesFeature.hasSites(state) { state.keepSiteName(of: cluster) }
     return (state, unopened.sorted())
   }
 }

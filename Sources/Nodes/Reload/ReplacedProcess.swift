@@ -1,7 +1,6 @@
 import Admin
 import Cluster
 import Consensus
-import Controllers
 import FoundationEssentials
 import Glibc
 import MeshActors
@@ -9,6 +8,7 @@ import Networking
 import NodeSetup
 import Primitives
 import Proxy
+import SiteControl
 import Telemetry
 
 /// This process after a reload. It serves its open connections until they end, rechecking them against its successors' state.
@@ -17,7 +17,7 @@ actor ReplacedProcess {
   private let proxy: ProxyRuntime
   private let snapshots: SnapshotPublisher
   private let identities: CertificateManager
-  private let sites: SiteController
+  private let sites: SitesFeature
   private let ownTraffic: TrafficRecorder
   private let ask: NodeProcess.AskSuccessor
   private let replacedAt: Instant = EventLoop.monotonicNow()
@@ -33,7 +33,7 @@ actor ReplacedProcess {
   private var connections: Int = 0
 
   init(
-    parts: NodeParts, proxy: ProxyRuntime, snapshots: SnapshotPublisher, identities: CertificateManager, sites: SiteController,
+    parts: NodeParts, proxy: ProxyRuntime, snapshots: SnapshotPublisher, identities: CertificateManager, sites: SitesFeature,
     ownTraffic: TrafficRecorder, drain: Duration?, ask: @escaping NodeProcess.AskSuccessor
   ) {
     self.parts = parts

@@ -1,6 +1,6 @@
 import Cluster
 import Consensus
-import Controllers
+import FeatureSupport
 import Primitives
 
 /// Proposes raising the Raft log's limit on CAs when their number approaches it.

@@ -1,6 +1,6 @@
 import Cluster
 import Consensus
-import Controllers
+import FeatureSupport
 import MeshActors
 import NodeSetup
 import Primitives

@@ -1,6 +1,6 @@
 import Admin
 import Cluster
-import Controllers
+import FeatureSupport
 import MeshActors
 import Problems
 import Proxy

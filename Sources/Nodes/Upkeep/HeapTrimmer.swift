@@ -1,4 +1,4 @@
-import Controllers
+import FeatureSupport
 import Networking
 
 /// Returns to the system the memory that the start, a change, a handshake storm or a burst of traffic has left free.

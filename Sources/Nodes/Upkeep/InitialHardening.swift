@@ -1,6 +1,6 @@
 import Cluster
 import Consensus
-import Controllers
+import FeatureSupport
 import NodeSetup
 
 /// Commits the cluster file's `"hardened": true` to Raft only once, so that it does not override `harden --undo`.

@@ -1,4 +1,4 @@
-import Controllers
+import FeatureSupport
 import MeshActors
 import Networking
 import Proxy

@@ -1,7 +1,7 @@
 import Admin
 import AdminProtocol
 import Cluster
-import Controllers
+import FeatureSupport
 import Membership
 import MeshActors
 import Networking

@@ -1,3 +1,4 @@
+import FeatureSupport
 import HTTPServer
 import Networking
 import TestSupport
@@ -6,9 +7,18 @@ import Testing
 @testable import Admin
 @testable import AdminProtocol
 @testable import Nodes
+@testable import SiteControl
 
 /// The admin server holds each client to the permission that a route declares.
 @Suite struct AdminPermissionTests {
+  private static let routes = described(AdminHandler.all) + described(SitesFeature.routes)
+
+  private static func described<Node>(_ handlers: [AdminHandler<Node>]) -> [(
+    method: String, path: String, permission: AdminPermission
+  )] {
+    handlers.map { ($0.method, $0.path, $0.permission) }
+  }
+
   /// Gives `body` the port at which a node answers a client with these permissions.
   private func withServer(granting permissions: Set<AdminPermission>, _ body: (UInt16) -> Void) async throws {
     let cluster = try HostedCluster(nodes: 1)
@@ -16,12 +26,13 @@ import Testing
     // Over TCP, since a Unix socket takes no client of its own process.
     let listener = try Listener(on: .ip(.loopback, port: 0))
     let port = listener.address.port ?? 0
-    let admin = AdminServer(node: node.services)
+    let admin = node.adminServer
     let made = SmallHTTPServer(loop: node.loop, listener: listener, bodyBytesMax: 0) {
       await admin.answer($0, $1, permissions: permissions)
     }
     let server = LoopBound(made, on: node.loop)
     node.loop.post { try? server.value.start() }
+    #expect(admin.handlers.map(\.path) == Self.routes.map(\.path), "these tests see all routes")
     body(port)
     node.loop.post { server.value.stop() }
     await cluster.stop()
@@ -29,7 +40,7 @@ import Testing
 
   @Test func `a client that may only read is refused every route that administers`() async throws {
     try await withServer(granting: [.read]) { port in
-      let refused = AdminHandler.all.filter { $0.permission == .administer }
+      let refused = Self.routes.filter { $0.permission == .administer }
       #expect(refused.count > 15)
       for handler in refused {
         let response = try? RawClient("127.0.0.1", port).request(handler.method, handler.path)
@@ -59,14 +70,14 @@ import Testing
   }
 
   @Test func `no route that changes something, or hands out a key, is open to readers`() {
-    let readable = AdminHandler.all.filter { $0.permission == .read }
+    let readable = Self.routes.filter { $0.permission == .read }
     #expect(
       readable.filter { $0.method != "GET" }.map(\.path).sorted() == ["/v1/dashboard", "/v1/explain", "/v1/policy/check"])
     #expect(Set(readable.map(\.path)).isDisjoint(with: ["/v1/backup", "/v1/workloads/credentials"]))
   }
 
   @Test func `every user of the host reaches four routes and no other`() {
-    let open = AdminHandler.all.filter { $0.permission == .register }.map { "\($0.method) \($0.path)" }
+    let open = Self.routes.filter { $0.permission == .register }.map { "\($0.method) \($0.path)" }
     #expect(
       open.sorted() == [
         "GET /v1/process", "GET /v1/workloads/credentials", "POST /v1/workloads", "POST /v1/workloads/withdraw",

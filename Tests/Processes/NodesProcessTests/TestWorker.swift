@@ -9,6 +9,8 @@ import Primitives
 import TestSupport
 import Testing
 
+@testable import ACMEControl
+@testable import LoginControl
 @testable import NodeSetup
 @testable import Nodes
 @testable import Transport

@@ -12,10 +12,14 @@ import SnapshotModel
 import Synchronization
 import Testing
 
+@testable import ACMEControl
 @testable import Controllers
+@testable import FeatureSupport
+@testable import LoginControl
 @testable import MeshActors
 @testable import MeshObjects
 @testable import Proxy
+@testable import SiteControl
 @testable import Trials
 
 /// A controller on a fake cluster, with work that takes it a known number of writes.

@@ -8,7 +8,7 @@ import Transport
 
 @testable import Cluster
 @testable import Consensus
-@testable import Controllers
+@testable import FeatureSupport
 @testable import MeshActors
 
 /// A cluster of one node without a log. Changes are decided and applied by the real code.

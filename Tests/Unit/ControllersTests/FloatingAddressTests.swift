@@ -1,4 +1,5 @@
 import Cluster
+import FeatureSupport
 import Membership
 import MeshActors
 import Primitives

@@ -5,7 +5,7 @@ import SnapshotModel
 import Testing
 import Traffic
 
-@testable import Controllers
+@testable import LoginControl
 
 @Suite struct LoginFairnessTests {
   private typealias Lane = FairQueue<Int>.Lane

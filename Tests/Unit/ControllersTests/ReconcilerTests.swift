@@ -4,7 +4,7 @@ import Primitives
 import Synchronization
 import Testing
 
-@testable import Controllers
+@testable import FeatureSupport
 
 @Suite struct ReconcilerTests {
   final class Events: Sendable {

@@ -1,7 +1,7 @@
 import MeshObjects
 import Testing
 
-@testable import Controllers
+@testable import ACMEControl
 
 @Suite struct StepSlotsTests {
   /// Begins steps until there is no room, and returns their number.

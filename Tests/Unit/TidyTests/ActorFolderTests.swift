@@ -6,7 +6,7 @@ import Testing
   static let order =
     ["Shared", "CertificateAuthority", "Proxy", "Discovery", "Config"]
     + [
-      "Sites", "KeySets", "Modules", "Credentials", "Login", "Challenges", "RateLimits", "Diagnosis", "JoinSecret",
+      "KeySets", "Modules", "Credentials", "RateLimits", "Diagnosis", "JoinSecret",
       "Reachability",
     ]
     .map { "Services/\($0)" } + ["Wire"]

@@ -1,5 +1,6 @@
 import ACME
 import Cluster
+import FeatureSupport
 import MeshActors
 import MeshObjects
 

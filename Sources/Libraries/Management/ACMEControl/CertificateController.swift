@@ -1,6 +1,7 @@
 import ACME
 import Cluster
 import Consensus
+import FeatureSupport
 import MeshActors
 import MeshObjects
 import Primitives
@@ -10,7 +11,7 @@ import Telemetry
 /// Registers accounts and orders certificates while this node holds the CA role. All durable state is in the Raft log.
 ///
 /// A role of its own would be unreadable for nodes of earlier versions.
-package actor CertificateController: NodeComponent {
+actor CertificateController: NodeComponent {
   private let node: OrderingNode
   private let reconciler: Reconciler
   private var ledger: CertificateRecords?
@@ -26,12 +27,12 @@ package actor CertificateController: NodeComponent {
   /// Cached, since computing the problems decodes every object that can request a certificate, and `top` asks every second.
   private var known: (revision: LogIndex, at: Int64, problems: [Problem])?
 
-  package init(on node: OrderingNode) {
+  init(on node: OrderingNode) {
     self.node = node
     reconciler = Reconciler(node.cluster, on: [.objects, .auxiliary, .trust], holding: .certificateAuthority)
   }
 
-  package func run() async {
+  func run() async {
     await reconciler.run {
       guard let due = await advance() else { return .never }
       let milliseconds = min(due - node.clock.seconds, OrderLimits.sleepMax) * 1000 - Int64(node.clock.milliseconds() % 1000)
@@ -44,7 +45,7 @@ package actor CertificateController: NodeComponent {
     for step in steps.values { step.cancel() }
   }
 
-  package func problems() async -> [Problem] {
+  func problems() async -> [Problem] {
     let view = node.cluster.view
     let now = node.clock.seconds
     if let known, known.revision == view.control.storeRevision, (0..<OrderLimits.problemMemory).contains(now - known.at) {
@@ -55,7 +56,7 @@ package actor CertificateController: NodeComponent {
     return problems
   }
 
-  package nonisolated func metrics() async -> [MetricFamily] {
+  nonisolated func metrics() async -> [MetricFamily] {
     OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.clock.seconds).all)
   }
 

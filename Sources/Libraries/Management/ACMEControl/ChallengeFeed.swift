@@ -1,3 +1,4 @@
+import MeshActors
 import MeshCompiler
 import Proxy
 

@@ -1,6 +1,7 @@
 import ACME
 import Cluster
 import Consensus
+import FeatureSupport
 import MeshActors
 import MeshObjects
 import Networking

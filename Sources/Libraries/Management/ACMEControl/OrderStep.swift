@@ -1,6 +1,7 @@
 import ACME
 import Cluster
 import Consensus
+import FeatureSupport
 import HTTPClient
 import HTTPCodec
 import MeshActors

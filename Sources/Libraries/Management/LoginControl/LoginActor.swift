@@ -2,27 +2,19 @@ import Cluster
 import Consensus
 import Distributed
 import Membership
+import MeshActors
 import Primitives
 import Proxy
 import SnapshotModel
 import Traffic
 import Transport
 
-/// The interface of the login controller that `LoginActor` calls.
-package protocol LoginSessions: Sendable {
-  func refreshHere(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Result<LoginSession, LoginFailure>
-  /// - Parameter spreads: whether to tell the nodes in reach of the logouts, and wait until they know.
-  func revoke(_ logins: RevokedLogins, of policy: String, spreads: Bool) async
-  /// Returns the policy's revoked logins, or nothing if the asker's digest shows that it knows the same.
-  func revoked(of policy: String, unless digest: [UInt8]) async -> [UInt8]
-}
-
 /// Coordinates logins across gateways: refreshes each session once, spreads logouts, and gives worker nodes cookie keys.
 ///
 /// A worker node may ask only about policies whose Secrets its gateways are given.
-public distributed actor LoginActor: MeshActor {
-  public static let name: String = "logins"
-  public static let targets = [
+distributed actor LoginActor: MeshActor {
+  static let name: String = "logins"
+  static let targets = [
     MeshTarget("key(_:)", order: .concurrent) { (actor: LoginActor, name: String) in try await actor.key(name) },
     MeshTarget("refresh(_:_:)", order: .concurrent) { (actor: LoginActor, policy: String, session: [UInt8]) in
       try await actor.refresh(policy, session)
@@ -34,15 +26,22 @@ public distributed actor LoginActor: MeshActor {
       try await actor.revoked(policy, digest)
     },
   ]
+  /// The names of these calls in released versions. They are frozen, although the module in them has changed.
+  static let wireNames = [
+    "key(_:)": "$s10MeshActors10LoginActorC3keyySays5UInt8VGSSYaKFTE",
+    "refresh(_:_:)": "$s10MeshActors10LoginActorC7refreshySays5UInt8VGSS_AGtYaKFTE",
+    "revoke(_:_:)": "$s10MeshActors10LoginActorC6revokeyySS_Says5UInt8VGtYaKFTE",
+    "revoked(_:_:)": "$s10MeshActors10LoginActorC7revokedySays5UInt8VGSS_AGtYaKFTE",
+  ]
 
-  private let sessions: any LoginSessions
+  private let sessions: LoginController
   private let served: ServedLogins
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
   private var catalog: SecretCatalog?
 
-  package init(
-    sessions: any LoginSessions, served: ServedLogins, cluster: ClusterRuntime, snapshots: SnapshotPublisher,
+  init(
+    sessions: LoginController, served: ServedLogins, cluster: ClusterRuntime, snapshots: SnapshotPublisher,
     actorSystem: SocketActorSystem
   ) {
     self.sessions = sessions
@@ -53,7 +52,7 @@ public distributed actor LoginActor: MeshActor {
   }
 
   /// Returns the cookie key of the login with this `Login.keyName`.
-  public distributed func key(_ name: String) async throws -> [UInt8] {
+  distributed func key(_ name: String) async throws -> [UInt8] {
     let login: Login = try await permitted(String(name.prefix { $0 != "@" }))
     guard login.keyName == name, let key = CookieKey(in: cluster.view.control)?.key(named: name, cluster.secrets) else {
       throw MeshError(.unavailable, "\(cluster.local.name) has no key for that login yet")
@@ -62,7 +61,7 @@ public distributed actor LoginActor: MeshActor {
   }
 
   /// Refreshes a session on this node, and returns the outcome as a `RefreshReply`.
-  public distributed func refresh(_ policy: String, _ session: [UInt8]) async throws -> [UInt8] {
+  distributed func refresh(_ policy: String, _ session: [UInt8]) async throws -> [UInt8] {
     let login: Login = try await permitted(policy)
     guard login.problem == nil, let oidc = login.oidc, let session = LoginSession(bytes: session) else {
       throw MeshError(.unavailable, "\(cluster.local.name) cannot refresh that login")
@@ -71,13 +70,13 @@ public distributed actor LoginActor: MeshActor {
   }
 
   /// Accepts encoded `RevokedLogins`. Those from a worker node are forwarded, since it talks only to control nodes.
-  public distributed func revoke(_ policy: String, _ logins: [UInt8]) async throws {
+  distributed func revoke(_ policy: String, _ logins: [UInt8]) async throws {
     let isOfWorker: Bool = callingWorker != nil
     _ = try await permitted(policy)
     await sessions.revoke(RevokedLogins(bytes: logins), of: policy, spreads: isOfWorker)
   }
 
-  public distributed func revoked(_ policy: String, _ digest: [UInt8]) async throws -> [UInt8] {
+  distributed func revoked(_ policy: String, _ digest: [UInt8]) async throws -> [UInt8] {
     _ = try await permitted(policy)
     return await sessions.revoked(of: policy, unless: digest)
   }
@@ -107,7 +106,7 @@ public distributed actor LoginActor: MeshActor {
 }
 
 /// The outcome of a refresh between nodes: one byte for its kind, then the session or the reason.
-package enum RefreshReply {
+enum RefreshReply {
   static func bytes(of outcome: Result<LoginSession, LoginFailure>) -> [UInt8] {
     switch outcome {
     case .success(let session): [0] + session.bytes
@@ -118,7 +117,7 @@ package enum RefreshReply {
     }
   }
 
-  package static func outcome(of bytes: [UInt8]) -> Result<LoginSession, LoginFailure> {
+  static func outcome(of bytes: [UInt8]) -> Result<LoginSession, LoginFailure> {
     if bytes.first == 0, let session = LoginSession(bytes: Array(bytes.dropFirst())) { return .success(session) }
     let reason = String(decoding: bytes.dropFirst(), as: UTF8.self).printableStart
     switch bytes.first {

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import FeatureSupport
 import HTTPClient
 import HTTPCodec
 import Membership
@@ -14,8 +15,8 @@ import Traffic
 import Transport
 
 /// Does the login work that proxy threads cannot: it calls identity providers and other nodes, and holds cookie keys.
-package actor LoginController: LoginService, LoginSessions, NodeComponent {
-  package typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
+actor LoginController: LoginService, NodeComponent {
+  typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
 
   private let refresher: SessionRefresher
   private let logouts: Logouts
@@ -35,10 +36,7 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
   /// The policies whose logout lists this process has synchronised with a peer.
   private var compared: Set<String> = []
 
-  /// - Parameters:
-  ///   - allowedHosts: providers that may be at any address.
-  ///   - directory: where logouts are kept for the next start.
-  package init(
+  init(
     cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient,
     allowlist: EgressAllowlist,
     allowedHosts: Set<String>, directory: String, warn: @escaping @Sendable (String) -> Void
@@ -54,26 +52,26 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
     desk.change { [self] in $0.service = self }
   }
 
-  package func use(_ dashboard: @escaping Dashboard) { self.dashboard = dashboard }
+  func use(_ dashboard: @escaping Dashboard) { self.dashboard = dashboard }
 
   // MARK: Upkeep
 
   /// While no login is configured, this only waits for a change.
-  package func run() async {
+  func run() async {
     await Reconciler(wakeup: served.changes).run {
       await keepUp()
       return served.state.all.isEmpty && !served.state.isKeyOutdated ? .never : .after(LoginServiceLimits.upkeepInterval)
     }
   }
 
-  package func stop(_ phase: StopPhase) async { if case .closing = phase { _ = await logouts.save() } }
+  func stop(_ phase: StopPhase) async { if case .closing = phase { _ = await logouts.save() } }
 
-  package nonisolated func problems() async -> [Problem] {
+  nonisolated func problems() async -> [Problem] {
     desk.problems.map { Problem(.loginFailure, $0) } + desk.warnings.map { Problem(.loginFailure, $0, severity: .warning) }
   }
 
   /// None on a node whose gateways have no login.
-  package nonisolated func metrics() async -> [MetricFamily] {
+  nonisolated func metrics() async -> [MetricFamily] {
     let problems = desk.facts.problems
     let working: [([String], Double)] = served.state.local.sorted().map { ([$0], problems[$0] == nil ? 1 : 0) }
     return working.isEmpty
@@ -168,23 +166,23 @@ package actor LoginController: LoginService, LoginSessions, NodeComponent {
 
   // MARK: Questions of other nodes
 
-  package func refreshHere(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Result<
+  func refreshHere(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Result<
     LoginSession, LoginFailure
   > {
     await refresher.refresh(session, of: login, oidc)
   }
 
-  package func revoke(_ logins: RevokedLogins, of policy: String, spreads: Bool) async {
+  func revoke(_ logins: RevokedLogins, of policy: String, spreads: Bool) async {
     await logouts.add(logins, of: policy, spreads: spreads)
   }
 
-  package func revoked(of policy: String, unless digest: [UInt8]) async -> [UInt8] {
+  func revoked(of policy: String, unless digest: [UInt8]) async -> [UInt8] {
     await logouts.set(of: policy, unless: digest)
   }
 
   // MARK: Questions of the workers
 
-  package nonisolated func ask(
+  nonisolated func ask(
     _ question: LoginQuestion, for login: Login, by client: LoginClient, then: @escaping @Sendable (LoginAnswer) -> Void
   ) {
     if case .password(let password, let hash) = question {

@@ -1,4 +1,5 @@
 import Cluster
+import FeatureSupport
 import Glibc
 import MeshActors
 import Networking

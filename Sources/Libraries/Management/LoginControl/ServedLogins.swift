@@ -1,4 +1,5 @@
 import Consensus
+import MeshActors
 import MeshCompiler
 import Proxy
 import SnapshotModel
@@ -6,21 +7,21 @@ import Synchronization
 
 /// Hands the logins of the served configuration from the publisher to the `LoginController`.
 package final class ServedLogins: SnapshotInput {
-  package struct State: Equatable {
+  struct State: Equatable {
     /// The logins of the whole mesh.
-    package var all: [Login] = []
+    var all: [Login] = []
     /// The login policies that apply at this node's gateways.
-    package var local: Set<String> = []
-    package var key: CookieKey?
+    var local: Set<String> = []
+    var key: CookieKey?
     /// Whether membership has changed since the cookie key was written. It matters even without logins, as new ones use the key.
-    package var isKeyOutdated: Bool = false
+    var isKeyOutdated: Bool = false
   }
 
   private let stored: Mutex<State> = Mutex(State())
   /// Signalled when `state` has changed.
-  package let changes = Wakeup()
+  let changes = Wakeup()
 
-  package var state: State { stored.withLock { $0 } }
+  var state: State { stored.withLock { $0 } }
 
   package init() {}
 

@@ -1,6 +1,6 @@
 import MeshObjects
 
-/// The routes of the admin socket (docs/reference/admin-socket.md). `AdminHandler.all` has the function that answers each.
+/// The routes of the admin socket (docs/reference/admin-socket.md). `AdminHandler.all` or a `NodeFeature` answers each.
 public enum AdminAPI {
   public typealias Route = AdminRoute
   /// Mostly one `message` for the operator.

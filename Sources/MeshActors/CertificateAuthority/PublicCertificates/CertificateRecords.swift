@@ -62,7 +62,7 @@ public struct CertificateRecords: Sendable {
     [orders, accounts].flatMap { control.auxiliary.mesh[$0].values }.reduce(0) { $0 &+ $1.version.number }
   }
 
-  static func gatewayChallenges(in control: ControlState) -> [GatewayChallenge] {
+  package static func gatewayChallenges(in control: ControlState) -> [GatewayChallenge] {
     control.auxiliary.mesh[challenges].values.map { ServedChallenges(record: $0.bytes) }.flatMap { served in
       served.challenges.map { GatewayChallenge($0, namespace: served.namespace) }
     }

@@ -43,12 +43,12 @@ extension Wakeup: SnapshotSubscriber {
 
 /// What one snapshot is made from, and what the inputs have noted about it.
 package struct SnapshotRound {
-  let control: ControlState
+  package let control: ControlState
   /// The rights in the Raft log, even while `control` is the state saved from the node's last run.
   let rights: Rights
-  let domains: WorkloadDomains
+  package let domains: WorkloadDomains
   let workloads: WorkloadNeeds
-  var contexts: WorkloadContexts
+  package var contexts: WorkloadContexts
   /// All objects as the log has them.
   var stored = DecodedObjects()
   /// The objects that the compiler gets in this round.

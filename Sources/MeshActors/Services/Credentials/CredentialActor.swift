@@ -124,7 +124,9 @@ extension ClusterView {
     return catalog.secrets(of: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
   }
 
-  func mayServe(_ policy: String, by gateway: WorkloadRegistryEntry, on node: NodeName, _ catalog: SecretCatalog) -> Bool {
+  package func mayServe(_ policy: String, by gateway: WorkloadRegistryEntry, on node: NodeName, _ catalog: SecretCatalog)
+    -> Bool
+  {
     let record = WorkloadRecord(gateway, on: node)
     return catalog.grantsLogin(policy, to: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
   }

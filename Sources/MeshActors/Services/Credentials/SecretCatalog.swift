@@ -6,13 +6,13 @@ import Primitives
 import SnapshotModel
 
 /// Decides which Secrets of a revision a worker node may have. Both the requesting and the serving node use it.
-struct SecretCatalog: Sendable {
-  let revision: LogIndex
+package struct SecretCatalog: Sendable {
+  package let revision: LogIndex
   private var secrets: [RecordKey: (record: ObjectRecord, secret: Secret)] = [:]
   private let uses: SecretUses
 
   /// - Parameter decoded: a copy of the publisher's, so that nothing is decoded twice.
-  init(_ control: ControlState, _ decoded: consuming DecodedObjects, _ seal: SecretSeal) {
+  package init(_ control: ControlState, _ decoded: consuming DecodedObjects, _ seal: SecretSeal) {
     revision = control.revision
     for stored in decoded.objects([.secret], of: control, secrets: seal) {
       guard case .secret(let secret) = stored.object.spec, let record = control.objects[RecordKey(stored.key)] else { continue }

@@ -100,7 +100,7 @@ extension ClusterRuntime {
   }
 
   /// Audits the refusal of another node's call, and returns the error for that node.
-  nonisolated func refusal(_ act: DeniedAction) -> MeshError {
+  package nonisolated func refusal(_ act: DeniedAction) -> MeshError {
     denied(act)
     return MeshError(.unauthorized, act.description)
   }

@@ -5,6 +5,7 @@ import SnapshotModel
 import Testing
 import Traffic
 
+@testable import LoginControl
 @testable import MeshActors
 
 @Suite struct LoginKeyTests {

@@ -4,6 +4,8 @@ import Synchronization
 import TestSupport
 import Testing
 
+@testable import ACMEControl
+@testable import LoginControl
 @testable import MeshActors
 @testable import Traffic
 @testable import Transport

@@ -1,5 +1,6 @@
 import AdminProtocol
 import Cluster
+import FeatureSupport
 import MeshActors
 import MeshObjects
 import Networking

@@ -1,5 +1,6 @@
 import AdminProtocol
 import Consensus
+import FeatureSupport
 import MeshObjects
 
 /// Selects objects by kind, name and namespace.

@@ -1,4 +1,5 @@
 import AdminProtocol
+import FeatureSupport
 import HTTPCodec
 
 /// Hands each request of the dashboard's page, `api/NAME`, to the panel that answers it.

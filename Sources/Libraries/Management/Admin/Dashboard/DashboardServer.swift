@@ -1,5 +1,6 @@
 import AdminProtocol
 import Dashboard
+import FeatureSupport
 import HTTPCodec
 import Networking
 import Primitives

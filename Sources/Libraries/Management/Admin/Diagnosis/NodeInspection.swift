@@ -1,5 +1,6 @@
 import AdminProtocol
 import Cluster
+import FeatureSupport
 import FoundationEssentials
 import Membership
 import MeshActors

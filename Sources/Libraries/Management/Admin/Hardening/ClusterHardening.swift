@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Membership
 import MeshActors
 import Primitives
@@ -65,7 +66,7 @@ struct ClusterHardening {
         throw AdminFailure(code: .conflict, message: "nothing was changed:\n" + reasons.joined(separator: "\n"))
       }
     }
-    try await ControlLog(node: node).commit(.changeRights(.harden(hardened)))
+    try await ControlLog(cluster: node.cluster).commit(.changeRights(.harden(hardened)))
     try await awaitNodes(hardened: hardened)
     return await report()
   }

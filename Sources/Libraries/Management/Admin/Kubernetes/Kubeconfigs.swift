@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import MeshActors
 import Primitives
 
@@ -44,7 +45,7 @@ struct Kubeconfigs {
 
   /// Returns when this node has applied the change.
   func commit(_ change: RightsChange, isApplied: (Rights) -> Bool) async throws {
-    let log = ControlLog(node: node)
+    let log = ControlLog(cluster: node.cluster)
     try await log.commit(.changeRights(change))
     try await log.eventually("the change to reach this node") { isApplied($0.control.rights) }
   }

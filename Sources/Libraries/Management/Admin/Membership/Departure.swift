@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Membership
 import Primitives
 
@@ -9,7 +10,7 @@ struct Departure {
   let node: NodeServices
 
   private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(node: node) }
+  private var log: ControlLog { ControlLog(cluster: node.cluster) }
 
   /// After a success, the caller has to stop the node.
   func run() async throws -> [String: String] {

@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Networking
 
 /// Rotates the gossip encryption keys.
@@ -8,7 +9,7 @@ struct GossipKeys {
   let node: NodeServices
 
   private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(node: node) }
+  private var log: ControlLog { ControlLog(cluster: node.cluster) }
 
   @discardableResult
   func rotate() async throws -> [String: String] {

@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Membership
 import MeshActors
 import Primitives
@@ -23,14 +24,14 @@ struct JoinSecretRotation {
     try node.secretFiles.prepare(next)
     _ = cluster.joinSecrets.take(next)
     try await hand(next, knowing: present)
-    switch try await ControlLog(node: node).propose(.changeSecret(change)) {
+    switch try await ControlLog(cluster: node.cluster).propose(.changeSecret(change)) {
     case .applied: break
     case .conflict: throw AdminFailure(code: .conflict, message: "another node changes the join secret at the same time")
     case let outcome: throw AdminFailure.invalid("the new join secret was refused: \(outcome.words)")
     }
     let problem = node.secretFiles.keep(next, isNew: true)
     let late = await nodesWithout(change.check)
-    let count = try await ControlLog(node: node).continuing(
+    let count = try await ControlLog(cluster: node.cluster).continuing(
       after: "the cluster has a new join secret, but the former one may still open Secrets and gossip; repeat this command"
     ) {
       let count = try await sealSecretsAnew()
@@ -61,7 +62,9 @@ struct JoinSecretRotation {
     if view.control.identity == nil, view.quorum.isReachable, view.nodesWithAnotherSecret(than: cluster.secrets.check).isEmpty,
       view.control.configuration.members.allSatisfy(view.aliveNodes.contains)
     {
-      try await ControlLog(node: node).eventually("the nodes to agree on the join secret") { $0.control.identity != nil }
+      try await ControlLog(cluster: node.cluster).eventually("the nodes to agree on the join secret") {
+        $0.control.identity != nil
+      }
       view = cluster.view
     }
     guard view.control.identity != nil else {
@@ -97,7 +100,9 @@ struct JoinSecretRotation {
 
   /// The live nodes that did not confirm in time that they have the secret with this check value.
   private func nodesWithout(_ check: [UInt8]) async -> [NodeName] {
-    try? await ControlLog(node: node).eventually("the new join secret") { $0.nodesWithAnotherSecret(than: check).isEmpty }
+    try? await ControlLog(cluster: node.cluster).eventually("the new join secret") {
+      $0.nodesWithAnotherSecret(than: check).isEmpty
+    }
     return cluster.view.nodesWithAnotherSecret(than: check)
   }
 

@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Membership
 import MeshActors
 import Primitives
@@ -11,7 +12,7 @@ struct NodeMembership {
   let node: NodeServices
 
   private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(node: node) }
+  private var log: ControlLog { ControlLog(cluster: node.cluster) }
 
   private func member(_ text: String, or isFormerVoter: (NodeName) -> Bool = { _ in false }) throws -> NodeName {
     let control = cluster.view.control
@@ -194,7 +195,7 @@ struct NodeMembership {
       lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node cluster rotate-join-secret")
     }
     if !tokens.isEmpty { lines.append("all join tokens are revoked, as \(name) knew their keys") }
-    if case let sites = SiteRecords(cluster.view.control).records.keys.sorted().map(\.string), !sites.isEmpty {
+    if case let sites = node.features.sites.names(in: cluster.view.control).map(\.string), !sites.isEmpty {
       lines.append(
         "warning: \(name) knew the keys for the sites \(sites.joined(separator: ", ")); on both sides: mesh-node site remove NAME, then join again"
       )

@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import MeshActors
 import Primitives
 import Transport
@@ -34,7 +35,7 @@ struct VoteHandover {
   /// - Returns: whether it has given up its vote.
   @discardableResult
   func complete(as state: DesiredNodeState, hadVote: Bool, mayKeepVote: (ClusterView) -> Bool) async throws -> Bool {
-    let log = ControlLog(node: node)
+    let log = ControlLog(cluster: node.cluster)
     try await log.eventually("\(name) to give up its roles and its vote") { view in
       let isFree = !view.raft.configuration.isVoter(name) && view.control.roles.roles(heldBy: name).isEmpty
       return isFree || (view.raft.configuration.voters == [name] && mayKeepVote(view))

@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Membership
 import Networking
 import Primitives
@@ -10,7 +11,7 @@ struct WorkerNodes {
   let node: NodeServices
 
   private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(node: node) }
+  private var log: ControlLog { ControlLog(cluster: node.cluster) }
   private var listed: [NodeName] { cluster.local.listed.map(\.name) + [node.name] }
 
   static func grant(_ texts: [String]) throws -> WorkerGrant {

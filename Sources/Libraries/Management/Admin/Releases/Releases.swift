@@ -2,6 +2,7 @@ import AdminProtocol
 import Cluster
 import Consensus
 import Controllers
+import FeatureSupport
 import Inspection
 import MeshActors
 import MeshCompiler

@@ -1,4 +1,5 @@
 import AdminProtocol
+import FeatureSupport
 import HTTPServer
 import MeshActors
 import Primitives

@@ -1,12 +1,13 @@
 import AdminProtocol
+import FeatureSupport
 import Glibc
 import HTTPCodec
 import HTTPServer
 import MeshActors
 import Networking
 
-extension AdminHandler {
-  /// One handler for each route of `AdminAPI`.
+extension AdminHandler where Node == NodeServices {
+  /// One handler for each route of `AdminAPI`, except those that a `NodeFeature` answers.
   static let all: [AdminHandler] = [status, configuration, requests, workloads, membership, process].flatMap(\.self)
 
   private static let status: [AdminHandler] = [
@@ -35,12 +36,17 @@ extension AdminHandler {
     AdminHandler(AdminAPI.history) { await TimedHistory(node: $0.node).revisions() }.afterCatchUp(),
     AdminHandler(AdminAPI.live) { try await AnalysisSource(node: $0.node).live($0.query) }.afterCatchUp(),
     AdminHandler(raw: AdminAPI.backup) { try await BackupReader(node: $0.node).backup($0.query, for: $0.client) },
-    AdminHandler(AdminAPI.apply) { try await ConfigurationChanges(node: $0.node, client: $0.client).apply($1) },
-    AdminHandler(AdminAPI.delete) { try await ConfigurationChanges(node: $0.node, client: $0.client).delete($1) },
-    AdminHandler(AdminAPI.rollback) { try await ConfigurationChanges(node: $0.node, client: $0.client).rollback($1) },
+    AdminHandler(AdminAPI.apply) { try await ConfigurationChanges(node: $0.node, client: $0.client).apply($1) }
+      .onlyControlNodes(may: "change the configuration"),
+    AdminHandler(AdminAPI.delete) { try await ConfigurationChanges(node: $0.node, client: $0.client).delete($1) }
+      .onlyControlNodes(may: "change the configuration"),
+    AdminHandler(AdminAPI.rollback) { try await ConfigurationChanges(node: $0.node, client: $0.client).rollback($1) }
+      .onlyControlNodes(may: "change the configuration"),
     AdminHandler(AdminAPI.trials) { await TrialHandlers(node: $0.node).list($0.query) },
-    AdminHandler(AdminAPI.beginTrial) { try await TrialHandlers(node: $0.node, client: $0.client).begin($1) },
-    AdminHandler(AdminAPI.abortTrial) { try await TrialHandlers(node: $0.node, client: $0.client).abort() },
+    AdminHandler(AdminAPI.beginTrial) { try await TrialHandlers(node: $0.node, client: $0.client).begin($1) }
+      .onlyControlNodes(may: "change the configuration"),
+    AdminHandler(AdminAPI.abortTrial) { try await TrialHandlers(node: $0.node, client: $0.client).abort() }
+      .onlyControlNodes(may: "abort a trial"),
     AdminHandler(AdminAPI.releases) { await Releases(node: $0.node, client: nil).list($0.query) }.afterCatchUp(),
     AdminHandler(AdminAPI.startRelease) { try await Releases(node: $0.node, client: $0.client).start($1) },
     AdminHandler(AdminAPI.promoteRelease) { try await Releases(node: $0.node, client: $0.client).end($1, isPromoted: true) },
@@ -60,7 +66,8 @@ extension AdminHandler {
     AdminHandler(AdminAPI.liftObstacles) { $0.node.features.guards.liftObstacles }.afterCatchUp(),
     AdminHandler(AdminAPI.suggestPolicies) { try await PolicyAdvisor(node: $0.node).suggestion($0.query) },
     AdminHandler(AdminAPI.checkPolicies) { try await PolicyAdvisor(node: $0.node).checkPolicies($1) },
-    AdminHandler(AdminAPI.allow) { try await CallerAdmission(node: $0.node, client: $0.client).allow($1) }.afterCatchUp(),
+    AdminHandler(AdminAPI.allow) { try await CallerAdmission(node: $0.node, client: $0.client).allow($1) }.afterCatchUp()
+      .onlyControlNodes(may: "change the configuration"),
   ]
 
   private static let workloads: [AdminHandler] = [
@@ -70,7 +77,8 @@ extension AdminHandler {
       return call.query["reasons"] == "true" ? await HealthFailures(node: call.node).addingReasons(to: workloads) : workloads
     },
     AdminHandler(AdminAPI.absentServices) { try await AbsentServices(node: $0.node).list() },
-    AdminHandler(AdminAPI.forgetService) { try await AbsentServices(node: $0.node).forget($1) }.audited(as: "forget-service"),
+    AdminHandler(AdminAPI.forgetService) { try await AbsentServices(node: $0.node).forget($1) }.audited(as: "forget-service")
+      .onlyControlNodes(may: "forget a service"),
     AdminHandler(streaming: AdminAPI.register) {
       try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).register($0.request, $0.exchange)
     },
@@ -94,32 +102,38 @@ extension AdminHandler {
   ]
 
   private static let membership: [AdminHandler] = [
-    AdminHandler(AdminAPI.sites) { await SiteDirectory(node: $0.node).sites() },
-    AdminHandler(AdminAPI.inviteSite) { try await SitePairing(node: $0.node).invite($1) }.audited(as: "invite-site"),
-    AdminHandler(AdminAPI.joinSite) { try await SitePairing(node: $0.node).join($1) }.audited(as: "join-site"),
-    AdminHandler(AdminAPI.dialSite) { try await SitePairing(node: $0.node).dial($1) }.audited(as: "dial-site"),
-    AdminHandler(AdminAPI.removeSite) { try await SitePairing(node: $0.node).remove($1) }.audited(as: "remove-site"),
-    AdminHandler(AdminAPI.renameDomain) { try await DomainRenaming(node: $0.node).rename($1) }.audited(as: "rename-domain"),
+    AdminHandler(AdminAPI.renameDomain) { try await DomainRenaming(node: $0.node).rename($1) }.audited(as: "rename-domain")
+      .onlyControlNodes(may: "change the cluster's trust domain"),
     AdminHandler(AdminAPI.tokens) { JoinTokens(node: $0.node).tokens() },
-    AdminHandler(AdminAPI.createToken) { try await JoinTokens(node: $0.node).createToken($1) }.audited(as: "create-token"),
+    AdminHandler(AdminAPI.createToken) { try await JoinTokens(node: $0.node).createToken($1) }.audited(as: "create-token")
+      .onlyControlNodes(may: "make join tokens"),
     AdminHandler(AdminAPI.createWorkerToken) { try await JoinTokens(node: $0.node).createWorkerToken($1) }
-      .audited(as: "create-token"),
-    AdminHandler(AdminAPI.grant) { try await WorkerNodes(node: $0.node).changeGrant($1) }.audited(as: "grant"),
-    AdminHandler(AdminAPI.revokeToken) { try await JoinTokens(node: $0.node).revokeToken($1) }.audited(as: "revoke-token"),
+      .audited(as: "create-token")
+      .onlyControlNodes(may: "make join tokens"),
+    AdminHandler(AdminAPI.grant) { try await WorkerNodes(node: $0.node).changeGrant($1) }.audited(as: "grant")
+      .onlyControlNodes(may: "change grants"),
+    AdminHandler(AdminAPI.revokeToken) { try await JoinTokens(node: $0.node).revokeToken($1) }.audited(as: "revoke-token")
+      .onlyControlNodes(may: "revoke join tokens"),
     AdminHandler(AdminAPI.drain) { try await NodeMembership(node: $0.node).drain($1, isDraining: true) }.audited(as: "drain"),
     AdminHandler(AdminAPI.undrain) { try await NodeMembership(node: $0.node).drain($1, isDraining: false) }
-      .audited(as: "undrain"),
+      .audited(as: "undrain")
+      .onlyControlNodes(may: "end a drain"),
     AdminHandler(AdminAPI.leave) { try await Departure(node: $0.node).run() }.audited(as: "leave")
       .followed { await $0.control.leaveForGood() },
-    AdminHandler(AdminAPI.forget) { try await NodeMembership(node: $0.node).forget($1) }.audited(as: "forget"),
+    AdminHandler(AdminAPI.forget) { try await NodeMembership(node: $0.node).forget($1) }.audited(as: "forget")
+      .onlyControlNodes(may: "forget nodes"),
     AdminHandler(AdminAPI.transferRole) { try await NodeMembership(node: $0.node).transferRole($1) }
-      .audited(as: "transfer-role"),
-    AdminHandler(AdminAPI.rotateGossipKey) { try await GossipKeys(node: $0.node).rotate() }.audited(as: "rotate-gossip-key"),
+      .audited(as: "transfer-role")
+      .onlyControlNodes(may: "move roles"),
+    AdminHandler(AdminAPI.rotateGossipKey) { try await GossipKeys(node: $0.node).rotate() }.audited(as: "rotate-gossip-key")
+      .onlyControlNodes(may: "change the cluster's keys"),
     AdminHandler(AdminAPI.rotateJoinSecret) { try await JoinSecretRotation(node: $0.node).rotate() }
-      .audited(as: "rotate-join-secret"),
+      .audited(as: "rotate-join-secret")
+      .onlyControlNodes(may: "change the cluster's keys"),
     AdminHandler(AdminAPI.authority) { CASelection(node: $0.node, client: nil).authority() },
     AdminHandler(AdminAPI.useAuthority) { try await CASelection(node: $0.node, client: $0.client).useAuthority($1) }
-      .audited(as: "change-authority"),
+      .audited(as: "change-authority")
+      .onlyControlNodes(may: "change the cluster's CA"),
     AdminHandler(AdminAPI.hardening) { await ClusterHardening(node: $0.node).report($0.query) }.afterCatchUp(),
     AdminHandler(AdminAPI.harden) { try await ClusterHardening(node: $0.node).set(hardened: true) }.audited(as: "harden"),
     AdminHandler(AdminAPI.undoHardening) { try await ClusterHardening(node: $0.node).set(hardened: false) }
@@ -137,7 +151,8 @@ extension AdminHandler {
     AdminHandler(AdminAPI.openDashboard) {
       try DashboardServer(node: $0.node).access(for: $0.client, isReadOnly: !$0.permissions.contains(.administer))
     },
-    AdminHandler(AdminAPI.kubernetesAccess) { try await KubernetesCredentials(node: $0.node, client: $0.client).grant($1) },
+    AdminHandler(AdminAPI.kubernetesAccess) { try await KubernetesCredentials(node: $0.node, client: $0.client).grant($1) }
+      .onlyControlNodes(may: "give access to the Kubernetes API"),
     AdminHandler(AdminAPI.kubeconfigs) { Kubeconfigs(node: $0.node).list() }.afterCatchUp(),
     AdminHandler(AdminAPI.revokeKubeconfig) { try await Kubeconfigs(node: $0.node).revoke($1) }.audited(
       as: "revoke-kubeconfig"),

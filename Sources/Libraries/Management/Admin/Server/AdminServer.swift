@@ -1,5 +1,6 @@
 import AdminProtocol
 import Cluster
+import FeatureSupport
 import HTTPCodec
 import HTTPServer
 import MeshActors
@@ -14,31 +15,37 @@ public struct AdminServer: Sendable {
   private static let auditedJSON = JSONValue.Limits(bytes: 64 * 1024, depth: 4, values: 256)
 
   private let node: NodeServices
+  let handlers: [AdminHandler<Void>]
 
-  public init(node: NodeServices) { self.node = node }
+  package init(node: NodeServices, features: [any NodeFeature]) {
+    self.node = node
+    handlers = AdminHandler.all.map { AdminHandler<Void>($0, on: node) } + features.flatMap(\.handlers)
+  }
 
   /// - Parameter permissions: the rights of the client.
   public func answer(_ request: HTTPRequest, _ exchange: HTTPExchange, permissions: Set<AdminPermission>) async {
     do {
       let handler = try handler(for: request, from: exchange.peer, permissions)
-      let call = AdminCall(node: node, request: request, exchange: exchange, permissions: permissions)
+      let call = AdminCall(node: (), request: request, exchange: exchange, permissions: permissions)
       let asker = Asker(uid: exchange.peer?.user, process: exchange.peer?.process) { call.client?.person }
-      try Asker.$current.withValue(asker) { try WorkerNodeRefusal.check(handler, on: node) }
+      if let act = handler.controlNodeAct {
+        try Asker.$current.withValue(asker) { try WorkerNodeRefusal.check(act, on: node) }
+      }
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
       let answered = try await Asker.$current.withValue(asker) { try await run(handler, call) }
       guard var response = answered else { return }
       if let warning { response.headers.append(HTTPField("warning", "299 - \"\(warning)\"")) }
       exchange.respond(response)
-      await handler.followUp?(node)
+      await handler.followUp?(())
     } catch {
       exchange.respond(AdminFailure(error).response)
     }
   }
 
   private func handler(for request: HTTPRequest, from peer: PeerCredentials?, _ permissions: Set<AdminPermission>) throws
-    -> AdminHandler
+    -> AdminHandler<Void>
   {
-    guard let handler = AdminHandler.all.first(where: { $0.path == request.path && $0.method == request.method }) else {
+    guard let handler = handlers.first(where: { $0.path == request.path && $0.method == request.method }) else {
       throw AdminFailure(code: .notFound, message: "the admin socket has no \(request.method) \(request.path)")
     }
     guard permissions.contains(handler.permission) else {
@@ -55,7 +62,7 @@ public struct AdminServer: Sendable {
       + "and may lack the last changes that it showed before; see: mesh-node status"
   }
 
-  private func run(_ handler: AdminHandler, _ call: AdminCall) async throws -> HTTPResponse? {
+  private func run(_ handler: AdminHandler<Void>, _ call: AdminCall<Void>) async throws -> HTTPResponse? {
     guard let action = handler.auditedAction else { return try await handler.run(call) }
     do {
       let response: HTTPResponse? = try await handler.run(call)
@@ -68,7 +75,7 @@ public struct AdminServer: Sendable {
   }
 
   /// - Parameter response: nil after a timeout: the change may be in the log, and take effect later.
-  private func audit(_ action: String, _ call: AdminCall, _ response: HTTPResponse?) {
+  private func audit(_ action: String, _ call: AdminCall<Void>, _ response: HTTPResponse?) {
     guard let audit = node.audit else { return }
     let asked = try? JSONValue(parsing: call.request.body, limits: Self.auditedJSON)
     let answer = try? JSONValue(parsing: response?.body ?? [], limits: Self.auditedJSON)

@@ -1,3 +1,4 @@
+import FeatureSupport
 import MeshActors
 import MeshObjects
 import Primitives

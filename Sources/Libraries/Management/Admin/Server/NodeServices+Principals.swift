@@ -10,10 +10,10 @@ extension NodeServices {
     guard parts.count == 2, case let names = parts[0].split(separator: "/"), let account = names.last, names.count <= 2 else {
       return text
     }
-    let known: String? = features.sites.current.sites.first { $0.key.string == parts[1] }?.value.record.trustDomain
+    let known: String? = features.sites.served.first { $0.record.name.string == parts[1] }?.record.trustDomain
     let domain: String = known ?? String(parts[1])
     if known == nil, await snapshots.trustedDomains?.isForeign(domain) != true {
-      throw SitePairing.unknown(parts[1])
+      throw AdminFailure.unknownSite(parts[1])
     }
     return "\(domain)/ns/\(names.count == 2 ? String(names[0]) : namespace)/sa/\(account)"
   }

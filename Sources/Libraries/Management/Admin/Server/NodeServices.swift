@@ -1,7 +1,7 @@
 import AdminProtocol
 import Cluster
-import Controllers
 import EnvoyAPI
+import FeatureSupport
 import MeshActors
 import Networking
 import Primitives

@@ -5,8 +5,7 @@ import SnapshotModel
 
 /// The state that each feature keeps beside the served snapshot. Reading it never waits for the compiler.
 package final class ServedFeatures: Sendable {
-  package let sites = LocalSites()
-  package let logins = ServedLogins()
+  package let sites: any OtherSites
   package let releases = LocalReleases()
   package let gatewayVIPs = GatewayVIPs()
   package let keyServers = KeyServers()
@@ -19,16 +18,18 @@ package final class ServedFeatures: Sendable {
   private let settings: MeshSettings
 
   package init(
-    cluster: ClusterRuntime, settings: MeshSettings, grants: HostGrants, hostCapture: HostCapture, attachedUnits: AttachedUnits,
+    cluster: ClusterRuntime, settings: MeshSettings, grants: HostGrants, sites: any OtherSites, hostCapture: HostCapture,
+    attachedUnits: AttachedUnits,
     replaced: ReplacedProcesses
   ) {
     self.cluster = cluster
     self.settings = settings
     confinement = Confinement(grants, cluster: cluster)
+    self.sites = sites
     self.hostCapture = hostCapture
     self.attachedUnits = attachedUnits
     self.replaced = replaced
   }
 
-  var guards: GuardSurvey { GuardSurvey(cluster.view, guardObjects, settings, sites.current.sorted) }
+  var guards: GuardSurvey { GuardSurvey(cluster.view, guardObjects, settings, sites.served) }
 }

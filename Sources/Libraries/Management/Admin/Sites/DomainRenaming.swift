@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Membership
 import MeshActors
 import Primitives
@@ -16,7 +17,9 @@ struct DomainRenaming {
   }
 
   let node: NodeServices
-  private var log: SiteLog { SiteLog(node: node) }
+  private var log: RecordLog {
+    RecordLog(about: "site", cluster: node.cluster, configuration: node.configuration, snapshots: node.snapshots)
+  }
 
   /// The CA signs a certificate for every account on every node.
   private static let timeout: Duration = .seconds(120)
@@ -62,7 +65,7 @@ struct DomainRenaming {
 
   private func write(_ edit: (inout WorkloadDomains) -> Void) async throws {
     try await log.write { control in
-      if let site = SiteRecords(control).records.keys.min() {
+      if let site = node.features.sites.names(in: control).first {
         throw AdminFailure(
           code: .conflict, message: "site \(site) knows this one by its trust domain; first: mesh-node site remove \(site)")
       }

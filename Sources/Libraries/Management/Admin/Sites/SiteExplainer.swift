@@ -11,7 +11,7 @@ struct SiteExplainer {
 
   func ways(of explanation: Explanation, from caller: SPIFFEID) -> [String] {
     let names: Set<String> = Set(explanation.clusters.flatMap(\.endpoints).compactMap(\.site))
-    return node.features.sites.current.sorted.filter { names.contains($0.record.name.string) }.flatMap { site in
+    return node.features.sites.served.filter { names.contains($0.record.name.string) }.flatMap { site in
       let name: DNSLabel = site.record.name
       guard site.status.isConnected else { return site.problems(atMilliseconds: node.clock.milliseconds()) }
       return [

@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Controllers
+import FeatureSupport
 import MeshActors
 import MeshObjects
 import Primitives

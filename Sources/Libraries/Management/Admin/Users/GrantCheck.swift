@@ -1,4 +1,5 @@
 import Capture
+import FeatureSupport
 import Glibc
 import Membership
 import MeshActors

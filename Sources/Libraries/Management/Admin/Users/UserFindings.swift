@@ -1,4 +1,5 @@
 import AdminProtocol
+import FeatureSupport
 import Glibc
 import Membership
 import MeshActors

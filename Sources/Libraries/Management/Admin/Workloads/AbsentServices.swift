@@ -1,6 +1,7 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import Primitives
 import SnapshotModel
 
@@ -35,7 +36,8 @@ struct AbsentServices {
         throw AdminFailure(
           code: .notFound, message: "the mesh has no name '\(name.prefix(130))'; see: mesh-node services absent")
       }
-      try await ControlLog(node: node).commit(.freeAddresses([host], epoch: node.cluster.view.control.roles[.discovery].epoch))
+      try await ControlLog(cluster: node.cluster).commit(
+        .freeAddresses([host], epoch: node.cluster.view.control.roles[.discovery].epoch))
       try await Task.sleep(for: Self.gossipDelay)
       if node.cluster.view.control.addresses[host] == nil { return ["message": "\(name) is no name of the mesh any more"] }
     }

@@ -1,6 +1,6 @@
 import Capture
-import Controllers
 import Dispatch
+import FeatureSupport
 import Membership
 import MeshActors
 import Networking

@@ -1,3 +1,4 @@
+import FeatureSupport
 import MeshObjects
 import Primitives
 import Telemetry

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import FeatureSupport
 import Inspection
 import MeshActors
 import MeshCompiler

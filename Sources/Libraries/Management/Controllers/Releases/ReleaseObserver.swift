@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import FeatureSupport
 import Inspection
 import Membership
 import MeshActors

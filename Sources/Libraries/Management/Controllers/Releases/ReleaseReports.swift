@@ -1,3 +1,4 @@
+import FeatureSupport
 import Inspection
 import MeshActors
 import MeshObjects

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import FeatureSupport
 import MeshActors
 import Networking
 import Primitives

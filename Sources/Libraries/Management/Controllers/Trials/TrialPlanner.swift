@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import FeatureSupport
 import Membership
 import MeshActors
 import MeshObjects

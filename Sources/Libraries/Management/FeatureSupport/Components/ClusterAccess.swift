@@ -26,10 +26,10 @@ package protocol ClusterAccess: Sendable {
 }
 
 extension ClusterAccess {
-  var isWorker: Bool { view.control.rights.isWorker(local.name) }
+  package var isWorker: Bool { view.control.rights.isWorker(local.name) }
 
   /// A role stays assigned while its lease renewal is overdue, so the holder must check `epoch(of:)` before it acts.
-  func holds(_ role: Role) -> Bool {
+  package func holds(_ role: Role) -> Bool {
     role == .configuration ? view.heldRoles.contains(role) : view.control.roles[role].holder == local.name
   }
 
@@ -44,7 +44,7 @@ extension ClusterAccess {
   }
 
   /// Asks the proxies of these nodes at once, and leaves out those that do not answer.
-  func askProxies<Answer: Sendable>(
+  package func askProxies<Answer: Sendable>(
     of nodes: [NodeName], within timeout: Duration,
     _ question: @escaping @Sendable (NodeName, ProxyActor) async throws -> Answer?
   ) async -> [NodeName: Answer] {

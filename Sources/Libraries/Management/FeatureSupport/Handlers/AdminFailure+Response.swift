@@ -3,7 +3,7 @@ import HTTPCodec
 import Transport
 
 extension AdminFailure {
-  init(_ error: any Error) {
+  package init(_ error: any Error) {
     self =
       switch error {
       case let failure as AdminFailure: failure
@@ -33,5 +33,5 @@ extension AdminFailure {
 }
 
 extension AdminFailure.Code {
-  init(_ code: MeshError.Code) { self.init(rawValue: "\(code)") }
+  package init(_ code: MeshError.Code) { self.init(rawValue: "\(code)") }
 }

@@ -4,24 +4,25 @@ import Consensus
 import Transport
 
 /// Commits an operator's commands to the Raft log, and waits for their effects.
-struct ControlLog {
-  let node: NodeServices
+package struct ControlLog {
+  package static let timeout: Duration = .seconds(15)
 
-  static let timeout: Duration = .seconds(15)
-  private var cluster: ClusterRuntime { node.cluster }
+  private let cluster: ClusterRuntime
+
+  package init(cluster: ClusterRuntime) { self.cluster = cluster }
 
   /// Proposes an operator's command to the Raft log, and returns once this node's view shows the effect.
   ///
   /// Only members may propose, and a newly formed cluster may not have recorded this node's membership yet. So if there is a
   /// leader, this method first waits for that record.
-  func propose(_ command: ControlCommand) async throws -> Outcome {
+  package func propose(_ command: ControlCommand) async throws -> Outcome {
     try await eventually("the cluster to take in this node") { view in
-      view.raft.leader == nil || view.control.trust.nodes.contains(node.name)
+      view.raft.leader == nil || view.control.trust.nodes.contains(cluster.local.name)
     }
     return try await cluster.proposeAndCatchUp(command, within: Self.timeout)
   }
 
-  func commit(_ command: ControlCommand) async throws {
+  package func commit(_ command: ControlCommand) async throws {
     switch try await propose(command) {
     case .applied, .unchanged: return
     case .invalid(let reason): throw AdminFailure.invalid(reason.words)
@@ -31,7 +32,7 @@ struct ControlLog {
   }
 
   /// Runs the later steps of a command. Their failure also says what the earlier ones have changed.
-  func continuing<Value>(after changed: String, _ steps: () async throws -> Value) async throws -> Value {
+  package func continuing<Value>(after changed: String, _ steps: () async throws -> Value) async throws -> Value {
     do { return try await steps() } catch {
       let failure = AdminFailure(error)
       // The usual words for a missing quorum say that nothing was changed.
@@ -41,7 +42,7 @@ struct ControlLog {
     }
   }
 
-  func eventually(_ what: String, _ condition: (ClusterView) async -> Bool) async throws {
+  package func eventually(_ what: String, _ condition: (ClusterView) async -> Bool) async throws {
     let deadline = ContinuousClock.now + Self.timeout
     while await !condition(cluster.view) {
       guard ContinuousClock.now < deadline else {

@@ -27,7 +27,7 @@ extension HTTPRequest {
     return count
   }
 
-  func decodedJSON<Body: Decodable>() throws -> Body {
+  package func decodedJSON<Body: Decodable>() throws -> Body {
     guard body.count <= Self.valuesMax || valueCount <= Self.valuesMax else {
       throw AdminFailure.invalid("the body of \(method) \(path) has more than \(Self.valuesMax) values; send it in parts")
     }
@@ -45,7 +45,7 @@ extension HTTPResponse {
 
 extension HTTPExchange {
   /// Opens a stream and runs `body`, which is cancelled when the client leaves.
-  func stream(_ body: @escaping @Sendable () async -> Void) {
+  package func stream(_ body: @escaping @Sendable () async -> Void) {
     let (opened, open) = AsyncStream.makeStream(of: Void.self)
     let sender = Task {
       // Wait until the response headers are sent before writing any lines.
@@ -57,7 +57,7 @@ extension HTTPExchange {
     open.finish()
   }
 
-  func send(json value: some Encodable) {
+  package func send(json value: some Encodable) {
     if let line = try? encoded(value) { send(line) }
   }
 }

@@ -1,10 +1,10 @@
 import Primitives
 
 /// The parameters of a query, percent-decoded; the first of equal names counts.
-struct QueryParameters {
+package struct QueryParameters {
   private var values: [String: String] = [:]
 
-  init(_ query: String?) {
+  package init(_ query: String?) {
     for pair in (query ?? "").split(separator: "&") {
       let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
       guard let name = parts.first.map(String.init), values[name] == nil else { continue }
@@ -12,5 +12,5 @@ struct QueryParameters {
     }
   }
 
-  subscript(_ name: String) -> String? { values[name] }
+  package subscript(_ name: String) -> String? { values[name] }
 }

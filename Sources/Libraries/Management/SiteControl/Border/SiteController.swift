@@ -1,5 +1,7 @@
 import Border
 import Cluster
+import FeatureSupport
+import HTTPClient
 import Membership
 import MeshActors
 import Primitives
@@ -10,11 +12,11 @@ import Synchronization
 import Telemetry
 
 /// Drives this node's border thread: sends it plans and, on a border, writes its observations to the registry and the Raft log.
-package actor SiteController: NodeComponent {
+actor SiteController: NodeComponent {
   /// The controller's dependencies on the rest of the node.
-  package struct Surroundings: Sendable {
+  struct Surroundings: Sendable {
     let holdings: @Sendable () async -> CertificateManager.Holdings
-    let lookUp: OrderingNode.LookUp
+    let lookUp: HTTPClient.LookUp
     let publish: @Sendable ([(key: RegistryKey, body: [UInt8]?)]) async throws -> Void
     /// Returns once the proxy threads route by these registry entries, or after a short timeout.
     let serve: @Sendable ([RegistryKey]) async -> Void
@@ -22,9 +24,9 @@ package actor SiteController: NodeComponent {
     let saveEntries: @Sendable ([UInt8]) -> Void
     let tell: @Sendable (Notice) -> Void
 
-    package init(
+    init(
       cluster: ClusterRuntime, snapshots: SnapshotPublisher, identities: CertificateManager,
-      lookUp: @escaping OrderingNode.LookUp,
+      lookUp: @escaping HTTPClient.LookUp,
       storage: NodeStorage, tell: @escaping @Sendable (Notice) -> Void
     ) {
       holdings = { await identities.holdings }
@@ -65,7 +67,7 @@ package actor SiteController: NodeComponent {
   /// The time from a process's start until its predecessor stops accepting connections.
   private static let handoverTime: Duration = .seconds(2)
 
-  package init(
+  init(
     as settings: BorderSettings?, cluster: any ClusterAccess, sites: LocalSites, directory: String, in node: Surroundings
   ) {
     self.settings = settings
@@ -81,7 +83,7 @@ package actor SiteController: NodeComponent {
   private var border: BorderSettings? { cluster.isWorker ? nil : settings }
 
   /// Returns once the proxy threads know the services that this border node had saved.
-  package func start() async {
+  func start() async {
     if settings != nil { entries = (try? BorderEntries(saved: node.savedEntries)) ?? entries }
     await step()
     if published.count > 1 { await node.serve(published.keys.map(registryKey)) }
@@ -92,7 +94,7 @@ package actor SiteController: NodeComponent {
   }
 
   /// Runs two loops, so that a Raft write awaiting a quorum does not delay registry updates for an unreachable site.
-  package func run() async {
+  func run() async {
     async let writing: Void = runWriterOnBorder()
     await Reconciler(cluster, on: [.members, .trust], wakeup: sites.changes).run {
       if case let count = await step(), count > 0 { try? await Task.sleep(for: Self.pausePerEntry * count) }
@@ -102,7 +104,7 @@ package actor SiteController: NodeComponent {
     await writing
   }
 
-  package func stop(_ phase: StopPhase) async {
+  func stop(_ phase: StopPhase) async {
     switch phase {
     case .leaving: leave()
     case .replacing:
@@ -115,19 +117,19 @@ package actor SiteController: NodeComponent {
     }
   }
 
-  package func problems() async -> [Problem] {
+  func problems() async -> [Problem] {
     let refusal =
       settings != nil && border == nil ? "a worker node cannot be a border: remove \"border\" from its cluster file" : nil
     return [refusal.map { Problem(.siteLink, $0).withoutRemedy }, trouble.map { Problem(.siteLink, $0) }].compactMap(\.self)
       + sites.current.problems(atMilliseconds: cluster.clock.milliseconds()).map { Problem(.siteLink, $0, scope: .cluster) }
   }
 
-  package nonisolated func metrics() async -> [MetricFamily] {
+  nonisolated func metrics() async -> [MetricFamily] {
     SiteMetrics.families(sites.current.sorted, atMilliseconds: cluster.clock.milliseconds())
   }
 
   /// After a reload: has all nodes give up the connections that the previous process still carries.
-  package func takeOverCalls() async {
+  func takeOverCalls() async {
     guard border != nil, (try? await Task.sleep(for: Self.handoverTime)) != nil else { return }
     pathsOffset &+= 1
     sites.changes.signal()
@@ -140,7 +142,7 @@ package actor SiteController: NodeComponent {
   }
 
   /// In a replaced process, closes the streams of sites that have since been removed or paired again.
-  package func endRemovedSites(openingKeysWith secrets: SecretSeal) {
+  func endRemovedSites(openingKeysWith secrets: SecretSeal) {
     let records = sites.current.ledger.records
     for (name, key) in plannedKeys where records[name].flatMap({ secrets.open($0.sealedKey) }) != key {
       plannedKeys[name] = nil
@@ -149,7 +151,7 @@ package actor SiteController: NodeComponent {
   }
 
   /// Returns the number of cross-site streams through this node. If that is 0, it stops accepting new ones.
-  package func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
+  func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
 
   // MARK: Plans and entries
 

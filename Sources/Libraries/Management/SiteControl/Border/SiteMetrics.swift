@@ -1,3 +1,4 @@
+import FeatureSupport
 import Primitives
 import Sites
 import SnapshotModel

@@ -1,5 +1,6 @@
 import Border
 import Cluster
+import FeatureSupport
 import MeshActors
 import Primitives
 import Sites

@@ -1,24 +1,32 @@
 import AdminProtocol
 import Cluster
 import Consensus
+import FeatureSupport
 import MeshActors
 import Networking
 import Primitives
 import Sites
 import SnapshotModel
 
-/// Invites, joins and removes other sites.
-public struct SitePairing: Sendable {
-  let node: NodeServices
-  private var log: SiteLog { SiteLog(node: node) }
-  private var siteSnapshot: SiteSnapshot { node.features.sites.current }
-  private var domain: String { node.cluster.workloadDomains.current }
+/// Lists, invites, joins and removes other sites.
+struct SitePairing: Sendable {
+  let cluster: ClusterRuntime
+  let snapshots: SnapshotPublisher
+  let sites: LocalSites
+  let log: RecordLog
+  let clock: WallClock
+  let clusterFilePath: String
+
+  private var siteSnapshot: SiteSnapshot { sites.current }
+  private var domain: String { cluster.workloadDomains.current }
 
   private static let lifetimeSeconds: ClosedRange<UInt64> = 1...(30 * 24 * 3600)
   /// The time for the borders' registry entries to reflect a new site record rather than the one it replaced.
   private static let entryTime: Duration = .seconds(2)
 
-  public init(node: NodeServices) { self.node = node }
+  func list() async -> SitesInfo {
+    sites.info(of: cluster, exporting: await snapshots.exports, atMilliseconds: clock.milliseconds())
+  }
 
   func invite(_ request: SiteInvitation) async throws -> TokenReply {
     let name: DNSLabel = try Self.name(request.name)
@@ -26,15 +34,15 @@ public struct SitePairing: Sendable {
     try await prepare(for: name)
     guard !siteSnapshot.addresses.isEmpty else { throw lackOfBorder("that listens", "\"HOST:15443\"") }
     let token = SiteToken(
-      host: node.cluster.siteName, hostDomain: domain, addresses: siteSnapshot.addresses, invited: name,
+      host: cluster.siteName, hostDomain: domain, addresses: siteSnapshot.addresses, invited: name,
       guestExports: request.guestExports,
       secret: secureRandom(count: SiteLimits.keyBytes))
     var record = SiteRecord(
       name: name, relation: request.guestExports == nil ? .peer : .guest,
       trustDomain: request.guestExports.map { _ in token.guestDomain })
     record.guestExports = request.guestExports ?? []
-    record.sealedSecret = node.cluster.secrets.seal(token.secret)
-    record.expiresAt = node.clock.milliseconds() + request.ttlSeconds * 1000
+    record.sealedSecret = cluster.secrets.seal(token.secret)
+    record.expiresAt = clock.milliseconds() + request.ttlSeconds * 1000
     try await log.write { control in
       let ledger = SiteRecords(control)
       guard ledger.records[name]?.isInvited != false else { throw Self.known(name) }
@@ -44,7 +52,7 @@ public struct SitePairing: Sendable {
     return TokenReply(id: name.string, token: token.text, expires: UTCTime.text(milliseconds: record.expiresAt), revoked: nil)
   }
 
-  public func join(_ request: SiteJoinRequest) async throws -> AdminAPI.Reply {
+  func join(_ request: SiteJoinRequest) async throws -> AdminAPI.Reply {
     let token: SiteToken
     do { token = try SiteToken(parsing: request.token) } catch {
       throw AdminFailure.invalid(error.description)
@@ -53,8 +61,8 @@ public struct SitePairing: Sendable {
     try await prepare(for: token.host)
     guard siteSnapshot.borders.values.contains(where: \.isLive) else { throw lackOfBorder("that could dial", "true") }
     if siteSnapshot.sites[token.host]?.status.isRefused == true { try await log.write { SiteRecords($0).removing(token.host) } }
-    let seal = node.cluster.secrets
-    let taken = await node.snapshots.takenDomains
+    let seal = cluster.secrets
+    let taken = await snapshots.takenDomains
     var record = SiteRecord(
       name: token.host, relation: token.guestExports == nil ? .peer : .host, trustDomain: token.hostDomain)
     record.addresses = token.addresses
@@ -102,10 +110,10 @@ public struct SitePairing: Sendable {
     let isConnected: Bool = siteSnapshot.sites[name]?.status.isConnected == true
     try await log.write { control in
       let ledger = SiteRecords(control)
-      guard var record = ledger.records[name] else { throw Self.unknown(name) }
+      guard var record = ledger.records[name] else { throw AdminFailure.unknownSite(name) }
       guard !record.addresses.isEmpty else {
         throw AdminFailure(
-          code: .conflict, message: "site \(name) dials this one; there: mesh-node site dial \(node.cluster.siteName) HOST:PORT"
+          code: .conflict, message: "site \(name) dials this one; there: mesh-node site dial \(cluster.siteName) HOST:PORT"
         )
       }
       let others: [BorderAddress] = Array(record.addresses.filter { $0 != address }.prefix(SiteLimits.addressesMax - 1))
@@ -126,7 +134,7 @@ public struct SitePairing: Sendable {
     let name: DNSLabel = try Self.name(request.name)
     try await log.write { control in
       let ledger = SiteRecords(control)
-      guard ledger.records[name] != nil else { throw Self.unknown(name) }
+      guard ledger.records[name] != nil else { throw AdminFailure.unknownSite(name) }
       return ledger.removing(name)
     }
     return ["message": "site \(name) is removed: its calls, its services and its token end here"]
@@ -134,7 +142,7 @@ public struct SitePairing: Sendable {
 
   private func awaitConnection(with name: DNSLabel) async throws {
     let began: ContinuousClock.Instant = .now
-    try? await ControlLog(node: node).eventually("site \(name)") { _ in
+    try? await ControlLog(cluster: cluster).eventually("site \(name)") { _ in
       let status: LinkStatus? = siteSnapshot.sites[name]?.status
       if status?.isConnected == true { return true }
       return status?.isRefused == true && began.duration(to: .now) > Self.entryTime
@@ -157,19 +165,19 @@ public struct SitePairing: Sendable {
   // MARK: Checks
 
   private func prepare(for other: DNSLabel) async throws {
-    guard other != node.cluster.siteName else {
+    guard other != cluster.siteName else {
       throw AdminFailure.invalid("\(other) is this site; two sites need different names, which are their \"cluster\"")
     }
-    try await ControlLog(node: node).eventually("the key of the Secrets") {
-      $0.isTrusted(node.name) && node.cluster.secrets.isShared
+    try await ControlLog(cluster: cluster).eventually("the key of the Secrets") {
+      $0.isTrusted(cluster.local.name) && cluster.secrets.isShared
     }
-    await node.snapshots.refresh()
+    await snapshots.refresh()
     guard domain != DomainRule.standard else {
       throw AdminFailure(
         code: .conflict,
         message:
           "a site needs a trust domain of its own, and this one has \(DomainRule.standard); calls and policies go on working after: "
-          + "mesh-node site domain \(node.cluster.siteName).example")
+          + "mesh-node site domain \(cluster.siteName).example")
     }
   }
 
@@ -177,9 +185,9 @@ public struct SitePairing: Sendable {
     guard token.guestExports == nil || domain == token.guestDomain else {
       throw AdminFailure.invalid("the token is for the guest \(token.invited); on a host without a node: mesh-node join TOKEN")
     }
-    guard token.invited == node.cluster.siteName, !token.addresses.isEmpty else {
+    guard token.invited == cluster.siteName, !token.addresses.isEmpty else {
       throw AdminFailure.invalid(
-        "the token is for site \(token.invited), and this is \(node.cluster.siteName); at \(token.host): mesh-node site invite \(node.cluster.siteName)"
+        "the token is for site \(token.invited), and this is \(cluster.siteName); at \(token.host): mesh-node site invite \(cluster.siteName)"
       )
     }
   }
@@ -188,16 +196,12 @@ public struct SitePairing: Sendable {
     AdminFailure(
       code: .conflict,
       message:
-        "this site has no border \(kind); add \"border\": \(value) to a control node in \(node.settings.clusterFilePath), then on its host: mesh-node node reload"
+        "this site has no border \(kind); add \"border\": \(value) to a control node in \(clusterFilePath), then on its host: mesh-node node reload"
     )
   }
 
   private static func name(_ text: String) throws -> DNSLabel {
     do { return try DNSLabel(text) } catch { throw AdminFailure.invalid("the site's name: \(error)") }
-  }
-
-  static func unknown(_ name: some CustomStringConvertible) -> AdminFailure {
-    AdminFailure(code: .notFound, message: "there is no site \(name); see: mesh-node site list")
   }
 
   private static func known(_ name: DNSLabel) -> AdminFailure {

@@ -1,5 +1,7 @@
 import Border
+import Cluster
 import Glibc
+import MeshActors
 import MeshCompiler
 import Networking
 import Primitives
@@ -9,50 +11,55 @@ import SnapshotModel
 import Synchronization
 
 /// The state of other sites in the snapshot that this node serves.
-public struct SiteSnapshot: Sendable {
-  public struct Border: Sendable, Equatable {
-    public let status: BorderStatus
-    public let isLive: Bool
+struct SiteSnapshot: Sendable {
+  struct Border: Sendable, Equatable {
+    let status: BorderStatus
+    let isLive: Bool
   }
 
-  package var ledger = SiteRecords()
+  var ledger = SiteRecords()
   /// The borders of this site.
-  public internal(set) var borders: [NodeName: Border] = [:]
-  public internal(set) var sites: [DNSLabel: SiteView] = [:]
+  var borders: [NodeName: Border] = [:]
+  var sites: [DNSLabel: SiteView] = [:]
   /// The services that this site exports. Only a border fills them in.
-  package var exports: [ExportedService] = []
-  package var trustDomain: String = ""
+  var exports: [ExportedService] = []
+  var trustDomain: String = ""
   /// The trust domains that a new site cannot have; see `DomainRule`.
-  package var takenDomains: Set<String> = []
+  var takenDomains: Set<String> = []
 
-  public var sorted: [SiteView] { sites.sorted { $0.key < $1.key }.map(\.value) }
+  var sorted: [SiteView] { sites.sorted { $0.key < $1.key }.map(\.value) }
 
   /// The sites with which this one shares a key.
-  package var joined: [DNSLabel] { ledger.records.values.filter { !$0.isInvited }.map(\.name) }
+  var joined: [DNSLabel] { ledger.records.values.filter { !$0.isInvited }.map(\.name) }
 
   /// The addresses of this site's live borders that listen.
-  public var addresses: [BorderAddress] {
+  var addresses: [BorderAddress] {
     let all: Set<BorderAddress> = Set(borders.values.filter(\.isLive).compactMap(\.status.address))
     return Array(all.sorted { $0.description < $1.description }.prefix(SiteLimits.addressesMax))
   }
 
-  public func problems(atMilliseconds now: UInt64) -> [String] {
+  func problems(atMilliseconds now: UInt64) -> [String] {
     borders.filter { $1.isLive && !$1.status.problem.isEmpty }.map { "the border \($0): \($1.status.problem)" }.sorted()
       + sorted.flatMap { $0.problems(atMilliseconds: now) }
   }
 }
 
 /// The state shared by the snapshot publisher, the proxy threads and the `SiteController`, so none waits for another.
-public final class LocalSites: SiteCrossing, SnapshotSubscriber {
-  package let changes = Wakeup()
-  package let runtime: Mutex<BorderRuntime?> = Mutex(nil)
+package final class LocalSites: SiteCrossing, SnapshotSubscriber {
+  let changes = Wakeup()
+  let runtime: Mutex<BorderRuntime?> = Mutex(nil)
   /// The sites of the newest snapshot, which become `current` once the proxy threads serve it.
   let compiled: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
   private let stored: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
 
-  public var current: SiteSnapshot { stored.withLock { $0 } }
+  var current: SiteSnapshot { stored.withLock { $0 } }
 
   package init() {}
+
+  /// Makes the input that fills this object, for the node's list of snapshot inputs.
+  package func feed(for local: ClusterLocal, isBorder: Bool, clock: WallClock) -> any SnapshotInput {
+    SiteFeed(local, isBorder: isBorder, clock: clock, for: self)
+  }
 
   package func didAnnounce(_ round: SnapshotRound, _ compiler: SnapshotCompiler) {
     let siteSnapshot = compiled.withLock { $0 }
@@ -73,11 +80,11 @@ public final class LocalSites: SiteCrossing, SnapshotSubscriber {
     return ForeignDomains(trust: trust, siteNames: Dictionary(names) { $1 }, paths: paths, crossing: self)
   }
 
-  public func carry(_ descriptor: Int32, to route: SiteRoute, via borders: [NodeName]) {
+  package func carry(_ descriptor: Int32, to route: SiteRoute, via borders: [NodeName]) {
     if let runtime = runtime.withLock({ $0 }) { runtime.carry(descriptor, to: route, via: borders) } else { close(descriptor) }
   }
 
-  public func serveNode(_ descriptor: Int32) {
+  package func serveNode(_ descriptor: Int32) {
     if let runtime = runtime.withLock({ $0 }) { runtime.serveNode(descriptor) } else { close(descriptor) }
   }
 }

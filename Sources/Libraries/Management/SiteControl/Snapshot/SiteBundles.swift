@@ -47,7 +47,7 @@ struct SiteBundles {
 
 extension SiteTrust {
   /// Describes this site's own CAs to other sites. Those of `caCertificates` are left out, since trust is not passed on.
-  package init(_ bundle: TrustBundle) {
+  init(_ bundle: TrustBundle) {
     self.init()
     version = bundle.version
     for authority in bundle.authorities {

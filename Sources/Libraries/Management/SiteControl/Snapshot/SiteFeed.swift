@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import MeshActors
 import MeshCompiler
 import Primitives
 import Proxy
@@ -8,7 +9,7 @@ import Sites
 import Synchronization
 
 /// Builds this node's snapshot of other sites from the Raft log's records and the borders' registry entries.
-package struct SiteFeed: SnapshotInput {
+struct SiteFeed: SnapshotInput {
   private let sites: LocalSites
   private let cluster: DNSLabel
   private let isBorder: Bool
@@ -21,7 +22,7 @@ package struct SiteFeed: SnapshotInput {
   private var stale: Set<String> = []
   private var mark: UInt64?
 
-  package init(_ local: ClusterLocal, isBorder: Bool, clock: WallClock, for sites: LocalSites) {
+  init(_ local: ClusterLocal, isBorder: Bool, clock: WallClock, for sites: LocalSites) {
     self.local = local.name
     cluster = local.cluster
     self.isBorder = isBorder
@@ -29,7 +30,7 @@ package struct SiteFeed: SnapshotInput {
     self.sites = sites
   }
 
-  package mutating func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
+  mutating func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
     compiler.use(site: SiteName.of(cluster, in: round.control))
     let old: [DNSLabel: SiteRecord] = current.ledger.records
     guard current.ledger.update(round.control) else { return }
@@ -39,7 +40,7 @@ package struct SiteFeed: SnapshotInput {
     round.contexts.sites = siteBundles.bundles
   }
 
-  package mutating func follow(_ view: ClusterView, _ control: ControlState, _ compiler: inout SnapshotCompiler) -> Bool {
+  mutating func follow(_ view: ClusterView, _ control: ControlState, _ compiler: inout SnapshotCompiler) -> Bool {
     read(view.registry)
     if entries.isEmpty, stale.isEmpty { return false }
     var borders: [NodeName: SiteSnapshot.Border] = [:]
@@ -63,7 +64,7 @@ package struct SiteFeed: SnapshotInput {
     return hasChanged
   }
 
-  package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+  func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
     var known = current
     known.trustDomain = round.domains.current
     if isBorder {

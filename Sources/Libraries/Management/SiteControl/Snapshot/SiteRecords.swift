@@ -5,23 +5,23 @@ import Sites
 import SnapshotModel
 
 /// The records of other sites in one state of the Raft log. Reading them needs no key, so any node can.
-public struct SiteRecords: Sendable {
+struct SiteRecords: Sendable {
   private static let sites: MeshRecords.Kind = .served("Site")
   /// A site has one record for its bundle's version and one per CA, so that a node joining it causes only a small Raft entry.
   private static let authorities: MeshRecords.Kind = .served("SiteAuthority")
   private static let versionName: String = "version"
 
-  public private(set) var records: [DNSLabel: SiteRecord] = [:]
-  package private(set) var trust: [DNSLabel: SiteTrust] = [:]
+  private(set) var records: [DNSLabel: SiteRecord] = [:]
+  private(set) var trust: [DNSLabel: SiteTrust] = [:]
   private var storedSites: [RecordKey: ObjectRecord] = [:]
   private var storedAuthorities: [RecordKey: ObjectRecord] = [:]
 
-  package init() {}
+  init() {}
 
-  public init(_ control: ControlState) { _ = update(control) }
+  init(_ control: ControlState) { _ = update(control) }
 
   /// Reads the records of a state. Returns whether they have changed.
-  package mutating func update(_ control: ControlState) -> Bool {
+  mutating func update(_ control: ControlState) -> Bool {
     let mesh: MeshRecords = control.auxiliary.mesh
     guard mesh[Self.sites] != storedSites || mesh[Self.authorities] != storedAuthorities else { return false }
     storedSites = mesh[Self.sites]
@@ -61,7 +61,7 @@ public struct SiteRecords: Sendable {
   }
 
   /// Returns the change that writes a site. It depends on the other sites too, so that two cannot take one trust domain.
-  public func writing(_ record: SiteRecord) -> AuxiliaryChange {
+  func writing(_ record: SiteRecord) -> AuxiliaryChange {
     var change: AuxiliaryChange = change(of: record.name)
     for (name, other) in records where other.relation != .guest && record.relation != .guest {
       change.preconditions[Self.sites.key(name: name.string)] = storedSites[Self.sites.key(name: name.string)]?.version
@@ -70,7 +70,7 @@ public struct SiteRecords: Sendable {
     return change
   }
 
-  package func writing(_ new: SiteTrust, of site: DNSLabel) -> AuxiliaryChange {
+  func writing(_ new: SiteTrust, of site: DNSLabel) -> AuxiliaryChange {
     var change: AuxiliaryChange = change(of: site)
     let old: Set<SiteAuthority> = trust[site]?.authorities ?? []
     change.puts = new.authorities.subtracting(old).map { ObjectPut(key: Self.key($0, of: site), bytes: $0.bytes) }
@@ -79,7 +79,7 @@ public struct SiteRecords: Sendable {
     return change
   }
 
-  public func removing(_ site: DNSLabel) -> AuxiliaryChange {
+  func removing(_ site: DNSLabel) -> AuxiliaryChange {
     var change: AuxiliaryChange = change(of: site)
     change.deletes = [Self.sites.key(name: site.string)] + storedAuthorities.keys.filter { $0.namespace == "@\(site)" }
     return change

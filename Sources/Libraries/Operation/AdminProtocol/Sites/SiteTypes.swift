@@ -104,3 +104,9 @@ public struct SiteDialRequest: Codable, Sendable {
     self.address = address
   }
 }
+
+extension AdminFailure {
+  package static func unknownSite(_ name: some CustomStringConvertible) -> AdminFailure {
+    AdminFailure(code: .notFound, message: "there is no site \(name); see: mesh-node site list")
+  }
+}

@@ -95,7 +95,8 @@ struct NodesPanel {
       time: now, revision: view.control.revision.number, members: members, actors: await actors,
       links: Array(links.prefix(DashboardLimits.callRowsMax)), linkCount: links.count, certificates: Self.certificates(spans),
       events: HostsView.Events(from: timeline.first?.time ?? now, list: timeline),
-      sites: await SiteDirectory(node: node).sites())
+      sites: node.features.sites.info(
+        of: node.cluster, exporting: await node.snapshots.exports, atMilliseconds: node.clock.milliseconds()))
   }
 
   /// The page asks every few seconds, so it gets this node and the holders of roles first, and does not wait long.

@@ -1,21 +1,20 @@
 import AdminProtocol
 import Cluster
 import Consensus
-import MeshActors
 import Primitives
 import Sites
 import SnapshotModel
 
-/// Answers `sites`, from what this node serves.
-struct SiteDirectory {
-  let node: NodeServices
+// What commands and the dashboard read about sites.
+extension LocalSites {
+  package var served: [SiteView] { current.sorted }
 
-  func sites() async -> SitesInfo {
-    let exports: [ExportedService] = await node.snapshots.exports
-    let siteSnapshot = node.features.sites.current
-    let now = node.clock.milliseconds()
+  package func names(in control: ControlState) -> [DNSLabel] { SiteRecords(control).records.keys.sorted() }
+
+  package func info(of cluster: ClusterRuntime, exporting exports: [ExportedService], atMilliseconds now: UInt64) -> SitesInfo {
+    let siteSnapshot: SiteSnapshot = current
     return SitesInfo(
-      site: node.cluster.siteName.string, trustDomain: node.cluster.workloadDomains.current,
+      site: cluster.siteName.string, trustDomain: cluster.workloadDomains.current,
       borders: siteSnapshot.borders.sorted { $0.key < $1.key }.map {
         SitesInfo.Border(node: $0.string, address: $1.status.address?.description, isLive: $1.isLive)
       }, exports: exports.map { Self.info($0, isReachable: true) }, sites: siteSnapshot.sorted.map { Self.info($0, at: now) },
