@@ -28,6 +28,7 @@ struct NodeParts {
   let remembered: ControlState?
   let rememberedEntries: SavedRegistry?
   let clock: WallClock
+  let startedAt = ContinuousClock.now
   /// Nil if the node has no audit log.
   let audit: AuditLog?
   let denials: DenialLog

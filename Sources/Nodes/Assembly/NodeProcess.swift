@@ -119,14 +119,15 @@ public enum NodeProcess {
     if let process = predecessor?.process { runtime.features.replaced.expect(process, at: EventLoop.monotonicNow()) }
     await predecessor?.dismiss()
     ServiceManager.notify("READY=1", "STATUS=")
-    await runtime.startComponents(.established)
+    await runtime.components.start(.established)
     let moving = Task { [placement] in await runtime.stopWhenMoved(placement) }
-    runtime.loop.post { _ = try? runtime.loop.register(signals, SignalWatch(runtime.attention)) }
+    let attention = await runtime.lifecycle.attention
+    runtime.loop.post { _ = try? runtime.loop.register(signals, SignalWatch(attention)) }
     watchdog?.watch([runtime.loop] + runtime.proxy.loops)
     try await serve(runtime, watchdog, askSuccessor, pending)
     moving.cancel()
     log.info("stopped")
-    if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
+    if let reason = await runtime.lifecycle.reasonToEnd { throw StartFailure(reason) }
     // After a reload, moving to the new address is left to the successor process.
     return await moving.value && !DescriptorStore.shared.isFrozen
   }
@@ -134,7 +135,7 @@ public enum NodeProcess {
   private static func serve(
     _ runtime: NodeRuntime, _ watchdog: Watchdog?, _ askSuccessor: @escaping AskSuccessor, _ pending: @escaping PendingSignals
   ) async throws {
-    while await !runtime.isAskedToLeave, await runtime.reasonToEnd == nil {
+    while await !runtime.lifecycle.isAskedToEnd {
       if let signal = pending().first(where: isEnd) {
         if signal == restartSignal {
           runtime.log.info("stopping for a restart; the workloads stay published")
@@ -144,7 +145,7 @@ public enum NodeProcess {
         runtime.log.info("stopping (\(signal == SIGINT ? "SIGINT" : "SIGTERM")); a second signal ends it at once")
         break
       }
-      if case .begun(let successor, let drain) = await runtime.reload {
+      if case .begun(let successor, let drain) = await runtime.lifecycle.reload {
         runtime.log.info("reloading: process \(successor.process) takes over")
         watchdog?.release()
         guard await runtime.handOver(to: successor, isToldToEnd: { pending().contains(where: isEnd) }) else {
@@ -158,14 +159,14 @@ public enum NodeProcess {
         return await runtime.stopProxy()
       }
       // Restart to adopt the leader's state, since its revisions may repeat or go back and all caches rely on their order.
-      if let state = await runtime.replacement {
+      if let state = await runtime.lifecycle.replacement {
         let descriptors = await runtime.stopForRestart()
         try OfflineRecovery.replaceHistory(
           by: state, directory: runtime.parts.directory, cluster: runtime.file.cluster.string, node: runtime.node.name)
         await LogOutput.flushAll()
         try RestartInPlace.run(runtime.options.reloadCommand, keeping: descriptors)
       }
-      await runtime.attention.wait(atMost: signalInterval)
+      await runtime.lifecycle.attention.wait(atMost: signalInterval)
     }
     await stop(runtime, pending)
   }

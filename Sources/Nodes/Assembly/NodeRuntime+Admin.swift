@@ -13,12 +13,12 @@ extension NodeRuntime: NodeControl {
       name: node.name, cluster: file.cluster, hosts: node.hosts, address: node.address, secondAddress: node.secondAddress,
       ports: file.nodePorts, domain: file.domain, trustDomain: cluster.workloadDomains.current,
       isolatesTenants: file.configuration.isolatesTenants, clusterFilePath: file.path, joinSecretPath: file.joinSecretPath,
-      users: parts.users, version: .current, startedAt: startedAt)
+      users: parts.users, version: .current, startedAt: parts.startedAt)
     return NodeServices(
       settings: settings, cluster: cluster, system: system, links: links, proxy: proxy, snapshots: snapshots,
       workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, features: features, xds: xds,
-      ownTraffic: ownTraffic, meshTraffic: meshTraffic,
-      authority: parts.authority, secretFiles: parts.secretFiles, catchingUp: catchingUp, clock: parts.clock,
+      ownTraffic: ownTraffic, authority: parts.authority, secretFiles: parts.secretFiles, catchingUp: catchingUp,
+      clock: parts.clock,
       loop: loop, audit: parts.audit, state: adminState, control: self)
   }
 

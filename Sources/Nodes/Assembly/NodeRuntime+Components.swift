@@ -9,7 +9,6 @@ import NodeSetup
 import Primitives
 import Proxy
 import SiteControl
-import Synchronization
 import Telemetry
 import Trials
 
@@ -18,7 +17,6 @@ extension SecretFetcher: NodeComponent {}
 extension TrafficRecorder: NodeComponent {}
 
 extension NodeRuntime {
-  nonisolated var components: [any NodeComponent] { componentList.withLock { $0 } }
   nonisolated var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: parts.clock) }
   nonisolated var reachability: Reachability {
     Reachability(cluster: cluster, system: system, log: log, peers: proxy.peers) { await self.isStopping }
@@ -26,19 +24,20 @@ extension NodeRuntime {
 
   /// Creates all of the node's background components. Within a phase, they start in this order.
   func makeComponents() -> [any NodeComponent] {
-    [
+    let firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
+    return [
       ClusterProblems(
         parts: parts, cluster: cluster, identities: identities, gateways: gateways, secretFetcher: secretFetcher),
       FencingController(parts: parts, cluster: cluster, access: access, restart: { await self.restart(with: $0) }),
       identities,
       secretFetcher,
       nodeFeatures.logins.component,
-      BackgroundJob { await self.followCluster() },
+      ClusterFollower(
+        parts: parts, cluster: cluster, system: system, snapshots: snapshots, ownTraffic: ownTraffic, catchingUp: catchingUp,
+        documents: documents, firstConfiguration: firstConfiguration),
       firstConfiguration,
-      DiscoveryRole(parts: parts, access: access, discovery: discovery, discoveryWakeup: discoveryWakeup),
-      FetchedDocuments(
-        bundles: bundles, keySets: keySets, modules: modules, features: features, proxy: proxy, snapshots: snapshots,
-        clock: parts.clock),
+      discovery,
+      documents,
       ProxyProblems(cluster: cluster, proxy: proxy, snapshots: snapshots),
       SilentGateways(cluster: cluster, system: system, snapshots: snapshots, ownTraffic: ownTraffic),
       ownTraffic,
@@ -94,20 +93,10 @@ extension NodeRuntime {
     await NodeMetrics(
       parts: parts, cluster: cluster, system: system, proxy: proxy, snapshots: snapshots, features: features,
       ownTraffic: ownTraffic,
-      adminState: adminState, components: components, reportedProblems: reportedProblems, isReporter: isReporter,
+      adminState: adminState, components: components.all, reportedProblems: reportedProblems, isReporter: isReporter,
       isReady: reasonsNotReady.isEmpty
     ).families()
   }
-
-  func startComponents(_ phase: StartPhase) async {
-    for component in components where component.startPhase == phase {
-      await component.start()
-      // A lower priority than the tasks that answer commands, which do not wait for a compilation.
-      tasks.append(Task(priority: .medium) { await component.run() })
-    }
-  }
-
-  func stopComponents(_ phase: StopPhase) async { for component in components.reversed() { await component.stop(phase) } }
 
   private var maintenanceController: MaintenanceController {
     let isInstalled = file.path == InstalledNode.clusterFile
@@ -119,10 +108,7 @@ extension NodeRuntime {
   private var trialParticipant: TrialParticipant {
     TrialParticipant(
       cluster: access, snapshots: snapshots, traffic: ownTraffic, trouble: { [weak self] in await self?.reasonsNotReady.first },
-      follow: { [keySets, modules, snapshots] in
-        await keySets.follow(snapshots)
-        await modules.want(snapshots.modules)
-      })
+      follow: { [documents] in await documents.followKeySetsAndModules() })
   }
 
   private var reportTrial: TrialController.Report {

@@ -13,7 +13,7 @@ extension NodeRuntime {
   nonisolated var problems: [Problem] {
     get async {
       var all = await readinessProblems
-      for component in components { all += await component.problems() }
+      for component in components.all { all += await component.problems() }
       // Drop problems about the placeholder for a forbidden file. The object's own finding names the real file.
       return all.filter { !$0.text.contains(HostUse.closedFile) }
     }

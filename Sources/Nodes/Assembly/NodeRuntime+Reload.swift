@@ -3,21 +3,12 @@ import AdminProtocol
 import Cluster
 import FeatureSupport
 import Glibc
-import HTTPServer
 import MeshActors
 import Networking
 import NodeSetup
 import Primitives
 import Proxy
 import SiteControl
-
-/// How far a reload of this process has come.
-enum ReloadState {
-  case idle
-  case preparing
-  case prepared(Successor, drain: Duration?)
-  case begun(Successor, drain: Duration?)
-}
 
 /// Replacing a node's process while its workloads keep running.
 extension NodeRuntime {
@@ -28,26 +19,24 @@ extension NodeRuntime {
     guard (0...ReloadLimits.drainMax.inSeconds).contains(drainSeconds ?? 0) else {
       throw AdminFailure(code: .invalid, message: "the drain time of a reload is between 0s and 24h")
     }
-    guard case .idle = reload, !isStopping, !isResuming else {
+    guard lifecycle.mayReload else {
       throw AdminFailure(code: .conflict, message: "node \(node.name) is starting, stopping or reloading; try again afterwards")
     }
     guard getpid() != 1, let program = options.reloadCommand.first else {
       throw AdminFailure(code: .invalid, message: "node \(node.name) is process 1 of its container: restart the container")
     }
-    reload = .preparing
+    lifecycle.prepareReload()
     do {
       let successor = try await Successor(program: program, of: parts)
-      reload = .prepared(successor, drain: drainSeconds.map { .seconds($0) })
+      lifecycle.accept(successor, drain: drainSeconds.map { .seconds($0) })
       return successor.process
     } catch {
-      reload = .idle
+      lifecycle.abandonReload()
       throw AdminFailure(code: .invalid, message: "\(program) cannot take over, node \(node.name) runs as before: \(error)")
     }
   }
 
-  func beginReload() {
-    if case .prepared(let successor, let drain) = reload { reload = .begun(successor, drain: drain) }
-  }
+  func beginReload() { lifecycle.beginReload() }
 
   /// Returns when another process accepts on the listeners, and this one has only its open connections; false when this process is
   /// told to end before that.
@@ -58,7 +47,7 @@ extension NodeRuntime {
       log.error("the new program did not start, going back to the running one: \(error)")
       guard await fallBack(with: descriptors, isToldToEnd) else { return false }
     }
-    await stopComponents(.replaced)
+    await components.stop(.replaced)
     await features.hostCapture.stop()
     _ = await proxy.drain(within: .zero)
     DescriptorStore.shared.relinquish()
@@ -71,7 +60,7 @@ extension NodeRuntime {
     while true {
       do {
         let successor = try await Successor(program: Successor.runningProgram, of: parts, isFallback: true)
-        for server in servers { loop.post { server.value.stop() } }
+        servers.stopHTTP()
         try await successor.start(with: descriptors)
         return true
       } catch {
@@ -79,22 +68,12 @@ extension NodeRuntime {
           "node \(node.name) serves its last configuration and takes no changes, as no program could start after a reload; "
           + "it tries again until this is mended: \(error)"
         log.error(reason)
-        refuseRequests(because: reason)
+        servers.refuseRequests(because: reason)
       }
       let next = ContinuousClock.now + backoff.next()
       while ContinuousClock.now < next {
         if isToldToEnd() { return false }
         try? await Task.sleep(for: ReloadLimits.signalInterval)
-      }
-    }
-  }
-
-  /// Refuses commands, health checks and scrapes, which would otherwise hang in the backlogs of unserved sockets.
-  private func refuseRequests(because reason: String) {
-    let response = AdminFailure(code: .unavailable, message: reason).response
-    for server in servers {
-      loop.post { [log] in
-        do throws(SystemError) { try server.value.restart { $1.respond(response) } } catch { log.error("\(error)") }
       }
     }
   }
@@ -115,8 +94,8 @@ extension NodeRuntime {
 
   /// Stops everything but the proxy, without deregistering anything. Returns duplicates of the stored file descriptors.
   private func freeze() async -> [String: Int32] {
-    await stopComponents(.replacing)
-    isStopping = true
+    await components.stop(.replacing)
+    lifecycle.isStopping = true
     await workloads.freeze()
     await snapshots.close()
     let descriptors = DescriptorStore.shared.freeze()
@@ -130,7 +109,7 @@ extension NodeRuntime {
 
   /// Delays accepting: clients already wait on inherited listeners, and would get errors until the workloads are known.
   func holdListeners() async {
-    isResuming = true
+    lifecycle.isResuming = true
     await snapshots.holdListeners()
     await workloads.expect(PreviousWorkloads(bytes: (try? parts.storage.value(StoredFact.workloads)) ?? []))
   }
@@ -143,8 +122,8 @@ extension NodeRuntime {
     await workloads.expect(PreviousWorkloads())
     await awaitModules()
     await snapshots.openListeners()
-    isResuming = false
-    tasks.append(Task { await self.nodeFeatures.sites.takeOverCalls() })
+    lifecycle.isResuming = false
+    components.keep(Task { await self.nodeFeatures.sites.takeOverCalls() })
   }
 
   /// Waits for workloads to re-register for as long as more keep arriving, since there may be a thousand.
@@ -162,7 +141,7 @@ extension NodeRuntime {
   /// Requests would skip a plug-in with `FAIL_OPEN` while its module is being loaded.
   private func awaitModules() async {
     await wait(atMost: options.isReload ? ReloadLimits.modulesAtReload : ReloadLimits.modulesAtRestart) {
-      await !modules.isLoading
+      await !documents.modules.isLoading
     }
   }
 

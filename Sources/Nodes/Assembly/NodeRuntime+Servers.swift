@@ -16,7 +16,7 @@ extension NodeRuntime {
       try group.open(socket: file.adminSocketPath(of: node), in: parts.directory)
       if let obstacle = group.obstacle(above: parts.directory) { log.warning(obstacle) }
     }
-    try serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, audience: file.adminGroup == nil ? .owner : .group) {
+    servers.serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, audience: file.adminGroup == nil ? .owner : .group) {
       [server = adminServer] request, exchange in
       // The socket's file mode decides who may connect, and anybody who can connect has all permissions.
       await server.answer(request, exchange, permissions: [.read, .register, .administer])
@@ -26,7 +26,7 @@ extension NodeRuntime {
     serveXDS()
     try serveMetrics()
     for address in node.socketAddresses(port: file.ports.health) {
-      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+      try servers.serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
         exchange.respond(await HealthPage(reasonsNotReady: { await self.reasonsNotReady }).answer(request))
       }
     }
@@ -45,7 +45,7 @@ extension NodeRuntime {
     do {
       let listener = try Listener(on: .unix(path: path))
       guard chmod(path, 0o666) == 0 else { throw SystemError("open \(path) to all users", code: errno) }
-      try serve(listener, bodyBytesMax: AdminLimits.openBodyBytesMax, audience: .everyone) {
+      servers.serve(listener, bodyBytesMax: AdminLimits.openBodyBytesMax, audience: .everyone) {
         [server = adminServer, users = parts.users] request, exchange in
         await server.answer(request, exchange, permissions: users.permissions(of: exchange.peer, in: exchange.peerGroups))
       }
@@ -59,10 +59,13 @@ extension NodeRuntime {
     let extra = node.ipAddresses.contains(where: \.isLoopback) ? [] : [loopback]
     for address in node.socketAddresses(port: file.ports.metrics) + extra {
       do {
-        try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+        try servers.serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
           await self.metricsPage.answer(request, exchange)
         }
-      } catch  where address == loopback { log.warning("metrics are not served at \(address): \(error)") }
+      } catch {
+        guard address == loopback else { throw error }
+        log.warning("metrics are not served at \(address): \(error)")
+      }
     }
   }
 
@@ -73,25 +76,11 @@ extension NodeRuntime {
   /// A failure is not fatal, since the mesh does not depend on the dashboard.
   private func serveDashboard() {
     do {
-      try serve(adminState.dashboard.listen(nodeAddress: node.address), bodyBytesMax: DashboardLimits.bodyBytesMax) {
+      try servers.serve(adminState.dashboard.listen(nodeAddress: node.address), bodyBytesMax: DashboardLimits.bodyBytesMax) {
         [server = DashboardServer(node: services)] request, exchange in
         exchange.respond(await server.answer(request))
       }
     } catch { log.warning("no dashboard: \(error)") }
-  }
-
-  private func serve(
-    _ listener: consuming Listener, bodyBytesMax: Int, audience: SmallHTTPServer.Audience = .owner,
-    _ handler: @escaping SmallHTTPServer.Handler
-  ) throws {
-    let server = SmallHTTPServer(
-      loop: loop, listener: listener, bodyBytesMax: bodyBytesMax, audience: audience, handler: handler)
-    let bound = LoopBound(server, on: loop)
-    servers.append(bound)
-    let log = log
-    loop.post {
-      do throws(SystemError) { try bound.value.start() } catch { log.error("\(error)") }
-    }
   }
 
   /// A failure is not fatal, since only applications that request certificates need the Workload API.
@@ -99,34 +88,21 @@ extension NodeRuntime {
     let api = WorkloadAPI(
       workloads: workloads, identities: identities, snapshots: snapshots, authority: parts.authority,
       borrower: JWTSVIDFetcher(cluster: cluster, system: system), clock: parts.clock)
-    serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") {
+    servers.serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") {
       await api.answer($0)
     }
   }
 
   private func serveXDS() {
-    tasks.append(
+    components.keep(
       Task(priority: .medium) {
         if self.parts.remembered != nil {
           try? await Task.sleep(for: XDSServer.restartDelay)
         }
         await self.xds.run()
       })
-    serveGRPC(on: file.xdsSocketPath(of: node), XDSServer.socketOptions, or: "xDS is not served") { [xds] in
+    servers.serveGRPC(on: file.xdsSocketPath(of: node), XDSServer.socketOptions, or: "xDS is not served") { [xds] in
       await xds.answer($0)
     }
-  }
-
-  private func serveGRPC(
-    on path: String, _ options: LocalGRPCServer.Options = .init(), or consequence: String,
-    _ handler: @escaping LocalGRPCServer.Handler
-  ) {
-    do throws(SystemError) {
-      let made = try LocalGRPCServer(on: path, loop: loop, options: options, handler: handler)
-      let server = LoopBound(made, on: loop)
-      grpcServers.append(server)
-      let log = log
-      loop.post { do throws(SystemError) { try server.value.start() } catch { log.error("\(error)") } }
-    } catch { log.warning("\(consequence): \(error)") }
   }
 }

@@ -4,7 +4,6 @@ import Cluster
 import Consensus
 import EnvoyAPI
 import FeatureSupport
-import HTTPServer
 import LoginControl
 import Membership
 import MeshActors
@@ -20,61 +19,42 @@ import Transport
 /// One node: its parts built in order, started in order, and stopped in the opposite one.
 actor NodeRuntime {
   nonisolated let parts: NodeParts
-  nonisolated let loop: EventLoop
-  nonisolated let links: LinkNetwork
-  nonisolated let system: SocketActorSystem
   nonisolated let cluster: ClusterRuntime
+  nonisolated let system: SocketActorSystem
   nonisolated let proxy: ProxyRuntime
   nonisolated let snapshots: SnapshotPublisher
   nonisolated let features: ServedFeatures
-  nonisolated let discoveryWakeup = Wakeup()
-  var gatewayCertificates = GatewayCertificates()
-  private nonisolated let xdsWakeup = Wakeup()
-  private nonisolated let actors: [any MeshActor]
-  nonisolated let ownTraffic: TrafficRecorder
-  nonisolated let meshTraffic: TrafficCollection
-  nonisolated let adminState: AdminState
-  nonisolated let discovery: DiscoveryActor
+  nonisolated let nodeFeatures: NodeFeatures
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
-  nonisolated let nodeFeatures: NodeFeatures
   nonisolated let identities: CertificateManager
   nonisolated let secretFetcher: SecretFetcher
-  nonisolated let configuration: ConfigurationClient
-  nonisolated let firstConfiguration: FirstConfiguration
-  nonisolated let serving: RevisionPropagation
-  nonisolated let bundles: SPIFFEBundleCache
-  nonisolated let keySets: JWKSCache
-  nonisolated let xds: XDSServer
-  nonisolated let modules: WasmModuleLoader
-  nonisolated let startedAt = ContinuousClock.now
+  nonisolated let documents: FetchedDocuments
+  nonisolated let discovery: DiscoveryRole
+  nonisolated let ownTraffic: TrafficRecorder
   nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp: StartupCatchUp
+  nonisolated let adminState: AdminState
+  nonisolated let xds: XDSServer
   nonisolated let kubernetes: KubernetesEndpoint
   nonisolated let applicationMetrics: ApplicationMetricsReader
+  nonisolated let components = RunningComponents()
+  var servers: NodeServers
+  var lifecycle = NodeLifecycle()
+  var gatewayCertificates = GatewayCertificates()
+  /// Retained here, since the actor system holds actors weakly.
+  private var actors: [any MeshActor]
 
   nonisolated var file: ClusterFile { parts.file }
   nonisolated var node: ClusterFile.Node { parts.node }
   nonisolated var options: StartOptions { parts.options }
   nonisolated var log: NodeLog { parts.log }
-
-  var servers: [LoopBound<SmallHTTPServer>] = []
-  var grpcServers: [LoopBound<LocalGRPCServer>] = []
-  /// Empty before start and after stop, since components retain the node.
-  nonisolated let componentList: Mutex<[any NodeComponent]> = Mutex([])
-  var tasks: [Task<Void, Never>] = []
-  /// Wakes `NodeProcess` when a signal arrives or a reason to exit is set.
-  nonisolated let attention = Wakeup()
-  private(set) var isAskedToLeave = false { didSet { attention.signal() } }
-  var isStopping = false
-  var isResuming = false
-  var reload = ReloadState.idle { didSet { attention.signal() } }
-  /// The reason why this node must exit, if any.
-  private(set) var reasonToEnd: String? { didSet { attention.signal() } }
-  /// The leader's state, from which this node restarts because its own Raft history has diverged.
-  private(set) var replacement: ControlState? { didSet { attention.signal() } }
-  /// Retained here, since the actor system holds actors weakly.
-  private var diagnosis: DiagnosisActor?
+  nonisolated var links: LinkNetwork { cluster.links }
+  nonisolated var loop: EventLoop { links.loop }
+  nonisolated var configuration: ConfigurationClient { ConfigurationClient(cluster: cluster, system: system) }
+  nonisolated var serving: RevisionPropagation { RevisionPropagation(cluster: cluster, system: system) }
+  var isStopping: Bool { lifecycle.isStopping }
+  var isResuming: Bool { lifecycle.isResuming }
 
   /// Reads the disk, binds the cluster's ports and builds everything; nothing is served yet.
   init(
@@ -85,6 +65,10 @@ actor NodeRuntime {
     applicationMetrics = ApplicationMetricsReader(log: log)
     var seeds = SeededGenerator(seed: UInt64.random(in: .min ... .max))
     let (linkEvents, linkEventSink) = AsyncStream.makeStream(of: LinkEvent.self, bufferingPolicy: .bufferingNewest(4_096))
+    let discoveryWakeup = Wakeup()
+    let xdsWakeup = Wakeup()
+    let loop: EventLoop
+    let links: LinkNetwork
     let localSites = LocalSites()
     let servedLogins = ServedLogins()
     do {
@@ -107,30 +91,34 @@ actor NodeRuntime {
     ownTraffic = TrafficRecorder(proxy: proxy, capture: features.hostCapture, clock: clock) { [releases = features.releases] in
       releases.count($0)
     }
-    meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
+    let meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
     adminState = AdminState(
       meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, features: features,
       directory: parts.directory, demoDirectory: file.isRunByDemo ? file.demoDirectory : nil)
-    modules = parts.modules(system, cluster, allowlist, for: proxy, on: loop)
+    let modules = parts.modules(system, cluster, allowlist, for: proxy, on: loop)
     secretFetcher = SecretFetcher(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
-    keySets = parts.keySets(for: snapshots, features.keyServers, allowlist, resolvingBy: proxy, on: loop, seed: seeds.next())
+    let keySets = parts.keySets(
+      for: snapshots, features.keyServers, allowlist, resolvingBy: proxy, on: loop, seed: seeds.next())
     actors =
       parts.actors(system, cluster, snapshots, features, ownTraffic, secretFetcher, keySets, borrowingFor: proxy) + [
         ModuleActor(loader: modules, actorSystem: system),
         RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
-    configuration = ConfigurationClient(cluster: cluster, system: system)
+    let configuration = ConfigurationClient(cluster: cluster, system: system)
     catchingUp = StartupCatchUp(configuration, cluster: cluster, hasEarlierData: !UnusedMark(in: parts.directory).exists)
     kubernetes = KubernetesEndpoint(
       parts: parts, cluster: cluster, configuration: configuration, snapshots: snapshots,
       gatewayVIPs: features.gatewayVIPs, catchingUp: catchingUp)
-    firstConfiguration = FirstConfiguration(of: file, cluster: cluster, client: configuration, log: log, audit: parts.audit)
-    serving = RevisionPropagation(cluster: cluster, system: system)
-    discovery = DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system)
+    discovery = DiscoveryRole(
+      parts: parts, access: ConnectedCluster(cluster, system: system, clock: clock),
+      discovery: DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system), discoveryWakeup: discoveryWakeup)
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
-    bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
+    let bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
+    documents = FetchedDocuments(
+      bundles: bundles, keySets: keySets, modules: modules, features: features, proxy: proxy, snapshots: snapshots, clock: clock
+    )
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
     nodeFeatures = NodeFeatures(
       logins: parts.logins(servedLogins, system, cluster, snapshots, allowlist, for: proxy),
@@ -142,8 +130,9 @@ actor NodeRuntime {
     xds = XDSServer(
       workloads: workloads, identities: identities, snapshots: snapshots, newSnapshot: xdsWakeup, traffic: ownTraffic,
       nodeAddress: node.address)
+    servers = NodeServers(on: loop, log: log)
     preparation.set { [weak self] in try await self?.prepareWorkloads() }
-    tasks.append(Task { [cluster] in await Self.follow(linkEvents, cluster, LinkLog(log)) })
+    components.keep(Task { [cluster] in await Self.follow(linkEvents, cluster, LinkLog(log)) })
   }
 
   private static func follow(_ events: AsyncStream<LinkEvent>, _ cluster: ClusterRuntime, _ log: LinkLog) async {
@@ -158,14 +147,15 @@ actor NodeRuntime {
 
   /// Starts serving from the state saved on disk, and then joins the cluster.
   func start() async throws {
-    diagnosis = DiagnosisActor(actorSystem: system) { [weak self] part in
+    let diagnosis = DiagnosisActor(actorSystem: system) { [weak self] part in
       guard let self else { throw MeshError(.unavailable, "the node ends") }
       return try await NodeReport(node: services).files(ofPart: part)
     } inspection: { [weak self] subject, question in
       guard let self else { throw MeshError(.unavailable, "the node ends") }
       return try await NodeInspection(node: services).answer(subject, question)
     }
-    componentList.withLock { [made = makeComponents()] in $0 = made }
+    actors.append(diagnosis)
+    components.use(makeComponents())
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     await ownTraffic.use(lapses: { [workloads] in await workloads.repeatedLapses })
     await ownTraffic.use(problems: { [weak self] in await self?.reportedProblems ?? [] })
@@ -175,9 +165,7 @@ actor NodeRuntime {
     if parts.isResuming { await holdListeners() }
     do {
       await snapshots.refresh()
-      await followBundles()
-      await keySets.follow(snapshots)
-      await modules.want(snapshots.modules)
+      await documents.followConfiguration()
       judgeAdmissions()
       await cluster.prepare(
         authorityKey: parts.authority.key, contacts: options.token?.contacts ?? [],
@@ -191,9 +179,9 @@ actor NodeRuntime {
       throw StartFailure(error, of: node)
     }
     await kubernetes.openIfWanted()
-    await startComponents(.joined)
-    if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
-    await startComponents(.accepting)
+    await components.start(.joined)
+    if parts.isResuming { await resume() } else { components.keep(Task { await self.startGateways() }) }
+    await components.start(.accepting)
     if let warning = OpenFiles.warning { log.warning(warning) }
     log.info(
       "node \(node.name) of cluster \(file.cluster) runs at \(node.hosts.all.joined(separator: " and ")), admin socket \(file.adminSocketPath(of: node))"
@@ -245,43 +233,6 @@ actor NodeRuntime {
     await snapshots.use(needs)
   }
 
-  // MARK: Following
-
-  func followCluster() async {
-    var before = cluster.view
-    var news = ClusterEventLog(log, node: node.name, told: parts.remembered?.revision ?? .zero)
-    var newMembers = NewMembers(after: parts.remembered)
-    // Keep following changes during shutdown: the node serves each new revision until its last client is gone.
-    for await change in cluster.changes() {
-      let view = cluster.view
-      news.tell(before, view)
-      newMembers.tell(view, on: node.name, to: parts.audit)
-      let isNew = startedAt.duration(to: .now) < .seconds(30)
-      let events = ClusterEvents.between(before, view, isNew: isNew, at: parts.clock.milliseconds())
-      if !events.isEmpty { await ownTraffic.note(catchingUp.witnessed(among: events)) }
-      let hasServedRecords = view.control.auxiliary.mesh.hasOtherServedRecords(than: before.control.auxiliary.mesh)
-      before = view
-      if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }
-      if hasServedRecords || !change.isDisjoint(with: [.objects, .trust, .addresses]) {
-        await snapshots.refresh()
-      } else if !change.isDisjoint(with: [.registry, .members]) {
-        await snapshots.workloadsMayHaveChanged()
-      }
-      if change.contains(.objects) {
-        await followBundles()
-        await keySets.follow(snapshots)
-        await modules.want(snapshots.modules)
-      }
-      if view.heldRoles.contains(.configuration), view.control.revision == .zero { firstConfiguration.wakeup.signal() }
-    }
-  }
-
-  /// Fetches the SPIFFE bundles that the configuration in force names. Stored bundles stay until there is a configuration.
-  private func followBundles() async {
-    guard let snapshot = await snapshots.serving?.snapshot, snapshot.revision > 0 else { return }
-    await bundles.want(snapshot.settings.workloadTLS.authorities.bundleURLs)
-  }
-
   // MARK: Stop
 
   /// Stops the node if its host's address changes, and returns whether it did.
@@ -292,18 +243,18 @@ actor NodeRuntime {
     return true
   }
 
-  func askToLeave() { isAskedToLeave = true }
+  func askToLeave() { lifecycle.askToLeave() }
 
-  func restart(with state: ControlState) { replacement = state }
+  func restart(with state: ControlState) { lifecycle.restart(with: state) }
 
-  func end(because reason: String) { reasonToEnd = reason }
+  func end(because reason: String) { lifecycle.end(because: reason) }
 
   /// Withdraws workloads, finishes requests, tells the others, and closes everything.
   ///
   /// - Parameter wanted: how long requests may take to finish; nil: `terminationDrainDuration`, which is 5 s in Istio.
   func stop(drain wanted: Duration?) async {
-    await stopComponents(.leaving)
-    isStopping = true
+    await components.stop(.leaving)
+    lifecycle.isStopping = true
     let written = await snapshots.serving?.snapshot.settings.proxy.terminationDrain
     let drain = wanted ?? written ?? .seconds(5)
     let plan = DrainPlan(drain, from: .now)
@@ -312,8 +263,8 @@ actor NodeRuntime {
     await features.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
-    await stopComponents(.draining(until: .now + plan.clients(at: .now)))
-    await stopComponents(.drained)
+    await components.stop(.draining(until: .now + plan.clients(at: .now)))
+    await components.stop(.drained)
     // Close this late, so that waiting for a revision includes this node for as long as it has clients.
     await snapshots.close()
     await workloads.close()
@@ -323,19 +274,18 @@ actor NodeRuntime {
     await closeStorage()
     loop.stop()
     system.shutDown()
-    componentList.withLock { $0 = [] }
+    components.release()
   }
 
   /// Ends everything that only one process of a node may run at a time.
   func stopControlPlane() async {
     await cluster.leave()
-    for task in tasks { task.cancel() }
+    components.cancelTasks()
     await kubernetes.close()
-    await stopComponents(.closing)
+    await components.stop(.closing)
     await links.close(reason: "stopping")
     await cluster.stop()
-    for server in servers { loop.post { server.value.stop() } }
-    for server in grpcServers { loop.post { server.value.stop() } }
+    servers.stop()
   }
 
   func stopProxy() async {

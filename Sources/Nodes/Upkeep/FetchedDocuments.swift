@@ -4,6 +4,7 @@ import FeatureSupport
 import MeshActors
 import Problems
 import Proxy
+import SnapshotModel
 import Telemetry
 
 /// The key sets, SPIFFE bundles and modules that the node fetches for its configuration.
@@ -15,6 +16,19 @@ struct FetchedDocuments: NodeComponent {
   let proxy: ProxyRuntime
   let snapshots: SnapshotPublisher
   let clock: WallClock
+
+  /// Fetches what the configuration in force names. Stored SPIFFE bundles stay until there is a configuration.
+  func followConfiguration() async {
+    if let snapshot = await snapshots.serving?.snapshot, snapshot.revision > 0 {
+      await bundles.want(snapshot.settings.workloadTLS.authorities.bundleURLs)
+    }
+    await followKeySetsAndModules()
+  }
+
+  func followKeySetsAndModules() async {
+    await keySets.follow(snapshots)
+    await modules.want(snapshots.modules)
+  }
 
   func run() async {
     async let missed: Void = refreshMissedKeySets()

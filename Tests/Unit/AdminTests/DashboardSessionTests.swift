@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import FeatureSupport
 import Glibc
 import MeshObjects
 import Primitives

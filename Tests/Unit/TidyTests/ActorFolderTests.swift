@@ -32,7 +32,8 @@ import Testing
   }
 
   @Test func `the publisher names none of its inputs and subscribers`() {
-    let features = Self.files.filter { $0.has(": SnapshotInput") || $0.has(", SnapshotSubscriber") }.flatMap(Self.declarations)
+    let sources = SourceTree.files.filter { $0.path.hasPrefix("Sources/") }
+    let features = sources.filter { $0.has(": SnapshotInput") || $0.has(", SnapshotSubscriber") }.flatMap(Self.declarations)
     #expect(features.count > 10)
     for file in Self.files where file.path.contains("/SnapshotPublisher") {
       #expect(Self.names(in: file).intersection(features) == [], "\(file.path)")

@@ -22,7 +22,7 @@ package struct LoginsFeature: NodeFeature {
   ) {
     controller = LoginController(
       cluster: ConnectedCluster(cluster, system: system, clock: clock), served: served, desk: desk, client: client,
-      reach: allowlist, allowedHosts: allowedHosts, directory: directory, warn: warn)
+      allowlist: allowlist, allowedHosts: allowedHosts, directory: directory, warn: warn)
     loginActor = LoginActor(sessions: controller, served: served, cluster: cluster, snapshots: snapshots, actorSystem: system)
   }
 

@@ -24,7 +24,6 @@ public final class NodeServices: Sendable {
   let serving: RevisionPropagation
   let xds: XDSServer
   let ownTraffic: TrafficRecorder
-  let meshTraffic: TrafficCollection
   let authority: NodeCA
   let secretFiles: JoinSecretFiles
   let catchingUp: StartupCatchUp
@@ -38,7 +37,7 @@ public final class NodeServices: Sendable {
     settings: NodeSettings, cluster: ClusterRuntime, system: SocketActorSystem, links: LinkNetwork, proxy: ProxyRuntime,
     snapshots: SnapshotPublisher, workloads: LocalWorkloads, gateways: LocalGateways, configuration: ConfigurationClient,
     serving: RevisionPropagation, features: ServedFeatures,
-    xds: XDSServer, ownTraffic: TrafficRecorder, meshTraffic: TrafficCollection, authority: NodeCA,
+    xds: XDSServer, ownTraffic: TrafficRecorder, authority: NodeCA,
     secretFiles: JoinSecretFiles,
     catchingUp: StartupCatchUp, clock: WallClock, loop: EventLoop, audit: (any AuditSink)?, state: AdminState,
     control: any NodeControl
@@ -56,7 +55,6 @@ public final class NodeServices: Sendable {
     self.serving = serving
     self.xds = xds
     self.ownTraffic = ownTraffic
-    self.meshTraffic = meshTraffic
     self.authority = authority
     self.secretFiles = secretFiles
     self.catchingUp = catchingUp
@@ -68,6 +66,7 @@ public final class NodeServices: Sendable {
   }
 
   var name: NodeName { settings.name }
+  var meshTraffic: TrafficCollection { state.meshTraffic }
   var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: clock) }
 
   /// Audits a refusal, and returns it as the client gets it.
@@ -81,6 +80,7 @@ public final class NodeServices: Sendable {
 public struct AdminState: Sendable {
   public let dashboard: Dashboard
   public let attachments = AttachmentReports()
+  let meshTraffic: TrafficCollection
   let overview: OverviewCache
   let gatewayConditions = GatewayConditions()
   let registrations = RegistrationRate()
@@ -90,6 +90,7 @@ public struct AdminState: Sendable {
     features: ServedFeatures, directory: String, demoDirectory: String?
   ) {
     dashboard = Dashboard(directory: directory, sharedDirectory: demoDirectory, clock: clock)
+    meshTraffic = traffic
     overview = OverviewCache(traffic, cluster: cluster, proxy: proxy, snapshots: snapshots, features: features, clock: clock)
   }
 }
