@@ -19,6 +19,8 @@ import Testing
     entry("a.example.com", addresses: "[240.240.0.1]"), entry("a.example.com", addresses: "[10.96.0.1]"),
     Fixture.object("Service", "written", spec: "clusterIP: 10.96.0.1\nports: [{name: http, port: 9080}]"),
     Fixture.object("Service", "written", namespace: "third", spec: "clusterIP: 10.96.0.1\nports: [{name: http, port: 9080}]"),
+    Fixture.object("Service", "s0.default", namespace: "third", spec: "ports: [{name: http, port: 9080}]"),
+    Fixture.object("Service", "my.alias", spec: "type: ExternalName\nexternalName: s1.third.svc.cluster.local"),
     Fixture.object(
       "VirtualService", "ghost", namespace: "other", spec: "hosts: [ghost.default.svc]\nhttp: [{redirect: {uri: /a}}]"),
     Fixture.object("VirtualService", "unknown", spec: "hosts: [ghost]\nhttp: [{redirect: {uri: /a}}]"),

@@ -210,7 +210,7 @@ final class MeshRouteCompiler {
     if service.host.hasSuffix(suffix) {
       let short = String(service.host.dropLast(suffix.utf8.count))
       names += ["\(short).\(service.namespace).svc", "\(short).\(service.namespace)"]
-      // Only a ServiceEntry has a short name of several labels or with a wildcard, and its namespace has a table of its own.
+      // A short name of several labels or with a wildcard gives its namespace a table of its own; see `singledOut`.
       let isLabel = !short.utf8.contains(ASCII.dot) && !short.hasPrefix("*")
       if isLabel {
         names.append(HomeNamespace.storedName(short, in: service.namespace))

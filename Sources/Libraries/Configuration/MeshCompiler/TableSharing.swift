@@ -51,6 +51,8 @@ extension ServiceCatalog.Entry {
     let writtenAddresses = service.allocatesAddress ? [] : service.addresses.compactMap { AddressForm.parse($0) }
     if origin == .serviceEntry || !writtenAddresses.isEmpty { namespaces.append(service.namespace) }
     if origin == .serviceEntry { namespaces += service.host.secondLabel }
+    // `HomeNamespace` completes only short names of one label.
+    if service.name.utf8.contains(ASCII.dot) { namespaces.append(service.namespace) }
     // A service of any namespace may be allocated the same address.
     let isInVirtualRange = writtenAddresses.contains { address in AddressBlock.virtual.contains { $0.contains(address) } }
     if isInVirtualRange { namespaces.append(TableSharing.anyNamespace) }
