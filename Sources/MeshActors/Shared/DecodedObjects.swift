@@ -14,7 +14,7 @@ public struct DecodedObjects: Sendable {
   private var decoded: [RecordKey: (version: LogIndex, object: StoredObject)] = [:]
   /// Why objects of the state have no effect: this version cannot read them, or does not act on their kind.
   private(set) var reasons: [RecordKey: String] = [:]
-  private(set) var revision: LogIndex?
+  package private(set) var revision: LogIndex?
   /// Whether Secrets could be decrypted when they were decoded.
   private var hadKey = false
   private var borrowed: [RecordKey: FetchedSecret]?
@@ -42,7 +42,7 @@ public struct DecodedObjects: Sendable {
   public init() {}
 
   /// All decoded objects, in no particular order.
-  var all: [StoredObject] { decoded.values.map(\.object) }
+  package var all: [StoredObject] { decoded.values.map(\.object) }
 
   /// The state's objects in the order of their keys.
   ///

@@ -51,13 +51,6 @@ extension JoinSecretActor {
   ]
 }
 
-extension ModuleActor {
-  public static let wireNames = [
-    "part(_:_:)": "$s10MeshActors11ModuleActorC4partyAA0C4PartVSS_SitYaKFTE",
-    "meshWidePart(_:_:)": "$s10MeshActors11ModuleActorC12meshWidePartyAA0cG0VSS_SitYaKFTE",
-  ]
-}
-
 extension ProxyActor {
   public static let wireNames = [
     "awaitServing(revision:)": "$s10MeshActors10ProxyActorC12awaitServing8revisions6UInt64VAG_tYaKFTE",
@@ -69,14 +62,6 @@ extension ProxyActor {
     "dryRunCounts()": "$s10MeshActors10ProxyActorC12dryRunCountsSay0C003DryF5CountVGyYaKFTE",
     "pastRequests(_:)": "$s10MeshActors10ProxyActorC12pastRequestsy7Traffic17PastRequestReportVAE0hI8QuestionVYaKFTE",
     "tap(_:)": "$s10MeshActors10ProxyActorC3tapy7Traffic9TapReportVAE0G8QuestionVYaKFTE",
-  ]
-}
-
-extension RateLimitActor {
-  public static let wireNames = [
-    "lend(_:)": "$s10MeshActors14RateLimitActorC4lendy7Traffic0cD4LoanVAE0cD3AskVYaKFTE",
-    "giveBack(_:)": "$s10MeshActors14RateLimitActorC8giveBackySiSays5UInt8VGYaKFTE",
-    "note(_:)": "$s10MeshActors14RateLimitActorC4noteyy7Traffic0cD4NoteVYaKFTE",
   ]
 }
 

@@ -11,10 +11,12 @@ import Membership
 import MeshActors
 import MeshCompiler
 import MeshObjects
+import ModuleControl
 import Networking
 import NodeSetup
 import Primitives
 import Proxy
+import RateLimitControl
 import SiteControl
 import SnapshotModel
 import Synchronization

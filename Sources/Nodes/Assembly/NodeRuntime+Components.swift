@@ -1,15 +1,17 @@
 import ACMEControl
+import AddressControl
 import Admin
 import Cluster
-import Controllers
 import FeatureSupport
 import LoginControl
 import MeshActors
 import NodeSetup
 import Primitives
 import Proxy
+import ReleaseControl
 import SiteControl
 import Telemetry
+import TrialControl
 import Trials
 
 extension CertificateManager: NodeComponent {}

@@ -4,6 +4,7 @@ import Cluster
 import FeatureSupport
 import Glibc
 import MeshActors
+import ModuleControl
 import Networking
 import NodeSetup
 import Primitives

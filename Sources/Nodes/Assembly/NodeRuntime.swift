@@ -7,10 +7,12 @@ import FeatureSupport
 import LoginControl
 import Membership
 import MeshActors
+import ModuleControl
 import Networking
 import NodeSetup
 import Primitives
 import Proxy
+import RateLimitControl
 import SiteControl
 import SnapshotModel
 import Synchronization

@@ -2,6 +2,7 @@ import Admin
 import Cluster
 import FeatureSupport
 import MeshActors
+import ModuleControl
 import Problems
 import Proxy
 import SnapshotModel

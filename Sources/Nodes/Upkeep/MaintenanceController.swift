@@ -1,3 +1,4 @@
+import Admin
 import Cluster
 import Consensus
 import FeatureSupport
@@ -6,8 +7,8 @@ import Primitives
 import Problems
 
 /// Tells the other nodes of this host's maintenance. Under the configuration role, it keeps the log's list of such hosts.
-package struct MaintenanceController: NodeComponent {
-  package typealias Publish = @Sendable ([(key: RegistryKey, body: [UInt8]?)]) async throws -> Void
+struct MaintenanceController: NodeComponent {
+  typealias Publish = @Sendable ([(key: RegistryKey, body: [UInt8]?)]) async throws -> Void
 
   /// The polling interval for the end of maintenance. Its start is noticed when a workload or the node stops.
   private static let interval: Duration = .milliseconds(250)
@@ -20,27 +21,23 @@ package struct MaintenanceController: NodeComponent {
   private let hasBegun: @Sendable () -> Bool
   private let publish: Publish
 
-  package init(cluster: any ClusterAccess, hasBegun: @escaping @Sendable () -> Bool, publish: @escaping Publish) {
+  init(cluster: any ClusterAccess, hasBegun: @escaping @Sendable () -> Bool, publish: @escaping Publish) {
     self.cluster = cluster
     self.hasBegun = hasBegun
     self.publish = publish
   }
 
-  package static func problem(of node: NodeName) -> Problem {
-    Problem(.maintenance, "Node \(node) is in maintenance", scope: .local)
-  }
-
-  package func run() async {
+  func run() async {
     async let recording: Void = Reconciler(cluster, on: [.members, .trust], holding: .configuration).run { await record() }
     await Reconciler(cluster, on: .registry).run { await announce() }
     await recording
   }
 
-  package func stop(_ phase: StopPhase) async {
+  func stop(_ phase: StopPhase) async {
     if case .leaving = phase { _ = await announce() }
   }
 
-  package func problems() async -> [Problem] { cluster.view.nodesInMaintenance.map(Self.problem) }
+  func problems() async -> [Problem] { cluster.view.nodesInMaintenance.map(Problem.maintenance(of:)) }
 
   private func announce() async -> Reconciler.Next {
     let name = cluster.local.name

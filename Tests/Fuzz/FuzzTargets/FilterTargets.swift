@@ -2,6 +2,7 @@ import Primitives
 import SnapshotModel
 
 @testable import MeshActors
+@testable import ModuleControl
 @testable import Networking
 @testable import Proxy
 

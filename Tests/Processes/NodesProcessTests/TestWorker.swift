@@ -11,8 +11,10 @@ import Testing
 
 @testable import ACMEControl
 @testable import LoginControl
+@testable import ModuleControl
 @testable import NodeSetup
 @testable import Nodes
+@testable import RateLimitControl
 @testable import Transport
 
 /// A worker node's own keys and links in the hands of a test, which sends what the program would never send.

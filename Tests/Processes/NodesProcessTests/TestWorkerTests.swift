@@ -11,7 +11,9 @@ import Testing
 import Transport
 
 @testable import MeshActors
+@testable import ModuleControl
 @testable import Nodes
+@testable import RateLimitControl
 @testable import Traffic
 
 extension ProcessTests {

@@ -13,13 +13,15 @@ import Synchronization
 import Testing
 
 @testable import ACMEControl
-@testable import Controllers
+@testable import AddressControl
 @testable import FeatureSupport
 @testable import LoginControl
 @testable import MeshActors
 @testable import MeshObjects
 @testable import Proxy
+@testable import ReleaseControl
 @testable import SiteControl
+@testable import TrialControl
 @testable import Trials
 
 /// A controller on a fake cluster, with work that takes it a known number of writes.

@@ -8,7 +8,7 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Controllers
+@testable import AddressControl
 @testable import MeshObjects
 
 @Suite struct FloatingAddressTests {

@@ -5,10 +5,7 @@ import Testing
   /// A folder names only the types and functions of those before it.
   static let order =
     ["Shared", "CertificateAuthority", "Proxy", "Discovery", "Config"]
-    + [
-      "KeySets", "Modules", "Credentials", "RateLimits", "Diagnosis", "JoinSecret",
-      "Reachability",
-    ]
+    + ["KeySets", "Credentials", "Diagnosis", "JoinSecret", "Reachability"]
     .map { "Services/\($0)" } + ["Wire"]
 
   private static let files = SourceTree.files.filter { $0.target == "MeshActors" }

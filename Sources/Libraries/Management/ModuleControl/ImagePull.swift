@@ -1,5 +1,6 @@
 import HTTPClient
 import HTTPCodec
+import MeshActors
 import Primitives
 import SnapshotModel
 import WebAssembly

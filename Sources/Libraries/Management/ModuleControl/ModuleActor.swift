@@ -1,4 +1,5 @@
 import Distributed
+import MeshActors
 import Transport
 
 /// Passes WebAssembly modules to other nodes, so that the cluster fetches each once.
@@ -11,6 +12,11 @@ public distributed actor ModuleActor: MeshActor {
     MeshTarget("meshWidePart(_:_:)", order: .concurrent) { (actor: ModuleActor, key: String, offset: Int) in
       try await actor.meshWidePart(key, offset)
     },
+  ]
+  /// The names of these calls in released versions. They are frozen, although the module in them has changed.
+  public static let wireNames = [
+    "part(_:_:)": "$s10MeshActors11ModuleActorC4partyAA0C4PartVSS_SitYaKFTE",
+    "meshWidePart(_:_:)": "$s10MeshActors11ModuleActorC12meshWidePartyAA0cG0VSS_SitYaKFTE",
   ]
 
   private let loader: WasmModuleLoader

@@ -1,6 +1,7 @@
 import Cluster
 import Glibc
 import HTTPClient
+import MeshActors
 import Networking
 import Primitives
 import Proxy

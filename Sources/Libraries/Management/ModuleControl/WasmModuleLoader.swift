@@ -1,6 +1,7 @@
 import Cluster
 import Dispatch
 import Membership
+import MeshActors
 import Networking
 import Primitives
 import Problems

@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Distributed
+import MeshActors
 import Primitives
 import Traffic
 import Transport
@@ -12,6 +13,12 @@ public distributed actor RateLimitActor: MeshActor {
     MeshTarget("lend(_:)", order: .concurrent) { (actor: RateLimitActor, ask: QuotaRequest) in try await actor.lend(ask) },
     MeshTarget("giveBack(_:)") { (actor: RateLimitActor, budget: [UInt8]) in try await actor.giveBack(budget) },
     MeshTarget("note(_:)") { (actor: RateLimitActor, note: RateLimitNote) in try await actor.note(note) },
+  ]
+  /// The names of these calls in released versions. They are frozen, although the module in them has changed.
+  public static let wireNames = [
+    "lend(_:)": "$s10MeshActors14RateLimitActorC4lendy7Traffic0cD4LoanVAE0cD3AskVYaKFTE",
+    "giveBack(_:)": "$s10MeshActors14RateLimitActorC8giveBackySiSays5UInt8VGYaKFTE",
+    "note(_:)": "$s10MeshActors14RateLimitActorC4noteyy7Traffic0cD4NoteVYaKFTE",
   ]
 
   private let cluster: ClusterRuntime
@@ -111,23 +118,4 @@ public distributed actor RateLimitActor: MeshActor {
   public distributed func note(_ note: RateLimitNote) { ledgers.note(note, at: now) }
 
   private var now: Int { Int(clamping: wallMilliseconds()) }
-}
-
-extension ClusterRuntime {
-  /// The node that currently owns a rate limit budget.
-  public nonisolated func owner(ofRateLimit budget: [UInt8]) -> NodeName? {
-    owners(ofRateLimit: budget)?.owner
-  }
-
-  /// Returns a budget's owner and successor among the control nodes. A worker node that reaches none keeps its own budgets.
-  nonisolated func owners(ofRateLimit budget: [UInt8]) -> (owner: NodeName, next: NodeName?)? {
-    let rights = view.control.rights
-    let keepers = nodesInReach.filter { !rights.isWorker($0) }
-    return RateLimitOwners.of(budget, among: keepers.isEmpty ? [local.name] : keepers)
-  }
-
-  /// This node, and the others that are alive and that it can dial.
-  package nonisolated var nodesInReach: [NodeName] {
-    [local.name] + view.aliveNodes.filter { $0 != local.name && links.hasAddress(of: $0) }
-  }
 }

@@ -1,4 +1,5 @@
 import Cluster
+import MeshActors
 import Proxy
 import Traffic
 import Transport

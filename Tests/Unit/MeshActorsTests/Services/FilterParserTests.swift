@@ -4,6 +4,7 @@ import SnapshotModel
 import Testing
 
 @testable import MeshActors
+@testable import ModuleControl
 @testable import Proxy
 
 /// The parsers for the bytes of plug-ins, processors and registries.

@@ -4,6 +4,7 @@ import Primitives
 import Testing
 
 @testable import MeshActors
+@testable import RateLimitControl
 @testable import Traffic
 
 @Suite struct RateLimitDomainsTests {

@@ -7,6 +7,8 @@ import Testing
 @testable import ACMEControl
 @testable import LoginControl
 @testable import MeshActors
+@testable import ModuleControl
+@testable import RateLimitControl
 @testable import Traffic
 @testable import Transport
 

@@ -1,6 +1,5 @@
 import Cluster
 import Consensus
-import Controllers
 import Inspection
 import Membership
 import MeshActors
@@ -10,6 +9,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
+import TrialControl
 import Trials
 
 /// The whole mesh at a moment, as the dashboard and the terminal show it.

@@ -1,9 +1,9 @@
 import AdminProtocol
 import Cluster
-import Controllers
 import Inspection
 import MeshActors
 import MeshObjects
+import ReleaseControl
 
 /// Plans `rollout promote`, `abort` and `undo`.
 struct ReleaseEnd {

@@ -1,11 +1,11 @@
 import AdminProtocol
 import Consensus
-import Controllers
 import Inspection
 import MeshActors
 import MeshCompiler
 import MeshObjects
 import Primitives
+import ReleaseControl
 import SnapshotModel
 
 /// Plans the change for `rollout start`: a Canary, a Service that selects the old version, and a release record that names the

@@ -1,7 +1,6 @@
 import AdminProtocol
 import Cluster
 import Consensus
-import Controllers
 import FeatureSupport
 import Inspection
 import MeshActors
@@ -9,6 +8,7 @@ import MeshCompiler
 import MeshObjects
 import Primitives
 import Proxy
+import ReleaseControl
 import SnapshotModel
 import Telemetry
 

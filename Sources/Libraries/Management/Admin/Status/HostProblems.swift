@@ -1,5 +1,4 @@
 import Cluster
-import Controllers
 import Inspection
 import Membership
 import MeshActors
@@ -19,7 +18,7 @@ enum HostProblems {
   ) -> [MeshHealth.Facts.HostProblem] {
     let ofConsensus = ConsensusProblems(view, of: local).all.filter { $0.problem.severity > .info }
     let maintained = view.nodesInMaintenance.map {
-      MeshHealth.Facts.HostProblem(MaintenanceController.problem(of: $0), at: [$0.string])
+      MeshHealth.Facts.HostProblem(Problem.maintenance(of: $0), at: [$0.string])
     }
     let unreached = ReachabilityProblems(of: local).all(in: view).map {
       MeshHealth.Facts.HostProblem($0.problem, at: [$0.node.string])
@@ -74,5 +73,11 @@ enum HostProblems {
           "The clock of node \(node) is \((lead - middle).magnitude) s \(lead > middle ? "ahead of" : "behind") the others; "
             + "let all hosts follow one time server"), at: [node.string])
     }
+  }
+}
+
+extension Problem {
+  package static func maintenance(of node: NodeName) -> Problem {
+    Problem(.maintenance, "Node \(node) is in maintenance", scope: .local)
   }
 }

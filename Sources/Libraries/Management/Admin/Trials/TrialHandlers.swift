@@ -1,11 +1,11 @@
 import AdminProtocol
 import Cluster
-import Controllers
 import FeatureSupport
 import MeshActors
 import MeshObjects
 import Primitives
 import Telemetry
+import TrialControl
 import Trials
 
 /// Begins, lists and aborts trials of the configuration.
