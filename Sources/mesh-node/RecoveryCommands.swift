@@ -48,7 +48,7 @@ enum RecoveryCommands {
 }
 
 extension RestoreSource {
-  /// - Parameter name: of the backup's file, or `-`.
+  /// - Parameter name: the path of the backup's file, or `-` for standard input.
   init(_ name: String, _ arguments: Arguments) throws {
     let secret = arguments.value("former-secret")
     if let secret, !fileExists(secret) {

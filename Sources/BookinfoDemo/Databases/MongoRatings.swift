@@ -10,13 +10,13 @@ struct MongoRatings: RatingsDatabase {
   /// Reads `MONGO_DB_URL`, such as `mongodb://mongodb:27017/test`.
   init(environment: Environment, timeout: Duration = .seconds(30)) throws(UsageError) {
     let url = environment.nonEmpty("MONGO_DB_URL") ?? "mongodb://mongodb:27017/test"
-    let wish = "write MONGO_DB_URL as mongodb://host:27017/test"
-    guard url.hasPrefix("mongodb://") else { throw UsageError("'\(url)' is not a MongoDB address: \(wish)") }
+    let advice = "write MONGO_DB_URL as mongodb://host:27017/test"
+    guard url.hasPrefix("mongodb://") else { throw UsageError("'\(url)' is not a MongoDB address: \(advice)") }
     let authority = url.dropFirst("mongodb://".count).prefix { $0 != "/" && $0 != "," && $0 != "?" }
-    guard !authority.contains("@") else { throw UsageError("MongoDB with a password is not supported: \(wish)") }
+    guard !authority.contains("@") else { throw UsageError("MongoDB with a password is not supported: \(advice)") }
     let parts = authority.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
     guard let port = parts.count == 1 ? 27017 : parseDecimal(parts[1].utf8, max: 65_535), !parts[0].isEmpty, port > 0 else {
-      throw UsageError("'\(url)' has no valid host and port: \(wish)")
+      throw UsageError("'\(url)' has no valid host and port: \(advice)")
     }
     host = String(parts[0])
     self.port = UInt16(port)
@@ -51,6 +51,7 @@ struct MongoRatings: RatingsDatabase {
     try connection.write(Self.query)
     var header = LittleEndianReader(try connection.read(count: 16))
     let length = Int(try header.integer(Int32.self))
+    // Skip the request id and the id of the request that this answers.
     _ = try header.bytes(8)
     guard try header.integer(Int32.self) == Self.opMessage, length > 16 + 5 else { throw ByteError.malformed }
     var body = LittleEndianReader(try connection.read(count: length - 16))

@@ -87,6 +87,7 @@ struct MySQLSession {
     var answer: [UInt8] = []
     answer.appendLittleEndian(Self.capabilities)
     answer.appendLittleEndian(UInt32(Limits.databaseMessageBytes))
+    // The character set (utf8mb4_general_ci), then reserved bytes.
     answer += [45] + [UInt8](repeating: 0, count: 23)
     answer += Array(user.utf8) + [0, UInt8(truncatingIfNeeded: proof.count)] + proof
     answer += Array(database.utf8) + [0] + Array(method.rawValue.utf8) + [0]
@@ -131,6 +132,7 @@ struct MySQLSession {
 
     init(packet: [UInt8]) throws {
       var reader = LittleEndianReader(packet)
+      // Only the two parts of the challenge and the method are kept. The server's version, flags and filler are skipped.
       guard try reader.integer(UInt8.self) == 10 else { throw MySQLError(description: "the server does not speak protocol 10") }
       _ = try reader.terminated()
       _ = try reader.bytes(4)

@@ -8,15 +8,15 @@ struct NetworkBackend: Backend {
   let proxies: Proxies
 
   func get(_ call: BackendCall) throws(CallError) -> HTTPResponse {
-    let connected = Instant.now() + call.timeouts.connect
-    let stream = try connect(call, until: connected)
-    let answered = Instant.now() + call.timeouts.read
+    let connectDeadline = Instant.now() + call.timeouts.connect
+    let stream = try connect(call, until: connectDeadline)
+    let answerDeadline = Instant.now() + call.timeouts.read
     do {
-      try stream.write(try request(for: call), until: answered)
+      try stream.write(try request(for: call), until: answerDeadline)
     } catch {
       throw CallError(error, while: "sending the request")
     }
-    return try answer(from: stream, until: answered)
+    return try answer(from: stream, until: answerDeadline)
   }
 
   // MARK: Connecting

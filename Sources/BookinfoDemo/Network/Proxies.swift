@@ -38,12 +38,12 @@ struct Proxies: Hashable, Sendable {
     var rest = text[...]
     if rest.lowercased().hasPrefix("http://") { rest = rest.dropFirst(7) }
     while rest.last == "/" { rest = rest.dropLast() }
-    let wish = "write it as http://127.0.0.1:15001"
-    guard !rest.isEmpty, !rest.contains("/") else { throw UsageError("\(variable)='\(text)' is not a proxy: \(wish)") }
+    let advice = "write it as http://127.0.0.1:15001"
+    guard !rest.isEmpty, !rest.contains("/") else { throw UsageError("\(variable)='\(text)' is not a proxy: \(advice)") }
     guard !rest.contains("@") else {
-      throw UsageError("\(variable) names a user; proxies with passwords are not used: \(wish)")
+      throw UsageError("\(variable) names a user; proxies with passwords are not used: \(advice)")
     }
-    guard let (host, port) = split(rest) else { throw UsageError("\(variable)='\(text)' has no valid port: \(wish)") }
+    guard let (host, port) = split(rest) else { throw UsageError("\(variable)='\(text)' has no valid port: \(advice)") }
     return Endpoint(host: host, port: port)
   }
 

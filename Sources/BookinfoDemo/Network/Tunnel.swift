@@ -4,7 +4,7 @@ import Primitives
 extension TCPStream {
   /// Connects to the target, through the proxy where there is one (CONNECT, RFC 9110 9.3.6).
   ///
-  /// - Returns: the stream, and what the target said right behind the proxy's answer: one that speaks first may be quick.
+  /// - Returns: the stream, and any bytes of the target that arrived together with the proxy's response.
   static func connect(
     host: String, port: UInt16, through proxy: Proxies.Endpoint?, until deadline: Instant
   ) throws(CallError) -> (stream: TCPStream, early: [UInt8]) {

@@ -22,10 +22,10 @@ struct StaticFile: Sendable {
   static func named(_ name: String) -> StaticFile? { files[name] }
 
   func answer(_ request: HTTPRequest) -> HTTPResponse {
-    let isKnown = request.headers["if-none-match"].map { $0 == "*" || $0.contains(entityTag) } ?? false
+    let isCachedByClient = request.headers["if-none-match"].map { $0 == "*" || $0.contains(entityTag) } ?? false
     var response = HTTPResponse(
-      status: isKnown ? 304 : 200, headers: [HTTPField("etag", entityTag), HTTPField("cache-control", "max-age=300")])
-    guard !isKnown else { return response }
+      status: isCachedByClient ? 304 : 200, headers: [HTTPField("etag", entityTag), HTTPField("cache-control", "max-age=300")])
+    guard !isCachedByClient else { return response }
     response.headers.add("content-type", type)
     response.headers.add("x-content-type-options", "nosniff")
     response.body = bytes

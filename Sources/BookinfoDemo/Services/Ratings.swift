@@ -132,7 +132,7 @@ final class Ratings: Service {
     return uptime().nanosecondsClamped / phase.nanosecondsClamped % 2 == 1
   }
 
-  /// JavaScript's `parseInt`, decimal: blanks and a sign in front are allowed, whatever follows the digits is ignored.
+  /// Parses the product id like JavaScript's `parseInt`: a leading sign is allowed, and whatever follows the digits is ignored.
   static func productNumber(_ text: Substring) -> Int64? {
     var rest = text.utf8[...]
     let isNegative = rest.first == UInt8(ascii: "-")

@@ -35,7 +35,7 @@ public distributed actor ConfigActor: MeshActor {
   private let isolatesTenants: Bool
   private let nodePorts: NodePorts
   private let wallSeconds: @Sendable () -> Int64
-  /// The publisher has decoded the same objects: sharing them saves the time and the memory.
+  /// The publisher has already decoded the stored objects. Reusing its copies saves time and memory.
   private let snapshots: SnapshotPublisher
   private let hostGrants: HostGrants
   private let otherSites: @Sendable () -> [SiteView]
@@ -44,6 +44,7 @@ public distributed actor ConfigActor: MeshActor {
   private var decoded = DecodedObjects()
   /// The index of `decoded` that validation uses.
   private var configuration: ConfigurationIndex
+  /// The cached result of `references()`, with the state of the registry and the addresses that it was derived from.
   private var registered: (mark: UInt64, addresses: AddressTable, settings: ReferenceRules.Settings)?
   private var order = SubmissionQueue()
   private var pending = PendingConfiguration()

@@ -16,7 +16,7 @@ public struct ConfigurationClient: Sendable {
 
   /// Retries until the role's holder responds or the deadline passes. The transaction id makes retries idempotent.
   ///
-  /// The calls it takes have one trace, which every node that serves one of them writes into its log.
+  /// All attempts share one trace id, which each node that serves an attempt writes into its log.
   public func submit(_ change: ConfigChange, deadline: ContinuousClock.Instant) async throws -> ConfigReply {
     try await RemoteCall.$trace.withValue(RemoteCall.trace ?? .begun()) {
       try await ask(cluster.view.control.roles[.configuration].holder, deadline: deadline) {

@@ -12,7 +12,7 @@ struct AbsentNames {
   static let sweepInterval: Int64 = 60
 
   private var absentSince: [String: Int64] = [:]
-  /// The names that were already absent when this holder of the role first saw them, so that only a stored time is true.
+  /// The names that were already absent when this holder of the role first saw them. Only the log knows since when.
   private var foundAbsent: Set<String> = []
   /// Nil if a sweep is due at once.
   private var lastSweep: Int64?
@@ -50,7 +50,7 @@ struct AbsentNames {
   /// Returns the times that should be stored, once after each sweep.
   mutating func takeTimesToStore() -> [String: Int64]? { timesToStore.take() }
 
-  /// Starts or stops the clock of a service that the last snapshot had in this form.
+  /// Starts or stops counting a changed service's absence. `former` is the service as the last snapshot had it.
   private mutating func follow(_ former: Service, in names: MeshNames, at now: Int64) {
     let host: String = former.host
     guard names.unclaimed[host] != nil else {
@@ -100,7 +100,7 @@ struct AbsentNames {
   }
 }
 
-/// An entry of the address table that describes a host. It has no clock, and goes with the host or when it is outdated.
+/// An entry of the address table that describes a host. It does not expire by time, but is freed with its host or once it is outdated.
 private enum Companion {
   case ports(host: String)
   case gatewayMark(host: String)

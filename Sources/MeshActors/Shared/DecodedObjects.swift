@@ -71,10 +71,11 @@ public struct DecodedObjects: Sendable {
 
   /// Decodes a state and returns what is new in it. If its history names the changed objects, only those are read.
   ///
-  /// - Parameter other: objects that it has at the same version are not decoded again.
+  /// - Parameter other: another cache. An object that it has at the same version is copied instead of decoded again.
   public mutating func change(to control: ControlState, secrets: SecretSeal, reusing other: DecodedObjects? = nil) -> Change {
     defer { revision = control.revision }
-    if hadKey != secrets.isShared || (borrowed == nil) != (secrets.borrowed == nil) { self = DecodedObjects() }
+    let opensSecretsDifferently = hadKey != secrets.isShared || (borrowed == nil) != (secrets.borrowed == nil)
+    if opensSecretsDifferently { self = DecodedObjects() }
     hadKey = secrets.isShared
     let reopened = take(secrets.borrowed)
     if let revision, let keys = Self.keysChanged(since: revision, control) {

@@ -4,7 +4,7 @@ import NodeSetup
 import Proxy
 
 extension ClusterFile {
-  /// A group that this host lacks has no members.
+  /// The rights that the file gives to users of this host. A `viewerGroup` that the host lacks gives rights to nobody.
   var localUsers: LocalUsers {
     LocalUsers(
       grants: workloadUsers, viewerGroup: viewerGroup.flatMap { getgrnam($0)?.pointee.gr_gid },

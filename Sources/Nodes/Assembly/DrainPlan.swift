@@ -4,7 +4,7 @@ struct DrainPlan {
   let workloads: Duration
   private let clientsEnd: ContinuousClock.Instant
 
-  /// - Parameter drain: for everything.
+  /// - Parameter drain: the time for the whole stop.
   init(_ drain: Duration, from start: ContinuousClock.Instant) {
     workloads = drain / 2
     clientsEnd = start + (drain - min(drain / 10, Self.farewell))

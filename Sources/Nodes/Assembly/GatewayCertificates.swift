@@ -27,15 +27,15 @@ struct GatewayCertificates {
         case .workload, .missing: []
         }
       }
-      let judges: ([Certificate], String) =
+      let clientCAs: (certificates: [Certificate], remedy: String) =
         switch tls.authorities {
         case .material(let pem): (parse(pem), Self.newSecret)
         case .file(let path): (Self.certificates(in: path), "replace \(path) before")
         case nil: ([], "")
         }
       return shown
-        + judges.0.prefix(AdminLimits.clientAuthoritiesShownMax).map {
-          HeldCertificate(name: listener.server, kind: .clientAuthority, certificate: $0, remedy: judges.1)
+        + clientCAs.certificates.prefix(AdminLimits.clientAuthoritiesShownMax).map {
+          HeldCertificate(name: listener.server, kind: .clientAuthority, certificate: $0, remedy: clientCAs.remedy)
         }
     }
   }
@@ -46,7 +46,7 @@ struct GatewayCertificates {
 
   private static let newSecret = "clients refuse it then; apply a new Secret"
 
-  /// A chain expires when its earliest certificate does.
+  /// Returns the chain's leaf, and each other certificate that expires before the leaf and so ends the chain earlier.
   private func held(_ chain: [Certificate], by listener: GatewayListener, _ remedy: String) -> [HeldCertificate] {
     guard let leaf = chain.first else { return [] }
     return ([leaf] + chain.dropFirst().filter { $0.notAfter < leaf.notAfter }).map {

@@ -16,7 +16,7 @@ struct LinkAdmission {
   var control: ControlState
   /// Whether there is a Raft leader. Without one, `control` may be stale.
   var hasLeader = true
-  /// This node, if it is the only voter. Nobody can then have a later log, unless its disk was rolled back.
+  /// This node, if it is the only voter. No other node can then have a later log, unless this node's disk was rolled back.
   var soleVoter: NodeName?
 
   /// As `refusal`, with the code that tells a former voter to stop voting.
@@ -103,7 +103,8 @@ struct LinkAdmission {
 
   /// Compares by key, since a renewed CA keeps its key but has a new certificate.
   private static func isAnyKnown(_ offered: [[UInt8]], _ known: [[UInt8]]) -> Bool {
-    if known.isEmpty || known.contains(where: offered.contains) { return !known.isEmpty }
+    if known.isEmpty { return false }
+    if known.contains(where: offered.contains) { return true }
     let keys = Set(known.compactMap(key))
     return offered.contains { der in key(der).map(keys.contains) ?? false }
   }

@@ -105,7 +105,7 @@ extension NodeParts {
     }
   }
 
-  /// Serves nothing until it gets a first snapshot.
+  /// Creates the proxy, which serves nothing until it gets a first snapshot.
   func proxy(_ layout: SnapshotPublisher.Layout, seed: UInt64) throws -> ProxyRuntime {
     let empty = MeshSnapshot.compile(revision: 0, registryVersion: 0, objects: [], workloads: [], settings: layout.settings)
     // The kernel spreads connections over all inherited sockets, so each needs a proxy thread.

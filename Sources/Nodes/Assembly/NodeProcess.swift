@@ -101,7 +101,7 @@ public enum NodeProcess {
     } catch { log.warning("\(error)") }
     var placement = NodePlacement(of: node, in: file)
     if predecessor == nil {
-      // Before the wait, since inherited sockets work without their address.
+      // Take over the inherited sockets before waiting for the addresses, since those sockets work without their address.
       DescriptorStore.shared.activate(inheriting: RestartInPlace.inheritedDescriptors())
       if options.isService, try await !ServiceStart.awaitAddresses(of: &placement, log, pending) { return false }
     }

@@ -34,7 +34,7 @@ extension NodeRuntime: NodeControl {
     file.newToken(contacts: contacts, decided: decided)
   }
 
-  /// Without this mark, a supervisor such as systemd would bring the node back at once.
+  /// Stores that the node has left for good. Without this mark, a supervisor such as systemd would bring the node back at once.
   func recordDeparture() async throws {
     let failure: (any Error)? = await withCheckedContinuation { done in
       parts.storage.set(StoredFact.departure, [1]) { done.resume(returning: $0) }

@@ -12,7 +12,9 @@ import SnapshotModel
 extension NodeRuntime {
   var certificates: [HeldCertificate] { get async { await certificates(withOtherNodes: true) } }
 
-  /// - Parameter withOtherNodes: their CAs, which all nodes have alike.
+  /// Lists the certificates that this node presents or trusts.
+  ///
+  /// - Parameter withOtherNodes: whether to include the CAs of other nodes, which are the same on every node.
   private func certificates(withOtherNodes: Bool) async -> [HeldCertificate] {
     let holdings = await identities.holdings
     let renewal = "it should have been renewed by now; look at the notes of: mesh-node status"

@@ -79,7 +79,7 @@ extension NodeRuntime {
     }
   }
 
-  /// Ends quickly: callers wait in the queues of the stored listeners until the next process accepts.
+  /// Stops the node for a restart. It ends quickly, since callers wait in the queues of the stored listeners until the next process accepts.
   ///
   /// - Returns: copies of those listeners.
   func stopForRestart() async -> [String: Int32] {
@@ -139,7 +139,7 @@ extension NodeRuntime {
     }
   }
 
-  /// Requests would skip a plug-in with `FAIL_OPEN` while its module is being loaded.
+  /// Waits for the WebAssembly modules, since requests would skip a plug-in with `FAIL_OPEN` while its module is being loaded.
   private func awaitModules() async {
     await wait(atMost: options.isReload ? ReloadLimits.modulesAtReload : ReloadLimits.modulesAtRestart) {
       await !documents.modules.isLoading

@@ -33,7 +33,7 @@ extension NodeRuntime {
     serveDashboard()
   }
 
-  /// A failure is not fatal, since administrators do not need the registration socket.
+  /// Opens the registration socket for users with a grant and for viewers. A failure is not fatal, since administrators do not need it.
   private func serveLocalUsers() {
     if let group = file.viewerGroup, getgrnam(group) == nil {
       log.warning("viewerGroup: this host has no group '\(group)'; create it, and reload: groupadd --system \(group)")

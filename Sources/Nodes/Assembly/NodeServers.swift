@@ -27,7 +27,7 @@ struct NodeServers {
     }
   }
 
-  /// - Parameter consequence: begins the warning if the socket cannot be opened.
+  /// - Parameter consequence: the first words of the warning that is logged if the socket cannot be opened.
   mutating func serveGRPC(
     on path: String, _ options: LocalGRPCServer.Options = .init(), or consequence: String,
     _ handler: @escaping LocalGRPCServer.Handler

@@ -38,7 +38,7 @@ struct HostSetupProblems: NodeComponent {
     return [.gauge("mesh_disk_available_bytes", "Bytes that the data directory can still take.", [], series)]
   }
 
-  /// Once a write has failed, the storage reports its own fault.
+  /// Warns of a disk that is nearly full. Nil once a write has failed, since the storage then reports its own fault.
   private func lackOfSpace(_ free: UInt64?) -> Problem? {
     guard cluster.view.failure == nil, let free, free < DiskSpace.bytesMin else { return nil }
     let state = free >> 20 == 0 ? "full" : "nearly full"

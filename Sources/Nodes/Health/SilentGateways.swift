@@ -34,7 +34,7 @@ actor SilentGateways: NodeComponent {
 
   func run() async {
     await Reconciler().run(after: Self.interval) {
-      await look()
+      await probeIfSilent()
       return .poll(Self.interval)
     }
   }
@@ -43,9 +43,11 @@ actor SilentGateways: NodeComponent {
     closed.map { Problem(.gatewayUnreachable, "the gateway's requests have ceased, and its port \($0) takes no connection") }
   }
 
-  private func look() async {
+  private func probeIfSilent() async {
     let latest = await ownTraffic.gatewayRequests
-    guard exchange(&requests, with: latest) == latest else { return closed = [] }
+    let hasNewRequests = latest != requests
+    requests = latest
+    if hasNewRequests { return closed = [] }
     guard latest - requestsAtLastProbe >= Self.requestsMin || !closed.isEmpty else { return }
     requestsAtLastProbe = latest
     let answers = await askAll(ports) { [cluster, system] in await ReachabilityActor.isOpen($0, cluster, using: system) }

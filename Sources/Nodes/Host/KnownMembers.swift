@@ -36,7 +36,7 @@ struct KnownMembers {
     let lines = bytes.split(separator: ASCII.newline).map { String(decoding: $0, as: UTF8.self) }
     let addresses = lines.dropFirst().prefix(Self.addressesMax).compactMap { try? SocketAddress(parsing: $0) }
     guard lines.first == heading(secret), let member = addresses.first(where: Self.listens) else { return }
-    // A further attempt could come while no member answers.
+    // The failure is final, since a later attempt might find no member running, and would then begin a second cluster.
     throw StartFailure(
       """
       \(directory) is empty, and a member of cluster \(file.cluster) runs at \(member): this node would begin a second cluster.

@@ -8,8 +8,9 @@ import Primitives
 ///
 /// systemd restarts a failed process at once and gives up after a few attempts, which suits only crashes. So a process that
 /// fails to start leaves the reason in the file descriptor store, and the next process pauses if it finds a reason there.
-/// Because the pause comes before an attempt and not after it, `systemctl start` always reports an attempt that was made after
-/// the command was typed.
+///
+/// The failed process could instead pause before it exits. But a `systemctl start` typed during that pause would report the old
+/// failure, even if its cause had been mended. With the pause first, the command always reports an attempt that began after it.
 public enum ServiceStart {
   public static let isUnderSystemd: Bool = getenv("NOTIFY_SOCKET") != nil
 
@@ -28,7 +29,7 @@ public enum ServiceStart {
     ServiceManager.notify("STATUS=\(String(decoding: line.utf8.prefix(reasonBytesMax), as: UTF8.self))")
   }
 
-  /// Makes the next process pause.
+  /// Leaves the reason in systemd's file descriptor store, as the content of a pipe. That makes the next process pause.
   public static func noteFailure(_ reason: String) {
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else { return }
@@ -39,7 +40,7 @@ public enum ServiceStart {
     close(ends[0])
   }
 
-  /// Returns false if the process is told to end meanwhile.
+  /// Pauses if the previous process failed to start. Returns false if this process is told to end meanwhile.
   public static func pauseAfterFailure(_ pending: NodeProcess.PendingSignals) async -> Bool {
     let labels = (getenv("LISTEN_FDNAMES").map { String(cString: $0) } ?? "").split(separator: ":").map(String.init)
     guard labels.contains(failureLabel), case let stored = ServiceManager.passedDescriptors(), let note = stored[failureLabel]
@@ -53,7 +54,7 @@ public enum ServiceStart {
     return await wait(atMost: retryPause, pending) { false }
   }
 
-  /// Returns false if the process is told to end meanwhile.
+  /// Waits until the host has the node's addresses. Returns false if the process is told to end meanwhile.
   static func awaitAddresses(of placement: inout NodePlacement, _ log: NodeLog, _ pending: NodeProcess.PendingSignals)
     async throws(StartFailure) -> Bool
   {

@@ -16,7 +16,7 @@ final class LogDestination: Sendable {
   /// Whether the last line was only partly written.
   private let isCut: Atomic<Bool> = Atomic(false)
 
-  /// - Parameter opening: is tried before each write until there is a descriptor.
+  /// - Parameter opening: opens the file. It is called before each write until it returns a descriptor.
   init(name: String, descriptor: Int32? = nil, opening: @escaping @Sendable () -> Int32? = { nil }) {
     self.name = name
     self.opening = opening
@@ -27,7 +27,7 @@ final class LogDestination: Sendable {
   ///
   /// - Parameters:
   ///   - isOwn: the node has chosen the path, so the file is its log whatever it contains.
-  ///   - log: hears of a failure, which then does not fail the start.
+  ///   - log: if given, a failure to open the file is only a warning in this log, and does not fail the start.
   convenience init(path: String, isOwn: Bool = false, orWarnIn log: NodeLog? = nil) throws(StartFailure) {
     var descriptor: Int32?
     do throws(StartFailure) { descriptor = try Self.open(path, isOwn: isOwn, awaitsReader: false) } catch {
@@ -44,7 +44,7 @@ final class LogDestination: Sendable {
 
   var descriptor: Int32? { opened.withLock { $0 } }
 
-  /// Zero for standard output.
+  /// The file's size in bytes; zero for standard output and standard error.
   var size: Int { (descriptor ?? 0) > STDERR_FILENO ? Int(status.st_size) : 0 }
 
   private var status: stat {
@@ -58,7 +58,7 @@ final class LogDestination: Sendable {
     opened.withLock { $0 = new }
   }
 
-  /// Nil for a FIFO without a reader.
+  /// Opens the file for appending. Returns nil for a FIFO that has no reader, unless `awaitsReader` makes it wait for one.
   static func open(_ path: String, isOwn: Bool = false, awaitsReader: Bool) throws(StartFailure) -> Int32? {
     if !isOwn, let other = other(at: path) {
       throw StartFailure("cannot write the log \(path): \(other) is there; name another file")
@@ -75,7 +75,7 @@ final class LogDestination: Sendable {
     return nil
   }
 
-  /// A power cut may leave a part of a line, or zeros, which must not swallow the next line.
+  /// Whether the file's last line lacks its newline. A power cut may leave part of a line, or zeros, which would swallow the next line.
   private static func endsWithinLine(_ path: String) -> Bool {
     var status = stat()
     guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0 else { return false }

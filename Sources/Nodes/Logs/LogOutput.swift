@@ -39,7 +39,7 @@ final class LogOutput: Sendable {
   private let state: Mutex<State> = Mutex(State())
   private let news = DispatchSemaphore(value: 0)
 
-  /// - Parameter fileBytesMax: a file of this size takes no more lines about calls.
+  /// - Parameter fileBytesMax: once the file has this size, lines about calls are dropped. Events are still written.
   init(_ destination: LogDestination, fileBytesMax: Int? = nil, gapLine: GapLine? = nil) {
     self.destination = destination
     self.fileBytesMax = fileBytesMax
@@ -179,7 +179,7 @@ final class LogOutput: Sendable {
     } while awaitLines()
   }
 
-  /// False when the thread is to end.
+  /// Waits for more lines. Returns false if none came in `writerIdleTime`, so that the thread ends.
   private func awaitLines() -> Bool {
     let hasLines = state.withLock { state in
       state.movedAt = EventLoop.monotonicNow()

@@ -9,7 +9,7 @@ final class PortLog: Sendable {
 
   init(_ log: NodeLog) { self.log = log }
 
-  /// - Parameter open: addresses of the ports that are open. One that is in neither is no longer wanted.
+  /// - Parameter open: the addresses of the open ports. A port that is neither open nor in `unopened` is no longer wanted.
   func note(_ unopened: [UnopenedPort], open: Set<String>) {
     let before = troubles.withLock { troubles in
       defer { troubles = unopened }

@@ -20,7 +20,7 @@ final class RequestLogs: Sendable {
 
   /// The configuration chooses only file names, not paths. The files get their own folder, so they cannot clash with the node's.
   ///
-  /// - Parameter reserved: as in `AccessLogLinks`.
+  /// - Parameter reserved: the paths that the operator has chosen for other files. No link to a log gets one of their names.
   init(in dataDirectory: String, _ log: NodeLog, reserved: [String] = [], filesMax: Int = LogLimits.requestLogsMax) {
     self.filesMax = filesMax
     directory = "\(dataDirectory)/\(AccessLogLinks.folder)"
@@ -28,7 +28,7 @@ final class RequestLogs: Sendable {
     self.log = log
   }
 
-  /// An unwritable file is reported in the node's own log.
+  /// Returns the options with the wanted access logs. A file that cannot be written is reported in the node's own log.
   func options(for wanted: AccessLog, over options: ProxyOptions) -> ProxyOptions {
     var options = options
     options.accessLog = sink(wanted.file ?? "")

@@ -62,7 +62,7 @@ actor MetricsPush: NodeComponent {
     }
   }
 
-  /// Never retries, since the next push carries the cumulative totals. Returns the error if some series were lost.
+  /// Sends the metrics once, and returns the error if some series were lost. The next push carries the totals, so it never retries.
   private func push(_ requests: [ExportQueue.Batch], to receiver: TelemetryReceiver, in snapshot: MeshSnapshot) async -> String?
   {
     // A call inside the mesh has to be sent on behalf of a local workload.

@@ -35,7 +35,7 @@ struct LostHistory: Sendable {
     return "\(summary); its own is in \(folder)"
   }
 
-  /// Reads the disk.
+  /// Returns a problem for each history that is still on the disk. Every call reads the disk.
   func problems() -> [Problem] {
     fileNames(in: directory).sorted().compactMap { name in
       let folder = "\(directory)/\(name)"

@@ -13,7 +13,7 @@ public struct RestoreSource: Sendable {
   private let cluster: DNSLabel
   private let formerSecret: JoinSecret?
 
-  /// - Parameter secretPath: the join secret of the cluster that was backed up, where the new one has another.
+  /// - Parameter secretPath: the join secret file of the cluster that was backed up; nil if the new cluster has the same secret.
   public init(path: String, formerSecret secretPath: String?) throws(StartFailure) {
     do {
       backup = try Backup(bytes: try readFile(path, bytesMax: ClusterLimits.backupBytesMax))

@@ -46,7 +46,7 @@ actor ReplacedProcess {
     drainEnd = drain.map { EventLoop.monotonicNow() + $0 }
   }
 
-  /// Returns when the process has to end. A signal cuts it short: systemd starts no process while an old one runs.
+  /// Serves until the process has to end. A signal ends it early, since systemd starts no new process while an old one runs.
   func serve(isToldToEnd: @Sendable () -> Bool) async {
     counted = await proxy.statistics().metrics
     connections = await proxy.openConnections()
@@ -101,13 +101,15 @@ actor ReplacedProcess {
     }
     guard let new = update.mark else { return }
     if let configuration = update.configuration { read(configuration) }
-    if exchange(&mark, with: new) != new, var state {
+    let hasChanged = mark != new
+    mark = new
+    if hasChanged, var state {
       state.endings = new.endings
       state.workloads = new.workloads
       await snapshots.follow(state, trusting: identities.trustBundle(in: state.control))
       await sites.endRemovedSites(openingKeysWith: state.secrets)
-      let isStricter = (await snapshots.serving?.openGuardCount ?? 0) > openGuards
-      trouble = isStricter ? "it cannot enforce a policy of revision \(state.control.revision.number)" : nil
+      let hasUnenforcedPolicy = (await snapshots.serving?.openGuardCount ?? 0) > openGuards
+      trouble = hasUnenforcedPolicy ? "it cannot enforce a policy of revision \(state.control.revision.number)" : nil
       Allocator.returnFreePages(keeping: 0)
     }
     if let news = update.gossip, state != nil {

@@ -6,7 +6,7 @@ enum RestartInPlace {
   /// The kept descriptors, as `NUMBER=NAME` with colons between them.
   private static let variable: String = "MESH_KEPT_DESCRIPTORS"
 
-  /// - Parameter descriptors: listeners, in whose queues the callers wait meanwhile.
+  /// - Parameter descriptors: the listening sockets to keep open. Callers wait in their queues during the restart.
   static func run(_ command: [String], keeping descriptors: [String: Int32] = [:]) throws(StartFailure) -> Never {
     // The descriptors that systemd passed at the first start are closed by now.
     unsetenv("LISTEN_PID")

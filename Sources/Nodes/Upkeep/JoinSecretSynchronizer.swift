@@ -79,9 +79,10 @@ struct JoinSecretSynchronizer: NodeComponent {
   /// Queries the other nodes until this node has the cluster's shared key.
   private func learn() async -> Reconciler.Next {
     guard !cluster.secrets.isShared else { return .done }
-    let isKnown = if let secret = cluster.joinSecrets.joinSecret { await learnSecret(after: secret) } else { await learnKey() }
-    if isKnown { await cluster.secretChanged() }
-    return .poll(isKnown ? .zero : Self.backoff.initial)
+    let hasLearned =
+      if let secret = cluster.joinSecrets.joinSecret { await learnSecret(after: secret) } else { await learnKey() }
+    if hasLearned { await cluster.secretChanged() }
+    return .poll(hasLearned ? .zero : Self.backoff.initial)
   }
 
   private func learnSecret(after former: JoinSecret) async -> Bool {

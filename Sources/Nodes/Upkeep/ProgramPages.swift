@@ -30,7 +30,7 @@ enum ProgramPages {
     }
   }
 
-  /// Swift's Glibc module lacks getauxval(3).
+  /// The program's ELF segment headers. getauxval(3) is looked up by name, since Swift's Glibc module lacks it.
   private static var headers: UnsafeBufferPointer<Elf64_Phdr>? {
     guard let symbol = dlsym(nil, "getauxval") else { return nil }
     let value = unsafeBitCast(symbol, to: (@convention(c) (UInt) -> UInt).self)
@@ -39,7 +39,7 @@ enum ProgramPages {
     }
   }
 
-  /// A debugger writes its breakpoints into the code, and would lose them.
+  /// Whether a debugger is attached. It writes its breakpoints into the code, and unmapping would discard them.
   private static var isDebugged: Bool {
     let status = String(decoding: (try? readFile("/proc/self/status", bytesMax: statusBytesMax)) ?? [], as: UTF8.self)
     return status.split(separator: "\n").contains { $0.hasPrefix("TracerPid:") && !$0.hasSuffix("\t0") }

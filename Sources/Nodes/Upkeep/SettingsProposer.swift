@@ -39,7 +39,7 @@ struct SettingsProposer: NodeComponent {
     return true
   }
 
-  /// Nodes that share one cluster file need no Raft entry for its settings, and so can still be downgraded.
+  /// Whether the settings must go into the Raft log. Nodes that share one cluster file need no entry, and so can still be downgraded.
   private func isNeeded(_ view: ClusterView) -> Bool {
     let listed = Set(file.nodes.map(\.name))
     return file.hasJoined || !view.control.settings.isEmpty || view.control.trust.anchors.contains { !listed.contains($0.node) }

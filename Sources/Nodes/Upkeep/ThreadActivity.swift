@@ -8,7 +8,7 @@ struct ThreadActivity: Sendable {
   private let path: String
   private var clock = clockid_t()
 
-  /// Of the calling thread. Nil without `/proc`.
+  /// Observes the calling thread. Returns nil without `/proc`.
   init?() {
     guard let folder = realpath("/proc/thread-self", nil) else { return nil }
     defer { free(folder) }

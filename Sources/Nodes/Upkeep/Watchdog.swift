@@ -11,7 +11,7 @@ final class Watchdog: Sendable {
   private struct Loop {
     let loop: EventLoop
     var thread: ThreadActivity?
-    /// The thread's CPU time when it was given a question that it has not answered.
+    /// The thread's CPU time when a test job was posted to its loop; nil once that job has run.
     var askedAt: Duration?
   }
 
@@ -72,7 +72,8 @@ final class Watchdog: Sendable {
     }
   }
 
-  /// A thread that waits for the disk or for a processor is slow. One that sleeps on a question, or computes without end, hangs.
+  /// Whether the loop has not run its test job because its thread sleeps, or computes without end. A thread that waits for the
+  /// disk or for a processor is only slow.
   private func hangs(_ loop: Loop) -> Bool {
     guard let askedAt = loop.askedAt, let thread = loop.thread else { return false }
     switch thread.state {

@@ -11,7 +11,7 @@ final class ActorRegistry: Sendable {
     /// The lives of actors whose initialisers are still running.
     var reserved: [String: UInt64] = [:]
     var types: [ObjectIdentifier: ServedType] = [:]
-    /// It starts at random, so that it differs from those of other processes.
+    /// The counter for `MeshActorID.life`. It starts at random, so that its numbers differ from those of other processes.
     var nextLife = UInt64.random(in: .min ... .max)
   }
 

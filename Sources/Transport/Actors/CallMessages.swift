@@ -110,7 +110,7 @@ enum ReplyStatus: UInt8 {
 enum TypedErrorReply {
   /// Returns nil if the error is not to be sent or cannot be encoded.
   ///
-  /// - Parameter listed: nil for an actor without a table.
+  /// - Parameter listed: the `errorTypes` of a `MeshActor`; nil for any other actor.
   static func body(of error: any Error, among listed: [any (Error & Codable).Type]?) -> [UInt8]? {
     guard let value = error as? any Codable, let name = wireName(of: type(of: error), among: listed) else { return nil }
     let writer = ValueWriter(prefix: [ReplyStatus.typedError.rawValue])

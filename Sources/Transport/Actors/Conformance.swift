@@ -2,12 +2,13 @@ import CLinux
 
 /// A type's conformance to a protocol that is known only by its name.
 struct Conformance {
-  /// The optimiser removes what no code of the module calls through an internal protocol, although a peer may. Such a call crashes.
+  /// Whether the optimiser has removed functions of the conformance. It does so for an internal protocol's functions that the module
+  /// never calls. A peer may still call one, which would crash.
   let lacksFunctions: Bool
 
   /// Nil if the type does not conform.
   ///
-  /// - Parameter protocolName: with its module. Nested and private protocols are not found.
+  /// - Parameter protocolName: the name with its module, such as `Shop.Greeter`. Nested and private protocols are not found.
   init?(of type: any Any.Type, to protocolName: Substring) {
     let parts = protocolName.split(separator: ".")
     let isPlain = protocolName.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == ".") }

@@ -48,14 +48,14 @@ final class InboundCall: Sendable {
 
   /// Runs the call in a runner's task. Returns false if that task was cancelled with the call, so a new runner is needed.
   func run(in runner: Task<Void, Never>?) async -> Bool {
-    let isEarly = state.withLock { state in
+    let wasCancelledBeforeRun = state.withLock { state in
       if !state.isCancelled { state.task = runner }
       return state.isCancelled
     }
     await work(self)
     return state.withLock { state in
       state.task = nil
-      return !state.isCancelled || isEarly
+      return !state.isCancelled || wasCancelledBeforeRun
     }
   }
 

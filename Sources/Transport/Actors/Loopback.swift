@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// Frames arrive on the sender's thread. Each direction has a link of its own, so that no session calls itself under its lock.
 final class Loopback: FrameCarrier {
-  /// No network numbers a link so.
+  /// The ids of the two directions. `LinkNetwork` never gives these numbers to a real link.
   static let calling = LinkID(0)
   static let serving = LinkID(.max)
 

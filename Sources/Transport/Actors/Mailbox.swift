@@ -12,7 +12,8 @@ final class Mailbox: Sendable {
     let waitingBytes: Int
     let concurrentCalls: Int
     let concurrentBytes: Int
-    /// A function may ignore that it was cancelled. Its place is then freed all the same, unless the caller is not trusted.
+    /// Whether a cancelled call counts against the limits until its function returns, since a function may ignore cancellation.
+    /// True for callers that are not trusted.
     let countsCancelledCalls: Bool
 
     static let shared = Limits(
@@ -123,7 +124,7 @@ final class Mailbox: Sendable {
     }
   }
 
-  /// Nil ends the runner.
+  /// Takes the next call. Returns nil if the queue is empty, and the runner must then end.
   private func next() -> (InboundCall, runner: Task<Void, Never>?)? {
     state.withLock { state in
       if let call = state.takeFirst() { return (call, state.runner) }

@@ -44,7 +44,7 @@ final class ValueWriter {
       copied = content.upperBound
     }
     result += written[copied...]
-    // A message that is too large in that form can only gain by the other, which 0.5.0 reads too.
+    // If the arrays of numbers make the message too large, send the bytes instead: a peer of 0.5.0 can read them.
     return result.count <= CallLimits.bodyBytesMax ? result : written
   }
 

@@ -172,7 +172,7 @@ final class WatchTable: Sendable {
       }
       return (drop(actor, &state), watched.life != nil)
     }
-    // The peer cannot tell a new watch for an ended life from one that is made again.
+    // The peer answers `ended` to a new watch and to a resent one alike. If it never confirmed the watch, the actor was absent.
     let reason: Termination = termination == .ended && !wasConfirmed ? .absent : termination
     for tell in told { tell(reason) }
   }
@@ -281,7 +281,7 @@ final class WatchTable: Sendable {
     }
   }
 
-  /// Whether nothing is left to send.
+  /// Sends the frames and watches that wait for the node. Returns whether nothing is left to send.
   private func sendWaiting(for node: NodeName) -> Bool {
     state.withLock { state in
       let unsent = state.unsent.removeValue(forKey: node) ?? []

@@ -36,7 +36,7 @@ struct LinkSecurity: Sendable {
 
   static let applicationProtocol = "mesh-link"
 
-  /// - Parameter old: its contexts go on while the certificate stays and the bundle only grows.
+  /// - Parameter old: the previous value. Its TLS contexts are reused if the certificate is the same and the bundle has only grown.
   init(_ credentials: LinkCredentials, after old: LinkSecurity? = nil) throws(TLSError) {
     if let secret = credentials.joinSecret, secret.count < LinkLimits.joinSecretBytesMin {
       throw .configuration(
@@ -63,7 +63,7 @@ struct LinkSecurity: Sendable {
 
 /// The proof that a node knows the join secret, bound to one TLS connection, one direction and what the node offers.
 enum JoinProof {
-  /// - Parameter exporter: keying material of the connection (RFC 9266); another connection has another.
+  /// - Parameter exporter: keying material of the connection (RFC 9266), which is different for every connection.
   static func make(
     secret: [UInt8], role: PeerRole, exporter: [UInt8], cluster: DNSLabel, node: NodeName, authorities: [[UInt8]]
   ) -> [UInt8] {

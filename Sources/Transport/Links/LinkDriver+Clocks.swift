@@ -10,7 +10,8 @@ extension LinkDriver {
     return { UInt64(max(0, seconds + (EventLoop.monotonicNow() - readAt).components.seconds)) }
   }
 
-  /// Checks each link's clock rather than watching for a jump, which may be missed. A replacement may also lose a tie-break.
+  /// Replaces the links that were opened before the wall clock was changed. It checks each link's clock instead of watching for a
+  /// jump, since a jump may be missed, and a replacement may lose the tie-break against the old link.
   func replaceLinksOfEarlierClock() {
     let present = max(0, wallSeconds())
     replaceLinks { peer, link in

@@ -129,7 +129,7 @@ extension LinkDriver {
     }
   }
 
-  /// Adds jitter, or all nodes that renew together would dial at the same time.
+  /// Replaces the node's link after a random delay, so that nodes that renew together do not all dial at the same time.
   func scheduleReplacement(_ node: NodeName, within range: ClosedRange<Duration>) {
     let delay = random.duration(in: range)
     if let due = peers[node]?.replacementAt, due <= loop.now + delay { return }

@@ -145,7 +145,8 @@ struct LinkHandshake {
     }
   }
 
-  /// An unauthenticated peer's claims about membership are ignored, except by a joining node, which knows no member yet.
+  /// Whether the peer's claims about this node's membership must be ignored, because it has not proved to be a member.
+  /// Only a joining node, which knows no member yet, believes a peer that it trusts by its own token alone.
   private var mayBeImpostor: Bool {
     guard let peer else { return true }
     return peer.trust == .ownToken && (local.membership?.bundle.version ?? 0) > 0

@@ -63,7 +63,7 @@ public final class LinkNetwork: FrameCarrier {
 
   /// Maintains a permanent link to each of these nodes. Links to others are opened only on demand.
   ///
-  /// - Parameter unusedTime: after which other links are closed, unless their peers keep them. Nil: they stay.
+  /// - Parameter unusedTime: how long any other link may be unused before it is closed, unless its peer keeps it. Nil keeps all links.
   public func setPeers(_ peers: [NodeName: SocketAddress], closingOthersAfter unusedTime: Duration? = nil) {
     shared.learn(peers)
     loop.post { [driver] in

@@ -6,13 +6,13 @@ public struct LinkToken: Sendable {
   public let id: UInt64
   let keys: TokenKeys
 
-  /// - Parameter key: 32 bytes derived from its secret, which the cluster has, too.
+  /// - Parameter key: 32 bytes derived from the token's secret. The cluster has the same key.
   public init(id: UInt64, key: [UInt8]) {
     self.id = id
     keys = .shared(key)
   }
 
-  /// - Parameter cluster: checks the answer of a control node.
+  /// - Parameter cluster: the key that verifies a control node's answer to the token.
   public init(id: UInt64, own: PrivateKey, cluster: PublicKey) {
     self.id = id
     keys = .pair(own: own, peer: cluster)
@@ -28,7 +28,9 @@ enum TokenKeys: Sendable {
 
   var isSigned: Bool { if case .pair = self { true } else { false } }
 
-  /// - Parameter prove: makes the `JoinProof` of a key for the sender.
+  /// Returns this side's proof of the token.
+  ///
+  /// - Parameter prove: takes a key and returns its `JoinProof`, a MAC that is valid only for this connection and this sender.
   func proof(_ prove: ([UInt8]) -> [UInt8]) -> [UInt8] {
     switch self {
     case .shared(let key): prove(key)

@@ -27,14 +27,16 @@ struct MemberProof: Hashable, Sendable {
   /// The version of the sender's trust bundle.
   var trustVersion: UInt64
   var signature: [UInt8]
-  /// One for each shared key: the receiver may have missed the latest.
+  /// One MAC for each shared key, since the receiver may not have the latest key yet.
   var proofs: [[UInt8]]
   /// The signature that proves the sender's join token, if it is a signed token.
   var tokenSignature: [UInt8] = []
   /// The counterpart of `proofs` that worker nodes can verify.
   var controlSignatures: [[UInt8]] = []
 
-  /// - Parameter prove: makes the `JoinProof` of a key for the sender.
+  /// Creates the proof that the sender has these keys.
+  ///
+  /// - Parameter prove: takes a key and returns its `JoinProof`, a MAC that is valid only for this connection and this sender.
   init(_ keys: MemberKeys, trustVersion: UInt64, prove: ([UInt8]) -> [UInt8]) {
     self.trustVersion = trustVersion
     signature = keys.authority.sign(Self.signed(prove))
@@ -43,14 +45,19 @@ struct MemberProof: Hashable, Sendable {
   }
 
   private static let label = Array("mesh-node member 1".utf8)
+
+  /// The message that the sender's private keys sign. Its `JoinProof` is made from the public label, and only binds it to the connection.
   private static func signed(_ prove: ([UInt8]) -> [UInt8]) -> [UInt8] { label + prove(label) }
 
-  /// Whether the sender has the key of `authority`.
+  /// Whether the sender has the private key of a CA.
+  ///
+  /// - Parameter authority: the CA's certificate, in DER.
   func isSigned(by authority: [UInt8], prove: ([UInt8]) -> [UInt8]) -> Bool {
     (try? Certificate(der: authority).publicKey)?.isValid(signature, for: Self.signed(prove)) == true
   }
 
-  /// Whether the bundle has this CA's key, which survives renewal. A worker node's CA is valid only for its own name.
+  /// Whether the bundle has a CA with this subject and key. Keys are compared, since a renewed certificate keeps its key.
+  /// A worker node's CA counts only if `node` is that worker node.
   static func isKnown(_ authority: [UInt8], of node: NodeName, to bundle: TrustBundle) -> Bool {
     guard let offered = try? Certificate(der: authority), let key = try? offered.publicKey else { return false }
     let subject = offered.subject

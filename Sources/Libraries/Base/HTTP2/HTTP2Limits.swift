@@ -21,7 +21,7 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var message = MessageLimits()
   /// The most uncompressed header bytes that we send. Received and configured headers already have their own limits.
   public var sentHeadBytes = 1024 * 1024
-  /// Limits both the number of small CONTINUATION frames in a header section and its size in full frames after the first. 60 KiB
+  /// A header section may have this many small CONTINUATION frames, and the size of this many full frames plus one. 60 KiB
   /// fit into four frames; more are an attack (CVE-2024-28182).
   public var continuations = 8
   /// The burst (as in Envoy) and per-second budget for rapid resets and resets caused by client errors. Each completed stream

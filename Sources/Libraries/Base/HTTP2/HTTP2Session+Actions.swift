@@ -149,7 +149,7 @@ extension HTTP2Session {
     releaseWindow(of: stream, given)
   }
 
-  /// What the peer has last told by `announce`.
+  /// The patience settings that the peer announced last.
   public var peerPatience: PatienceSettings? { peer.patience }
 
   public var isAnnouncementAcknowledged: Bool { laterSettings == 0 }

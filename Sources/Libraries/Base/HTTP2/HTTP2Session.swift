@@ -135,7 +135,7 @@ public final class HTTP2Session {
     return (shutdown == .final || peerGoAway != nil) && streams.count == 0 && queue.isEmpty
   }
 
-  /// Ends the session; the first reason stays.
+  /// Ends the session with this error, unless it has already failed.
   func fail(_ error: HTTP2Error) { if failure == nil { failure = error } }
 
   /// Reports that the transport has closed, and sends `streamClosed` for every open stream.
@@ -179,10 +179,10 @@ public final class HTTP2Session {
     guard streams.close(stream) else { return }
     giveBack(stream)
     discardPending(of: stream)
-    let isTold = stream.state.isAnnounced && !stream.state.isDetached
+    let notifiesDelegate = stream.state.isAnnounced && !stream.state.isDetached
     stream.state.isDetached = true
     if code == .noError, stream.state.hasEnded { resets.give(1) } else { brokenStreams += 1 }
-    if isTold {
+    if notifiesDelegate {
       let isRefused = code == .refusedStream && !stream.state.hasFinalHead
       let isNotProcessed = role == .client && (stream.id > lastSentStream || isRefused)
       let end = HTTP2StreamEnd(code: code, isNotProcessed: isNotProcessed, refusal: stream.state.refusal, cause: cause)

@@ -28,9 +28,9 @@ public struct AddressRule: Sendable {
 
   /// Refuses every `InwardAddress` and the addresses of these nodes.
   ///
-  /// - Parameter exceptions: hosts, as URLs name them, that may be wherever they are.
+  /// - Parameter exceptions: host names, as written in URLs, that are allowed at any address.
   package static func outward(exceptions: Set<String> = [], avoiding nodes: Nodes = Nodes()) -> AddressRule {
-    var rule = AddressRule(refused: groups, exceptions: Set(exceptions.map { $0.lowercased() }))
+    var rule = AddressRule(refused: multicastAndReserved, exceptions: Set(exceptions.map { $0.lowercased() }))
     rule.nodes = nodes
     return rule
   }
@@ -45,17 +45,19 @@ public struct AddressRule: Sendable {
 
   /// Returns the reason why `host` may not be dialled at this address, or nil if it is allowed.
   ///
-  /// - Parameter port: of a web server; nil for any other.
+  /// - Parameter port: the port of a web server, which is allowed on a node if it is one of `publicPorts`. Nil for other servers.
   public func refusal(of address: IPAddress, port: UInt16? = nil, for host: String) -> String? {
     guard !refused.isEmpty, !exceptions.contains(host) else { return nil }
-    let meant = InwardAddress.embedded(in: address.bytes)
-    if let kind = InwardAddress.kind(of: meant) ?? refused.first(where: { $0.block.contains(meant) })?.name { return kind }
-    guard let node = [address, IPAddress(bytes: meant) ?? address].first(where: nodes.addresses.contains) else { return nil }
+    let embedded = InwardAddress.embedded(in: address.bytes)
+    if let kind = InwardAddress.kind(of: embedded) ?? refused.first(where: { $0.block.contains(embedded) })?.name {
+      return kind
+    }
+    guard let node = [address, IPAddress(bytes: embedded) ?? address].first(where: nodes.addresses.contains) else { return nil }
     if let port, nodes.publicPorts.contains(.ip(node, port: port)) { return nil }
     return "an address of a node"
   }
 
-  private static let groups: [Refused] = ["224.0.0.0/3", "ff00::/8"].compactMap { AddressBlock($0) }.map {
+  private static let multicastAndReserved: [Refused] = ["224.0.0.0/3", "ff00::/8"].compactMap { AddressBlock($0) }.map {
     ($0, "no address of one host")
   }
 }

@@ -8,7 +8,7 @@ final class ClientCall: EventHandler {
   private let loop: EventLoop
   private let url: HTTPURL
   private let rules: HTTPClient.Rules
-  /// nil: without TLS.
+  /// Nil for a plaintext request.
   private let context: TLSContext?
   private let verifiesName: Bool
   private let proxy: ForwardProxy?
@@ -17,6 +17,7 @@ final class ClientCall: EventHandler {
   private var exchange: any ClientExchange
   /// Holds the actual request while `exchange` sends CONNECT to the forward proxy.
   private var tunnelled: (any ClientExchange)?
+  /// How many more bytes may be read before the response counts as too large.
   private var allowance: Int
   private var output: [UInt8] = []
   private var written = 0
@@ -82,6 +83,8 @@ final class ClientCall: EventHandler {
     rules.addresses.refusal(of: address, port: url.port, for: url.host).map { "\(address) is \($0), which is not asked" }
   }
 
+  /// Checks the server's addresses, and then connects to the forward proxy. Only the first call has an effect.
+  ///
   /// - Parameter known: the server's addresses as this host sees them. The proxy may choose any, so all have to be allowed.
   private func turn(to proxy: ForwardProxy, _ known: [IPAddress], _ lookUp: HTTPClient.LookUp) {
     guard !isOver, !hasTurnedToProxy else { return }
@@ -104,9 +107,11 @@ final class ClientCall: EventHandler {
 
   // MARK: Connecting
 
-  /// - Parameter failure: of the address before; what is told when there is no other.
+  /// Connects to the next address.
+  ///
+  /// - Parameter failure: why the previous address failed. It becomes the call's error if no address is left.
   private func connectNext(_ failure: String) {
-    end()
+    closeConnection()
     guard let address = addresses.popFirst() else { return fail(failure) }
     let place = SocketAddress.ip(address, port: proxy?.url.port ?? url.port)
     do throws(SystemError) {
@@ -210,13 +215,13 @@ final class ClientCall: EventHandler {
 
   /// Drops all references that keep this call alive.
   func release() {
-    end()
+    closeConnection()
     if let timer { loop.cancel(timer) }
     timer = nil
   }
 
   /// Closes the current connection, if any.
-  private func end() {
+  private func closeConnection() {
     if let connectTimer { loop.cancel(connectTimer) }
     connectTimer = nil
     guard let connection else { return }

@@ -100,7 +100,7 @@ public struct HTTPClientError: Error, Hashable, Sendable, CustomStringConvertibl
     case other
   }
 
-  /// - Parameter address: that the server's name has led to.
+  /// - Parameter address: the resolved address of the server, which the description shows after its name.
   public init(_ url: HTTPURL, _ reason: String, at address: SocketAddress? = nil, cause: Cause = .other) {
     self.cause = cause
     let place = url.isAddress ? "" : address.map { " at \($0)" } ?? ""

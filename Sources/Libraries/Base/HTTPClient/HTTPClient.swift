@@ -22,7 +22,7 @@ public struct HTTPClient: Sendable {
 
   /// The answer to a request, whatever its status.
   ///
-  /// - Parameter limit: for everything: name, connections, handshake, redirects and answer.
+  /// - Parameter limit: the total time for DNS, connecting, the handshake, redirects and the response.
   public func send(
     _ request: Request, _ rules: Rules = Rules(), within limit: Duration = ClientLimits.time
   ) async throws(HTTPClientError) -> Response {
@@ -36,7 +36,7 @@ public struct HTTPClient: Sendable {
     throw HTTPClientError(request.url, "more than \(rules.redirectsMax) redirects")
   }
 
-  /// A JSON document: the body of an answer that has to be 200.
+  /// Fetches a JSON document and returns its bytes. Throws unless the status is 200.
   public func document(
     at url: HTTPURL, _ rules: Rules = Rules(), within limit: Duration = ClientLimits.time
   ) async throws(HTTPClientError) -> [UInt8] {

@@ -63,7 +63,7 @@ public enum Bytes {
 
   /// Compares eight bytes at a time. The final word may overlap the previous one.
   ///
-  /// - Parameter bits: in which the bytes may differ.
+  /// - Parameter bits: a mask of the bits to ignore in each byte, such as 0x20 for letter case.
   @inline(__always) static func equal(_ a: Span<UInt8>, _ b: Span<UInt8>, ignoring bits: UInt8) -> Bool {
     guard a.count == b.count else { return false }
     guard a.count >= 8 else {

@@ -20,7 +20,7 @@ extension RequestHead {
     return setAuthority(new.headers.copy(new.authority))
   }
 
-  /// Makes the target and the authority what the next hop's parser would make of them, after they have been changed.
+  /// Normalises a changed target and authority again, as the next hop's parser would.
   public mutating func readAgain(by normalization: PathNormalization) throws(MessageError) {
     var options = RequestParser.Options()
     options.normalization = normalization

@@ -3,8 +3,8 @@ extension RequestHead {
   ///
   /// - Parameters:
   ///   - target: path and query, or `*`.
-  ///   - fields: names in lower case; what says where the body ends is left out.
-  ///   - bodyBytes: nil: nobody knows yet.
+  ///   - fields: the headers, with lower-case names and without framing headers such as `content-length`.
+  ///   - bodyBytes: the body's length, or nil if it is not yet known.
   public init?(
     _ method: [UInt8], _ target: [UInt8], authority: [UInt8], _ fields: [(name: [UInt8], value: [UInt8])], bodyBytes: Int?
   ) {

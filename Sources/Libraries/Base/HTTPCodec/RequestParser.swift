@@ -14,6 +14,7 @@ public struct RequestParser: Sendable {
 
   public let options: Options
   private var scanner = HeadScanner()
+  /// The result of `skipBlankLine`: 0 while undecided, 1 if no empty line precedes the request, and 2 if a CRLF does.
   private var blankBytes = 0
 
   public init(options: Options = Options()) { self.options = options }

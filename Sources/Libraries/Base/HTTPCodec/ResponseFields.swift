@@ -41,8 +41,10 @@ public struct ResponseFields: Sendable {
     hasStatus = true
   }
 
+  /// Completes the head once all its fields are decoded, and determines its framing.
+  ///
   /// - Parameters:
-  ///   - method: of the request it answers.
+  ///   - method: the method of the request that this response answers.
   ///   - upgrade: the protocol an extended CONNECT asked for; its 2xx becomes the 101 of HTTP/1 (RFC 8441 5), unless the answer
   ///     says that it is `notSwitched`.
   ///   - ends: the stream ended with this section.

@@ -66,7 +66,7 @@ public struct ResponseParser: Sendable {
 
   /// Parses the head that starts at `start`; pass the same `start` with more bytes until it is complete.
   ///
-  /// - Parameter method: of the request it answers; a response to HEAD has no body whatever it announces.
+  /// - Parameter method: the request's method. A response to HEAD has no body, whatever its headers announce.
   /// - Returns: how many bytes the head took, or nil when more are needed.
   public mutating func parse(
     _ bytes: Span<UInt8>, from start: Int, answering method: HTTPMethod,

@@ -9,7 +9,7 @@ private struct LegacyHead: Sendable {
   /// Bytes that were searched for a line end.
   private var scanned = 0
 
-  /// Pass the same start with more bytes until the head is complete.
+  /// Repairs the lines received so far. Call it again with the same bytes plus new ones until the head is complete.
   ///
   /// - Returns: the head, and how many of the bytes it took; nil when more are needed.
   mutating func repair(_ bytes: Span<UInt8>, limits: MessageLimits) throws(MessageError) -> (head: [UInt8], length: Int)? {
@@ -54,7 +54,7 @@ public struct TolerantResponseParser: Sendable {
 
   /// Parses as `ResponseParser.parse` does.
   ///
-  /// - Parameter isLenient: asked only at a fault.
+  /// - Parameter isLenient: whether a malformed head may be repaired. It is evaluated only after a parse error.
   @inline(__always) public mutating func parse(
     _ bytes: Span<UInt8>, answering method: HTTPMethod, into head: inout ResponseHead, isLenient: @autoclosure () -> Bool
   ) throws(MessageError) -> Int? {

@@ -1,6 +1,6 @@
 /// Divides a server's connection limit fairly among client sources, so that no source can starve the others.
 ///
-/// Room is made by closing: refusing newcomers would leave the server to whoever came first and says nothing.
+/// A full server closes an existing connection to admit a new one. Otherwise idle clients that came first could block it.
 struct ConnectionShares<Source: Hashable, ID: Hashable> {
   enum Admission: Equatable {
     case granted

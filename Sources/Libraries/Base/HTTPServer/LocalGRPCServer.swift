@@ -105,7 +105,7 @@ public final class GRPCExchange: Sendable {
     return nil
   }
 
-  /// - Returns: the bytes that were waiting to be read before it.
+  /// Queues a message for `receive`. Returns the number of unread bytes that were queued before it.
   fileprivate func deliver(_ message: [UInt8]) -> Int {
     defer { incoming.continuation.yield(message) }
     return unreadBytes.add(message.count + GRPCStream.prefixBytes, ordering: .relaxed).oldValue

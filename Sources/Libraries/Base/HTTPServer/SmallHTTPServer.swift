@@ -42,7 +42,7 @@ public final class SmallHTTPServer {
   /// The server's TLS settings. Set them before starting it.
   public var security: (any ServerSecurity)?
 
-  /// - Parameter bodyBytesMax: bytes of a request body; what has none to expect gives 0.
+  /// - Parameter bodyBytesMax: the size limit of a request body. Pass 0 if the server expects no bodies.
   public init(
     loop: EventLoop, listener: consuming Listener, bodyBytesMax: Int, audience: Audience = .owner, handler: @escaping Handler
   ) {
@@ -151,7 +151,7 @@ public final class HTTPExchange: Sendable {
 
   /// Streams a response body with only one chunk in memory at a time, then closes the connection.
   ///
-  /// - Parameter next: nil after the last part.
+  /// - Parameter next: returns the next part of the body, or nil after the last one.
   public func respond(inChunksWith fields: [HTTPField], _ next: () -> [UInt8]?) async {
     let lines = fields.map { "\($0.name): \($0.value)\r\n" }.joined()
     let coding = takesChunks ? "transfer-encoding: chunked\r\n" : ""
@@ -199,7 +199,7 @@ public final class HTTPExchange: Sendable {
   }
 }
 
-/// A client of the admin socket. Confined to its loop.
+/// One client's connection to a `SmallHTTPServer`. Confined to its loop.
 final class SmallHTTPConnection: EventHandler {
   private let loop: EventLoop
   private let socket: Socket

@@ -21,7 +21,7 @@ public struct JSONWebKey: Sendable {
 
   /// Returns nil if the key cannot verify signatures, because it is malformed or has an unsupported type or use.
   ///
-  /// - Parameter allowsSecrets: a secret may be a key. Not where anybody can read the set: who reads it could sign.
+  /// - Parameter allowsSecrets: whether symmetric keys are accepted. Pass false for a public set, since any reader could sign tokens.
   init?(_ value: JSONValue, allowsSecrets: Bool) {
     id = value["kid"]?.string.flatMap { $0.isEmpty ? nil : $0 }
     if let use = value["use"]?.string, !Self.usesForSignatures.contains(use) { return nil }
@@ -116,7 +116,7 @@ public final class JSONWebKeySet: Sendable, Equatable {
   public static let limits = JSONValue.Limits(bytes: 512 * 1024, depth: 16, values: 20_000)
   static let keysMax = 1_000
 
-  /// - Parameter allowsSecrets: for sets that stand in the configuration itself.
+  /// - Parameter allowsSecrets: whether symmetric keys are accepted. Pass true only for a set that is written in the configuration.
   public init(parsing bytes: [UInt8], allowsSecrets: Bool) throws(TokenError) {
     decoded = [:]
     do throws(JSONError) { written = try JSONValue(parsing: bytes, limits: Self.limits) } catch {

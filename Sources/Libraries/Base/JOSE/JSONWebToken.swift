@@ -64,7 +64,7 @@ public struct JSONWebToken: Sendable {
   /// The tolerated clock skew, in seconds.
   static let clockSkew: UInt64 = 60
 
-  /// Whether it is valid at a moment, in seconds since 1970.
+  /// Throws if the token is expired or not yet valid at `now`, which is in seconds since 1970.
   public func checkTimes(at now: UInt64) throws(TokenError) {
     if let start, start > now + Self.clockSkew { throw .notYetValid }
     if let end, end <= now, now - end >= Self.clockSkew { throw .expired }

@@ -1,7 +1,7 @@
 import COpenSSL
 import Primitives
 
-/// Signs tokens with a private key, by the algorithm that its kind has (RFC 7518 3.1).
+/// Signs tokens with a private key. The key's type determines the algorithm (RFC 7518 3.1).
 public final class TokenSigner: @unchecked Sendable {
   // The key is never modified after creation, so OpenSSL allows concurrent use.
   private let key: OpaquePointer

@@ -1,6 +1,6 @@
 /// An `http` or `https` URL (RFC 9110 4.2) for a node's own requests.
 ///
-/// Two that ask the same server for the same are equal: the host is in lower case, the port is there, a fragment is refused.
+/// URLs for the same resource compare equal: parsing lower-cases the host, fills in the default port and rejects fragments.
 public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// Whether the scheme is `https`.
   public let isSecure: Bool

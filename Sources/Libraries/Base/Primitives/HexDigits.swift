@@ -1,4 +1,4 @@
-/// Eight lower-case hexadecimal digits at once, as a word whose lowest byte is the first digit.
+/// Converts between a 32-bit number and its eight lower-case hexadecimal digits, packed into a word with the first digit lowest.
 public enum HexDigits {
   @inlinable @inline(__always) public static func encode(_ value: UInt32) -> UInt64 {
     var nibbles = UInt64(value)

@@ -4,8 +4,8 @@ public enum InwardAddress {
   ///
   /// - Parameter address: 4 or 16 bytes in network order.
   public static func kind(of address: [UInt8]) -> String? {
-    let meant = embedded(in: address)
-    return blocks.first { $0.block.contains(meant) }?.name
+    let unwrapped = embedded(in: address)
+    return blocks.first { $0.block.contains(unwrapped) }?.name
   }
 
   /// Extracts the IPv4 address from an IPv4-mapped, NAT64 or 6to4 address (RFC 4291 2.5.5, RFC 6052, RFC 3056).
@@ -13,11 +13,11 @@ public enum InwardAddress {
     guard address.count == 16 else { return address }
     if address.starts(with: [0x20, 0x02]) { return Array(address[2..<6]) }
     let last = Array(address[12...])
-    let isOwn = address[..<15].allSatisfy { $0 == 0 } && address[15] <= 1
-    return !isOwn && carriers.contains { $0.contains(address) } ? last : address
+    let isUnspecifiedOrLoopback = address[..<15].allSatisfy { $0 == 0 } && address[15] <= 1
+    return !isUnspecifiedOrLoopback && embeddingPrefixes.contains { $0.contains(address) } ? last : address
   }
 
-  private static let carriers = ["::ffff:0:0/96", "64:ff9b::/96", "::/96"].compactMap { AddressBlock($0) }
+  private static let embeddingPrefixes = ["::ffff:0:0/96", "64:ff9b::/96", "::/96"].compactMap { AddressBlock($0) }
 
   /// The ranges from RFC 6890, and the documented cloud metadata addresses that are not link-local.
   private static let blocks: [(block: AddressBlock, name: String)] = [

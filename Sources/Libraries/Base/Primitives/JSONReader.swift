@@ -27,7 +27,7 @@ public struct JSONReader {
 
   /// - Parameters:
   ///   - bytes: valid UTF-8.
-  ///   - depthMax: arrays and objects within each other.
+  ///   - depthMax: the maximum nesting depth of arrays and objects.
   public init(_ bytes: [UInt8], depthMax: Int) {
     self.bytes = bytes
     self.depthMax = depthMax

@@ -11,7 +11,7 @@ package struct NameClaim: Sendable, Equatable {
 
   /// Whether this incarnation may take over the node name although its current holder still responds.
   ///
-  /// - Parameter isAtHoldersAddress: it is then taken for the holder's restart.
+  /// - Parameter isAtHoldersAddress: whether the claimant has the holder's address. If so, it counts as a restart of the holder.
   package func yields(to incarnation: UInt64, isAtHoldersAddress: Bool) -> Bool {
     let isRestartOfHolder = isAtHoldersAddress && incarnation != rival
     return incarnation == holder || incarnation == displaced || isRestartOfHolder

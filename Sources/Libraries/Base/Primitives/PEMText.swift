@@ -12,7 +12,7 @@ public struct PEMText: Sendable {
 
   private struct Block: Sendable {
     let label: String
-    /// Only an encrypted key of the traditional form has any.
+    /// The `Proc-Type` and `DEK-Info` lines, which only an encrypted key in OpenSSL's traditional format has.
     var headers: [UInt8] = []
     var digits: [UInt8] = []
     var isClosed: Bool = false
@@ -48,13 +48,13 @@ public struct PEMText: Sendable {
   /// Whether a field that takes either a path or PEM holds PEM.
   public static func isInline(_ text: String) -> Bool { text.utf8.starts(with: begin) }
 
-  /// The blocks alone, in the form that every TLS library reads. It is never taken for a path, even without a block.
+  /// The blocks as standard PEM, without surrounding text. `isInline` is true for the result, even if there is no block.
   public var inline: String { blocks.isEmpty ? "-----BEGIN " : String(decoding: Self.text(of: blocks), as: UTF8.self) }
 
-  /// The blocks of one kind, in that form.
+  /// Returns the blocks of one kind as standard PEM.
   public func text(of kind: Kind) -> [UInt8] { Self.text(of: blocks.filter { $0.kind == kind }) }
 
-  /// Why the text cannot give what is wanted; nil if its framing is sound. The contents of the blocks are not decoded.
+  /// Returns why the text has no usable block of this kind, or nil if it has one. The contents of the blocks are not decoded.
   public func problem(wanting kind: Kind) -> PEMProblem? {
     let wanted: [Block] = blocks.filter { $0.kind == kind }
     guard let first = wanted.first else {

@@ -13,10 +13,12 @@ public struct PathRoots: Sendable, Hashable {
   /// The root paths, longest first.
   private let roots: [Components]
 
-  /// Skips the roots for which `problem` reports an error.
+  /// Skips roots that are relative, or that contain `..` or NUL.
   public init(_ written: [String] = []) { roots = written.compactMap(Self.components).sorted { $0.count > $1.count } }
 
-  /// - Parameter mayBeAbstract: it may be the `@name` of an abstract socket.
+  /// Returns advice if the root is invalid, or nil if it is valid.
+  ///
+  /// - Parameter mayBeAbstract: whether the `@name` of an abstract socket is a valid root.
   public static func problem(of root: String, mayBeAbstract: Bool) -> String? {
     guard let parts = components(root), mayBeAbstract || root.utf8.first == ASCII.slash else {
       return "write an absolute path without '..'" + (mayBeAbstract ? ", or @name for an abstract socket" : "")
@@ -27,7 +29,7 @@ public struct PathRoots: Sendable, Hashable {
 
   /// Splits the path at its most specific root, without resolving symbolic links. Returns nil if no root contains it.
   ///
-  /// - Parameter namespace: nil for whichever the path names.
+  /// - Parameter namespace: the value that `{namespace}` must have in the path. Nil accepts any value.
   public func place(of path: String, for namespace: String? = nil) -> Place? {
     guard !roots.isEmpty, let parts = Self.components(path) else { return nil }
     let own = namespace.map { Array($0.utf8) }

@@ -6,7 +6,9 @@ public struct PrivatePortLabel: Sendable, Hashable {
   public let ports: ClosedRange<UInt16>
   public let admitsContainers: Bool
 
-  /// - Parameter unpublished: the ports of a label that names none.
+  /// Parses the private-port labels among `labels`.
+  ///
+  /// - Parameter unpublished: the ports that a label covers if its key names no port.
   public static func all(in labels: [String: String], unpublished: [ClosedRange<UInt16>] = [1...UInt16.max]) -> [Self] {
     labels.filter { $0.key.utf8.starts(with: prefix.utf8) }.sorted { $0.key < $1.key }.flatMap { key, value in
       let ranges = port(in: key).map { [$0...$0] } ?? unpublished

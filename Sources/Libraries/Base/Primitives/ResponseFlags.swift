@@ -66,7 +66,7 @@ public struct ResponseFlags: OptionSet, Hashable, Sendable {
     "DropOverload",
   ]
 
-  /// As above, with long names where asked for.
+  /// Appends the names joined by commas, or `-` when there is none. With `isLong`, it uses the long names.
   public func append(isLong: Bool, to bytes: inout [UInt8]) {
     guard isLong, !isEmpty else { return append(to: &bytes) }
     let names = Self.longNames.enumerated().filter { rawValue & (1 << UInt32($0.offset)) != 0 }

@@ -57,7 +57,7 @@ public enum SavedText {
     }
   }
 
-  /// Also strips byte-order marks at the start of lines, which occur in concatenated files.
+  /// Converts line endings to LF, and strips byte-order marks at the start of any line, as concatenated files have them.
   private static func plain(_ text: [UInt8]) -> [UInt8] {
     guard text.starts(with: mark) || text.contains(ASCII.carriageReturn) || text.contains(0xEF) else { return text }
     var result: [UInt8] = []
@@ -99,7 +99,7 @@ public struct SavedTextError: Error, Hashable, Sendable, CustomStringConvertible
   public let column: Int
   public let reason: String
 
-  /// - Parameter text: what stands before the place, in UTF-8.
+  /// - Parameter text: the UTF-8 text before the error, from which line and column are counted.
   init(after text: ArraySlice<UInt8>, _ reason: String) {
     var line = 1
     var column = 1

@@ -60,7 +60,9 @@ public struct Problem: Sendable, Hashable, Codable {
     return problem
   }
 
-  /// - Parameter isReporter: this node reports the problems of the whole cluster.
+  /// Whether this node reports the problem to `mesh-node top`.
+  ///
+  /// - Parameter isReporter: whether this node reports the problems of the whole cluster.
   public func isReported(byReporter isReporter: Bool) -> Bool {
     let isInScope = scope == .node || (scope == .cluster && isReporter)
     return severity > .info && isInScope

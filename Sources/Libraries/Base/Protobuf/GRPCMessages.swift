@@ -9,7 +9,7 @@ public struct GRPCMessages: Sendable {
   private let limit: Int
   private var buffer: [UInt8] = []
 
-  /// - Parameter limit: on the bytes of one message.
+  /// - Parameter limit: the maximum size of one message in bytes.
   public init(limit: Int) { self.limit = limit }
 
   public static func framed(_ message: [UInt8]) -> [UInt8] {

@@ -53,7 +53,7 @@ public struct ProtobufWriter: Sendable {
 
   /// Begins a nested message, a string or bytes, whose length is not known yet.
   ///
-  /// - Returns: for `close`.
+  /// - Returns: the offset at which the content starts, to be passed to `close`.
   public mutating func open(_ field: Int) -> Int {
     tag(field, type: 2)
     bytes.append(0)

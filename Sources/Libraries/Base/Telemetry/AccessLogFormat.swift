@@ -44,6 +44,7 @@ public struct AccessLogFormat: Hashable, Sendable {
   public private(set) var problems: [CommandProblem] = []
   /// Valid operators that this proxy always logs as missing values.
   public private(set) var absent: [String] = []
+  /// Warnings for attributes in the format's CEL expressions that neither this proxy nor Envoy knows.
   public private(set) var slips: [String] = []
   /// Whether the format logs values that the proxy must retain until the request ends.
   public private(set) var asksForPast = false
@@ -84,7 +85,7 @@ public struct AccessLogFormat: Hashable, Sendable {
         ("upstream_transport_failure_reason", .text(.upstreamTransportFailureReason)),
       ])))
 
-  /// Compiles a format of one's own for lines of text. Headers that hold secrets are refused.
+  /// Compiles a custom format for text lines. Headers that hold secrets are refused.
   public init(text format: String) throws(AccessLogFormatError) {
     try Self.checkSize(format.utf8.count)
     self.init(layout: .text([]))
@@ -92,7 +93,7 @@ public struct AccessLogFormat: Hashable, Sendable {
     layout = .text(items)
   }
 
-  /// Compiles labels of one's own for lines of JSON (Istio, `logFormat.labels`). Headers that hold secrets are refused.
+  /// Compiles custom labels for JSON lines (Istio, `logFormat.labels`). Headers that hold secrets are refused.
   public init(labels: [AccessLogLabel.Entry]) throws(AccessLogFormatError) {
     self.init(layout: .json([]))
     var pieces: [Piece] = []

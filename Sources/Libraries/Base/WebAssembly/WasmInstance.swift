@@ -62,7 +62,7 @@ public final class WasmInstance {
   private var exportedMemory: UnsafeRawPointer?
 
   /// - Parameters:
-  ///   - mayGoOn: asked in each epoch of a call that has lasted a whole one; false ends the call.
+  ///   - mayGoOn: is called once per epoch after a call has run for a whole epoch. Returning false aborts the call.
   ///   - resolve: the host function for an import's module and name.
   public init(
     _ module: WasmModule, instructions: UInt64, mayGoOn: @escaping () -> Bool, resolve: (String, String) -> HostFunction?

@@ -138,7 +138,8 @@ public actor ClusterNode {
     updateGone()
   }
 
-  /// A restarted node can call before gossip has told of it, and the death of its former life must not end a watch of the new one.
+  /// Tells the actor system which nodes are gone. A node that is linked with a newer incarnation does not count: it has restarted,
+  /// and gossip still reports the death of its previous process.
   private func updateGone() {
     guard let all = gossip?.members else { return }
     system.update(gone: Set(all.filter { !$0.state.isLive && linked[$0.name, default: 0] <= $0.incarnation }.map(\.name)))
@@ -148,9 +149,10 @@ public actor ClusterNode {
     guard let all = gossip?.members else { return }
     links.setPeers(all.filter(\.state.isLive).reduce(into: [:]) { $0[$1.name] = SocketAddress($1.address) })
     updateGone()
-    guard exchange(&members, with: all.map(Member.init)) != members else { return }
+    let previous = exchange(&members, with: all.map(Member.init))
+    guard previous != members else { return }
     for subscriber in subscribers.values { subscriber.yield(members) }
-    // SWIM stops contacting a member that has left. A seed returns knowing nobody, so the others have to look for it.
+    // SWIM stops contacting a member that has left. A restarted seed knows no other node, so keep trying to join it.
     if all.contains(where: { $0.state == .left && seeds[$0.name] != nil }) { Task { gossip?.join(Array(seeds.values)) } }
   }
 

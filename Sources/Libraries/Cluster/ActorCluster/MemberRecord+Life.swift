@@ -1,7 +1,7 @@
 import Membership
 import Primitives
 
-/// A node's incarnation also rises when it refutes a suspicion. So the record's metadata keeps the one with which it started.
+/// A node's incarnation also rises when it refutes a suspicion. So the record's metadata keeps the incarnation at start: its life.
 extension MemberRecord {
   private static let lifeTagAndLength: [UInt8] = [2, 8]
 
@@ -11,7 +11,7 @@ extension MemberRecord {
     self.init(name: name, address: address, incarnation: life, metadata: writer.bytes)
   }
 
-  /// Zero if the node does not tell it.
+  /// The incarnation with which the node's process started, or zero if its metadata lacks it.
   var life: UInt64 {
     guard metadata.starts(with: Self.lifeTagAndLength) else { return 0 }
     var reader = ByteReader(metadata.dropFirst(Self.lifeTagAndLength.count))

@@ -4,8 +4,10 @@ import Primitives
 
 /// Detects wrong wall clocks. A node's clock counts as wrong if it is too far from the majority's.
 enum ClockSkew {
+  /// Returns the live nodes whose clocks are too far from the median.
+  ///
   /// - Parameters:
-  ///   - leads: seconds by which clocks are ahead of this node's, where that is worth a word.
+  ///   - leads: the seconds by which each clock is ahead of this node's. Clocks within the tolerance are left out.
   ///   - live: the live members, this node included.
   static func skewed(leads: [NodeName: Int64], among live: [NodeName]) -> Set<NodeName> {
     guard !leads.isEmpty else { return [] }

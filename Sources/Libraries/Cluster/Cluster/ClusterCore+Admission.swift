@@ -34,7 +34,7 @@ extension ClusterCore {
     let join = TokenJoin(token: JoinTokenID(token), node: admitted, certificate: authority, at: clock.milliseconds())
     newcomers.joins[node] = join
     settleJoins()
-    if newcomers.joins[node] != nil { vouch(join) }
+    if newcomers.joins[node] != nil { proposeJoin(join) }
   }
 
   /// Whether the peer is authoritative for the cluster: any control node, or any node while this one has no log.
@@ -72,7 +72,7 @@ extension ClusterCore {
     let trust = raft.state.trust
     let known = trust.nodes
     settleJoins()
-    for (node, join) in newcomers.joins where (newcomers.vouchAgainAt[node] ?? .zero) <= loop.now { vouch(join) }
+    for (node, join) in newcomers.joins where (newcomers.vouchAgainAt[node] ?? .zero) <= loop.now { proposeJoin(join) }
     for (node, version) in newcomers.laterMembers where version <= trust.version.number {
       newcomers.laterMembers[node] = nil
       if !known.contains(node) { part(from: node, reason: "\(node) was removed from the cluster") }
@@ -97,7 +97,7 @@ extension ClusterCore {
   /// The time within which all nodes learn of a join, even during a burst of joins.
   private var batchTime: Duration { batchGap > .zero ? (batchGap + batchDelay) * 3 : .zero }
 
-  private func vouch(_ join: TokenJoin) {
+  private func proposeJoin(_ join: TokenJoin) {
     let node = join.node.name
     let links = links
     newcomers.vouchAgainAt[node] = loop.now + batchTime

@@ -16,19 +16,20 @@ extension ClusterCore {
     let absent = raft.status.absentMembers(
       at: EventLoop.monotonicNow(), gracePeriod: membership.gracePeriod + healthPoll.diskGracePeriod)
     let skewed = ClockSkew.skewed(leads: linkLedger.clockLeads, among: members.filter(\.state.isLive).map(\.name))
-    roles.feed(
-      .members(
-        membership.members.map { member in
-          RoleCandidate(
-            name: member.name, liveness: Self.liveness(member.state), canIssue: issuers.contains(member.name),
-            isLeaving: raft.state.desiredState(of: member.name) != .active || absent.contains(member.name)
-              || [.cutOff, .diverged].contains(healthPoll.health.pollResult[member.name]?.trouble)
-              || (membershipStatus.isLeaving && member.name == local.name), hasWrongClock: skewed.contains(member.name),
-            isWorker: rights.isWorker(member.name))
-        }))
+    let candidates: [RoleCandidate] = membership.members.map { member in
+      let isActive: Bool = raft.state.desiredState(of: member.name) == .active
+      let trouble: MemberHealth.Trouble? = healthPoll.health.pollResult[member.name]?.trouble
+      let isUnhealthy: Bool = absent.contains(member.name) || trouble == .cutOff || trouble == .diverged
+      let isThisNodeLeaving: Bool = membershipStatus.isLeaving && member.name == local.name
+      return RoleCandidate(
+        name: member.name, liveness: Self.liveness(member.state), canIssue: issuers.contains(member.name),
+        isLeaving: !isActive || isUnhealthy || isThisNodeLeaving, hasWrongClock: skewed.contains(member.name),
+        isWorker: rights.isWorker(member.name))
+    }
+    roles.feed(.members(candidates))
   }
 
-  /// Recomputing candidates scans all members, so it is not done for every registry change.
+  /// Updates the candidates if a node's trust bundle version has changed. Other registry changes skip that scan of all members.
   func entriesChanged(_ changes: [RegistryChange]) {
     if changes.contains(where: { IssuerRule.isConcerned(byChangeFrom: $0.old?.content, to: $0.new?.content) }) {
       candidatesChangedSoon()

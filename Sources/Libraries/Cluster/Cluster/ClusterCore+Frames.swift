@@ -15,6 +15,7 @@ extension ClusterCore {
     }
     peerVersions.note(frame, from: node)
     guard passesVersionGate(frame, from: peer) else { return }
+    // A frame's id is the sender's generation plus one. Nodes of 0.3 and older send zero.
     let generation = frame.id == 0 ? raft.state.generation : Generation(frame.id - 1)
     switch frame.kind {
     // Raft terms must not cross cluster generations. A node from an earlier generation first catches up as an observer.

@@ -35,6 +35,7 @@ extension ClusterCore {
     publish(.raft)
   }
 
+  /// Handles a history that has diverged: this node fetches the leader's state, or withdraws if it is that leader itself.
   func takeState(of leader: NodeName) {
     if leader == local.name { withdraw(.diverged(from: raft.state)) } else { observer.takeState(of: leader) }
   }
@@ -56,10 +57,11 @@ extension ClusterCore {
     if let reason = membershipStatus.reasonApart { return reason }
     guard !raft.isLeader else { return nil }
     // Clock skew makes both sides refuse. A node that has no links and conflicts with several peers has the wrong clock.
-    let ofClocks = healthPoll.health.pollResult.refusals.filter {
+    let skewRefusals = healthPoll.health.pollResult.refusals.filter {
       $0.kind == .unproved && linkLedger.clockLeads[$0.node] != nil
     }
-    return membershipStatus.exclusion ?? (ofClocks.count > 1 && linkLedger.linked.isEmpty ? ofClocks.first?.reason : nil)
+    let hasWrongClock: Bool = skewRefusals.count > 1 && linkLedger.linked.isEmpty
+    return membershipStatus.exclusion ?? (hasWrongClock ? skewRefusals.first?.reason : nil)
   }
 
   func refused(by node: NodeName, _ code: LinkRejection, _ text: String) {

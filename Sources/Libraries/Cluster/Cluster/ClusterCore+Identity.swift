@@ -48,7 +48,7 @@ enum IdentityRule {
   /// The fingerprint of the join secret that most founding nodes have. Nil while a node has no registry entry, or while it is
   /// unclear whose secret is wrong.
   ///
-  /// - Parameter founders: a node that has joined by token is none, as its host may have the secret of an earlier cluster.
+  /// - Parameter founders: the nodes whose secrets count. Nodes that joined by token do not, as they may have an earlier cluster's.
   static func agreedSecret(of nodes: Set<NodeName>, founders: Set<NodeName>, _ entries: [NodeName: NodeRegistryEntry])
     -> [UInt8]?
   {

@@ -214,7 +214,7 @@ public actor ClusterRuntime {
 
   public func received(_ event: LinkEvent) { core.received(event) }
 
-  /// Unless this is set, a running node undoes the desired state `leaving`, which it takes for a leftover of its last run.
+  /// Marks this process as leaving for good. Otherwise it takes the desired state `leaving` for a leftover of its last run, and undoes it.
   public func setDeparting(_ isDeparting: Bool) { core.membershipStatus.isDeparting = isDeparting }
 
   /// Releases this node's roles and announces its departure. Returns once the peers are notified, or on timeout.

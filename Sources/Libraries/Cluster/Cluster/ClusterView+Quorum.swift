@@ -43,6 +43,8 @@ extension ClusterView {
   /// The error to report when there is no quorum, and the change has not reached the log.
   public var noQuorum: MeshError { noQuorum(adding: "Nothing was changed. ") }
 
+  /// Builds the error that explains why there is no quorum.
+  ///
   /// - Parameter outcome: a sentence on what became of the change, with a space after it.
   func noQuorum(adding outcome: String) -> MeshError {
     if let exclusion { return MeshError(.noQuorum, exclusion) }
@@ -82,11 +84,11 @@ extension ClusterView {
   public var outage: (cause: String, remedy: String)? {
     guard let outage = health.outage, !lacksVoters else { return nil }
     let seconds = outage.duration.components.seconds
-    let testTheWay = "run mesh-node check, which tests the ports and the MTU"
+    let networkAdvice = "run mesh-node check, which tests the ports and the MTU"
     if let leader = outage.leaderElsewhere {
       return (
         "\(raft.local) cannot reach the leader \(leader), so nothing could be changed there for \(seconds) s",
-        "make changes on another node, and \(testTheWay)"
+        "make changes on another node, and \(networkAdvice)"
       )
     }
     let fact = "nothing could be changed for \(seconds) s"
@@ -101,7 +103,7 @@ extension ClusterView {
     let silent = raft.configuration.voters.filter { outage.reports[$0] == nil }.map(\.string).joined(separator: ", ")
     return (
       "\(raft.local) reaches no leader, and gets no answer from \(silent), so nothing could be changed there for \(seconds) s",
-      raft.configuration.voters.lazy.compactMap(refusal(of:)).first?.reason ?? testTheWay
+      raft.configuration.voters.lazy.compactMap(refusal(of:)).first?.reason ?? networkAdvice
     )
   }
 }

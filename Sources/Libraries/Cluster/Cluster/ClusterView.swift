@@ -14,7 +14,7 @@ public struct ClusterView: Sendable {
   /// Counts changes of the registry on this node.
   public var registryVersion: UInt64
   public var localHealthScore: Int
-  /// Seconds by which other nodes' wall clocks are ahead of this one's, where that matters.
+  /// Seconds by which other nodes' wall clocks are ahead of this one's. Clocks within the tolerance are left out.
   public var clockLeads: [NodeName: Int64] = [:]
   /// Nodes of the cluster file that refused this one, or were refused, because they belong to another cluster.
   public var foreignNodes: [NodeName] = []

@@ -10,7 +10,9 @@ enum UpdateBatching {
       ? .zero : min(ClusterLimits.batchGapPerMember * members, ClusterLimits.batchGapMax)
   }
 
-  /// - Parameter gracePeriod: that gossip adds to its suspicions now; zero on a node with processor time to spare.
+  /// How long a batch waits on an overloaded node.
+  ///
+  /// - Parameter gracePeriod: the time that gossip currently adds to its suspicion timeouts. It is zero on a node with CPU to spare.
   static func delay(gracePeriod: Duration) -> Duration { min(gracePeriod / 3, ClusterLimits.batchDelayMax) }
 
   /// Whether a registry change may be batched, as the arrival of a node or workload may.

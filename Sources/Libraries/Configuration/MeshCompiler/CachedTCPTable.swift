@@ -12,7 +12,7 @@ struct CachedTCPTable {
   private var isInOrder = true
   var table: TCPRouteTable.PortTable
 
-  /// - Parameter services: a name that several want goes to the first.
+  /// - Parameter services: in order of precedence. If several services have the same name, the first gets it.
   init(port: UInt16, services: [CachedTCPService]) {
     self.services = services
     var names = NameIndex()

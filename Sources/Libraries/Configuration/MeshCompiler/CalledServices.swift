@@ -5,21 +5,21 @@ extension ClusterPool {
   /// Resolves the clusters of the services that the proxy itself calls on behalf of this node's workloads.
   ///
   /// - Parameters:
-  ///   - gateways: call in the name of their workload.
+  ///   - gateways: the gateway listeners, whose calls count as calls of their workload.
   ///   - leaving: policies for calls that leave the mesh, of all workloads.
-  ///   - metrics: are sent in the name of any of the workloads.
+  ///   - metrics: the receivers of metrics. Any workload may be the sender, so they are resolved for every workload.
   mutating func findCalledServices(
     for workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ leaving: inout [Int: AccessPolicies],
     _ clients: [LocalClient], metrics: [TelemetryReceiver], domain: String
   ) {
-    let asked = leaving.values.flatMap(\.askedServices)
+    let egressAuthorizers = leaving.values.flatMap(\.askedServices)
     for index in workloads.indices {
       let own = gateways.filter { $0.localWorkload == index }.flatMap { [$0.access] + $0.accessByGateway }
       let access = [workloads[index].access] + workloads[index].accessByService.values + own
-      let told = workloads[index].telemetry?.receivers ?? []
+      let telemetryReceivers = workloads[index].telemetry?.receivers ?? []
       let services = Set(
-        access.flatMap(\.askedServices) + (workloads[index].patches?.askedServices ?? []) + asked
-          + (told + metrics).map(\.service))
+        access.flatMap(\.askedServices) + (workloads[index].patches?.askedServices ?? []) + egressAuthorizers
+          + (telemetryReceivers + metrics).map(\.service))
       if services.isEmpty { continue }
       let key = self.workloads.entries[workloads[index].workload].record.key
       guard let scope = clients.first(where: { $0.key == key })?.scope else { continue }

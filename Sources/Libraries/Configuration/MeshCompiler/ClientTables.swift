@@ -9,7 +9,7 @@ struct ClientTables {
   private(set) var conflicts: [Finding] = []
   private(set) var cache = VirtualHostCache()
 
-  /// The same tables for another scope, which has done no work yet.
+  /// A copy of these tables for another scope, with the cache's work counters reset.
   var inherited: ClientTables {
     var copy = self
     copy.cache.resetCounts()
@@ -18,7 +18,7 @@ struct ClientTables {
 
   /// Rebuilds the tables, reusing the parts that are still valid.
   ///
-  /// - Parameter invalidated: hosts that may lead elsewhere than before; nil: all.
+  /// - Parameter invalidated: the hosts that may now resolve to other clusters, or nil if any host may.
   mutating func compile(
     _ compiler: MeshRouteCompiler, invalidated: Set<String>?, peer: VirtualHostCache?, _ sources: RouteSources,
     _ pool: inout ClusterPool

@@ -69,18 +69,18 @@ extension ClusterPool {
     }
     var stale = unused()
     for desired in missing where byKey[desired.key] == nil {
-      let like = byService[desired.key.service]?.first { index in
+      let reusable = byService[desired.key.service]?.first { index in
         guard stale.contains(index), let key = inputs[index]?.key else { return false }
         return key.port == desired.key.port && key.subset == desired.key.subset && key.isUDP == desired.key.isUDP
       }
-      guard let like else {
+      guard let reusable else {
         _ = add(desired)
         continue
       }
-      stale.remove(like)
-      if let key = inputs[like]?.key { byKey[key] = nil }
-      byKey[desired.key] = like
-      replace(like, with: input(of: desired))
+      stale.remove(reusable)
+      if let key = inputs[reusable]?.key { byKey[key] = nil }
+      byKey[desired.key] = reusable
+      replace(reusable, with: input(of: desired))
     }
     return drop(stale)
   }

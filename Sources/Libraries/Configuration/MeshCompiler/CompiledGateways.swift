@@ -17,21 +17,24 @@ struct CompiledGateways {
     let scope: ClientScope
   }
 
-  /// - Parameter invalidated: hosts that may lead elsewhere than before; nil: all.
+  /// Recompiles the listeners if the change concerns them.
+  ///
+  /// - Parameter invalidated: the hosts that may now resolve to other clusters, or nil if any host may.
   mutating func update(
     _ local: [LocalClient], _ edited: [VirtualServiceIndex.Entry], invalidated: Set<String>?, _ invalidation: Invalidation,
     _ sources: RouteSources, _ pool: inout ClusterPool
   ) {
-    let concerning: Set<String>? = invalidated.map(concerning)
+    let routedHosts: Set<String>? = invalidated.map { hostsRoutedTo(among: $0) }
     if invalidation.routeRules { for client in caches.keys { caches[client]?.httpRoutes = [:] } }
-    guard invalidation.gateways || concerning != [] || edited.contains(where: \.isForGateways) else { return renumber(local) }
-    let delta = invalidation.gateways ? nil : concerning.map { GatewayCompiler.Delta(edited: edited, invalidated: $0) }
-    let queries = pool.recording { compile(local, concerning, delta, sources, &$0) }.queries
+    let isAffected: Bool = invalidation.gateways || routedHosts != [] || edited.contains(where: \.isForGateways)
+    guard isAffected else { return renumber(local) }
+    let delta = invalidation.gateways ? nil : routedHosts.map { GatewayCompiler.Delta(edited: edited, invalidated: $0) }
+    let queries = pool.recording { compile(local, routedHosts, delta, sources, &$0) }.queries
     if invalidated == nil { destinations = [] }
     destinations.formUnion(queries.lazy.map(\.host))
   }
 
-  private func concerning(_ hosts: Set<String>) -> Set<String> {
+  private func hostsRoutedTo(among hosts: Set<String>) -> Set<String> {
     let leadToEveryService = !hosts.isEmpty && listeners.contains(where: \.role.isAutoPassthrough)
     // A route whose backend is missing has asked for no destination, but a change of that backend renews the topology.
     return leadToEveryService ? hosts : hosts.filter(destinations.contains)

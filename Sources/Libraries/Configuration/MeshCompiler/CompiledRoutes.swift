@@ -25,7 +25,7 @@ struct CompiledRoutes {
   private(set) var clients: [ClientScope] = []
   /// The scope for which each client's tables are compiled; see `TableSharing`.
   private var scopeOfClient: [ClientScope] = []
-  /// The same without repeats.
+  /// The distinct scopes in `scopeOfClient`.
   private(set) var scopes: [ClientScope] = []
   private var compiled: [ClientScope: ClientTables] = [:]
 
@@ -41,12 +41,12 @@ struct CompiledRoutes {
   }
 
   /// Running totals of the virtual hosts created, and of those compiled eagerly.
-  var hostsCompiled: Int { formerly.compiled + allCaches.reduce(0) { $0 + $1.compiled } }
-  var hostsWarmed: Int { formerly.warmed + allCaches.reduce(0) { $0 + $1.warmed } }
-  var hostsVisited: Int { formerly.visited + allCaches.reduce(0) { $0 + $1.visited } }
+  var hostsCompiled: Int { workOfForgottenScopes.compiled + allCaches.reduce(0) { $0 + $1.compiled } }
+  var hostsWarmed: Int { workOfForgottenScopes.warmed + allCaches.reduce(0) { $0 + $1.warmed } }
+  var hostsVisited: Int { workOfForgottenScopes.visited + allCaches.reduce(0) { $0 + $1.visited } }
   private var allCaches: [VirtualHostCache] { compiled.values.map(\.cache) + Array(gateways.caches.values) }
   /// The counts of clients that no longer exist.
-  private var formerly = (compiled: 0, warmed: 0, visited: 0)
+  private var workOfForgottenScopes = (compiled: 0, warmed: 0, visited: 0)
 
   /// Recompiles whatever these old and new entries affect, and anything else invalidated. The rest is reused.
   mutating func update(
@@ -100,8 +100,8 @@ struct CompiledRoutes {
     var departed: [ClientScope] = []
   }
 
-  /// A client that begins or ceases to share a table keeps what was compiled. Only the change that caused this can make its
-  /// tables differ, and that change is applied to them next.
+  /// Assigns each client the scope whose tables it uses. A client that begins or ceases to share tables keeps its compiled ones.
+  /// They can differ only by the change that caused the move, and that change is applied to them next.
   private mutating func assignScopes(_ sharing: TableSharing, after before: [ClientScope]) -> Turnover {
     let formerScopes = scopes
     let formerScopeOfClient = Dictionary(uniqueKeysWithValues: zip(before, scopeOfClient))
@@ -140,7 +140,10 @@ struct CompiledRoutes {
 
   private mutating func forget(_ scope: ClientScope) {
     guard let old = compiled.removeValue(forKey: scope)?.cache else { return }
-    formerly = (formerly.compiled + old.compiled, formerly.warmed + old.warmed, formerly.visited + old.visited)
+    workOfForgottenScopes = (
+      workOfForgottenScopes.compiled + old.compiled, workOfForgottenScopes.warmed + old.warmed,
+      workOfForgottenScopes.visited + old.visited
+    )
   }
 
   /// Reconciles the clusters before destinations are resolved. Returns the hosts whose clusters moved as a result.
@@ -169,7 +172,7 @@ struct CompiledRoutes {
     return pool.reconcile()
   }
 
-  /// - Parameter hosts: those that may lead elsewhere than before; nil: all.
+  /// - Parameter hosts: the hosts that may now resolve to other clusters, or nil if any host may.
   private mutating func updateTables(
     _ compilers: [MeshRouteCompiler], departed: [ClientScope], _ edited: [VirtualServiceIndex.Entry], _ hosts: Set<String>?,
     _ invalidation: Invalidation, _ sources: RouteSources, _ pool: inout ClusterPool

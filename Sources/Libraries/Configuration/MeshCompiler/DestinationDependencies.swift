@@ -46,10 +46,11 @@ struct DestinationDependencies: Sendable {
 
   /// Whether every destination still resolves to the same result.
   ///
-  /// - Parameter hosts: those that may lead elsewhere than before; nil: all.
+  /// - Parameter hosts: the hosts that may now resolve to other clusters, or nil if any host may.
   func areValid(for client: ClientScope, _ pool: inout ClusterPool, invalidated hosts: Set<String>?) -> Bool {
     known.allSatisfy { query, answer in
-      hosts.map { !$0.contains(query.host) } ?? false || pool.destination(query, client: client) == answer
+      if let hosts, !hosts.contains(query.host) { return true }
+      return pool.destination(query, client: client) == answer
     }
   }
 
@@ -61,7 +62,7 @@ struct DependentHosts {
   /// The dependent hosts are reference-counted, because a host can have routes on several ports.
   private var byDestination: [String: [String: Int]] = [:]
 
-  /// - Parameter isService: every service leads to itself, which is not recorded.
+  /// - Parameter isService: whether `host` is a service. Every service routes to itself, so that dependency is not recorded.
   mutating func replace(_ old: DestinationDependencies?, with new: DestinationDependencies?, of host: String, isService: Bool) {
     func count(_ dependencies: DestinationDependencies, by step: Int) {
       for destination in dependencies.hosts where !isService || destination != host {

@@ -215,17 +215,17 @@ extension WorkloadRecord {
     return isOnlyPort && ports.count == 1 ? 0 : nil
   }
 
-  /// - Parameter isNamed: it was registered for the service whose selector this is.
+  /// - Parameter isNamed: whether the workload was registered under the name of the service that has this selector.
   func isSelected(by selector: [String: String], isNamed: Bool) -> Bool {
     if selector.isEmpty { return isNamed }
     if Labels.match(selector, labels) { return true }
-    return isNamed && selector.allSatisfy { says($0.value, under: $0.key) }
+    return isNamed && selector.allSatisfy { matchesLabel($0.value, under: $0.key) }
   }
 
   /// Whether a workload registered for a service matches one selector label. If it lacks the label, its service name matches
   /// under other keys, `app` and `version` substitute for Kubernetes' recommended name and version labels, and the other
   /// recommended and Helm labels are ignored.
-  private func says(_ value: String, under key: String) -> Bool {
+  private func matchesLabel(_ value: String, under key: String) -> Bool {
     if let own = labels[key] { return own == value }
     switch key {
     case "app.kubernetes.io/name": return value == service || value == labels["app"]

@@ -145,7 +145,7 @@ struct FilterCompiler: Sendable {
     return binding
   }
 
-  /// Filters name clusters at run time, so all services that their workload sees need one.
+  /// Returns the clusters that a workload's filters may call, by name. Filters choose at run time, so every visible service needs one.
   private func clusters(for scope: ClientScope, of record: WorkloadRecord, _ pool: inout ClusterPool) -> [String: ClusterIndex]
   {
     var clusters: [String: ClusterIndex] = [:]

@@ -130,7 +130,8 @@ struct GatewayCompiler {
     listeners[place, default: Listener(kind: kind)].append((key, server))
   }
 
-  /// Servers with different addresses, or sockets, share nothing (Istio, `bind`). The gateway's own address is opened anyway.
+  /// Returns the socket that a server listens on. Servers with different sockets share nothing (Istio, `bind`). A `bind` is dropped
+  /// if the gateway would listen exactly there without it.
   private func place(of server: Gateway.Server, at port: UInt16?) -> GatewayBinding {
     guard let port else { return GatewayBinding(port: 0, bind: server.bind) }
     let own = GatewayLabels.addresses(workload.labels)
@@ -274,7 +275,7 @@ struct GatewayCompiler {
     entry.isOfTeam && (server.namespace != entry.key.namespace || workload.namespace != entry.key.namespace)
   }
 
-  /// - Parameter wanted: in place of the rules' own hosts.
+  /// Intersects a VirtualService's hosts with one server's. If `wanted` is given, it replaces the VirtualService's hosts.
   private func hosts(of entry: VirtualServiceIndex.Entry, _ server: ServerHosts, wanted: [String]? = nil) -> [String] {
     let isGuest = isGuest(entry, at: server)
     return server.hosts.flatMap { host -> [String] in

@@ -39,7 +39,9 @@ struct GatewayPorts {
     teams = settings.teams
   }
 
-  /// - Parameter created: when a Gateway was made.
+  /// Records the ports that a gateway's listeners claim. `settle` decides which claims win.
+  ///
+  /// - Parameter created: returns when a Gateway was created.
   mutating func add(_ found: [GatewayListener], of workload: WorkloadRecord, created: (ObjectKey) -> UInt64?) {
     // An external Envoy gateway listens on its own address, so it does not compete for the node's ports.
     guard workload.isNodeGateway else { return listeners += found }

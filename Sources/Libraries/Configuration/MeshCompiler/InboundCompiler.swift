@@ -20,7 +20,7 @@ struct InboundCompiler {
     let address = ingress?.address(of: record) ?? (own == record.address ? nil : (own, port.port))
     let patches = client.clusterSettings(for: "inbound|\(port.port)||", isInbound: true)
     if limits == nil && address == nil && (patches.isEmpty || record.isGateway) { return nil }
-    var cluster = made(workload, record, port.port, port.protocol, position: index, address, limits)
+    var cluster = inboundCluster(workload, record, port.port, port.protocol, position: index, address, limits)
     for setting in patches { cluster.apply(setting) }
     return cluster
   }
@@ -38,12 +38,12 @@ struct InboundCompiler {
       appProtocol: written, name: ingress.port.name, number: ingress.port.number)
     // HTTPS that is terminated here reaches the application as HTTP.
     if ingress.tls != nil, spoken == .https { spoken = .http }
-    var cluster = made(workload, record, ingress.port.number, spoken, position: position, address, limits)
+    var cluster = inboundCluster(workload, record, ingress.port.number, spoken, position: position, address, limits)
     for setting in client.clusterSettings(for: cluster.name, isInbound: true) { cluster.apply(setting) }
     return cluster
   }
 
-  private func made(
+  private func inboundCluster(
     _ workload: LocalWorkload, _ record: WorkloadRecord, _ port: UInt16, _ spoken: PortProtocol, position: Int?,
     _ address: (host: String, port: UInt16)?, _ limits: DestinationRule.ConnectionPool?
   ) -> Cluster {

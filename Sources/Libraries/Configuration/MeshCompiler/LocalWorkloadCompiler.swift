@@ -107,7 +107,7 @@ struct LocalWorkloadCompiler {
     }
   }
 
-  /// What the ports of all services in front of a workload's port declare.
+  /// Returns the HTTP versions that are declared by the service ports that lead to one port of a workload.
   private func versions(atPort position: Int, of record: WorkloadRecord, among selecting: [Int], _ written: [WrittenFront])
     -> [DeclaredVersion]
   {

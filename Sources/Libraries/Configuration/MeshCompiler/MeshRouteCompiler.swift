@@ -48,7 +48,7 @@ final class MeshRouteCompiler {
       ports: ports, fallback: settings.allowsAny(within: scope) ? .passthrough(ClusterPool.passthrough) : .blackHole)
   }
 
-  // MARK: What some rules decide
+  // MARK: Incremental updates
 
   /// The hosts to recompile for this client: those that the old or new entries affect, the invalidated ones, and those that route
   /// to them. Nil if the entries affect more than individual hosts' requests.

@@ -21,7 +21,7 @@ struct MissingForCallers {
 
   var findings: [Finding] { order.map { $0.missing(for: "callers in \(places(of: $0))") } }
 
-  /// A team learns nothing about the namespaces of others.
+  /// Lists the callers' namespaces for a finding. A finding about a team's object never names another namespace.
   private func places(of finding: Finding) -> String {
     let all = namespaces[finding] ?? []
     guard let team = teams.first(where: { finding.object.contains(" \($0)/") }) else {
@@ -32,7 +32,7 @@ struct MissingForCallers {
 }
 
 extension Finding {
-  /// Completes the finding of a virtual host, which clients share, with those for whom it holds.
+  /// Adds the affected callers to a virtual host's finding. The virtual host cannot name them, because clients share it.
   func missing(for callers: String) -> Finding {
     var finding = self
     finding.reason = "for \(callers) there is \(reason)"

@@ -158,7 +158,8 @@ final class RouteCompiler: Sendable {
       allowCredentials: written.allowCredentials, forwardUnmatchedPreflights: written.unmatchedPreflights != .ignore)
   }
 
-  /// Envoy admits every origin by any matcher that matches the text `*`. An expression may do so by accident, so it counts as written.
+  /// Whether a matcher stands for every origin, as in Envoy, because it matches the text `*`. Regular expressions are excluded, since
+  /// they may match `*` by accident.
   private static func admitsEveryOrigin(_ match: StringMatch) -> Bool {
     match == .exact([ASCII.asterisk]) || match == .prefix([ASCII.asterisk])
   }

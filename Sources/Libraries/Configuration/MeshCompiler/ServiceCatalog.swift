@@ -7,7 +7,7 @@ struct ServiceID: Hashable, Comparable {
   let host: String
   let namespace: String
 
-  /// As `Service.precedes`.
+  /// Orders by host, then namespace, like `Service.precedes`.
   static func < (a: ServiceID, b: ServiceID) -> Bool {
     a.host != b.host ? a.host.utf8.lexicographicallyPrecedes(b.host.utf8) : a.namespace < b.namespace
   }
@@ -34,7 +34,7 @@ struct ServiceCatalog {
   private(set) var addressless: Set<Int> = []
   /// The routes to manually configured endpoints, keyed by their target.
   private(set) var writtenRoutes: [WrittenRoute.Target: [WrittenRoute]] = [:]
-  /// See `TableSharing`.
+  /// The namespaces that cannot share a route table because of some service; see `TableSharing`.
   private(set) var singledOut = CountedSet<String>()
   let teams: Set<String>
 

@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// Caches all service definitions from the configuration and registry, and merges them into one entry per host and namespace.
 ///
-/// Entries are compared by identity, so each stays the same one as long as all that it comes from does.
+/// Entries are compared by identity, so an entry is reused until one of its sources changes.
 struct ServiceDefinitions {
   typealias Entry = ServiceCatalog.Entry
   static let kinds: Set<ObjectKind> = [.service, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice]
@@ -92,7 +92,7 @@ struct ServiceDefinitions {
   /// Returns the entry without endpoints that remains after a service has lost its last workload.
   func absent(_ id: ServiceID) -> Entry? { allocated[id.host].flatMap { remembered.entry(id, at: $0) } }
 
-  /// - Parameter definition: nil for what registrations imply.
+  /// Replaces the entries that one object defines. `definition` is nil for the entries that registered workloads imply.
   private mutating func replace(_ old: [ServiceID], of definition: ObjectKey?, with new: [Entry]) {
     for id in old { byID[id]?.removeAll { $0.definition == definition && $0.span == nil } }
     for entry in new { byID[entry.id, default: []].append(entry) }

@@ -143,8 +143,8 @@ public struct SnapshotCompiler: Sendable {
     routePatches.apply(to: &own, &gateways, local, objects, &pool)
     filters.apply(to: &own, gateways, local, objects, &pool)
     let listenerPatches = ListenerPatchCompiler(index: patches)
-    var unshared = listenerPatches.apply(to: &own, &gateways, workloads)
-    unshared += AnnotatedListeners(placements: gatewayAPI?.placements ?? [:]).apply(to: &gateways)
+    var listenerFindings = listenerPatches.apply(to: &own, &gateways, workloads)
+    listenerFindings += AnnotatedListeners(placements: gatewayAPI?.placements ?? [:]).apply(to: &gateways)
     // The mesh's settings go first, so that a Gateway's own and those of patches replace them.
     for index in gateways.indices { gateways[index].settings.insert(contentsOf: settings.snapshot.proxy.gatewaySlashes, at: 0) }
     responses.apply(to: &gateways, &objects, gatewayAPI, teams: settings.teams) { [own, settings] local in
@@ -152,7 +152,7 @@ public struct SnapshotCompiler: Sendable {
     }
     logins.update(&objects, settings)
     ExposedListeners(objects: objects, topology: gatewayAPI, logins: logins.attachments).apply(to: &gateways)
-    unshared += logins.apply(to: &gateways, objects, gatewayAPI, settings) {
+    listenerFindings += logins.apply(to: &gateways, objects, gatewayAPI, settings) {
       workloads.entries[own[$0.localWorkload].workload].record
     }
     var shared = settings.snapshot
@@ -175,7 +175,9 @@ public struct SnapshotCompiler: Sendable {
       objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
       + virtualServices.findings
       + pool.destinationRules.findings + routes.findings(teams: settings.teams) + conflicts
-    return (snapshot, (found + routePatches.findings + responses.findings + logins.findings + unshared).removingRepeats())
+    return (
+      snapshot, (found + routePatches.findings + responses.findings + logins.findings + listenerFindings).removingRepeats()
+    )
   }
 
   private mutating func updateRoutes(_ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation) {
@@ -229,7 +231,7 @@ public struct SnapshotCompiler: Sendable {
 
   /// Returns the access policies of the workload `<namespace>/<name>@<node>`, which may be on any node.
   ///
-  /// - Parameter service: that is called, an index into the snapshot's services.
+  /// - Parameter service: the called service, as an index into the snapshot's services.
   public func access(toWorkload key: String, as service: Int?) -> AccessPolicies {
     pool.workloads.record(key).map { access.policies(of: $0, as: service, in: pool.catalog) } ?? AccessPolicies()
   }

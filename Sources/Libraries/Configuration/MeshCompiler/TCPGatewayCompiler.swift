@@ -158,8 +158,8 @@ extension ServerTLS {
     tls.publicKeyHashes = written.publicKeyHashes
     // Accept hashes with or without colons, as OpenSSL and sha256sum print them.
     tls.certificateHashes = written.certificateHashes.map { $0.lowercased().filter { $0 != ":" } }
-    let isLeastUnsaid = written.minVersion == nil || written.minVersion == .automatic
-    if written.minVersion == .tls13 || (isLeastUnsaid && defaults.needsTLS13) { tls.minimum = .tls13 }
+    let isMinimumUnset = written.minVersion == nil || written.minVersion == .automatic
+    if written.minVersion == .tls13 || (isMinimumUnset && defaults.needsTLS13) { tls.minimum = .tls13 }
     if let maximum = written.maxVersion, maximum != .automatic, maximum != .tls13 { tls.maximum = .tls12 }
     tls.cipherSuites = written.cipherSuites.isEmpty ? defaults.cipherSuites : written.cipherSuites
     tls.curves = written.curves.isEmpty ? defaults.curves : written.curves

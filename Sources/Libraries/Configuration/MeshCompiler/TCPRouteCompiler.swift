@@ -104,7 +104,8 @@ final class TCPRouteCompiler {
         ports[port.number, default: Port()].services.append(cached)
         continue
       }
-      let rules = port.protocol.isDeclaredHTTP || virtualService?.tcp.isEmpty != false ? nil : virtualService
+      let hasTCPRules: Bool = virtualService?.tcp.isEmpty == false
+      let rules = hasTCPRules && !port.protocol.isDeclaredHTTP ? virtualService : nil
       let cached = cache.service(
         target, port, names: names, rules: rules, query: query(target, port.number), client: client, pool: &pool
       ) { rules, pool in routes(rules, at: place(port.number), pool: &pool) }

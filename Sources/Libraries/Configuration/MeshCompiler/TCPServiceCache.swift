@@ -55,7 +55,7 @@ struct TCPServiceCache {
   /// Returns the compiled TCP service port, reusing the cached one while it is valid.
   ///
   /// - Parameters:
-  ///   - query: the service itself, where everything goes that no rule has.
+  ///   - query: the destination for the service itself, which receives the connections that no rule matches.
   ///   - body: compiles the rules.
   mutating func service(
     _ service: Service, _ port: Service.Port, names: [String], rules: VirtualServiceIndex.Entry?, query: DestinationQuery,
@@ -63,7 +63,9 @@ struct TCPServiceCache {
   ) -> CachedTCPService {
     let key = Key(host: service.host, port: port.number)
     let address = service.addresses.first.flatMap { AddressForm.parse($0) } ?? []
-    let candidates = [(last[key] ?? known[key], invalidated), (rules?.dependsOnClient == true ? nil : peers[key], nil)]
+    let ofPeer: CachedTCPService? = rules?.dependsOnClient == true ? nil : peers[key]
+    // Try this client's own entry first. Another client's entry needs all its destinations checked, which nil requests.
+    let candidates: [(CachedTCPService?, Set<String>?)] = [(last[key] ?? known[key], invalidated), (ofPeer, nil)]
     for (cached, invalidated) in candidates {
       guard let cached, cached.rules === rules, cached.names == names, cached.service.protocol == service.declaration(of: port),
         cached.service.address == address, cached.service.blocks == service.blocks,

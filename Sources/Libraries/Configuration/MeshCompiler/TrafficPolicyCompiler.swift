@@ -24,7 +24,7 @@ struct TrafficPolicyCompiler {
     policy?.portLevelSettings.first { $0.port == port }?.blocks ?? policy?.blocks
   }
 
-  /// - Parameter isSticky: the service wants each client to stay with one endpoint, unless a rule says how to choose.
+  /// - Parameter isSticky: whether the Service has `sessionAffinity: ClientIP`. It applies unless the rule sets an algorithm.
   func loadBalancer(_ written: DestinationRule.LoadBalancer?, isSticky: Bool = false) -> LoadBalancerPolicy {
     var policy = LoadBalancerPolicy(algorithm: .leastRequest, warmup: written?.warmup)
     if isSticky, written?.simple == nil, written?.consistentHash == nil {

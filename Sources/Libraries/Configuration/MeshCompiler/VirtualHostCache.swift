@@ -57,7 +57,7 @@ struct VirtualHostCache {
 
   /// While `body` runs, reuses another client's cache entries that are also valid for this one.
   ///
-  /// - Parameter invalidated: hosts that may lead elsewhere than before; nil: all.
+  /// - Parameter invalidated: the hosts that may now resolve to other clusters, or nil if any host may.
   mutating func sharing<Result>(
     with peer: VirtualHostCache?, invalidated: Set<String>?, _ body: (inout VirtualHostCache) -> Result
   ) -> Result {
@@ -146,9 +146,9 @@ struct VirtualHostCache {
   /// Returns the virtual host for a name and port, reusing the cached one while it is valid.
   ///
   /// - Parameters:
-  ///   - scope: what `compile` reads of the proxy that may change; virtual hosts of different scopes are different ones.
-  ///   - rules: all else that `compile` reads besides the answers to `queries`.
-  ///   - queries: whatever `compile` may want to know.
+  ///   - scope: a part of the cache key. It must name every changeable property of the proxy that `compile` reads.
+  ///   - rules: the VirtualServices that `compile` reads. The cached virtual host is reused only if they are unchanged.
+  ///   - queries: returns every destination that `compile` may look up.
   mutating func virtualHost(
     _ host: String, port: UInt16, domains: [String], scope: String = "", rules: [VirtualServiceIndex.Entry],
     client: ClientScope, pool: inout ClusterPool, queries: () -> [DestinationQuery],

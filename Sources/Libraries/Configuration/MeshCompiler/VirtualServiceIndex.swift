@@ -13,7 +13,7 @@ struct VirtualServiceIndex: Sendable {
   private(set) var byDestination: [String: [Entry]] = [:]
   /// The keys of the client labels that entries match on.
   private var labelKeys = CountedSet<String>()
-  /// See `TableSharing`.
+  /// The namespaces that cannot share a route table because of some VirtualService; see `TableSharing`.
   private(set) var singledOut = CountedSet<String>()
   /// The entries that have validation findings.
   private var reporting: [ObjectKey: Entry] = [:]

@@ -27,11 +27,11 @@ struct WorkloadFronts {
   mutating func invalidate(_ changes: ServiceCatalog.Changes, isFirst: Bool, _ catalog: ServiceCatalog, _ store: WorkloadStore)
   {
     staleIndices.formUnion(changes.indices)
-    var met: Set<ObjectIdentifier> = []
+    var seen: Set<ObjectIdentifier> = []
     for versions in Dictionary(grouping: changes.entries, by: \.id).values {
       for workload in Self.workloads(concernedBy: versions, catalog, store) {
         // On the first pass all services are new, so a workload seen only once has only one service.
-        if isFirst, met.insert(ObjectIdentifier(workload)).inserted { continue }
+        if isFirst, seen.insert(ObjectIdentifier(workload)).inserted { continue }
         staleWorkloads.insert(workload.record.key)
       }
     }
@@ -68,7 +68,9 @@ struct WorkloadFronts {
     return all.count > 1 ? Set(all.map { catalog.entries[$0].id }) : []
   }
 
-  /// - Parameter versions: of one service, before and after a change; only one where it has come or gone.
+  /// Returns the workloads whose services may differ after a change to one service.
+  ///
+  /// - Parameter versions: that service's entries before and after the change, or a single entry if it was added or removed.
   private static func workloads(concernedBy versions: [ServiceCatalog.Entry], _ catalog: ServiceCatalog, _ store: WorkloadStore)
     -> [WorkloadStore.Entry]
   {

@@ -61,7 +61,7 @@ extension ClusterTable {
 
   package func isMade(_ index: Int) -> Bool { cells[index].isMade }
 
-  /// - Parameter isInUse: it is called already, or cannot wait for a call: it is compiled now.
+  /// - Parameter isInUse: true compiles the cluster now rather than on first use.
   package mutating func append(_ source: any ClusterSource, isInUse: Bool) {
     cells.append(ClusterCell(source, isInUse: isInUse))
   }

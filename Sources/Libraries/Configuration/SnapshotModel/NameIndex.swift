@@ -54,7 +54,7 @@ public struct NameIndex: Sendable {
     slots.replace(at: found.place, with: Slot(name: lowercase, hash: hash, value: Int32(value)))
   }
 
-  /// Names that were pushed past the slot move back (Knuth 6.4, Algorithm R), so that no tombstones lengthen lookups.
+  /// Removes a name. Names that probing had pushed past its slot move back (Knuth 6.4, Algorithm R), so that no tombstones lengthen lookups.
   package mutating func remove(_ name: [UInt8]) {
     let found = find(name.span, Self.hash(name.span))
     guard found.value >= 0 else { return }

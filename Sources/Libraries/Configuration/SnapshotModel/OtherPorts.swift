@@ -1,6 +1,6 @@
 /// Marks a workload whose node enforces policy on every port it listens on, and says how mesh clients reach its undeclared ports.
 ///
-/// Tables, clusters and server names have the one port `number` for all of those. A call gets its real port with its endpoint.
+/// In tables, clusters and server names, the port `number` stands for all undeclared ports. The real port is filled in for each call.
 public enum OtherPorts: String, Sendable, Codable {
   /// Mesh calls never reach the undeclared ports, as for a container of `docker compose run`.
   case guarded
@@ -51,7 +51,7 @@ extension Endpoint {
 
   /// Copies an endpoint that stands for undeclared ports, filling in the port that was called.
   ///
-  /// - Parameter isTunnel: its CONNECT names the port, so all ports can share a connection.
+  /// - Parameter isTunnel: true if the call is a tunnel. Its CONNECT request names the port, so all ports can share a connection.
   public func at(_ port: UInt16, isTunnel: Bool) -> Endpoint {
     var route = mesh
     if !isTunnel, let name = route?.serverName { route?.serverName = "\(port)" + name.drop { $0 != "." } }

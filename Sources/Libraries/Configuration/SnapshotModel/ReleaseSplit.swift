@@ -26,8 +26,8 @@ public final class ReleaseSplit: Sendable {
   /// Counts each attempt for the side that served it, so that a successful retry at the primary cannot hide a canary failure.
   ///
   /// - Parameters:
-  ///   - duration: until the response began; nil for a connection.
-  ///   - latency: what is compared with the other side's, if not `duration`.
+  ///   - duration: the time until the response began; nil for a connection.
+  ///   - latency: the time by which the two sides are compared; nil uses `duration`.
   public func count(_ side: ReleaseSide, _ answer: AnswerClass, duration: Duration? = nil, latency: Duration? = nil) {
     let bucket = (latency ?? duration).map(Self.bucket)
     let isSlow = if let slowAfter, let duration { duration > slowAfter } else { false }

@@ -1,4 +1,4 @@
-/// How a route that answers all its requests itself keeps clients from the application.
+/// The kind of access control that a route amounts to if it answers every request with an error.
 public enum RouteRestriction: Sendable {
   /// The answer says that the client may not have the path.
   case denial

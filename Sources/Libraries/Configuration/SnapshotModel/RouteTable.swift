@@ -48,9 +48,9 @@ public struct RouteTable: Sendable {
     self.fallback = fallback
   }
 
-  /// Tries the exact name, the longest wildcard, then `*`. As a `PortTable` method, it would copy the table per call.
+  /// Finds a host's virtual host by its exact name, the longest wildcard, then `*`. A method of `PortTable` would copy the table per call.
   ///
-  /// - Parameter index: of the port in `ports`.
+  /// - Parameter index: the port's index in `ports`.
   public func virtualHost(for host: Span<UInt8>, onPort index: Int) -> Int? {
     ports[index].exact.value(of: host, from: home) ?? ports[index].suffixes.value(for: host)
   }

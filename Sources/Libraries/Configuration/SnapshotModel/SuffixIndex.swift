@@ -14,7 +14,7 @@ public struct SuffixIndex: Sendable {
     let isDotted: Bool
   }
 
-  /// - Parameter suffixes: such as `.example.com`, or empty for `*`; the first of equal ones counts.
+  /// - Parameter suffixes: suffixes such as `.example.com`, or an empty one for `*`. If a suffix is repeated, its first value counts.
   public init(_ suffixes: [(suffix: [UInt8], value: Int)]) {
     values = ByteTable(suffixes.map { (key: $0.suffix, value: $0.value) })
     everything = suffixes.first { $0.suffix.isEmpty }?.value

@@ -39,6 +39,7 @@ public struct TCPRouteTable: Sendable {
       self.hosts = hosts
       self.serverNames = serverNames
       let written = services.indices.flatMap { index in services[index].blocks.map { (block: $0, service: index) } }
+      // The longest prefix comes first, and among equally long ones the lowest service index.
       blocks = written.sorted { ($1.block.bits, $0.service) < ($0.block.bits, $1.service) }
       catchAll = services.firstIndex { $0.recognition == .port }
       for service in services { count(service, by: 1) }

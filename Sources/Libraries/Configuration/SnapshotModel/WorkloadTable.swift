@@ -4,7 +4,7 @@ public typealias WorkloadIndex = Int
 
 /// The workloads of a snapshot by index and by key. Copies share their parts, as those of `ChunkedArray`.
 ///
-/// An index stays while its workload does, but for the last one, which moves into the place of one that is gone.
+/// Indices are stable, except that the last workload takes the index of a removed one.
 public struct WorkloadTable: RandomAccessCollection, Sendable {
   private var facts = ChunkedArray<WorkloadFacts>()
   /// Workload positions, sharded by the low bits of the key's hash.

@@ -107,7 +107,7 @@ public struct HostCaptureSettings: Hashable, Sendable {
 
   public var capturesInbound: Bool { !inboundPorts.isEmpty || guardedGroup != nil }
 
-  /// - Parameter guardsOtherPorts: counts for a control group only, as rules cannot match a listener by its user.
+  /// - Parameter guardsOtherPorts: whether undeclared ports are captured too. That needs a cgroup, as rules cannot match a listener by user.
   public init(
     selector: ProcessSelector, inboundPorts: [UInt16], exclusions: Exclusions, failsClosed: Bool, guardsOtherPorts: Bool = false
   ) {

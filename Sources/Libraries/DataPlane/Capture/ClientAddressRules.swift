@@ -15,7 +15,8 @@ enum ClientAddressRules {
     ]
   }
 
-  /// Since 28.2, Docker's raw table drops packets for a container that come by loopback. So replies pass it under another address.
+  /// Since 28.2, Docker's raw table drops packets for a container that come by loopback. So replies pass that table with the stand-in
+  /// address as their destination, and `restoredReplies` puts the real one back.
   static let replies: [String] =
     Rule.markReplies(to: mark)
     + standIns.map { "meta mark \(mark) ct direction reply meta oifkind \"bridge\" \($0.family) daddr set \($0.address)" }

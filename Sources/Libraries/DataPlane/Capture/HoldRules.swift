@@ -3,7 +3,7 @@ import Primitives
 
 /// Lets the SYNs of captured calls wait in a `SYNQueue` before they are redirected, so that `connect` fails where the server is not there.
 ///
-/// No guard rests on these rules: a SYN that skips its queue is redirected like any other.
+/// No access control depends on these rules: a SYN that skips its queue is redirected like any other.
 struct HoldRules: Sendable {
   /// The processes that share a queue.
   struct Group: Sendable {

@@ -33,7 +33,7 @@ public final class HostFirewall {
 
   /// Replaces all tables in one transaction, which disturbs no connection.
   ///
-  /// - Parameter keepingRefusals: those in the base table stay, for workloads that have not registered again.
+  /// - Parameter keepingRefusals: true keeps the base table's existing reject rules, for workloads that have not registered again.
   public func load(_ rules: HostRules, keepingRefusals: Bool) throws(CaptureError) {
     let base = rules.baseTable
     let owned = rules.ownedTables(named: ownedName)

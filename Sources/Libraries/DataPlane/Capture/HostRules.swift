@@ -51,7 +51,7 @@ public struct CapturedWorkload: Hashable, Sendable {
 public struct ClosedPorts: Hashable, Sendable {
   let scopes: [InboundScope]
 
-  /// - Parameter hasListeners: its processes have outlived their registration, and their other ports are closed too.
+  /// - Parameter hasListeners: true if the unit's processes have outlived its registration. Then all their ports are closed, not only `numbers`.
   public init?(
     _ numbers: [UInt16], at address: IPAddress?, of group: ControlGroup, hasListeners: Bool, _ exclusions: Exclusions
   ) {
@@ -72,7 +72,7 @@ public struct HostRules: Sendable {
   private let closedPorts: [ClosedPorts]
   private let hasLeftovers: Bool
 
-  /// - Parameter hasLeftovers: connections of workloads that were detached still pass the node.
+  /// - Parameter hasLeftovers: true if connections of detached workloads still pass the node, and so still need the rules for replies.
   public init(_ workloads: [CapturedWorkload], closing closedPorts: [ClosedPorts] = [], hasLeftovers: Bool = false) {
     self.closedPorts = closedPorts
     self.hasLeftovers = hasLeftovers

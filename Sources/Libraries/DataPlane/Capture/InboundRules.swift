@@ -26,11 +26,11 @@ struct InboundScope: Hashable, Sendable {
     self.exclusions = exclusions
   }
 
-  /// The kernel looks for the listener at each SYN, so a port is in scope from the moment when it opens.
+  /// Selects connections by their listening socket. The kernel looks that up for each SYN, so a port is in scope as soon as it opens.
   ///
   /// - Parameters:
-  ///   - group: nil for every listener of the network.
-  ///   - only: nil for all ports.
+  ///   - group: the cgroup whose listeners are selected; nil for every listener of the network.
+  ///   - only: the ports to select; nil for all ports.
   init?(listenersOf group: ControlGroup?, only: [UInt16]? = nil, except: [UInt16] = [], _ exclusions: Exclusions) {
     guard only?.isEmpty != true else { return nil }
     let spared = Set(except + exclusions.inboundPorts).sorted()
@@ -47,7 +47,7 @@ struct InboundScope: Hashable, Sendable {
   /// The scopes of a host workload. Its declared ports are also matched by number, for packets that have no listener in its
   /// cgroup: on an established connection, after a SYN cookie, or while another program has the port.
   ///
-  /// - Parameter address: a number does not count for a listener at another address. Nil: it counts for all.
+  /// - Parameter address: if set, a declared port matches only at this address or at a wildcard listener. If nil, it matches at any address.
   static func all(
     of group: ControlGroup?, _ owned: InboundScope?, declared: [UInt16], at address: IPAddress?, _ exclusions: Exclusions
   )
@@ -88,7 +88,7 @@ struct InboundScope: Hashable, Sendable {
     return [Rule.newConnection] + (declared.isEmpty ? [] : ["iif != \"lo\" tcp dport \(Rule.set(declared))"])
   }
 
-  /// Applies statements to its packets, unless their source is excluded.
+  /// The rules that apply the statements to this scope's packets, unless their source address is excluded.
   func rules(_ statements: [String], in table: PacketTable.Family = .inet) -> [String] {
     let family = table == .inet ? family : table
     let excluded = exclusions.inbound.compactMap { exclusion -> String? in

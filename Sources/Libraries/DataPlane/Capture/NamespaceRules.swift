@@ -27,7 +27,9 @@ public struct NamespaceRules: Equatable, Sendable {
     isOfContainer = false
   }
 
-  /// - Parameter ports: nil for every port at which something listens.
+  /// Creates the rules for a container.
+  ///
+  /// - Parameter ports: the inbound ports to capture; nil for every port at which something listens.
   public init(ofContainerWith ports: [UInt16]?, _ exclusions: Exclusions) {
     self.exclusions = exclusions
     inbound = if let ports { InboundScope(ports: ports, exclusions) } else { InboundScope(listenersOf: nil, exclusions) }

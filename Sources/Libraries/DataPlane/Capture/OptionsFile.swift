@@ -12,7 +12,8 @@ public struct OptionsFile: Sendable {
     SystemFile.names(in: directory).filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) }
   }
 
-  /// systemd unquotes twice: when it reads the file, and when it splits the variable into arguments.
+  /// The line that assigns the arguments to a variable. It quotes twice, because systemd unquotes when it reads the file, and again when
+  /// it splits the variable into arguments.
   static func line(_ variable: String, _ arguments: [String]) -> String {
     func escape(_ text: String, _ special: String) -> String {
       text.unicodeScalars.map { special.unicodeScalars.contains($0) ? "\\\($0)" : String($0) }.joined()
@@ -27,6 +28,7 @@ public struct OptionsFile: Sendable {
     var word: String? = nil
     var isEscaped = false
     var inner = String.UnicodeScalarView()
+    // First undo the double quotes around the whole value, and then the single quotes around each argument.
     for scalar in line.drop(while: { $0 != "=" }).dropFirst().unicodeScalars {
       let isQuoting = scalar == "\\" || scalar == "\""
       if isEscaped || !isQuoting { inner.append(scalar) }
@@ -43,7 +45,7 @@ public struct OptionsFile: Sendable {
     return words
   }
 
-  /// - Parameter variable: nil for all of them.
+  /// The arguments that the file stores in `variable`, or in all variables if that is nil.
   func arguments(in variable: String? = nil) -> [String] {
     let lines = (SystemFile.text(path)?.split(separator: "\n") ?? []).filter { !$0.hasPrefix("#") }
     return lines.filter { line in variable.map { line.hasPrefix("\($0)=") } ?? true }.flatMap { Self.arguments(ofLine: $0) }

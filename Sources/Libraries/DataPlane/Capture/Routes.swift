@@ -9,7 +9,7 @@ public enum Routes: CaseIterable, Sendable {
   case virtualAddresses
   /// Keeps replies to transparent connections on this host.
   case transparentReplies
-  /// Rules against spoofing admit only local sources on loopback.
+  /// Makes the stand-in source address local, because rules against spoofing admit only local sources on loopback.
   case standIn
 
   private static let mainTable: UInt8 = 0

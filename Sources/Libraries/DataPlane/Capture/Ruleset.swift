@@ -7,7 +7,9 @@ public struct Ruleset: Sendable {
   let inbound: InboundRules
   let hold: HoldRules
 
-  /// - Parameter reinjects: false for a kernel without `dup`.
+  /// The nftables commands that replace all these tables.
+  ///
+  /// - Parameter reinjects: whether SYNs that TPROXY has missed are reinjected. False for a kernel without `dup`.
   func replacement(reinjects: Bool) -> String {
     let others = PacketTable.Family.single.map {
       PacketTable(
@@ -37,7 +39,7 @@ struct PacketTable: Hashable, Sendable {
   /// Creates the table, or appends to its chains.
   var definition: String { "table \(family) \(name) {\n\(flags)\(sets)\(chains.map(\.definition).joined())}\n" }
 
-  /// The chains stay hooked: a packet meets either the old rules or the new ones, never neither.
+  /// The commands that replace the table's rules. The chains stay hooked, so a packet always meets either the old rules or the new ones.
   var replacement: String { "\(declaration)flush table \(family) \(name)\n\(definition)" }
 
   var removal: String { "\(declaration)delete table \(family) \(name)\n" }
@@ -81,7 +83,7 @@ struct Chain: Hashable {
     definition = rules.isEmpty ? "" : "  chain \(name) {\n\(lines.map { "    \($0)\n" }.joined())  }\n"
   }
 
-  /// A packet that fits none of the matches leaves at once, however many rules there are.
+  /// Applies `first` to every packet, and `rules` only to packets that fit one of `matches`. Other packets skip `rules` at once.
   init(_ name: String, _ hook: Hook, _ first: [String] = [], only matches: [String], _ rules: [String]) {
     let entries = rules.isEmpty ? [] : matches.map { "\($0) goto \(name)_rules" }
     definition = Chain("\(name)_rules", nil, rules).definition + Chain(name, hook, first + entries).definition

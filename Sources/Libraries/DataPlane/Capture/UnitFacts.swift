@@ -7,7 +7,7 @@ public struct UnitFacts: Sendable {
   private static let containerEngines: Set<Substring> = ["docker", "docker-compose", "podman", "podman-compose", "nerdctl"]
   private static let startingVerbs: Set<Substring> = ["run", "start", "up", "play"]
 
-  /// `ExecStart` has a line for each command.
+  /// The values of each property. A property may have several lines, as `ExecStart` has one for each command.
   private var properties: [Substring: [Substring]] = [:]
 
   /// - Parameter shown: the output of `systemctl show UNIT`.

@@ -43,7 +43,7 @@ public struct UnitFilters: Sendable {
   private static let lostInterfaceLimit: String = "no longer limits the calls that pass the node"
   private static var virtualBlocks: String { AddressBlock.virtual.map { "\($0)" }.joined(separator: " ") }
 
-  /// The lists of all levels are merged, and an allowance wins (systemd.resource-control(5)).
+  /// Whether the address is blocked. The lists of the service and its slices are merged, and "allow" wins (systemd.resource-control(5)).
   private func denies(_ address: [UInt8]) -> Bool {
     denied.contains { $0.contains(address) } && !allowed.contains { $0.contains(address) }
   }
@@ -60,12 +60,13 @@ public struct UnitFilters: Sendable {
       setting, remedy: "add IPAddressAllow=localhost \(Self.virtualBlocks) to \(units[0]["Id"])", Self.lostAddressLimit)
   }
 
-  /// Each level has a filter of its own, and a list that begins with `~` names the forbidden interfaces.
+  /// The obstacle if the service or one of its slices forbids `lo`. A list that begins with `~` names the forbidden interfaces.
   private var interfaceObstacle: String? {
     for unit in units {
       let list = unit["RestrictNetworkInterfaces"]
       let namesLoopback = list.drop { $0 == "~" }.split(separator: " ").contains("lo")
-      guard !list.isEmpty, namesLoopback == list.hasPrefix("~") else { continue }
+      let forbidsLoopback = list.hasPrefix("~") ? namesLoopback : !namesLoopback
+      guard !list.isEmpty, forbidsLoopback else { continue }
       return refusal(
         "RestrictNetworkInterfaces= of \(unit["Id"])", remedy: "allow the interface lo there", Self.lostInterfaceLimit)
     }

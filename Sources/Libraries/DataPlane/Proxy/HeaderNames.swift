@@ -50,7 +50,7 @@ enum Names {
   static let neverFromClients = KnownHeaders([
     .originalPath, .decoratorOperation, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
   ])
-  /// Those of them that no request keeps. A node may still tell the path before its rewrite, and name the request's span.
+  /// The part of `neverFromClients` that is stripped even if another node sent it. A node may send the original path and the span's name.
   static let neverFromNodes = KnownHeaders([
     .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
   ])

@@ -9,7 +9,7 @@ public enum ProxyLimits {
   /// Idle read buffers a worker keeps for reuse; 4 MiB.
   static let pooledReadBuffers = 256
   /// Bytes of a response, or of HTTP/2 frames, that are read at once: a body of 64 KiB takes one read, and the buffer stays in the
-  /// processor's cache. A slow client can make a worker hold as many above `outputHighWater`.
+  /// processor's cache. A slow client's queue can exceed `outputHighWater` by this much.
   static let bulkBufferBytes: Int = framesPerWrite
   /// The bulk buffers that a worker pools. They are seldom held beyond one read.
   static let pooledBulkBuffers = 4
@@ -96,8 +96,8 @@ public enum ProxyLimits {
   static let rateLimitDomains = 100
   /// Connections accepted from one listener in one event loop iteration.
   static let acceptsPerTurn = 128
-  /// Idle upstream connections a worker keeps at most, where the node has descriptors enough: as many as a burst of clients needs
-  /// at once, to one endpoint or to many. Closing and opening them again costs more than keeping them, some KiB each.
+  /// The most idle upstream connections that a worker keeps, if the node has enough descriptors. It covers a burst of clients.
+  /// Keeping a connection takes a few KiB, which is cheaper than opening it again.
   static let idleUpstreams = 16_384
   /// Bytes of output buffer that an idle upstream connection keeps: room for a request's head.
   static let idleOutputBytes = 2048
@@ -147,8 +147,8 @@ public enum ProxyLimits {
   static let exportStreamBytes = 1 << 20
   /// How long a stream to a receiver may last.
   static let exportStreamTime: Duration = .seconds(365 * 86_400)
-  /// How long a connection that is idle when its listener closes may still bring a request: busy clients learn by
-  /// `connection: close` in this time that they have to connect elsewhere.
+  /// How long an idle connection stays open after its listener has closed. A client that sends a request in this time gets
+  /// `connection: close`, and so learns to connect elsewhere.
   static let drainIdle: Duration = .seconds(1)
   /// How long an opaque connection without an idle limit is silent before its ends get TCP keepalives.
   static let idleBeforeKeepAlive: Duration = .seconds(30)
@@ -226,13 +226,13 @@ public enum ProxyLimits {
   static let nameConnectionIdle: Duration = .seconds(30)
   /// Bytes of responses queued for a DNS-over-TCP client. A zone transfer arrives as fast as its server sends it.
   static let nameOutputMax = 1 << 20
-  /// Names the resolver remembers; addresses kept of one answer.
+  /// The most names that the resolver caches, and the most addresses that it keeps for each.
   static let resolvedNames = 4096
   static let addressesPerName = 32
   /// The bounds on DNS TTLs: shorter ones would cause a lookup for each request, and longer ones would go stale.
   static let resolvedForMin: Duration = .seconds(1)
   static let resolvedForMax: Duration = .seconds(3600)
-  /// How long after a failure a name is asked for again.
+  /// The delay before a failed lookup is repeated.
   static let unresolvedFor: Duration = .seconds(2)
   /// The minimum interval between a worker's reports that a JWKS lacks a token's key, since anyone can send such a token.
   static let missedKeyPause: Duration = .seconds(1)
@@ -281,7 +281,7 @@ public struct ProxyOptions: Sendable {
 
   public init() {}
 
-  /// Whether some log needs values that have to be kept until a request's end.
+  /// Whether any access log format uses values that the proxy must retain until the request ends.
   var logsAskForPast: Bool { accessLogFormat.asksForPast || otherAccessLogs.contains { $0.format.asksForPast } }
 }
 

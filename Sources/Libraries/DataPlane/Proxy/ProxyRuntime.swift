@@ -201,7 +201,7 @@ public final class ProxyRuntime: Sendable {
 
   /// Sends metrics to a receiver: a whole message of `OTLPMetrics`.
   ///
-  /// - Parameter workload: in whose name, by `WorkloadFacts.key`.
+  /// - Parameter workload: the `WorkloadFacts.key` of the workload in whose name they are sent.
   public func send(_ metrics: [UInt8], to receiver: TelemetryReceiver, forWorkload workload: String) async -> ExportVerdict {
     await withCheckedContinuation { continuation in
       workers[0].loop.post { [worker = workers[0]] in

@@ -17,7 +17,7 @@ public struct CapturedDestination: Sendable {
 
   /// - Parameters:
   ///   - text: the address in canonical text.
-  ///   - owner: the key of the workload that listens there, where its node was asked.
+  ///   - owner: the key of the workload that listens at the address, if its node was asked.
   public init(
     _ address: [UInt8], text: String, port: UInt16, owner: String? = nil, in names: NameTable,
     _ workloads: @autoclosure () -> WorkloadAddresses

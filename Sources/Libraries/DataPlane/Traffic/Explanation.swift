@@ -145,7 +145,7 @@ extension Explanation {
 
   /// Evaluates a request at a gateway.
   ///
-  /// - Parameter claims: of the token that it has verified.
+  /// - Parameter claims: the claims of the token that the gateway has verified.
   public init(
     _ request: some RequestView, isHTTPS: Bool, at gateway: GatewayListener, _ snapshot: MeshSnapshot,
     claims: VerifiedClaims? = nil

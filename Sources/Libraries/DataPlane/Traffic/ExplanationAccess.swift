@@ -18,7 +18,7 @@ extension Explanation {
     public var declared: PortProtocol = .tcp
 
     /// - Parameters:
-    ///   - call: before the place has verified its token.
+    ///   - call: the call as it arrives, before its token is verified.
     ///   - now: in seconds since 1970.
     public init(_ name: String, _ policies: AccessPolicies, _ keys: TokenKeys, _ call: InboundCall<RequestHead>, at now: UInt64)
     {
@@ -93,7 +93,7 @@ extension Explanation {
 
   /// Sets the verdict for a call that ends before routing.
   ///
-  /// - Parameter reply: of the proxy; nil where the client gets none.
+  /// - Parameter reply: the proxy's local reply; nil if the client gets none.
   public mutating func end(as kind: Verdict.Kind, _ sentence: String, reply: LocalReply? = nil) {
     virtualHost = nil
     rules = []
@@ -107,8 +107,8 @@ extension Explanation {
   /// Adds the access decision of each named enforcement point. If none allows the request, the verdict is a denial.
   ///
   /// - Parameters:
-  ///   - isBeforeRoutes: a gateway's own are asked first, wherever the request would lead.
-  ///   - mayGoElsewhere: it may also go where none of these places is asked, such as to another site.
+  ///   - isBeforeRoutes: true for a gateway's own policies, which apply even to a request that is not forwarded.
+  ///   - mayGoElsewhere: whether the request may also go to a destination that is not among `places`, such as another site.
   public mutating func add(_ places: [Place], isBeforeRoutes: Bool = false, mayGoElsewhere: Bool = false) {
     guard isBeforeRoutes || [.forward, .passthrough].contains(verdict.kind), !places.isEmpty else { return }
     let answers = places.map(\.answer)

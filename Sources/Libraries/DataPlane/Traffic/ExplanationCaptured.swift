@@ -6,7 +6,7 @@ extension Explanation {
   ///
   /// - Parameters:
   ///   - head: nil where the proxy reads no request.
-  ///   - endpoints: the keys of those that the call may be pinned to. The name of a headless service stands for several.
+  ///   - endpoints: the keys of the endpoints that the call may be pinned to. The name of a headless service stands for several.
   public init(
     _ head: RequestHead?, capturedAs destination: CapturedDestination, pinnedTo endpoints: Set<UInt64>, byTables index: Int,
     _ snapshot: MeshSnapshot

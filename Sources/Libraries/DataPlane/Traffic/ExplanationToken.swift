@@ -24,7 +24,7 @@ public struct TokenReport {
   let refusal: LocalReply?
 
   /// - Parameters:
-  ///   - head: becomes what may be seen of the request behind the verification.
+  ///   - head: is edited as the verification edits it, for example by removing the token.
   ///   - now: in seconds since 1970.
   public init(_ head: inout RequestHead, by rules: [TokenRule], _ keys: TokenKeys, at now: UInt64) {
     let before = head

@@ -6,8 +6,8 @@ extension HeaderBlock {
   /// Applies the mutations one after another. The fields that frame a message, and those of the mesh itself, stay as they are.
   ///
   /// - Parameters:
-  ///   - values: nil leaves out the values that have operators.
-  ///   - isOfClient: a field that is overwritten goes in every spelling, also where its new value comes out empty.
+  ///   - values: fills in `%…%` operators. If it is nil, values with operators are left out.
+  ///   - isOfClient: whether a client sent these headers. An overwritten one is then removed in every spelling, even if it expands to nothing.
   public mutating func apply(_ mutations: [HeaderChange], _ values: (some CommandValues)?, isOfClient: Bool = false) {
     var room = TrafficLimits.copiedHeaderBytesMax
     for mutation in mutations where isOfClient && mutation.action == .overwrite {

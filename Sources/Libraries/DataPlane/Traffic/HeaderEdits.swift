@@ -21,7 +21,8 @@ extension HeaderOperations {
 
   /// Removes the client's values of the headers that these operations set, even if the new value expands to nothing.
   ///
-  /// - Parameter inAllSpellings: for a client from outside the mesh. To remove `x_user` is no order to remove `x-user`.
+  /// - Parameter inAllSpellings: true for a client from outside the mesh. Replacing or removing `x-user` then also removes `x_user`, but
+  ///   removing `x_user` keeps `x-user`.
   public func removeReplacedFields(from headers: inout HeaderBlock, inAllSpellings: Bool) {
     for field in set where !Self.namesAuthority(field.name) {
       if field.format != nil, let name = HeaderName(bytes: field.name), !name.known.isFraming { headers.remove(name) }

@@ -124,7 +124,7 @@ public final class LoadBalancer {
     return picked(host)
   }
 
-  /// Whether a pick that avoids this endpoint would find a healthy one. Those behind the same mesh port fall silent with it.
+  /// Whether there is a healthy endpoint besides this one. Endpoints behind the same mesh port do not count, as they fall silent together.
   public func hasHealthyEndpoint(besides avoided: Endpoint?, at now: Instant) -> Bool {
     refresh(at: now)
     func isOther(_ endpoint: Endpoint) -> Bool {
@@ -227,9 +227,9 @@ extension PriorityLevels.Level {
       if schedule == nil { schedule = EDFScheduler(weights: members.indices.map(weight), random: &random) }
       return schedule?.next() ?? 0
     }
-    let now = turn ?? random.next()
-    turn = now &+ 1
-    return Int(now % UInt64(members.count))
+    let currentTurn = turn ?? random.next()
+    turn = currentTurn &+ 1
+    return Int(currentTurn % UInt64(members.count))
   }
 }
 

@@ -19,7 +19,7 @@ public struct LoadTable: Sendable {
 
     public var hasEjected: Bool { load.ejected.load(ordering: .relaxed) > 0 }
 
-    /// - Parameter cluster: the one that this was made for.
+    /// The ejected endpoints of `cluster`, which must be the cluster of this entry.
     public func ejected(of cluster: Cluster) -> [Endpoint] {
       zip(members.of(cluster).hosts, cluster.endpoints).filter { $0.0.isEjected }.map(\.1)
     }
@@ -53,8 +53,8 @@ public struct LoadTable: Sendable {
   public let clustersVisited: Int
 
   /// - Parameters:
-  ///   - old: the table of the snapshot before.
-  ///   - changed: where clusters are other than in that snapshot, sorted; nil: anywhere.
+  ///   - old: the table of the previous snapshot.
+  ///   - changed: the sorted indices of the clusters that differ from that snapshot; nil if any may differ.
   public init(_ clusters: ClusterTable, after old: LoadTable? = nil, changed: [ClusterIndex]? = nil, now: Instant = .zero) {
     let visited = old == nil ? Array(clusters.indices) : changed ?? Array(clusters.indices)
     clustersVisited = visited.count
@@ -166,13 +166,13 @@ final class ClusterMembers: Sendable {
 
   var isMade: Bool { made.withLock { $0 != nil } }
 
-  /// - Parameter cluster: the one that this was made for.
+  /// The hosts and hash table of `cluster`, which must be the cluster that was passed to `init`.
   func of(_ cluster: Cluster) -> Made {
     made.withLock { made in
       if let made { return made }
-      let now = Made(hosts: Self.hosts(cluster, after: nil, now: .zero), hashing: HashTable.of(cluster, after: nil))
-      made = now
-      return now
+      let built = Made(hosts: Self.hosts(cluster, after: nil, now: .zero), hashing: HashTable.of(cluster, after: nil))
+      made = built
+      return built
     }
   }
 

@@ -52,7 +52,8 @@ public struct RetryInput: Hashable, Sendable {
   /// Set if a workload's application has reset the request: the reply that the workload's side gives for that. The attempt counts
   /// as both a reset and this response, so that `retryOn` means the same on the application's node and on others.
   public var answerToReset: AttemptResponse?
-  /// The endpoint is a workload of this node, and there is another. Another node would say that it has not processed the request.
+  /// The endpoint is a workload of this node, and the cluster has another endpoint. An unsent request then counts as `notProcessed`,
+  /// as it would if the workload ran on another node.
   public var mayRepick: Bool = false
   /// Running the request again, after its first run, does no harm.
   public var isIdempotent: Bool
@@ -150,7 +151,8 @@ public enum RetryDecision: Hashable, Sendable {
     return .retry(after: input.waitsAtLeastBackoff ? policy.backoff + jitter : jitter)
   }
 
-  /// A request that has left stays queued on its connection, and runs when the silence ends. So only a safe one gets a copy.
+  /// Decides about a request whose endpoint's node is silent. A request that was sent stays queued on its connection, and runs when
+  /// the silence ends. So only a safe one gets a copy.
   private static func decideInSilence(_ input: RetryInput, hasPolicy: Bool) -> RetryDecision {
     guard input.movesDone < TrafficLimits.movesMax else { return .giveUp(.exhausted) }
     guard input.isSent else { return .move }
@@ -175,11 +177,11 @@ extension RetryPolicy {
     } else if case .response(let response) = input.outcome {
       return lists(response, in: conditions)
     }
-    var words: RetryConditions = [.reset, .serverError, .gatewayError]
+    var matching: RetryConditions = [.reset, .serverError, .gatewayError]
     if !input.isSent {
-      words.formUnion([.resetBeforeRequest, input.outcome == .notProcessed ? .refusedStream : .connectFailure])
+      matching.formUnion([.resetBeforeRequest, input.outcome == .notProcessed ? .refusedStream : .connectFailure])
     }
-    return !conditions.isDisjoint(with: words)
+    return !conditions.isDisjoint(with: matching)
   }
 
   private func lists(_ response: AttemptResponse, in conditions: RetryConditions) -> Bool {

@@ -106,9 +106,9 @@ extension FieldMatch {
   fileprivate func matchesAbsence(
     in request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>
   ) -> Bool {
-    let missing: Bool
-    if case .present = match { missing = false } else { missing = match.matches([UInt8]().span) }
-    return !matchesHeader(of: request, context, bytes, ifMissing: missing)
+    let matchesIfMissing: Bool
+    if case .present = match { matchesIfMissing = false } else { matchesIfMissing = match.matches([UInt8]().span) }
+    return !matchesHeader(of: request, context, bytes, ifMissing: matchesIfMissing)
   }
 
   private func matchesHeader(

@@ -12,7 +12,7 @@ public struct SessionToken: Hashable, Sendable {
 
   /// Creates the token for a new session, or renews it for a further request.
   ///
-  /// - Parameter token: of the session; nil begins one.
+  /// - Parameter token: the session's previous token; nil for a new session.
   public init(_ session: SessionPersistence, at endpoint: UInt64, after token: SessionToken?, now: UInt64) {
     self.endpoint = endpoint
     expires = token?.expires ?? session.absoluteTimeout.map { now &+ $0.wholeSeconds } ?? 0

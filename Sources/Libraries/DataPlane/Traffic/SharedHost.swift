@@ -54,8 +54,8 @@ public final class SharedHost: Sendable {
 
   /// Applies the health that the endpoint's node reports. Returns true if that ended an ejection or a cooldown.
   func adopt(_ health: EndpointHealth, at now: Instant) -> Bool {
-    let was = isHealthy.exchange(health == .healthy, ordering: .relaxed)
-    guard health == .healthy, !was else { return false }
+    let wasHealthy = isHealthy.exchange(health == .healthy, ordering: .relaxed)
+    guard health == .healthy, !wasHealthy else { return false }
     // A host that its node reports healthy again enters slow start, and its earlier failures are forgotten (Envoy,
     // `successful_active_health_check_uneject_host`).
     warmsSince.store(now.nanoseconds, ordering: .relaxed)
@@ -97,6 +97,8 @@ public final class SharedHost: Sendable {
   }
 
   /// Counts a result. If a counter reaches its threshold, resets it and returns the ejection cause.
+  ///
+  /// The counters are numbered: 0 for server errors, 1 for gateway errors and 2 for failures of local origin.
   func record(_ result: HostResult, _ policy: OutlierPolicy, at now: Instant) -> EjectionCause? {
     if policy.failurePercentage != nil, result != .nodeSilent { note(result, policy) }
     switch result {
@@ -140,6 +142,7 @@ public final class SharedHost: Sendable {
     (results.exchange(0, ordering: .relaxed), errors.exchange(0, ordering: .relaxed))
   }
 
+  /// Increments a counter of consecutive failures. If it reaches the limit, resets it and returns true.
   private func reaches(_ counter: Int, _ limit: Int?) -> Bool {
     let count = withCounter(counter) { $0.wrappingAdd(1, ordering: .relaxed).newValue }
     guard let limit, limit > 0, count >= limit else { return false }

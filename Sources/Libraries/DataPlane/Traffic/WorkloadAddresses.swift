@@ -32,7 +32,7 @@ public final class WorkloadAddresses: Sendable {
   /// The services that have each alias.
   private let aliases: [Alias: Set<String>]
 
-  /// - Parameter addresses: those of a local workload that is a container. All hosts use the same, so only its own node knows them.
+  /// - Parameter addresses: returns the addresses of a local container. Only its own node knows them, since all hosts reuse the same ranges.
   public init(_ snapshot: MeshSnapshot, ofContainer addresses: (LocalWorkload) -> [String] = { _ in [] }) {
     var workloads: [Place: [Target]] = [:]
     var containers: [String: [WorkloadIndex]] = [:]
@@ -72,7 +72,7 @@ public final class WorkloadAddresses: Sendable {
   ///
   /// - Parameters:
   ///   - address: in canonical text.
-  ///   - owner: the `WorkloadFacts.key` of the workload that listens there, as `nodeToAsk` has said.
+  ///   - owner: the `WorkloadFacts.key` of the workload that listens there, if the node from `nodeToAsk` has named one.
   public func match(_ address: String, port: UInt16, owner: String? = nil, in table: TCPRouteTable) -> Match? {
     let others = owner.flatMap { snapshot.workloads.index(ofKey: Array($0.utf8)) }.map { [$0] } ?? containers[address] ?? []
     let targets = workloads[Place(address: address, port: port)] ?? others.map { ($0, port) }
@@ -95,7 +95,7 @@ public final class WorkloadAddresses: Sendable {
     aliases[Alias(namespace: namespace, name: name)].flatMap { $0.count == 1 ? $0.first : nil }
   }
 
-  /// Whether the container of this host that has the address is an endpoint of the service that a caller knows by this name.
+  /// Whether the local container at `address` is an endpoint of the service `name` in a caller's table.
   public func isContainer(at address: String, endpointOf name: String, in table: TCPRouteTable) -> Bool {
     guard let workloads = containers[address] else { return false }
     let clusters = table.ports.compactMap { $0.ownCluster(of: Array(name.utf8)) }

@@ -36,7 +36,7 @@ public enum DNSRequest {
   /// Seconds by which the clocks may differ, as RFC 8945 recommends.
   private static let fudge: UInt16 = 300
 
-  /// - Parameter signer: a server with views may choose the view by the key.
+  /// - Parameter signer: signs the question, since a server with several views may choose the view by the key.
   public static func question(
     _ type: RecordType, of name: String, id: UInt16, signer: Signer? = nil, at now: Int64 = 0
   ) throws(ACMEProblem) -> [UInt8] {
@@ -58,7 +58,9 @@ public enum DNSRequest {
     return try message(id, head: numbers(id, updateCode, 1, 0, 1), body.bytes, signer: signer, at: now)
   }
 
-  /// - Parameter head: without the number of additional records.
+  /// Joins header and body, and appends a TSIG record if there is a signer.
+  ///
+  /// - Parameter head: the header without its last field, the number of additional records.
   private static func message(_ id: UInt16, head: [UInt8], _ body: [UInt8], signer: Signer?, at now: Int64) throws(ACMEProblem)
     -> [UInt8]
   {

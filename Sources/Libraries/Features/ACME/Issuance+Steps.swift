@@ -81,7 +81,9 @@ extension Issuance {
     }.max() ?? 0
   }
 
-  /// - Parameter draw: from 0 up to 1; chooses the time within a renewal window.
+  /// Records the outcome of a step.
+  ///
+  /// - Parameter draw: a random number from 0 up to 1, which chooses the time within a renewal window.
   public mutating func take(_ outcome: Outcome, of step: Step, _ goal: IssuanceGoal?, at now: Int64, draw: Double) {
     if case .cleanUp = step {
       // A TXT record that cannot be deleted is harmless, and must not block the certificate.
@@ -90,14 +92,14 @@ extension Issuance {
     }
     guard let goal, step != .note else { return dropOrder() }
     switch (step, outcome) {
-    case (_, .inspected(let found)): take(found, goal, at: now)
-    case (_, .window(let window, let retryAfter)): take(window, retryAfter: retryAfter, at: now, draw: draw)
-    case (.askForWindow, _): take(nil, retryAfter: nil, at: now, draw: draw)
+    case (_, .inspected(let found)): takeInspection(found, goal, at: now)
+    case (_, .window(let window, let retryAfter)): takeWindow(window, retryAfter: retryAfter, at: now, draw: draw)
+    case (.askForWindow, _): takeWindow(nil, retryAfter: nil, at: now, draw: draw)
     case (_, .key(let key)): order = Order(key: key, since: now, subject: goal.subject)
     case (_, .placed(let url)):
       order?.url = url.description
       enter(.placed, at: now)
-    case (_, .order(let state, let authorizations)): take(state, authorizations, goal, at: now)
+    case (_, .order(let state, let authorizations)): takeOrder(state, authorizations, goal, at: now)
     case (_, .unpublished(let warning)): wait(with: warning, for: ACMELimits.propagationMax, goal, at: now)
     case (.check, .failed(let warning)): wait(with: warning, for: ACMELimits.selfCheckMax, goal, at: now)
     case (_, .lost(let problem)): fail(problem.text, at: now)
@@ -123,7 +125,7 @@ extension Issuance {
     if now - (order?.since ?? 0) >= timeout { beginValidation(goal, at: now) }
   }
 
-  private mutating func take(_ found: Held?, _ goal: IssuanceGoal, at now: Int64) {
+  private mutating func takeInspection(_ found: Held?, _ goal: IssuanceGoal, at now: Int64) {
     // Corrected settings skip the back-off, unless the CA has demanded the wait.
     if goal.request != request, embargo > now, embargoScope == goal.scope {
       problem = problem ?? "the authority has asked for a pause"
@@ -141,7 +143,7 @@ extension Issuance {
     held = found
   }
 
-  private mutating func take(_ window: Range<Int64>?, retryAfter: Int64?, at now: Int64, draw: Double) {
+  private mutating func takeWindow(_ window: Range<Int64>?, retryAfter: Int64?, at now: Int64, draw: Double) {
     let bounds = ACMELimits.adviceIntervals
     let asked = min(max(retryAfter ?? ACMELimits.adviceInterval, bounds.lowerBound), bounds.upperBound)
     advice.nextQuestion = now + min(asked, max(2, held.map { ($0.notAfter - $0.notBefore) / 20 } ?? asked))
@@ -151,7 +153,9 @@ extension Issuance {
     advice.renewal = window.lowerBound + Int64(Double(window.upperBound - window.lowerBound) * draw)
   }
 
-  private mutating func take(_ state: ACMEOrder, _ authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64) {
+  private mutating func takeOrder(
+    _ state: ACMEOrder, _ authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64
+  ) {
     guard var current = order else { return }
     if current.stumbles + current.failures > 0 { current.warning = nil }
     current.stumbles = 0
@@ -201,6 +205,7 @@ extension Issuance {
       guard let way = goal.ways[authorization.name], !challenges.contains(where: { $0.name == authorization.name }) else {
         return fail("the authority asks for a proof of \(authorization.name), which was not ordered", at: now)
       }
+      // The type of challenge that failed most recently is tried last.
       let kinds = way.kinds.filter { $0 != failedKind } + way.kinds.filter { $0 == failedKind }
       guard let offer = kinds.lazy.compactMap({ kind in authorization.offers.first { $0.kind == kind } }).first else {
         let wanted = way.kinds.map(\.rawValue).joined(separator: " or ")

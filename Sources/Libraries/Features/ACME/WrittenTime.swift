@@ -27,7 +27,7 @@ public enum WrittenTime {
     text.utf8.split { !ASCII.isDigit($0) }.compactMap { parseDecimal($0, max: 9999) }.map { Int64($0) }
   }
 
-  /// - Parameter parts: from the year to the second.
+  /// - Parameter parts: the year, month, day, hour, minute and second.
   private static func seconds(_ parts: [Int64]) -> Int64? {
     let ranges: [ClosedRange<Int64>] = [1970...9999, 1...12, 1...31, 0...23, 0...59, 0...60]
     guard parts.count == ranges.count, zip(ranges, parts).allSatisfy({ $0.contains($1) }) else { return nil }

@@ -101,7 +101,9 @@ final class BorderDriver: TurnHandler {
     cross(SocketEnd(wire), to: route, via: borders.filter { $0 != plan.node })
   }
 
-  /// - Parameter borders: the other ones; none for another node's stream, which would otherwise go round in circles.
+  /// Relays a client to another site, over this node's own links or through another border.
+  ///
+  /// - Parameter borders: the other borders to try. It is empty for a stream from another node, which could otherwise loop.
   func cross(_ client: any RelayEnd, to route: SiteRoute, via borders: [NodeName]) {
     let site: PeerSite? = sites[route.site]
     let own: [Relay.Way] = site?.ways(to: route) ?? []

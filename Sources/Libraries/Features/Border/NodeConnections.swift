@@ -31,11 +31,13 @@ final class NodeConnections {
 
   /// Gossip declares a node dead after a two-second pause, so open streams wait for these nodes, as TCP would.
   func wait(for dead: Set<NodeName>, at now: Instant) {
-    let new: Set<NodeName> = dead.subtracting(deadSince.keys)
+    let newlyDead: Set<NodeName> = dead.subtracting(deadSince.keys)
     deadSince = Dictionary(uniqueKeysWithValues: dead.map { ($0, deadSince[$0] ?? now) })
-    guard !new.isEmpty else { return }
-    for (wire, node) in wires.values where new.contains(node) && !wire.isOpen { wire.close("the node is gone") }
-    for lane in lanes where wires[ObjectIdentifier(lane.wire)].map({ new.contains($0.node) }) == true { lane.outliveLink() }
+    guard !newlyDead.isEmpty else { return }
+    for (wire, node) in wires.values where newlyDead.contains(node) && !wire.isOpen { wire.close("the node is gone") }
+    for lane in lanes where wires[ObjectIdentifier(lane.wire)].map({ newlyDead.contains($0.node) }) == true {
+      lane.outliveLink()
+    }
   }
 
   func drain() { for lane in lanes where lane.session.role == .server { lane.drain() } }

@@ -10,13 +10,13 @@ struct TrialChain: Sendable {
 
   private let scope: TrialScope
   private let past: [TrialPair: AnswerCounts]
-  /// The calls without success just before the trial.
+  /// The calls just before the trial. Every call that did not succeed counts as a failure.
   private let latest: PairCalls.ByPair
   private var calls: [TrialPair: TriedCalls] = [:]
   /// The caller-service pairs affected by the change that have had requests.
   private var changed: Set<TrialPair> = []
 
-  /// - Parameter past: of all nodes that take part.
+  /// - Parameter past: the counts from before the trial, of all nodes that take part.
   init(scope: TrialScope, past: [TrialAnswer.Count]) {
     self.scope = scope
     self.past = past.byPair.compactMapValues(\.answers)

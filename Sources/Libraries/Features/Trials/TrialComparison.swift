@@ -43,8 +43,8 @@ struct TrialComparison: Sendable {
   private(set) var baseline = Tally()
 
   /// - Parameters:
-  ///   - past: of the trial nodes.
-  ///   - uncovered: pairs that only other nodes have had.
+  ///   - past: the trial nodes' counts from before the trial.
+  ///   - uncovered: the affected pairs that have had calls only on other nodes.
   init(scope: TrialScope, past: [TrialAnswer.Count], uncovered: [TrialPair]) {
     self.scope = scope
     self.past = past.byPair.spread
@@ -67,7 +67,8 @@ struct TrialComparison: Sendable {
     for (pair, step) in tried.spread where own.hasRoom(for: pair) {
       observe(step, of: pair, beside: theirs[pair]?.tally ?? Tally())
     }
-    let active = Set(trialNodes.filter { $0.tally.requests > 0 }.map(\.pair)).subtracting(exchange(&straddling, with: []))
+    let active = Set(trialNodes.filter { $0.tally.requests > 0 }.map(\.pair)).subtracting(straddling)
+    straddling = []
     if seen.count < TrialLimits.judgedPairsMax { seen.formUnion(active) }
   }
 
@@ -119,6 +120,7 @@ struct TrialComparison: Sendable {
   }
 
   private func worst(among doubted: [TrialPair: Case], on nodes: String) -> String? {
+    // The keys are crossed, so that the first pair in sort order wins a tie.
     let found = doubted.max { a, b in
       (a.value.judge.doubt, a.value.judge.candidate.failures, b.key) < (
         b.value.judge.doubt, b.value.judge.candidate.failures, a.key
@@ -179,11 +181,14 @@ struct TrialComparison: Sendable {
     (own[pair].map { count($0.calls.answers) } ?? 0) / 2 >= max(1, past[pair]?.answers.map(count) ?? 0)
   }
 
+  /// The counts with which a pair is compared, each with the words that say where they come from.
+  ///
   /// - Parameter siblings: pairs whose calls may have become this one's, as a whole or in part.
   private func baselines(of pair: TrialPair, beside siblings: [TrialPair]) -> [(answers: AnswerCounts, place: String)] {
     let isNew = (past[pair]?.answers?.total ?? 0) == 0 && (others[pair]?.answers?.total ?? 0) == 0
     let ceased = siblings.filter { !seen.contains($0) }
-    if case let former = isNew && ceased.isEmpty ? siblings : ceased, let first = former.first {
+    let former = isNew && ceased.isEmpty ? siblings : ceased
+    if let first = former.first {
       let all = former.reduce(into: AnswerCounts()) { $0.add(past[$1]?.answers ?? AnswerCounts()) }
       return [(all, "of \(first.text) before the trial")]
     }

@@ -11,7 +11,7 @@ public struct TrialCounters: Sendable {
   private struct Counts: Sendable {
     var requests: UInt32 = 0
     var failures: UInt32 = 0
-    /// A refused request is among `failures`, too; a refused connection only here.
+    /// A refused request also counts in `failures`. A refused connection counts only here.
     var refusals: UInt32 = 0
     var cuts: UInt32 = 0
     var answers = AnswerCounts()

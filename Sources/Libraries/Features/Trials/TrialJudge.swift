@@ -29,6 +29,7 @@ public struct TrialJudge: Sendable {
   private var judgedSteps: Int = 0
   /// For how long the earliest trial node has had the change.
   private var served: Duration = .zero
+  /// When each trial node last reported its counts.
   private var heard: [NodeName: Instant]
   /// The reason to drop the trial. Later results do not clear it while it waits to be committed to the Raft log.
   private var harm: String?
@@ -47,7 +48,7 @@ public struct TrialJudge: Sendable {
   }
 
   /// - Parameters:
-  ///   - answers: to `questions`.
+  ///   - answers: each node's answer to its entry in `questions`.
   ///   - gone: members that are dead or have left.
   public mutating func rule(on answers: [NodeName: TrialAnswer], gone: Set<NodeName>, _ control: ControlState, at now: Instant)
     -> TrialRuling
@@ -57,7 +58,7 @@ public struct TrialJudge: Sendable {
       if answers[node]?.ageMilliseconds != nil { heard[node] = now }
       if harm == nil { harm = loss(of: node, answers[node], isGone: gone.contains(node), at: now) }
     }
-    let obstacle = harm == nil ? take(answers, gone: gone) : nil
+    let obstacle = harm == nil ? evaluateSteps(answers, gone: gone) : nil
     if let harm { return ruling(.drop, harm, blamesRequests: blamesRequests) }
     if let obstacle { return ruling(.wait, obstacle) }
     guard let comparison, judgedSteps > 0 else { return ruling(.wait, "no step is analyzed yet") }
@@ -92,7 +93,7 @@ public struct TrialJudge: Sendable {
 
   /// Overrides a promotion if `top` shows an error that began with the change. It waits as long as the trial nodes can.
   ///
-  /// - Parameter began: of the trial, in milliseconds since 1970.
+  /// - Parameter began: when the trial began, in milliseconds since 1970.
   public func objection(among errors: [ActiveError], since began: UInt64) -> TrialRuling? {
     let services = chain?.changedServices ?? []
     guard let error = errors.first(where: { $0.follows(began, at: services) }) else { return nil }
@@ -113,6 +114,7 @@ public struct TrialJudge: Sendable {
       decision: decision, reason: reason, judgedSeconds: judgedSteps * TrialLimits.stepSeconds, blamesRequests: blamesRequests)
   }
 
+  /// Says why a trial node can no longer take part; nil if it still can.
   private func loss(of node: NodeName, _ answer: TrialAnswer?, isGone: Bool, at now: Instant) -> String? {
     if let answer {
       if answer.life != trial.lives[node] { return "the trial node \(node) has crashed or was restarted" }
@@ -141,7 +143,7 @@ public struct TrialJudge: Sendable {
   }
 
   /// Evaluates the steps that all nodes have completed. Returns the reason if it has to wait.
-  private mutating func take(_ answers: [NodeName: TrialAnswer], gone: Set<NodeName>) -> String? {
+  private mutating func evaluateSteps(_ answers: [NodeName: TrialAnswer], gone: Set<NodeName>) -> String? {
     if judgedSteps == 0 { pasts.merge(answers.compactMapValues(\.past)) { known, _ in known } }
     if let node = trial.nodes.first(where: { answers[$0]?.ageMilliseconds == nil }) { return "waiting for \(node)" }
     let own = trial.nodes.compactMap { answers[$0] }

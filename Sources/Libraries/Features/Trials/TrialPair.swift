@@ -43,7 +43,7 @@ public struct TrialPair: Hashable, Sendable, Codable, Comparable {
     return names.prefix(TrialLimits.namedPairsMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
   }
 
-  /// The names may be too long to store, since a client can choose the host that it calls.
+  /// Whether both names are short enough to store. They may not be, since a client can choose the host that it calls.
   var fitsRecord: Bool { [caller, called].allSatisfy { $0.id.utf8.count <= TrialScope.textBytesMax } }
 
   func encode(to writer: inout ByteWriter) {

@@ -91,6 +91,7 @@ public struct TrialRecords: Sendable {
     return change
   }
 
+  /// Makes the log refuse the entry if one of the trial's objects has changed meanwhile.
   private func holdObjects(of trial: Trial, _ change: inout AuxiliaryChange) {
     for object in trial.objects { change.preconditions[object.key] = control.version(of: object.key) }
   }

@@ -19,8 +19,8 @@ public struct TrialSelection: Sendable {
   }
 
   /// - Parameters:
-  ///   - named: the operator's choice; empty: nodes for every pair that the change concerns.
-  ///   - answers: to `TrialQuestion(about:)`.
+  ///   - named: the trial nodes that the operator chose. If empty, nodes are chosen to cover every pair that the change concerns.
+  ///   - answers: each node's answer to `TrialQuestion(about:)`.
   public init(named: [NodeName], among answers: [NodeName: TrialAnswer], _ control: ControlState) throws(Refusal) {
     for node in named {
       guard let answer = answers[node] else {
@@ -41,6 +41,7 @@ public struct TrialSelection: Sendable {
     lives = answers.filter { chosen.contains($0.key) }.mapValues(\.life)
     let covered = Set(chosen.flatMap { answers[$0]?.pairs ?? [] }.map(\.pair))
     uncovered = Set(answers.values.flatMap { $0.pairs ?? [] }.map(\.pair)).subtracting(covered).sorted()
+    // The busiest nodes come first, and ties are broken by name.
     let others = answers.filter { !chosen.contains($0.key) }.sorted { a, b in
       (b.value.concerned, b.value.allRequests, a.key) < (a.value.concerned, a.value.allRequests, b.key)
     }
@@ -99,7 +100,7 @@ public struct TrialSelection: Sendable {
 }
 
 extension TrialAnswer {
-  /// Bounded, so that the sums over all nodes cannot overflow.
+  /// The recent requests in the trial's scope at one side, capped so that the sums over all nodes cannot overflow.
   fileprivate func requests(at side: TrialPair.Side) -> UInt64 {
     min(1 << 40, requests.dropFirst(Int(side.rawValue)).first ?? 0)
   }

@@ -1,6 +1,6 @@
 import Inspection
 
-/// The calls of one pair during a trial. It knows in which of the last steps they were worse, so that no burst drops a change.
+/// The calls of one pair during a trial. Regressions are kept for each time step, so that one short burst cannot reject a change.
 struct TriedCalls: Sendable {
   private(set) var answers = AnswerCounts()
   /// The regressions found in each of the last steps that had calls.

@@ -4,7 +4,7 @@ import FeatureSupport
 import MeshActors
 import MeshObjects
 
-/// Creates or registers an ACME account key. It is committed first, so two nodes that register it get one account.
+/// Creates or registers an ACME account key. A new key is committed before it is registered, so two nodes get the same account.
 struct AccountStep: Sendable {
   let issuer: CertificatePlan.Issuer
   let ledger: CertificateRecords
@@ -42,11 +42,12 @@ struct AccountStep: Sendable {
     -> String
   {
     var binding: (id: String, key: [UInt8])?
-    var lack: (any Error)?
+    var bindingError: (any Error)?
     if let written = account.binding, let reference = written.key {
-      do { binding = (written.keyID, try secrets.encodedKey(reference, of: issuer)) } catch { lack = error }
+      do { binding = (written.keyID, try secrets.encodedKey(reference, of: issuer)) } catch { bindingError = error }
     }
-    if let url = try await client.register(email: account.email, binding: binding, onlyExisting: lack != nil) { return url }
-    throw lack ?? ACMEProblem("the authority needs an externalAccountBinding: get its keyID and key from the provider")
+    let onlyExisting: Bool = bindingError != nil
+    if let url = try await client.register(email: account.email, binding: binding, onlyExisting: onlyExisting) { return url }
+    throw bindingError ?? ACMEProblem("the authority needs an externalAccountBinding: get its keyID and key from the provider")
   }
 }

@@ -122,8 +122,8 @@ actor AuthorityClient {
     rules.addresses = await node.addressRule(of: issuer, calling: server.host)
     let response: HTTPClient.Response
     do throws(HTTPClientError) { response = try await node.http.send(request, rules, within: OrderLimits.requestTime) } catch {
-      let needsLeave: Bool = error.cause == .refusedAddress && request.url.host == server.host
-      throw ACMEProblem(error.description + (needsLeave ? "; that needs localEndpointNamespaces" : ""), isTransient: true)
+      let needsGrant: Bool = error.cause == .refusedAddress && request.url.host == server.host
+      throw ACMEProblem(error.description + (needsGrant ? "; that needs localEndpointNamespaces" : ""), isTransient: true)
     }
     if keepsNonce, let nonce = response.header("replay-nonce") { nonces = (nonces + [nonce]).suffix(OrderLimits.stepsMax) }
     guard response.status / 100 != 2 else { return response }

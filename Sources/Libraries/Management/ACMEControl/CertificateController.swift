@@ -10,7 +10,7 @@ import Telemetry
 
 /// Registers accounts and orders certificates while this node holds the CA role. All durable state is in the Raft log.
 ///
-/// A role of its own would be unreadable for nodes of earlier versions.
+/// It shares the CA role because nodes of earlier versions could not read a new role in the log.
 actor CertificateController: NodeComponent {
   private let node: OrderingNode
   private let reconciler: Reconciler
@@ -138,7 +138,7 @@ actor CertificateController: NodeComponent {
     func rank(_ key: ObjectKey) -> (Int, ObjectKey) { (ledger.issuances[key]?.order == nil ? 1 : 0, key) }
     // Orders in progress come first, so that their challenges do not wait for a thousand others to generate keys.
     let keys = Set(wanted).union(ledger.issuances.keys).filter { steps[$0] == nil }.sorted { rank($0) < rank($1) }
-    var open: Set<String> = Set(
+    var openOrderNames: Set<String> = Set(
       ledger.issuances.compactMap { key, issuance in
         guard let phase = issuance.order?.phase, phase != .issued, phase != .keyed || steps[key] != nil else { return nil }
         return ledger.goal(of: key)?.orderName
@@ -155,7 +155,7 @@ actor CertificateController: NodeComponent {
       if step == .makeKey || step == .present, let certificate, ledger.hindrance(to: certificate, in: view) != nil {
         return now + OrderLimits.recheck
       }
-      if case .place = step, let goal, !open.insert(goal.orderName).inserted { return now + OrderLimits.recheck }
+      if case .place = step, let goal, !openOrderNames.insert(goal.orderName).inserted { return now + OrderLimits.recheck }
       let work = OrderStep(
         key: key, step: step, issuance: issuance, goal: goal, ledger: ledger,
         client: issuer.flatMap { try? client(of: $0, ledger) },

@@ -191,7 +191,9 @@ struct OrderStep: Sendable {
     }
   }
 
-  /// - Parameter root: the common name of the issuer of a chain's last certificate.
+  /// Downloads the issued certificate with its chain.
+  ///
+  /// - Parameter root: the common name of the preferred root CA. If the CA offers no chain to that root, its default chain is used.
   private func download(preferring root: String?) async throws -> [Certificate] {
     func chain(_ response: HTTPClient.Response) throws -> [Certificate] {
       try Certificate.parse(pem: response.body, max: OrderLimits.chainCertificatesMax)

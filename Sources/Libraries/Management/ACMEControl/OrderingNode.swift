@@ -55,7 +55,7 @@ package struct OrderingNode: Sendable {
     return answers.filter { !$0.value }.map(\.key)
   }
 
-  /// - Parameter host: that the issuer calls.
+  /// The addresses to which the issuer may connect when it calls `host`.
   func addressRule(of issuer: ObjectKey, calling host: String) async -> AddressRule {
     await allowlist.rule(ofIssuerIn: issuer.kind == .clusterIssuer ? nil : issuer.namespace, calling: host)
   }
@@ -68,8 +68,8 @@ package struct OrderingNode: Sendable {
   /// Writes records, and perhaps a Secret, in one entry, unless one of them has changed since `control`: a former holder of the role
   /// can then overwrite nothing. It tries for as long as this node holds the role, since repeating a step may cost an order.
   ///
-  /// - Parameter records: nil deletes.
-  /// - Returns: why the Secret is refused.
+  /// - Parameter records: the new bytes of each record. A nil value deletes the record.
+  /// - Returns: the reason if the Secret is refused, otherwise nil.
   @discardableResult
   func write(_ records: [RecordKey: [UInt8]?], _ secret: IssuedSecrets.Document? = nil, over control: ControlState) async
     -> String?

@@ -32,7 +32,7 @@ struct ZoneLookup: Sendable {
 
   /// The first authoritative server that lacks the record. Resolvers are avoided, since they would cache its absence.
   ///
-  /// - Parameter value: that the record has to have; nil: any, and a CNAME will do.
+  /// - Parameter value: the value that the record must have. If nil, any record counts, even a CNAME.
   func server(lacking types: [DNSRequest.RecordType], of name: String, value: String? = nil) async throws -> String? {
     let zone = try await zone(of: name)
     let hosts = try await resolve(.nameServer, of: zone).values(.nameServer).prefix(OrderLimits.nameServersMax)

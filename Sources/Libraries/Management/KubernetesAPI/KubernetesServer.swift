@@ -114,7 +114,8 @@ public struct KubernetesServer: Sendable {
 
   /// Requests are linearizable, unless they name a version that this node has. Without a quorum, reads go on with a warning.
   ///
-  /// - Parameter needsQuorum: neither exception holds.
+  /// - Parameter needsQuorum: if true, this node must catch up with the leader for every request, and fails it otherwise.
+  /// - Returns: the warnings for the response.
   private func catchUp(for http: HTTPRequest, needsQuorum: Bool) async throws -> [String] {
     if needsQuorum {
       do { try await node.catchUp() } catch { throw StatusError.unconfirmed(at: node.cluster.local.name) }

@@ -70,7 +70,7 @@ actor LoginController: LoginService, NodeComponent {
     desk.problems.map { Problem(.loginFailure, $0) } + desk.warnings.map { Problem(.loginFailure, $0, severity: .warning) }
   }
 
-  /// None on a node whose gateways have no login.
+  /// A node whose gateways have no login reports no metrics.
   nonisolated func metrics() async -> [MetricFamily] {
     let problems = desk.facts.problems
     let working: [([String], Double)] = served.state.local.sorted().map { ([$0], problems[$0] == nil ? 1 : 0) }

@@ -51,7 +51,7 @@ actor Logouts {
     return new
   }
 
-  /// - Parameter spreads: returns when the nodes in reach know what is new in it.
+  /// - Parameter spreads: if true, new logouts are also sent to all reachable peers before this returns.
   func add(_ news: RevokedLogins, of policy: String, spreads: Bool) async {
     let new: RevokedLogins = merge(news, of: policy)
     guard spreads, new.count > 0 else { return }

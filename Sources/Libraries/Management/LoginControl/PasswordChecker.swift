@@ -27,7 +27,7 @@ final class PasswordChecker: Sendable {
   private let queue = DispatchQueue(label: "passwords", qos: .utility)
   private let work: Mutex<Work> = Mutex(Work())
   /// Caches correct passwords, so that only the first of a page's parallel requests is hashed.
-  private let right: Mutex<PasswordCache> = Mutex(PasswordCache())
+  private let correctPasswords: Mutex<PasswordCache> = Mutex(PasswordCache())
 
   func check(
     _ password: [UInt8], against hash: String, of login: Login, for client: LoginClient,
@@ -64,7 +64,7 @@ final class PasswordChecker: Sendable {
   }
 
   private func isRemembered(_ password: [UInt8], _ hash: String) -> Bool {
-    right.withLock { $0.contains(password, for: hash, at: EventLoop.monotonicNow()) }
+    correctPasswords.withLock { $0.contains(password, for: hash, at: EventLoop.monotonicNow()) }
   }
 
   private func answer(_ password: [UInt8], _ hash: String) -> LoginAnswer {
@@ -73,7 +73,7 @@ final class PasswordChecker: Sendable {
       return .failed(.misconfigured(PasswordHash.lackOfCrypt))
     }
     guard PasswordHash.matches(password, hash) else { return .failed(.refused("wrong password")) }
-    right.withLock { $0.insert(password, for: hash, at: EventLoop.monotonicNow()) }
+    correctPasswords.withLock { $0.insert(password, for: hash, at: EventLoop.monotonicNow()) }
     return .done
   }
 }

@@ -71,7 +71,7 @@ actor ProviderClient {
     }
   }
 
-  /// By policy.
+  /// The current warning of each policy that has one.
   var warnings: [String: String] {
     histories.compactMapValues { history in
       guard let rejection = history.rejection, !history.hasTokens, rejection.until > .now else {
@@ -127,7 +127,9 @@ actor ProviderClient {
     }
   }
 
-  /// - Parameter isOutdated: waits for a new fetch.
+  /// The provider's configuration and keys, which are fetched if they are not cached.
+  ///
+  /// - Parameter isOutdated: if true, they are fetched again even if they are cached, unless a fetch has just failed.
   private func known(_ login: Login, _ oidc: OpenIDLogin, isOutdated: Bool = false) async throws(LoginFailure) -> Known {
     if isOutdated, entries[login.policy]?.failure == nil { entries[login.policy]?.due = .now }
     fetchIfDue(login, oidc)

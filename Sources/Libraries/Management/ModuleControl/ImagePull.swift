@@ -149,6 +149,7 @@ struct RegistryLogin {
       ImageReference.canonical(registry: $0.key) == image.registry
         && image.repository.split(separator: "/").starts(with: Self.path(of: $0.key))
     }
+    // Among prefixes of the same length, the key that sorts first wins.
     entry = own.max { (Self.path(of: $0.key).count, $1.key) < (Self.path(of: $1.key).count, $0.key) }?.value
   }
 

@@ -16,8 +16,8 @@ public struct ModuleFetcher: Sendable {
   let insecureRegistries: [String]
 
   /// - Parameters:
-  ///   - allowedHosts: may be at any address, loopback included.
-  ///   - insecureRegistries: are asked without TLS.
+  ///   - allowedHosts: the hosts that may be called at any address, loopback included.
+  ///   - insecureRegistries: the registries that are called without TLS.
   public init(client: HTTPClient, allowlist: EgressAllowlist, allowedHosts: [String], insecureRegistries: [String]) {
     self.client = client
     self.insecureRegistries = insecureRegistries

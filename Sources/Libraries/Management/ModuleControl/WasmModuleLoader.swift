@@ -31,7 +31,7 @@ public actor WasmModuleLoader {
   /// Modules are compiled on this queue, since that would block one of Swift's few threads for seconds.
   private let queue = DispatchQueue(label: "modules")
 
-  /// - Parameter library: Wasmtime's file; nil: the usual places.
+  /// - Parameter library: the path of Wasmtime's library, or nil to search the usual places.
   public init(
     cluster: ClusterRuntime, system: SocketActorSystem, proxy: ProxyRuntime, fetcher: ModuleFetcher, directory: String,
     library: String?, tell: @escaping @Sendable (Notice) -> Void
@@ -94,7 +94,8 @@ public actor WasmModuleLoader {
       } catch {
         if let busy = error as? BusyOrigin { pause = max(pause, busy.pause) }
         let reason = String(String.UnicodeScalarView("\(error)".unicodeScalars.filter { !$0.steersTerminals }))
-        if !Task.isCancelled, exchange(&lastReason, with: reason) != reason {
+        if !Task.isCancelled, reason != lastReason {
+          lastReason = reason
           tell(.bad("the module \(source.shownURL) is not loaded: \(reason)"))
           publish(.failure(WasmError(reason)), of: source)
         }

@@ -28,7 +28,7 @@ public distributed actor RateLimitActor: MeshActor {
   private var ledgers: RateLimitLedgers<NodeName>
   private var domains: (revision: LogIndex?, known: RateLimitDomains)?
 
-  /// - Parameter givenBack: takes from this node's proxy what it has borrowed of a budget and not used.
+  /// - Parameter givenBack: takes a budget's unused quota away from this node's proxy, and returns the amount.
   public init(
     cluster: ClusterRuntime, snapshots: SnapshotPublisher, wallMilliseconds: @escaping @Sendable () -> UInt64,
     actorSystem: SocketActorSystem,

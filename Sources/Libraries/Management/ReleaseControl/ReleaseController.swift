@@ -96,8 +96,8 @@ package actor ReleaseController: NodeComponent {
     if let ended = exchange(&openStep, with: step), ended != step {
       await collectCounts()
       local.close(step: ended)
-      let now = local.stopped.map(\.service)
-      if exchange(&stopped, with: now) != now { await refreshSnapshot() }
+      let stoppedNow = local.stopped.map(\.service)
+      if exchange(&stopped, with: stoppedNow) != stoppedNow { await refreshSnapshot() }
     }
     return .after(timeUntil(endOf: step))
   }

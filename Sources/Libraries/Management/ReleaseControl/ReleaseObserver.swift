@@ -20,7 +20,9 @@ public struct ReleaseObserver: Sendable {
     self.errors = errors
   }
 
-  /// - Parameter callers: the nodes to ask; nil: all.
+  /// Decides the next step of a release from the nodes' counts.
+  ///
+  /// - Parameter callers: the nodes to ask. If nil, all live nodes are asked.
   public func decide(
     _ record: ReleaseRecord, _ plan: ReleasePlan, in view: ClusterView, asking callers: Set<String>? = nil,
     stops: (baseline: WorkloadStops, candidate: WorkloadStops)? = nil
@@ -77,9 +79,11 @@ public struct ReleaseObserver: Sendable {
     let kept: [PastRequest] = answers.values.flatMap(\.requests)
     let own = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
     let blamesStatus = release.judges.failures.doubt < Tally.weakEvidence
-    return own.filter { (blamesStatus || $0.status / 100 != 4 || $0.status == 403) && Self.isPlain($0.id) }.max {
-      $0.began < $1.began
-    }?.id
+    let examples = own.filter { request in
+      let isClientError: Bool = request.status / 100 == 4 && request.status != 403
+      return (blamesStatus || !isClientError) && Self.isPlain(request.id)
+    }
+    return examples.max { $0.began < $1.began }?.id
   }
 
   /// Whether the request id is safe to paste into a shell, since a client may choose it.

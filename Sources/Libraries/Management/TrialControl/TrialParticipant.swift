@@ -108,7 +108,7 @@ package struct TrialParticipant: NodeComponent {
     counts.with { ledger, _ in ledger.leave() }
   }
 
-  /// In a task of its own: the end of a trial must not cancel a round of the compiler, which others wait for.
+  /// Refreshes the snapshot in a separate task, so that the end of a trial does not cancel a compilation that others wait for.
   private func refresh() async { await Task { await snapshots.refresh() }.value }
 
   private func goBack(from trial: Trial) async {

@@ -14,7 +14,7 @@ enum AddressChoice {
   ///
   /// - Parameters:
   ///   - own: the host's addresses, each with the length of its prefix.
-  ///   - earlier: likewise those at which the node last ran. A wider subnet that includes theirs is another network.
+  ///   - earlier: the addresses at which the node last ran, with their prefix lengths. A subnet of another size is another network.
   static func replacement(for lost: IPAddress, among own: [AddressBlock], earlier: [AddressBlock]) -> String? {
     guard linkLocal?.contains(lost.bytes) == false else { return nil }
     let known = earlier.first { isInSubnet(lost, of: $0) }.map(subnetBits)
@@ -29,7 +29,7 @@ enum AddressChoice {
     block.address.count == address.bytes.count && commonBits(block, address) >= subnetBits(block)
   }
 
-  /// DHCPv6, VPNs and some clouds assign an address without its subnet.
+  /// The prefix length of the address's subnet. DHCPv6, VPNs and some clouds assign an address without one, so /24 or /64 is assumed.
   private static func subnetBits(_ block: AddressBlock) -> Int {
     block.bits == block.address.count * 8 ? usualBits(block) : block.bits
   }

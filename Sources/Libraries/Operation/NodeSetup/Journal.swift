@@ -6,7 +6,7 @@ public enum Journal {
     case info, warning, error
   }
 
-  /// The variable alone does not tell, since a child whose output is redirected inherits it too.
+  /// Whether standard error is the journal. `JOURNAL_STREAM` alone does not tell, since a child with redirected output inherits it too.
   public static let isStandardError: Bool = {
     var status = stat()
     guard let stream = getenv("JOURNAL_STREAM"), fstat(STDERR_FILENO, &status) == 0 else { return false }

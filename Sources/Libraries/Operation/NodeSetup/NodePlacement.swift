@@ -42,7 +42,8 @@ public struct NodePlacement: Sendable {
   private var subnetsPath: String { "\(file.dataDirectory(of: written))/subnets" }
   private var savedSubnets: [UInt8] { (try? readFile(subnetsPath, bytesMax: Self.subnetsBytesMax)) ?? [] }
 
-  /// Once an address is gone, the host no longer tells how large its subnet was. Without the file, the node moves less far.
+  /// Saves the prefix lengths of the node's addresses, since the host no longer tells them once an address is gone.
+  /// Without this file, a replacement must lie in the same /24 or /64.
   public func rememberSubnets() {
     let held = ClusterFile.hostInterfaces().filter {
       node.hosts.all.contains($0.address) && !AddressForm.isLoopback($0.address)
@@ -92,7 +93,7 @@ public struct NodePlacement: Sendable {
       ?? current
   }
 
-  /// Also true for an address of a local route, or for any address if `ip_nonlocal_bind` is set.
+  /// Whether the host has the address. Also true for an address of a local route, or for any address if `ip_nonlocal_bind` is set.
   private static func canBind(_ address: IPAddress, port: UInt16 = 0) -> Bool {
     do throws(SystemError) { try Listener.checkAvailable(.ip(address, port: port)) } catch {
       return error.code != EADDRNOTAVAIL

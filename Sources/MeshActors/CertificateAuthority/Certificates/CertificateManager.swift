@@ -117,7 +117,7 @@ public actor CertificateManager {
   ///
   /// Returns without them when the authority cannot be reached before `limit`; they are tried again in the background.
   ///
-  /// - Parameter version: the state of the workloads that the accounts are of; an older one than the last changes nothing.
+  /// - Parameter version: grows with each change of the workloads. Accounts with a lower version than the last call's are ignored.
   public func want(_ accounts: [AccountKey: WorkloadKey], version: UInt64, within limit: Duration) async {
     if version >= wantedVersion {
       wantedVersion = version
@@ -228,6 +228,7 @@ public actor CertificateManager {
 
   // MARK: Trust
 
+  /// This node's entry among the trust bundle's worker nodes; nil on a control node.
   private var asWorker: KnownNodes.Worker? { trust.nodes?.workers[cluster.local.name] }
 
   private func followTrust() async {
@@ -376,6 +377,7 @@ public actor CertificateManager {
 
   private static let nodeName = "node"
 
+  /// Runs `renew`, unless a renewal of the certificate with this name is already under way.
   private func once(_ name: String, _ renew: () async -> Void) async {
     guard underWay.insert(name).inserted else { return }
     await renew()

@@ -37,6 +37,7 @@ final class CertificateSource: Sendable {
   /// Whether nobody can renew this node's certificates now.
   var isDry: Bool { (isHolderAway || !cluster.view.quorum.isReachable) && secondsToStandIn <= 0 }
 
+  /// Whether the holder of the role has not answered for `timeout` or longer.
   var isHolderAway: Bool { unansweredSince.withLock { $0.map { $0.duration(to: .now) >= Self.timeout } ?? false } }
 
   /// How long peers will accept certificates that this node signs, going by its CA certificate in the Raft log.
@@ -52,7 +53,7 @@ final class CertificateSource: Sendable {
     return known.filter { $0.isValid(at: now) }.map { $0.notAfter - now }.max() ?? 0
   }
 
-  /// Whether this node's clock is far from those of all live peers. They would refuse the node and all that it signs.
+  /// Whether this node's clock is far from the clocks of all live peers, so that they would refuse the node and its certificates.
   private func hasWrongClock(_ view: ClusterView) -> Bool {
     let differing = view.clockLeads.filter { $0.value.magnitude > TLSLimits.certificateBackdateSeconds }
     return !differing.isEmpty && view.aliveNodes.allSatisfy { $0 == cluster.local.name || differing[$0] != nil }

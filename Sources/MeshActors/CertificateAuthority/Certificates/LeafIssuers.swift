@@ -14,7 +14,9 @@ struct LeafIssuers {
     return present + formerRoots.filter { !present.contains($0) }
   }
 
-  /// - Parameter trusted: the operator's CA that the workers trust; 0: none.
+  /// Reports which operator's CA this node trusts, and which CA has signed its certificates.
+  ///
+  /// - Parameter trusted: the id of the operator's CA that the proxy threads trust, or 0 for none.
   func use(by leaves: [Certificate], trusting trusted: UInt64) -> AuthorityUse {
     let certified: UInt64 =
       if let operatorAuthority, leaves.allSatisfy({ operatorAuthority.hasIssued($0) }) {

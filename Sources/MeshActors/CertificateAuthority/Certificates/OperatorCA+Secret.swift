@@ -43,8 +43,9 @@ struct AuthoritySecret {
     let stored = control.objects[OperatorCA.secret]
     let borrowed = secrets.borrowed?[OperatorCA.secret]
     // The Secret's content is unknown until this node has the key of the Secrets, or a copy from a control node.
-    let isKnown = stored == nil || secrets.isShared || borrowed?.version == stored?.version.number
-    guard stored?.version != version || wasUnusable, isKnown else { return .same }
+    let isReadable = stored == nil || secrets.isShared || borrowed?.version == stored?.version.number
+    let needsReading = stored?.version != version || wasUnusable
+    guard needsReading, isReadable else { return .same }
     wasUnusable = false
     guard let stored else {
       version = nil

@@ -22,7 +22,7 @@ struct RenewalSchedule {
   /// Whether a certificate must be renewed now. A missing certificate is always due.
   ///
   /// - Parameters:
-  ///   - epoch: of the certificate-authority role now.
+  ///   - epoch: the current epoch of the certificate-authority role.
   ///   - now: seconds since 1970.
   mutating func isDue(_ name: String, _ chain: [Certificate], trust: TrustBundle, epoch: UInt64, at now: Int64) -> Bool {
     guard let leaf = chain.first, leaf.isValid(at: now) else { return true }

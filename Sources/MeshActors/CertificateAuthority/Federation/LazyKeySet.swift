@@ -15,7 +15,7 @@ final class LazyKeySet: Sendable {
   private let foreign: [JSONValue]
   private let state: Mutex<State>
 
-  /// - Parameter foreign: keys of SPIFFE bundles.
+  /// - Parameter foreign: the token keys that SPIFFE bundles add, as JWKs.
   init(signers: [Certificate], foreign: [JSONValue], after old: LazyKeySet?) {
     self.signers = signers
     self.foreign = foreign

@@ -23,7 +23,7 @@ public struct SPIFFEBundleCache: Sendable {
 
   /// - Parameters:
   ///   - directory: where bundles are kept for the next start.
-  ///   - changed: is told all authorities whenever some are others than before; calls may overtake each other.
+  ///   - changed: is called with all bundles whenever one has changed. The calls may arrive out of order.
   public init(
     client: HTTPClient, directory: String, seed: UInt64, unixSeconds: @escaping @Sendable () -> Int64,
     tell: @escaping @Sendable (Notice) -> Void, changed: @escaping @Sendable (Holdings) async -> Void

@@ -21,7 +21,8 @@ public struct TrustedDomains: Sendable {
 
   /// - Parameters:
   ///   - trust: the bundle that workloads verify certificates with.
-  ///   - own, otherNames: of a cluster that was renamed.
+  ///   - own: the cluster's current trust domain. It differs from the bundle's if the cluster was renamed.
+  ///   - otherNames: the other names of a renamed cluster. Their tokens are signed by `signers` too.
   ///   - signers: authorities of the nodes, which sign the mesh's tokens.
   ///   - written: the CAs that the mesh's configuration adds.
   ///   - old: the previous value, whose keys are not read again.
@@ -47,8 +48,8 @@ public struct TrustedDomains: Sendable {
       let bound = trust.bound.filter { $0.trustDomains.contains(name) }.map(\.certificate)
       let foreign = written.authorities.flatMap { authority -> [JSONValue] in
         guard case .bundle(let url) = authority.source else { return [] }
-        let isOf = authority.trustDomains.isEmpty ? members.contains(name) : authority.trustDomains.contains(name)
-        return isOf ? bundles.tokenKeys[url] ?? [] : []
+        let coversDomain = authority.trustDomains.isEmpty ? members.contains(name) : authority.trustDomains.contains(name)
+        return coversDomain ? bundles.tokenKeys[url] ?? [] : []
       }
       let keys = LazyKeySet(
         signers: name == trust.trustDomain || otherNames.contains(name) ? signers : [], foreign: foreign,

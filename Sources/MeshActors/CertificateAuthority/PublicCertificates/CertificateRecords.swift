@@ -21,7 +21,7 @@ public struct CertificateRecords: Sendable {
 
   public init(_ control: ControlState) { self.init(control, after: nil) }
 
-  /// - Parameter old: what has not changed since is not read again.
+  /// - Parameter old: the records of an earlier state. Its parts that have not changed are reused instead of decoded again.
   package init(_ control: ControlState, after old: CertificateRecords?) {
     self.control = control
     let same = old.flatMap { Self.hasSamePlan(control, as: $0.control) ? $0 : nil }
@@ -92,7 +92,7 @@ public struct CertificateRecords: Sendable {
 
   // MARK: Certificates
 
-  /// Returns what to order for a Certificate, without the validations of others; nil if it is gone or cannot be ordered.
+  /// Returns what to order for a Certificate; nil if it is gone or cannot be ordered. The goal's `validations` are not filled in.
   package func goal(of key: ObjectKey) -> IssuanceGoal? {
     guard let certificate = plan.certificates[key], certificate.obstacle == nil, let issuer = plan.issuers[certificate.issuer],
       let account = issuer.spec.acme

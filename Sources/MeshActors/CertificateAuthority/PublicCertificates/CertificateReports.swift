@@ -89,9 +89,12 @@ public struct CertificateReports: Sendable {
       report.progress = order.progress + (order.warning.map { ": \($0)" } ?? "")
     } else {
       goal.validations = ledger.issuances.filter { $0.key != key }.flatMap(\.value.validations)
-      let free = issuance.validationsFree(goal, at: now)
-      if free > now, report.problem == nil { report.problem = "its names have failed too many validations within an hour" }
-      report.nextAttempt = max(free, issuance.pauseEnd) > now ? max(free, issuance.pauseEnd) : nil
+      let mayValidateAt = issuance.validationsFree(goal, at: now)
+      if mayValidateAt > now, report.problem == nil {
+        report.problem = "its names have failed too many validations within an hour"
+      }
+      let earliestAttempt = max(mayValidateAt, issuance.pauseEnd)
+      report.nextAttempt = earliestAttempt > now ? earliestAttempt : nil
     }
     return report
   }

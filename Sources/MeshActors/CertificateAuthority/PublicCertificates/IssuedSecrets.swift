@@ -21,7 +21,7 @@ package struct IssuedSecrets {
     self.seal = seal
   }
 
-  /// Whether a rollback leaves this Secret alone. It would bring back an older certificate, or another account's key.
+  /// Whether a rollback must skip this Secret because ACME wrote it. Restoring it would bring back an older certificate or account key.
   static func outlastsRollback(_ key: RecordKey, in control: ControlState) -> Bool {
     guard key.kind == ObjectKind.secret.rawValue, let stored = control.objects[key] else { return false }
     return (try? MeshObject.decode(canonical: stored.bytes))?.meta.annotations[mark] != nil
@@ -69,7 +69,8 @@ package struct IssuedSecrets {
     }
   }
 
-  /// Returns the Secret's certificate if it fits. One that cert-manager got from an issuer of this name stays until renewal.
+  /// Returns the certificate in the Secret, if it has the requested key type and names and came from `server`.
+  /// A certificate that cert-manager got from an issuer of the same name counts too, so it is kept until its renewal.
   package func held(_ certificate: CertificatePlan.Certificate, from server: String) -> Issuance.Held? {
     guard let (meta, secret) = open(certificate.secret), let key = key(of: certificate),
       let leaf = secret.certificateChain.flatMap({ try? Certificate.parse(pem: $0) })?.first, certificate.fits(leaf, key)
@@ -95,7 +96,9 @@ package struct IssuedSecrets {
       annotations: [Self.mark: Self.account])
   }
 
-  /// - Parameter server: nil for a temporary certificate.
+  /// Builds the Secret that holds a Certificate's chain and key.
+  ///
+  /// - Parameter server: the URL of the CA that issued the chain; nil for a temporary certificate.
   package func document(
     of certificate: CertificatePlan.Certificate, _ chain: [Certificate], _ key: PrivateKey, from server: String?
   )

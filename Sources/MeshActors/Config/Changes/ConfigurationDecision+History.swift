@@ -6,7 +6,7 @@ import Primitives
 extension ConfigurationDecision {
   /// Makes the configuration what it was at a revision.
   ///
-  /// - Parameter showsDifference: line by line, for who only asks.
+  /// - Parameter showsDifference: whether the reply lists the changed lines of each object, as it does for a dry run.
   init(rollingBack wanted: LogIndex, _ control: ControlState, showsDifference: Bool, now: Int64) {
     guard let target = control.objects(at: wanted) else {
       let oldest = control.revisions.all.first?.previous ?? control.revision
@@ -51,6 +51,8 @@ extension ConfigurationDecision {
     return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
   }
 
+  /// Returns this decision, with a warning if the change is too large to be rolled back.
+  ///
   /// A rollback is one log entry with all that it restores, whereas a deletion names only keys. So a small change can remove more
   /// than a rollback can bring back. The warning never refuses the change, even a strict one.
   func warningOfNoReturn(from control: ControlState) -> ConfigurationDecision {
@@ -71,7 +73,7 @@ extension ConfigurationDecision {
     return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
   }
 
-  /// At most what an entry adds to an object: the lengths of its fields, and the digits of a new generation.
+  /// The most bytes that a log entry needs for an object besides its key and content: the lengths of its fields, and the digits of a new generation.
   private static let framingBytes: Int = 32
 
   /// Rejects a change whose expected revision is not the current one; otherwise returns nil.

@@ -14,7 +14,9 @@ extension ConfigurationDecision {
     guard reply.isAccepted, !control.rights.teams.isEmpty, case .apply = change.operation else { return self }
     let teams = control.rights.teamNames
     var growth: [String: Usage] = [:]
-    for (puts, table) in [(puts, control.objects), (change.auxiliary?.puts ?? [], control.auxiliary.records)] {
+    let objectWrites = (puts, control.objects)
+    let auxiliaryWrites = (change.auxiliary?.puts ?? [], control.auxiliary.records)
+    for (puts, table) in [objectWrites, auxiliaryWrites] {
       for put in puts where teams.contains(put.key.namespace) {
         if control.version(of: put.key) == .zero { growth[put.key.namespace, default: Usage()].keys.insert(put.key) }
         growth[put.key.namespace, default: Usage()].bytes += put.bytes.count - (table[put.key]?.bytes.count ?? 0)

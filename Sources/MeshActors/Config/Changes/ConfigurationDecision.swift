@@ -12,7 +12,7 @@ struct ConfigurationDecision {
   var changesAnything: Bool { !puts.isEmpty || !deletes.isEmpty }
 
   /// - Parameters:
-  ///   - settings: what else routes may name: services that are known by registration only.
+  ///   - settings: the facts that validation needs besides the objects, such as the services that only the registry knows.
   ///   - now: seconds since 1970, for certificates and for when an object was written.
   static func decide(
     _ change: ConfigChange, _ control: ControlState, _ current: inout ConfigurationIndex, _ settings: ReferenceRules.Settings,

@@ -50,7 +50,7 @@ struct GatewayChange {
   /// The stored objects that bear on any host.
   var ofAllHosts: [StoredObject] { stored.filter { relevant.contains($0.object) } }
 
-  /// A team learns nothing about the objects of others.
+  /// Whether a finding may name objects of this namespace. A team learns nothing about the objects of others.
   func mayName(_ namespace: String) -> Bool {
     changed.contains { $0.key.namespace == namespace || !teams.contains($0.key.namespace) }
   }

@@ -39,15 +39,16 @@ struct GatewayPortReview {
     return found.prefix(Self.portsShownMax) + [Self.note("further ports open or close")]
   }
 
-  /// The objects of the changed hosts. Ingresses share two ports, so one for each stands for the others that stay as they are.
+  /// The objects of the changed hosts, thinned out for a quick first check. All Ingresses share the same two ports, so of the
+  /// unchanged Ingresses only one with TLS and one without are kept.
   private var sample: [StoredObject] {
     let mayMoveIngresses = change.changed.contains { [.ingressClass, .service, .configMap, .namespace].contains($0.key.kind) }
     if mayMoveIngresses { return change.related }
     let edited = Set(change.changed.map(\.key))
-    var seen: Set<Bool> = []
+    var sampledKinds: Set<Bool> = []
     return change.related.filter { stored in
       guard case .ingress(let ingress) = stored.object.spec, !edited.contains(stored.key) else { return true }
-      return seen.insert(ingress.tls.isEmpty).inserted
+      return sampledKinds.insert(ingress.tls.isEmpty).inserted
     }
   }
 
@@ -94,7 +95,7 @@ struct GatewayPortReview {
     }
   }
 
-  /// The new ports of the Gateways that a Service moves. Whoever edits a Gateway's `spec` has asked for its ports.
+  /// The new ports of the Gateways that a changed Service moves. A Gateway whose own `spec` is edited is skipped: its move is intended.
   private func movedByService(from before: Ports, to after: Ports) -> [ObjectKey: [String]] {
     guard change.changed.contains(where: { $0.key.kind == .service }) else { return [:] }
     let versions = Dictionary(grouping: change.changed, by: \.key)
@@ -106,7 +107,7 @@ struct GatewayPortReview {
     return found
   }
 
-  /// Nil if there is none that the change's author may know of.
+  /// Lists the objects that the change's author may know of; nil if there are none.
   private func names(of keys: Set<ObjectKey>) -> String? {
     let visible = keys.filter { change.mayName($0.namespace) }.sorted().map(\.description)
     return visible.isEmpty ? nil : visible.listed(atMost: Self.namesShownMax)

@@ -15,8 +15,9 @@ struct GatewayReview {
   private let versions: [GatewayVersions]?
   private let hosts: [String]
   private let change: GatewayChange
-  /// Deleting a route also removes its paths, so nothing could keep those paths protected afterwards.
+  /// Whether it is an error, instead of a warning, if the change takes a page out from behind a login that it does not edit.
   private let refusesLostLogins: Bool
+  /// Whether a SecurityPolicy of the affected hosts remains after the change.
   private let keepsLogins: Bool
 
   /// Nil for a change that can neither remove access control from a gateway nor give it a certificate.

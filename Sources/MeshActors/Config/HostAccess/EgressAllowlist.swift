@@ -10,8 +10,11 @@ import SnapshotModel
 /// servers, OpenID providers, and the servers of key sets and modules.
 ///
 /// An object's author must not be able to reach internal services through the node. So loopback, link-local and metadata
-/// service addresses are refused. For a confined object the addresses of nodes are refused too, except for the web ports of
-/// gateways.
+/// service addresses are refused.
+///
+/// An object is *confined* if its namespace may not use local endpoints (`HostConfinement.allowsLocalEndpoints`), and it is either
+/// a team's object or an issuer of certificates. For such an object the addresses of nodes are refused too, except for the web
+/// ports of gateways.
 ///
 /// The cluster file can exempt hosts. A ClusterIssuer, or an issuer whose namespace may use local endpoints, may also call its
 /// own server at any address.
@@ -81,8 +84,8 @@ public struct EgressAllowlist: Sendable {
   ///
   /// - Parameter namespace: nil for a ClusterIssuer.
   package func rule(ofIssuerIn namespace: String?, calling host: String) async -> AddressRule {
-    let isFree: Bool = allowsLocalEndpoints(in: namespace)
-    return await rule(isConfined: !isFree, allowing: isFree ? [host] : [])
+    let isConfined: Bool = !allowsLocalEndpoints(in: namespace)
+    return await rule(isConfined: isConfined, allowing: isConfined ? [] : [host])
   }
 
   private func allowsLocalEndpoints(in namespace: String?) -> Bool {

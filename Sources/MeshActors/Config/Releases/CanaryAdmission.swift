@@ -15,7 +15,7 @@ struct CanaryAdmission {
 
   /// - Parameters:
   ///   - now: in milliseconds since 1970.
-  ///   - workloads: those of a namespace.
+  ///   - workloads: returns the workloads of a namespace.
   init(
     _ decided: ConfigurationDecision, of change: ConfigChange, on control: ControlState, at now: UInt64,
     workloads: @escaping (String) -> [WorkloadRecord]
@@ -33,10 +33,12 @@ struct CanaryAdmission {
       routes.isEmpty
       ? [] : ReleaseRecord.all(in: control).filter { record in !decided.deletes.contains(RecordKey(record.canary)) }
     for put in routes where !records.isEmpty { findings += selectors.findings(ofRoutes: put, records) }
-    conclude(isStrict: { if case .apply(_, isStrict: true) = change.operation { true } else { false } }())
+    let isStrict: Bool = if case .apply(_, isStrict: true) = change.operation { true } else { false }
+    conclude(isStrict: isStrict)
   }
 
-  /// Handles a changed selector. A rollback undoes a promotion at once, but in an `apply` the old selector may mean a new build.
+  /// Handles a Service's changed selector. A rollback to the selector from before a promotion undoes that promotion at once.
+  /// An `apply` of the same selector does not, since a new build may run under the old labels.
   private mutating func follow(_ put: ObjectPut, of change: ConfigChange, at now: UInt64, _ selectors: inout SelectorChanges) {
     let service = ObjectKey(kind: .service, namespace: put.key.namespace, name: put.key.name)
     let key = ReleaseRecord.key(of: service)

@@ -86,7 +86,7 @@ public struct SelectorForecast: Sendable {
 
   /// Predicts what would break if the selector took effect immediately.
   ///
-  /// - Parameter kept: selects further workloads that subsets still reach.
+  /// - Parameter kept: selects the workloads that routes to a subset can still reach, although `new` does not select them.
   public func harm(
     from old: Release.Selector, to new: Release.Selector, named side: String, keeping kept: Release.Selector = [:]
   ) -> Harm? {

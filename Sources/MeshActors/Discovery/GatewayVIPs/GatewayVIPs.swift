@@ -96,6 +96,7 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
     let standby = live.filter(\.vipClaim.isCandidate)
     holding.standby = standby.map(\.name.string)
     holding.obstacles = live.filter { $0.vipClaim.phase == .unable }.map(words)
+    // The highest claim wins, and among equal claims the lowest name.
     if let holder = live.filter(\.vipClaim.holds).max(by: { ($0.vipClaim.claim, $1.name) < ($1.vipClaim.claim, $0.name) }) {
       holding.holder = holder.name.string
       holding.claim = holder.vipClaim.claim

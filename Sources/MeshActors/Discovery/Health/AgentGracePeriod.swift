@@ -25,7 +25,8 @@ struct AgentGracePeriod {
     }
     if end == nil {
       let hangs = ContinuousClock.now - asked >= workload.healthCheck.timeout
-      if hangs ? true : await !accepts(agentPort) { end = asked + Self.length }
+      let isAgentDown: Bool = hangs ? true : await !accepts(agentPort)
+      if isAgentDown { end = asked + Self.length }
     }
     guard let end, ContinuousClock.now < end else { return false }
     return await accepts(port)

@@ -17,6 +17,7 @@ package final class CommandProbe: EventHandler {
   private let loop: EventLoop
   private let child: pid_t
   private let output: Socket
+  /// A descriptor that becomes readable when the command has ended.
   private let end: Int32
   private let watch = Watch()
   private var registrations: [Registration] = []
@@ -38,7 +39,9 @@ package final class CommandProbe: EventHandler {
     await run(arguments, rights: check.rights, limit: check.timeout, on: loop)
   }
 
-  /// - Parameter input: can be read from the command's output, which is a socket. It has to fit into that socket's buffer.
+  /// Runs a command, and judges it by its exit code.
+  ///
+  /// - Parameter input: bytes that the command can read from its standard output, which is a socket. They must fit into its buffer.
   package static func run(
     _ arguments: [String], input: [UInt8]? = nil, rights: HealthCheck.Rights? = nil, limit: Duration, on loop: EventLoop
   ) async -> HealthVerdict {

@@ -47,8 +47,10 @@ public struct ServiceCheck: Sendable, Hashable {
       let verdict = await probe(workload, by: &asker, on: loop)
       if await !grace.excuses(verdict, askedAt: asked, port: port, of: workload, isHealthy: isPassing, on: loop) {
         if tally.count(verdict, isHealthy: isPassing, own) != nil { isPassing.toggle() }
-        if isPassing == (verdict == .healthy), exchange(&told, with: verdict) != verdict, !Task.isCancelled {
-          await changed(verdict)
+        let agreesWithTally = isPassing == (verdict == .healthy)
+        if agreesWithTally, verdict != told {
+          told = verdict
+          if !Task.isCancelled { await changed(verdict) }
         }
       }
       try? await Task.sleep(for: tally.isUndecided(isHealthy: isPassing) ? min(.milliseconds(100), own.period) : own.period)

@@ -45,7 +45,7 @@ public struct CallingProcess {
   /// The cgroup of the innermost systemd service, as hierarchy and full path, since any user can create a unit or cgroup of any
   /// name. Nil outside a service, where a cgroup holds several programs' processes.
   ///
-  /// - Parameter text: of `/proc/PID/cgroup`.
+  /// - Parameter text: the content of `/proc/PID/cgroup`.
   static func service(inControlGroups text: String) -> String? {
     for line in text.split(separator: "\n") {
       let parts = line.split(separator: "/")

@@ -141,7 +141,9 @@ public actor LocalGateways {
     return isInFile
   }
 
-  /// - Parameter changed: names the gateway that changes.
+  /// Publishes and stores a new list of added gateways, and goes back to the old list if either step fails.
+  ///
+  /// - Parameter changed: the registry entry of the one gateway that is added, changed or removed.
   private func change(_ changed: WorkloadRegistryEntry, to gateways: [GatewayDefinition]) async throws {
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
     guard !isChanging else { throw MeshError(.conflict, "another gateway of this node is being changed; try again") }

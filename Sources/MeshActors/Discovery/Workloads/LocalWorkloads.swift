@@ -166,8 +166,8 @@ public actor LocalWorkloads {
     guard entries[registration.key]?.token == token else {
       throw MeshError(.cancelled, "the registration ended before it was complete")
     }
-    let told = outboundAddresses.first { $0 == registration.outboundAddress }
-    sink(.registered(outboundAddress: told ?? outboundAddresses[0], outboundPort: port))
+    let previousAddress = outboundAddresses.first { $0 == registration.outboundAddress }
+    sink(.registered(outboundAddress: previousAddress ?? outboundAddresses[0], outboundPort: port))
     if health != .starting { sink(health == .leaving ? .withdrawn : .healthy) }
     previous.health[registration.key] = nil
     entries[registration.key]?.watch = Task { if health != .leaving { await self.watchAll(registration, token: token) } }
@@ -304,7 +304,7 @@ public actor LocalWorkloads {
       throw MeshError(.notFound, "this process has registered no workload \(key)")
     }
     let network = entry.registration.network
-    let isOther =
+    let changesRouting =
       entry.registration.ports != new.ports || entry.registration.isInReplacement != new.isInReplacement
       || network?.container != interfaces
     network?.use(interfaces)
@@ -313,7 +313,7 @@ public actor LocalWorkloads {
     entry.registration.otherPorts = new.otherPorts
     entry.registration.notReady = new.notReady
     entries[key] = entry
-    if isOther {
+    if changesRouting {
       version &+= 1
       try await publish(key)
       try await prepare()
@@ -397,7 +397,8 @@ public actor LocalWorkloads {
           isFirst: entry.health == .starting, isReported: entries[key]?.registration.notReady != nil)
       }
       if let failed, failed.isFirst, report.isDue(failed.error, at: .now) { entry.sink(.failing(failed)) }
-      entries[key]?.failedCheck = failed?.isFirst == true && !report.hasBegun ? nil : failed
+      let isInGracePeriod = failed?.isFirst == true && !report.hasBegun
+      entries[key]?.failedCheck = isInGracePeriod ? nil : failed
       switch tally.count(verdict, isHealthy: entry.health == .healthy, check) {
       case .healthy: await became(.healthy, key, token, .healthy)
       case .unhealthy(let reason): await became(.unhealthy, key, token, .unhealthy(reason: reason))

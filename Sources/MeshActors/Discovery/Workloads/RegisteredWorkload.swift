@@ -23,7 +23,8 @@ struct RegisteredWorkload {
   /// A stopped container's entry keeps the service's name alive, and its callers waiting, until its successor registers.
   var awaitsSuccessor: Bool { health == .leaving && registration.isInReplacement }
 
-  /// Published ports get the room that the other labels leave, the lowest first, so that no container is refused for them.
+  /// The labels of the registry entry. If there are too many, the labels of the highest published ports are dropped, so that no
+  /// container is refused for its ports.
   var labels: [WorkloadRegistryEntry.Label] {
     let all =
       registration.labels + registration.serviceChecks.map { $0.label(isPassing: passing.contains($0)) }

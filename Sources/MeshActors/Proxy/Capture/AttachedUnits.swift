@@ -19,7 +19,7 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
   let failsClosed: Bool
   /// Nil in the records of earlier versions.
   let guardsOtherPorts: Bool?
-  /// `HostCaptureSettings.address`
+  /// The unit's `HostCaptureSettings.address`, as text.
   let address: String?
 
   init(_ unit: String, in group: ControlGroup, _ facts: WorkloadFacts, _ settings: HostCaptureSettings) {

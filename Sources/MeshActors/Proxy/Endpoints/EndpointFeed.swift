@@ -25,7 +25,8 @@ struct EndpointFeed {
   ) -> Bool {
     nodes.update(view)
     if !isReplaced { endings.followAddresses(view) }
-    // A container's network is known before its registry entry, and `local` only after it, so no snapshot lacks its private ports.
+    // Containers are read from `PrivateNetworks`, which knows them before their registry entries exist. `local` learns of them
+    // only afterwards, so a snapshot could lack their private ports.
     let surroundings = WorkloadFeed.Surroundings(
       live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts, floating: endings.floating.byHolder,
       outboundPorts: local.outboundPorts, containers: PrivateNetworks.containers, uncertified: uncertified)

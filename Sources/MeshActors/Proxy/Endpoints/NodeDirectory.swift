@@ -52,9 +52,9 @@ struct NodeDirectory {
   private mutating func locateArrivals(since old: [Member]) -> Bool {
     var index: Int = 0
     for member in members {
-      let isKnown: Bool = index < old.count && old[index].name == member.name
-      if !isKnown || old[index].record != member.record { locate(member.name, at: member.hosts) }
-      if isKnown { index += 1 }
+      let wasMember: Bool = index < old.count && old[index].name == member.name
+      if !wasMember || old[index].record != member.record { locate(member.name, at: member.hosts) }
+      if wasMember { index += 1 }
     }
     return index == old.count
   }

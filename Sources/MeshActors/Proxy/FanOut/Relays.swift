@@ -31,7 +31,7 @@ struct Relays: Sendable {
   /// Waits for something on all the nodes.
   ///
   /// - Parameters:
-  ///   - confirmed: the value of a node for which a relay has answered.
+  ///   - confirmed: makes the result for a node that a relay's reply has confirmed.
   ///   - directly: waits for one node, at most until the deadline.
   func wait<Value: Sendable>(
     for nodes: [NodeName], until deadline: ContinuousClock.Instant, relayed call: @escaping Call,

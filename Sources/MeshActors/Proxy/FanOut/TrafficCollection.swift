@@ -67,7 +67,7 @@ public struct MeshTraffic: Sendable {
 /// Two series of 15 minutes, summed over the running nodes.
 public struct CallHistory: Sendable {
   public let series: [[CallNumbers]]
-  /// A node takes its counts with it when it ends or is reloaded. This is when that last happened, in milliseconds since 1970.
+  /// Since when the series are complete, in milliseconds since 1970. A node's counts are lost when it ends or is reloaded.
   public let wholeSince: UInt64
 }
 
@@ -137,7 +137,7 @@ public actor TrafficCollection {
     let tree: RelayTree = tree(asking: liveNodes)
     groups = groups.filter { tree.groups.contains($0.key) }
     async let own: [NodeName: MeshError] = refresh(tree.direct, within: Self.timeout)
-    let answers: [TaskResult<RelayTree.Group, GroupAnswer>] = await askAll(tree.groups) { await self.ask($0) }
+    let answers: [TaskResult<RelayTree.Group, GroupAnswer>] = await askAll(tree.groups) { await self.askForTotals(of: $0) }
     var direct = tree.direct
     var errors = await own
     var traffic = MeshTraffic(number: (last?.traffic.number ?? 0) + 1, time: clock.milliseconds())
@@ -167,14 +167,15 @@ public actor TrafficCollection {
     }
     traffic.refusals = RecentRefusal.merged(traffic.refusals)
     await addDetails(to: &traffic, from: liveNodes.filter { errors[$0] == nil })
-    traffic.events =
-      exchange(&eventsVersions, with: versions) == versions ? last?.traffic.events ?? [] : ClusterEvent.merged(records)
+    let hasNewEvents: Bool = versions != eventsVersions
+    eventsVersions = versions
+    traffic.events = hasNewEvents ? ClusterEvent.merged(records) : last?.traffic.events ?? []
     last = (traffic, EventLoop.monotonicNow())
     return traffic
   }
 
   /// Queries a group's relay, then any nodes missing from its totals directly, so that each node counts once.
-  private func ask(_ group: RelayTree.Group) async -> GroupAnswer {
+  private func askForTotals(of group: RelayTree.Group) async -> GroupAnswer {
     let known: TrafficSum.Versions = groups[group]?.versions ?? TrafficSum.Versions()
     let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.relayTimeout) { relay, request in
       var request: RelayRequest = request
@@ -211,6 +212,7 @@ public actor TrafficCollection {
 
   // MARK: As a relay
 
+  /// Adds up the nodes' recent traffic. The reply omits the parts that the caller has in the `known` versions.
   func sum(of asked: [NodeName], besides known: TrafficSum.Versions, within timeout: Duration) async -> RelayReply {
     _ = await refresh(asked, within: timeout)
     let heard: [(name: NodeName, traffic: NodeTraffic)] = asked.compactMap { name in
@@ -241,7 +243,7 @@ public actor TrafficCollection {
   private func addDetails(to traffic: inout MeshTraffic, from asked: [NodeName]) async {
     let question = BreakdownQuestion(
       services: traffic.suspects.services, nodeCount: asked.count, sampled: traffic.suspects.failingServices)
-    let reports: [NodeName: TrafficReport] = question.services.isEmpty ? [:] : await ask(question, of: asked)
+    let reports: [NodeName: TrafficReport] = question.services.isEmpty ? [:] : await askForBreakdown(question, of: asked)
     let now = EventLoop.monotonicNow()
     breakdowns = breakdowns.filter { now - $0.value.at <= Self.silence * 2 }
     for (node, part) in Self.breakdowns(in: reports) { breakdowns[node] = (now, part) }
@@ -250,7 +252,7 @@ public actor TrafficCollection {
     guard !sample.isEmpty else { return }
     var following = TrafficQuestion()
     following.requestIDs = Array(Set(sample.map(\.id)))
-    traffic.failedRequests = await ask(reports.mapValues { _ in following }).flatMap { node, report in
+    traffic.failedRequests = await askEachNode(reports.mapValues { _ in following }).flatMap { node, report in
       (report.requests ?? []).map { SeenRequest($0, on: node.string) }
     }
   }
@@ -258,13 +260,14 @@ public actor TrafficCollection {
   /// Full details of the calls to the given services, and per-node totals of all other calls.
   public func breakdown(of services: [String]) async -> CallBreakdown {
     let asked: [NodeName] = liveNodes
-    return Self.sum(Self.breakdowns(in: await ask(BreakdownQuestion(services: services, nodeCount: asked.count), of: asked)))
+    let question = BreakdownQuestion(services: services, nodeCount: asked.count)
+    return Self.sum(Self.breakdowns(in: await askForBreakdown(question, of: asked)))
   }
 
-  private func ask(_ breakdown: BreakdownQuestion, of asked: [NodeName]) async -> [NodeName: TrafficReport] {
+  private func askForBreakdown(_ breakdown: BreakdownQuestion, of asked: [NodeName]) async -> [NodeName: TrafficReport] {
     var question = TrafficQuestion()
     question.breakdown = breakdown
-    return await ask(asked.reduce(into: [:]) { $0[$1] = question })
+    return await askEachNode(asked.reduce(into: [:]) { $0[$1] = question })
   }
 
   private static func breakdowns(in reports: [NodeName: TrafficReport]) -> [NodeName: CallBreakdown] {
@@ -288,7 +291,7 @@ public actor TrafficCollection {
   private func collectHistory(of id: String) async -> CallHistory {
     var question = TrafficQuestion()
     question.history = id
-    let reports = Array(await ask(all: question).values)
+    let reports = Array(await askLiveNodes(question).values)
     let now: UInt64 = clock.milliseconds()
     let departures: [UInt64] = cluster.view.members.filter { !$0.state.isLive }.map { member in
       now - min(now, UInt64(max(0, (EventLoop.monotonicNow() - member.since).inMilliseconds)))
@@ -311,7 +314,7 @@ public actor TrafficCollection {
 
   /// The requests that have reached workloads, by `namespace/name@node`.
   ///
-  /// - Parameter workloads: by their nodes, as `namespace/name`.
+  /// - Parameter workloads: the workloads to ask each node about, as `namespace/name`.
   public func received(by workloads: [NodeName: [String]]) async -> [String: ReceivedRequests] {
     let live = Set(liveNodes)
     let questions = workloads.filter { live.contains($0.key) }.mapValues { names in
@@ -320,7 +323,7 @@ public actor TrafficCollection {
       return question
     }
     var received: [String: ReceivedRequests] = [:]
-    for (node, report) in await ask(questions) {
+    for (node, report) in await askEachNode(questions) {
       for one in report.received ?? [] {
         received["\(one.workload)@\(node)"] = one
       }
@@ -332,7 +335,7 @@ public actor TrafficCollection {
   public func certificates() async -> [NodeName: [CertificateSpan]] {
     var question = TrafficQuestion()
     question.certificates = true
-    return await ask(all: question).compactMapValues(\.certificates)
+    return await askLiveNodes(question).compactMapValues(\.certificates)
   }
 
   /// Fetches a service's routing rules from any node that calls it. If empty, requests go to all of its endpoints.
@@ -340,8 +343,8 @@ public actor TrafficCollection {
     var question = TrafficQuestion()
     question.rules = id
     let local = cluster.local.name
-    if let own = await ask([local: question])[local]?.rules { return own }
-    return await ask(all: question).values.lazy.compactMap(\.rules).first ?? []
+    if let own = await askEachNode([local: question])[local]?.rules { return own }
+    return await askLiveNodes(question).values.lazy.compactMap(\.rules).first ?? []
   }
 
   // MARK: Asking
@@ -353,11 +356,12 @@ public actor TrafficCollection {
     cluster.isWorker ? RelayTree(asking: asked, from: cluster.local.name, relays: []) : relays.tree(asking: asked)
   }
 
-  private func ask(all question: TrafficQuestion) async -> [NodeName: TrafficReport] {
-    await ask(Dictionary(uniqueKeysWithValues: liveNodes.map { ($0, question) }))
+  private func askLiveNodes(_ question: TrafficQuestion) async -> [NodeName: TrafficReport] {
+    await askEachNode(Dictionary(uniqueKeysWithValues: liveNodes.map { ($0, question) }))
   }
 
-  private func ask(_ questions: [NodeName: TrafficQuestion]) async -> [NodeName: TrafficReport] {
+  /// Asks each node its own question, through a relay if it has one. A node for which its relay has no report is asked directly.
+  private func askEachNode(_ questions: [NodeName: TrafficQuestion]) async -> [NodeName: TrafficReport] {
     let tree: RelayTree = tree(asking: Array(questions.keys))
     async let own: [NodeName: TrafficReport] = reports(of: tree.direct, questions)
     let answers = await askAll(tree.groups) { [relays] group -> [NodeName: TrafficReport] in

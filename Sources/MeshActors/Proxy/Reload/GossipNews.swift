@@ -2,8 +2,8 @@ import Cluster
 import Membership
 import Primitives
 
-/// What gossip has told the present process, for one that it has replaced. That has left the cluster's protocols, and still has to
-/// know which nodes live and which services have another instance. Processes of different versions exchange this.
+/// The gossip that the present process passes on to a process that it has replaced. The replaced process has left the cluster's
+/// protocols, but must still know which nodes live and which services have another instance. The two may be of different versions.
 public struct GossipNews: Codable, Sendable {
   /// Says what a replaced process has already got.
   public struct Mark: Codable, Sendable, Equatable {
@@ -54,7 +54,9 @@ public struct GossipNews: Codable, Sendable {
     entries = keys.compactMap { view.registry.signedEntry($0).map { Base64.encode($0.payload) } }
   }
 
-  /// - Parameter own: the entries of this node that stay as they are, since `FollowedState` says when those end.
+  /// Updates the members and the registry in a replaced process's view.
+  ///
+  /// - Parameter own: this node's registry entries. They are not updated, since `FollowedState` says when its workloads end.
   func apply(to view: inout ClusterView, keeping own: Set<RegistryKey>, at now: Instant) {
     if let members { view.members = members.map { $0.member(since: now) } }
     for entry in entries {

@@ -30,7 +30,7 @@ public struct CountedCalls: Sendable {
 
   /// The counts to add to the service graph's totals; nil for results that the totals exclude.
   ///
-  /// - Parameter isLeavingUsual: the callers have always given up on some calls.
+  /// - Parameter isLeavingUsual: whether these callers have always abandoned some calls. An abandoned call is then no failure.
   func numbers(isLeavingUsual: Bool = false) -> CallNumbers? {
     switch result.kind {
     case .retriedAttempt, .waiting, .handshake, .roundTrip: return nil

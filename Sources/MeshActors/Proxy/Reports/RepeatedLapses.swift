@@ -2,6 +2,6 @@
 public struct RepeatedLapses: Sendable {
   /// As `namespace/name`.
   var workloads: [String] = []
-  /// The ids of the services of those that have no port. Such a workload is not in the registry between two starts.
+  /// The service ids of the workloads that have no port. Such a workload is not in the registry between two starts.
   var servicesWithoutPort: [String] = []
 }

@@ -241,6 +241,7 @@ public actor TrafficRecorder {
   private func addRecent(to report: inout TrafficReport, _ question: TrafficQuestion) {
     let elapsed = CallSeriesSteps.step(at: clock.milliseconds()).elapsed
     let recent = calls.recent(elapsed: elapsed)
+    // A version has this process's start time in its upper bits, and a counter in its lower 20 bits.
     let version = began << 20 &+ calls.version
     report.namesVersion = version
     if question.knownNames != version { report.names = calls.names }
@@ -273,7 +274,7 @@ public actor TrafficRecorder {
     return found
   }
 
-  /// - Parameter wanted: nil for all workloads.
+  /// - Parameter wanted: the workloads to report, as `namespace/name`.
   private func receivedRequests(of wanted: Set<String>) -> [ReceivedRequests] {
     let names = received.names
     let recent = received.recent(elapsed: CallSeriesSteps.step(at: clock.milliseconds()).elapsed)

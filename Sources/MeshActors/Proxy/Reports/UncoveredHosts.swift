@@ -10,7 +10,7 @@ extension GatewayListener {
 
   /// A warning about the hosts that its certificates do not name, so that clients refuse the handshake.
   ///
-  /// - Parameter readsFiles: only the gateway's own node has them.
+  /// - Parameter readsFiles: whether to read certificates that are given as files. Only the gateway's own node has those files.
   package func uncoveredHosts(readsFiles: Bool) -> Finding? {
     let chains = (role.terminated?.sources ?? []).compactMap { source -> [UInt8]? in
       switch source {

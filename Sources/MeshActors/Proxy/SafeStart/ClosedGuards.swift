@@ -1,7 +1,7 @@
 import MeshObjects
 import Primitives
 
-/// Fail-closed substitutes for the access-control objects that a safe start omits. They deny all that those might deny.
+/// Fail-closed substitutes for the access-control objects that a safe start omits. They deny whatever the omitted objects might deny.
 struct ClosedGuards {
   private(set) var objects: [StoredObject] = []
   /// The omitted filters, by `ExtensionFilter.name`. They never run, so streams that need them fail.
@@ -16,7 +16,7 @@ struct ClosedGuards {
   /// Whether the object's previous content may serve while the present one is left out.
   static func mayFallBack(_ key: ObjectKey) -> Bool { key == MeshConfiguration.key || key.kind.traits.safeStart.fallsBack }
 
-  /// - Parameter served: the other objects.
+  /// - Parameter served: the objects that the safe start does not omit.
   init(for leftOut: [MeshObject], beside served: [StoredObject], teams: Set<String> = []) {
     let settings = MeshConfiguration.of(served.first { $0.key == MeshConfiguration.key }?.object)
     rootNamespace = settings?.rootNamespace ?? MeshConfiguration.key.namespace

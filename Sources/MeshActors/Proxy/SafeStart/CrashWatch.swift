@@ -58,7 +58,7 @@ public final class CrashWatch: Sendable {
 
   // MARK: Called by SnapshotPublisher
 
-  /// - Parameter isTrial: a death then blames no revision, since the restart ends the trial.
+  /// - Parameter isTrial: whether the round compiles a trial. A crash then blames no revision, since the restart ends the trial.
   func roundBegan(with control: ControlState, isTrial: Bool) {
     cl_use_signal_stack()
     state.withLock { state in
@@ -79,7 +79,7 @@ public final class CrashWatch: Sendable {
     }
   }
 
-  /// - Parameter leftOut: nil when everything is served.
+  /// - Parameter leftOut: the objects and filters that a safe start omits; nil when everything is served.
   func roundEnded(leftOut: [String]?) {
     let before = state.withLock { state in
       defer {
@@ -134,6 +134,7 @@ public final class CrashWatch: Sendable {
 
   // MARK: Looking
 
+  /// Updates this process's crash record, and schedules the next check. `interval` is the time since the last check.
   private func look(after interval: Duration) {
     let filter = cl_crash_running_filter().map { String(cString: $0) }
     let kills = MemoryGauge.residentBytes() >= suspectBytes ? Self.kills : nil
@@ -144,9 +145,10 @@ public final class CrashWatch: Sendable {
     }
     if now.isClosed { return }
     if let reason = stuckReason(now), reason != stuckReason(before) { tell(.bad(reason)) }
-    let isClose = now.revisionAge < SafeStartLimits.closeLookTime
-    let next = isClose ? SafeStartLimits.closeLookInterval : SafeStartLimits.lookInterval
-    guard !isClose, now.roundAge == nil, kills == nil else {
+    let isRevisionNew = now.revisionAge < SafeStartLimits.closeLookTime
+    let next = isRevisionNew ? SafeStartLimits.closeLookInterval : SafeStartLimits.lookInterval
+    let isAtRest = !isRevisionNew && now.roundAge == nil && kills == nil
+    guard isAtRest else {
       loop.schedule(after: next) { [weak self] in self?.look(after: next) }
       return
     }

@@ -49,7 +49,7 @@ public struct OutboundPorts: Sendable {
   ///
   /// - Parameters:
   ///   - told: the port that its running application calls through, if any.
-  ///   - held: ports of the workloads that are there.
+  ///   - held: the ports of the workloads that are registered now.
   ///   - isFree: whether the node can listen there.
   mutating func claim(for owner: Owner, told: UInt16?, held: Set<UInt16>, isFree: (UInt16) -> Bool) -> UInt16? {
     claims += 1

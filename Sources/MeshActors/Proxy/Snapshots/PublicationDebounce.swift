@@ -16,7 +16,10 @@ struct PublicationDebounce {
   /// How long the next snapshot has to wait.
   func pause(at now: Instant) -> Duration { next.map { max(.zero, $0 - now) } ?? .zero }
 
-  /// - Parameter revisions: how many are new in this snapshot. A client that waits for each of its changes never makes two.
+  /// Notes that a snapshot has begun.
+  ///
+  /// - Parameter revisions: how many revisions are new in this snapshot. More than one means a burst, which a client that waits for
+  ///   each of its changes never causes.
   mutating func began(at now: Instant, revisions: Int = 1) {
     present = revisions > 1 ? min(present * 2, Self.intervalMax) : Self.interval
     next = now + present

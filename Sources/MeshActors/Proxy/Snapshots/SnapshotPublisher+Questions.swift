@@ -10,7 +10,7 @@ import SnapshotModel
 extension SnapshotPublisher {
   /// The access policies of a workload of any node.
   ///
-  /// - Parameter service: that is called, an index into the snapshot's services.
+  /// - Parameter service: the called service, as an index into the snapshot's services.
   public func access(toWorkload key: String, as service: Int?) -> AccessPolicies {
     compiler.access(toWorkload: key, as: service)
   }
@@ -20,7 +20,7 @@ extension SnapshotPublisher {
 
   public func services(seenFrom namespace: String) -> [Service] { compiler.services(seenFrom: namespace) }
 
-  /// Nil while the compiler is stuck or omits objects, since a dry run would hit the same fault and delay the fix.
+  /// Prepares a dry run of the gateways. Nil while the compiler is stuck or omits objects: it would hit the same fault and delay the fix.
   public nonisolated func gatewayDryRun(in view: ClusterView, applications: [WorkloadRecord] = []) -> GatewayDryRun? {
     if crashWatch?.reasonsNotReady.isEmpty == false { return nil }
     var settings = layout.settings

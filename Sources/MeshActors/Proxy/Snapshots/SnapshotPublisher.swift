@@ -101,7 +101,7 @@ public actor SnapshotPublisher {
 
   /// The ports that are not open. For a newly started gateway, it first allows time for the certificate to arrive.
   func unopenedPorts() async -> [UnopenedPort] {
-    if !isServed(.gateways) { _ = await result(by: .now + .seconds(4)) { try? await self.wait(for: .gateways) } }
+    if !isServed(.gateways) { _ = await result(by: .now + Self.certificateWait) { try? await self.wait(for: .gateways) } }
     return served.map { $0.unopened + $0.withheld } ?? []
   }
 
@@ -245,6 +245,8 @@ public actor SnapshotPublisher {
     }
   }
   private static let reopeningInterval: Duration = .seconds(2)
+  /// How long `unopenedPorts` waits for the certificate of a gateway that has just started.
+  private static let certificateWait: Duration = .seconds(4)
 
   private func publish() async {
     let view = cluster.view

@@ -9,7 +9,7 @@ import Transport
 
 /// Signs JWT-SVIDs and decrypts Secrets for worker nodes, which lack the keys. Any control node can serve this.
 ///
-/// Each request shows a workload by the caller's signed entry, which has to be within the caller's grant.
+/// A request names its workload by a registry entry that the caller has signed. The workload must be within the caller's grant.
 public distributed actor CredentialActor: MeshActor {
   public static let name = "credentials"
   public static let targets = [

@@ -25,7 +25,7 @@ public actor SecretFetcher {
 
   /// Loads the Secrets saved by the last run, before anything is compiled.
   ///
-  /// - Parameter directory: of the node's private keys.
+  /// - Parameter directory: the directory of the node's private keys, where the Secrets are saved too.
   public init(
     cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, directory: String,
     report: @escaping @Sendable (String) -> Void

@@ -24,9 +24,9 @@ public struct JWKSCache: Sendable {
 
   /// - Parameters:
   ///   - mesh: fetches from services of the mesh, and `client` from all other hosts.
-  ///   - allowedHosts: that may be at any address.
+  ///   - allowedHosts: the hosts that may be called at any address.
   ///   - directory: where key sets are kept for the next start.
-  ///   - changed: is told all key sets whenever some are others than before; calls may overtake each other.
+  ///   - changed: is called with all key sets whenever one has changed. The calls may arrive out of order.
   public init(
     client: HTTPClient, mesh: KeyServerClient? = nil, allowlist: EgressAllowlist, allowedHosts: Set<String>,
     directory: String,
@@ -70,7 +70,7 @@ public struct JWKSCache: Sendable {
   ///
   /// - Parameters:
   ///   - servers: the key servers in the mesh. They are asked only while a workload of this node verifies their tokens.
-  ///   - revision: the revision of the configuration, whose policies may admit a fetch that was denied.
+  ///   - revision: the revision of the configuration. A new one may have policies that admit a fetch which was denied before.
   public func want(_ rules: [TokenRule], servers: [TokenRule.KeySource: [KeyServer]] = [:], revision: UInt64 = 0) async {
     var sources: [DocumentSource: Duration] = [:]
     for rule in rules {

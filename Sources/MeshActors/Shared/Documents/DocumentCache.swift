@@ -13,7 +13,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
   enum Action: Equatable, Sendable {
     /// Fetch the document, and pass the result to `take`.
     case fetch(Attempt)
-    /// Store the document for the next start. Unless it `isNew`, the stored copy is the same already.
+    /// Store the document for the next start. If `isNew` is false, the stored copy is the same and only needs a new timestamp.
     case keep([UInt8], DocumentSource, isNew: Bool)
     case tell(Notice)
     /// Publish `contents`, which have changed.
@@ -125,7 +125,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
   mutating func advance(to moment: Moment) -> [Action] {
     var actions: [Action] = []
     for source in entries.keys.sorted() {
-      guard let age = remainingSeconds(of: source, at: moment), age <= 0 else { continue }
+      guard let secondsLeft = remainingSeconds(of: source, at: moment), secondsLeft <= 0 else { continue }
       entries[source]?.content = nil
       actions.append(.tell(.bad("the \(kind.name) of \(source) is too old, \(kind.consequence)")))
     }
@@ -187,10 +187,10 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
 
   /// Returns the time until `advance` has work to do; nil if nothing is scheduled.
   func pause(at moment: Moment) -> Duration? {
-    let ages = entries.keys.compactMap { remainingSeconds(of: $0, at: moment) }.map { Duration.seconds($0) }
+    let expiries = entries.keys.compactMap { remainingSeconds(of: $0, at: moment) }.map { Duration.seconds($0) }
     let busy: [String?: Int] = underWay
     let dues = waiting.filter { busy[$0.key.namespace, default: 0] < FetchLimits.attemptsMax }.map { $0.value.due - moment.now }
-    return (ages + dues).min().map { max($0, .zero) }
+    return (expiries + dues).min().map { max($0, .zero) }
   }
 
   private func remainingSeconds(of source: DocumentSource, at moment: Moment) -> Int64? {

@@ -42,7 +42,8 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   /// Replaces the set of wanted documents, each with its timeout per attempt. Returns once the saved copies of the new ones have
   /// been published.
   func want(_ sources: [DocumentSource: Duration], conditions: [DocumentSource: FetchCondition] = [:]) async {
-    guard !isClosed, !hasBegun || sources != cache.wanted || conditions != cache.conditions else { return }
+    let isChange = !hasBegun || sources != cache.wanted || conditions != cache.conditions
+    guard !isClosed, isChange else { return }
     hasBegun = true
     var kept: [DocumentSource: (document: [UInt8], unixSeconds: Int64)] = [:]
     for source in sources.keys where cache.wanted[source] == nil {
@@ -56,7 +57,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
 
   /// Returns once each new document has been fetched and published, or has failed once. False if there are no contents.
   ///
-  /// - Parameter isOfTeam: such a document is waited for only briefly.
+  /// - Parameter isOfTeam: whether a document belongs to a team. Such a document is waited for only briefly.
   func settle(isOfTeam: @Sendable (DocumentSource) -> Bool) async -> Bool {
     while !isClosed, !Task.isCancelled,
       let question = cache.firstAttempts.filter({ !isOfTeam($0.key) }).values.compactMap({ questions[$0] }).first

@@ -9,7 +9,7 @@ struct DocumentFiles: Sendable {
   private let directory: String
   private let bytesMax: Int
 
-  /// - Parameter directory: is made when there is something to keep.
+  /// - Parameter directory: where the files are stored. It is created with the first file.
   init(in directory: String, bytesMax: Int) {
     self.directory = directory
     self.bytesMax = bytesMax

@@ -20,9 +20,12 @@ struct FlightWindow: Sendable {
   private(set) var size: Int = 2 * bytesMin
   private var sent: Int = 0
   private var acknowledged: Int = 0
+  /// The value of `sent` at the latest PING.
   private var probed: Int?
   private var probes: [Probe] = []
+  /// The shortest round trip, and when it was last confirmed by a sample without queueing.
   private var least: (roundTrip: Duration, at: Instant)?
+  /// Whether data is held back so that the round trip can be measured on an empty path.
   private var isDraining: Bool = false
 
   /// The most data bytes that the next frame may carry.
@@ -30,7 +33,7 @@ struct FlightWindow: Sendable {
 
   mutating func send(_ count: Int) { sent += count }
 
-  /// Whether a PING has to be sent now. The first goes before any data.
+  /// Returns true if a PING has to be sent now, and records it as outstanding. The first PING goes before any data.
   mutating func probe(at now: Instant) -> Bool {
     if let probed, sent - probed < size / Self.probesPerWindow, !isDraining || !probes.isEmpty { return false }
     probes.append(Probe(sentAt: now, end: sent, inFlight: sent - acknowledged))
@@ -57,10 +60,10 @@ struct FlightWindow: Sendable {
     } else {
       least = (base, now)
     }
-    let held = Double(probe.inFlight) * (base / roundTrip)
+    let bandwidthDelayBytes = Double(probe.inFlight) * (base / roundTrip)
     // With many packets in flight, packet loss delays nearly every ACK by a round trip, which looks like queueing.
-    let gain = min(3, max(1.25, held / Double(2 * Self.bytesMin)))
-    let wanted = Int(min(held * (gain + Self.allowance / base) * (hasQueue ? 1 : 3), 1e9))
+    let gain = min(3, max(1.25, bandwidthDelayBytes / Double(2 * Self.bytesMin)))
+    let wanted = Int(min(bandwidthDelayBytes * (gain + Self.allowance / base) * (hasQueue ? 1 : 3), 1e9))
     if wanted >= size {
       // Cap the growth: a sample without queueing cannot show how much spare capacity the path has.
       size = min(wanted, max(size, 4 * probe.inFlight))

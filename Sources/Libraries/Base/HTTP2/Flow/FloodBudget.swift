@@ -13,7 +13,7 @@ struct FloodBudget {
     tokens = Double(burst)
   }
 
-  /// False when the budget is spent.
+  /// Takes one token. Returns false if the budget is spent.
   mutating func take(at now: Instant) -> Bool {
     if tokens < 1 || filled == nil { refill(now) }
     guard tokens >= 1 else { return false }

@@ -8,7 +8,7 @@ struct ReceiveWindow: Sendable {
   /// The part of `used` that may be returned to the peer in a WINDOW_UPDATE.
   private var released: Int = 0
 
-  /// False if the peer has sent more than it may.
+  /// Counts received bytes against a window of `size`. Returns false if the peer has sent more than it may.
   mutating func take(_ count: Int, of size: Int) -> Bool {
     used += count
     return used <= size || count == 0

@@ -31,7 +31,7 @@ struct FrameReader: Sendable {
     remaining = role == .server ? FrameHead.preface.count : 0
   }
 
-  /// Nil when the input is used up.
+  /// Returns the next piece of a frame and advances `position`. Returns nil when the input is used up.
   @inline(__always) mutating func next(in bytes: Span<UInt8>, _ position: inout Int) throws(HTTP2Error) -> Piece? {
     while true {
       let available = bytes.count - position
@@ -113,7 +113,7 @@ struct FrameReader: Sendable {
     if remaining == 0 { phase = .head }
   }
 
-  /// True once `total` bytes are collected.
+  /// Buffers input until `total` bytes are collected. Returns true once they are.
   private mutating func collect(_ total: Int, from bytes: Span<UInt8>, _ position: inout Int) -> Bool {
     let count = min(total - collected.count, bytes.count - position)
     collected.append(bytes.extracting(position..<(position + count)))

@@ -125,7 +125,7 @@ public final class HTTP2Stream {
     return count
   }
 
-  /// A long piece gets room for a frame's head before it, so that it can leave without a copy.
+  /// Reserves space for a frame header before a large write, so that the buffer can be sent without a copy.
   private func leaveRoomForHead() {
     sendBuffer += repeatElement(0, count: FrameHead.byteCount)
     state.sendStart = FrameHead.byteCount
@@ -146,7 +146,8 @@ public final class HTTP2Stream {
     }
     state.sendStart = copied.upperBound
     if pending == 0 {
-      // A bulk write can be twice the limit, and the allocator rounds that up. A buffer from the connection has to fit the piece.
+      // Keep the storage up to three times the limit, since a bulk write can be twice the limit and the allocator rounds up.
+      // Storage that was swapped in from `output` is measured against this frame's length, if that is smaller.
       sendBuffer.removeAll(keepingCapacity: sendBuffer.capacity < 3 * min(limit, handsOver ? head.length : limit))
       state.sendStart = 0
     } else if state.sendStart >= limit, state.sendStart >= pending {

@@ -22,7 +22,7 @@ struct StreamTable {
     return low < ids.count && ids[low] == id ? streams[low] : nil
   }
 
-  /// - Parameter id: higher than all before it.
+  /// Adds a stream, reusing a closed one if possible. `id` must be higher than all earlier ids.
   mutating func open(_ id: Int32) -> HTTP2Stream {
     if streams.count >= 2 * count + 32 { removeGaps() }
     let stream = takeSpare() ?? HTTP2Stream()
@@ -33,7 +33,7 @@ struct StreamTable {
     return stream
   }
 
-  /// False if the stream was closed already.
+  /// Removes the stream from the table. Returns false if it was closed already.
   mutating func close(_ stream: HTTP2Stream) -> Bool {
     guard let slot = stream.state.slot else { return false }
     stream.state.slot = nil

@@ -11,7 +11,7 @@ public enum ConfiguredFile {
     guard fstat(place, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
       throw .forbidden(path, reason: "is not a regular file")
     }
-    let judged = "/proc/self/fd/\(place)"
+    let checkedPath = "/proc/self/fd/\(place)"
     guard let real = HostRoots.realPath(of: place) else { throw .system(.last("find \(path)")) }
     guard !DataDirectories.contain(real) else {
       throw .forbidden(path, reason: "lies in the data directory of a node; keep it elsewhere")
@@ -19,6 +19,6 @@ public enum ConfiguredFile {
     guard !real.hasPrefix("/proc/"), !real.hasPrefix("/sys/") else {
       throw .forbidden(path, reason: "is a file of the kernel")
     }
-    return try BoundedFile.read(judged, shownAs: path, bytesMax: bytesMax)
+    return try BoundedFile.read(checkedPath, shownAs: path, bytesMax: bytesMax)
   }
 }

@@ -12,13 +12,13 @@ public enum DataDirectories {
     var rest = path[...]
     while let slash = rest.lastIndex(of: "/") {
       rest = rest[..<slash]
-      if isOne(rest + "/") { return true }
+      if isDataDirectory(rest + "/") { return true }
     }
     return false
   }
 
   /// Whether this is a data directory. Its owner must also own the lock file, since anyone can create one in `/tmp`.
-  private static func isOne(_ directory: String) -> Bool {
+  private static func isDataDirectory(_ directory: String) -> Bool {
     var lock = stat()
     var folder = stat()
     guard lstat(directory + lockName, &lock) == 0, stat(directory, &folder) == 0 else { return false }

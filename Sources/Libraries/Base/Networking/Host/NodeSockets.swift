@@ -32,7 +32,7 @@ public enum NodeSockets {
 
   /// Whether a connection has reached a socket of this process, or one in the data directory of any node.
   ///
-  /// - Parameter address: as it was dialled. The name that the listener was bound to counts as well, which no link can change.
+  /// - Parameter address: the address that was dialled. The listener's own bound path is checked too, since no symlink can change that.
   public static func areReached(by socket: borrowing Socket, at address: SocketAddress) -> Bool {
     guard case .unix = address else { return false }
     var names = [address]

@@ -22,7 +22,9 @@ public final class DescriptorStore: Sendable {
 
     mutating func takeInherited(_ name: String) -> Int32? { inherited[group(of: name)]?.removeValue(forKey: name) }
 
-    /// - Parameter isInherited: systemd may have it under another label, and would go on using that one.
+    /// Records the descriptor and passes it to systemd.
+    ///
+    /// - Parameter isInherited: whether it came from the previous process. If so, any older label for it is withdrawn from systemd.
     mutating func keep(_ descriptor: Int32, as name: String, isInherited: Bool) {
       guard phase == .active else { return }
       kept[name] = descriptor
@@ -46,7 +48,7 @@ public final class DescriptorStore: Sendable {
 
   private let state = Mutex(State())
 
-  /// - Parameter descriptors: those of the previous process.
+  /// Starts the store with the descriptors that were inherited from the previous process.
   public func activate(inheriting descriptors: [String: Int32]) {
     var fresh = State(phase: .active)
     for (name, descriptor) in descriptors { fresh.inherited[Self.group(of: name), default: [:]][name] = descriptor }

@@ -12,7 +12,7 @@ public struct ConnectionAttempt {
     started = Result { () throws(SystemError) in try Socket.connect(to: address).release() }
   }
 
-  /// - Parameter mark: of its packets; it needs CAP_NET_ADMIN.
+  /// - Parameter mark: the netfilter mark for the connection's packets. Setting it needs CAP_NET_ADMIN.
   public init(_ address: SocketAddress, mark: UInt32) {
     self.address = address
     started = Result { () throws(SystemError) in

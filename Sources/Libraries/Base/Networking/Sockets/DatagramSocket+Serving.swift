@@ -47,7 +47,7 @@ extension DatagramSocket {
     return .datagram(count: count, DatagramPath(client: client, local: .ip(own, port: address.port ?? 0)))
   }
 
-  /// False when the datagram is lost.
+  /// Sends a datagram to the client, from the address that the client called. Returns false if it could not be sent.
   public static func reply(_ bytes: UnsafeRawBufferPointer, on path: DatagramPath, by descriptor: Int32) -> Bool {
     let sent = path.client.withSockaddr { client, length in
       path.local.withSockaddr { local, _ in cl_send_from(descriptor, bytes.baseAddress, bytes.count, client, length, local) }

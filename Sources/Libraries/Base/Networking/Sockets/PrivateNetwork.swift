@@ -110,7 +110,7 @@ public final class PrivateNetwork: Sendable {
 
   /// Begins to connect to the application.
   ///
-  /// - Parameter source: an address of its own network, for an application on loopback.
+  /// - Parameter source: the source address to bind inside the namespace. It is ignored if the application has no route to it.
   func connect(port: UInt16, from source: IPAddress?) throws(SystemError) -> Socket {
     let server = address(ofPort: port, for: nil)
     let socket = try makeSocket(like: server)
@@ -147,7 +147,7 @@ public final class PrivateNetwork: Sendable {
     return socket
   }
 
-  /// A server may listen on only one of a container's addresses.
+  /// Returns the address at which to call a port. A container's server may listen on only one of its addresses.
   private func address(ofPort port: UInt16, for client: IPAddress?) -> IPAddress {
     guard let container, !application.isLoopback else { return application }
     let own = container.own
@@ -237,8 +237,8 @@ public enum PrivateNetworks {
   public static func leave(_ network: PrivateNetwork) {
     // Keep the namespace during a reload: the old process loses its registrations, but still forwards calls to them.
     guard !DescriptorStore.shared.isFrozen else { return }
-    let isKnown = known.withLock { $0.removeValue(forKey: network.address) != nil }
-    if isKnown { count.subtract(1, ordering: .relaxed) }
+    let wasRegistered = known.withLock { $0.removeValue(forKey: network.address) != nil }
+    if wasRegistered { count.subtract(1, ordering: .relaxed) }
   }
 
   /// 127.115.0.1 to 127.115.255.254

@@ -35,6 +35,7 @@ public struct SendBacklog: Sendable {
 
   @inline(__always) public mutating func wrote(_ count: Int) { credit &-= count }
 
+  /// Renews `credit` from the kernel's delivery rate and the number of unsent bytes.
   @inline(never) private mutating func ask(_ descriptor: Int32) {
     credit = 0
     isWaiting = false

@@ -16,20 +16,20 @@ final class SocketPool: Sendable {
     var awaited: Int = 0
   }
 
-  private let maker: Int32
+  private let helper: Int32
   private let size: Int
   private let state: Mutex<State> = Mutex(State())
 
-  /// - Parameter size: at least 2.
-  init(from maker: consuming Socket, size: Int) {
-    self.maker = maker.release()
+  /// - Parameter size: the number of sockets to keep ready, at least 2.
+  init(from helper: consuming Socket, size: Int) {
+    self.helper = helper.release()
     self.size = size
     state.withLock { refill(&$0) }
   }
 
   deinit {
     for descriptor in state.withLock({ $0.ready }) { close(descriptor) }
-    close(maker)
+    close(helper)
   }
 
   func take() -> Int32? {
@@ -44,31 +44,31 @@ final class SocketPool: Sendable {
   }
 
   private func collect(_ state: inout State, within timeout: Duration) {
-    guard state.awaited > 0, let came = Self.receive(maker, within: timeout) else { return }
-    state.ready += came
+    guard state.awaited > 0, let received = Self.receive(helper, within: timeout) else { return }
+    state.ready += received
     // An empty response means that the helper could not create any sockets.
-    state.awaited -= came.isEmpty ? state.awaited : min(state.awaited, came.count)
+    state.awaited -= received.isEmpty ? state.awaited : min(state.awaited, received.count)
   }
 
   private func refill(_ state: inout State) {
     let missing = size - state.ready.count - state.awaited
-    guard missing >= size / 2, Self.send(UInt8(clamping: missing), to: maker) else { return }
+    guard missing >= size / 2, Self.send(UInt8(clamping: missing), to: helper) else { return }
     state.awaited += missing
   }
 
   /// Requests `byte` new sockets from the helper process. A value of 0 requests the bound sockets instead.
-  static func send(_ byte: UInt8, to maker: Int32) -> Bool {
-    withUnsafeBytes(of: byte) { cl_send(maker, $0.baseAddress, 1) } == 1
+  static func send(_ byte: UInt8, to helper: Int32) -> Bool {
+    withUnsafeBytes(of: byte) { cl_send(helper, $0.baseAddress, 1) } == 1
   }
 
   /// Receives socket descriptors from the helper process, or returns nil if it does not respond.
-  static func receive(_ maker: Int32, within timeout: Duration) -> [Int32]? {
-    var wait = pollfd(fd: maker, events: Int16(POLLIN), revents: 0)
+  static func receive(_ helper: Int32, within timeout: Duration) -> [Int32]? {
+    var wait = pollfd(fd: helper, events: Int16(POLLIN), revents: 0)
     guard poll(&wait, 1, Int32(timeout.inMilliseconds)) > 0 else { return nil }
     var descriptors = [Int32](repeating: -1, count: Int(CL_DESCRIPTORS_MAX))
     var count: Int32 = 0
     var byte: UInt8 = 0
-    guard cl_receive_descriptors(maker, &byte, 1, &descriptors, &count) > 0 else { return nil }
+    guard cl_receive_descriptors(helper, &byte, 1, &descriptors, &count) > 0 else { return nil }
     return Array(descriptors.prefix(Int(count)))
   }
 }

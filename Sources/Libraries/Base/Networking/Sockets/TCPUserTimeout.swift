@@ -13,6 +13,7 @@ public enum TCPUserTimeout {
   /// Sets TCP_USER_TIMEOUT, which overrides the keepalive probe and retransmission counts.
   public static func end(_ descriptor: Int32, after silence: Duration) { set(TCP_USER_TIMEOUT, to: silence, on: descriptor) }
 
+  /// Lets the connection survive a network outage of this length, and resume soon after it.
   public static func outlastPause(_ descriptor: Int32, of length: Duration = pauseMax) {
     end(descriptor, after: length)
     set(retransmissionOption, to: retransmissionMax, on: descriptor)

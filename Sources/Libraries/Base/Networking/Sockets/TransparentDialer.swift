@@ -51,25 +51,26 @@ public final class TransparentDialer: Sendable {
 
   /// Tests whether firewalls allow the client's IP. It counts as blocked only if a later plain connection completes first.
   func isOpen(to server: IPAddress, as client: IPAddress, at now: Instant, make: MakeSocket) -> Bool {
-    let isStopped = (try? Self.isStopped(to: server, as: client, make: make)) == true
+    let isBlocked = (try? Self.isBlocked(to: server, as: client, make: make)) == true
     closed.withLock { closed in
       if closed.count >= SocketLimits.closedWaysMax { closed.removeAll() }
-      closed[client] = isStopped ? now : nil
+      closed[client] = isBlocked ? now : nil
     }
-    return !isStopped
+    return !isBlocked
   }
 
-  private static func isStopped(to server: IPAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Bool {
+  private static func isBlocked(to server: IPAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Bool {
     let listener = try make(server)
     try Socket.bind(listener.descriptor, to: .ip(server, port: 0))
     guard listen(listener.descriptor, 8) == 0, let place = listener.localAddress else { return false }
-    let tried = try connect(to: place, as: client, make: make)
+    let transparent = try connect(to: place, as: client, make: make)
     let plain = try make(server)
     try plain.beginConnecting(to: place)
-    let isStopped =
-      isEstablished(plain, within: SocketLimits.loopbackHandshake) && !isEstablished(tried, within: SocketLimits.loopbackLag)
+    let isBlocked =
+      isEstablished(plain, within: SocketLimits.loopbackHandshake)
+      && !isEstablished(transparent, within: SocketLimits.loopbackLag)
     _ = consume listener
-    return isStopped
+    return isBlocked
   }
 
   private static func connect(to address: SocketAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Socket {

@@ -5,9 +5,9 @@ extension Certificate {
   /// Returns the reason why a server should not present this chain, or nil if the chain is usable.
   ///
   /// - Parameters:
-  ///   - pem: its own certificate comes first.
+  ///   - pem: the chain, with the server's own certificate first.
   ///   - now: seconds since 1970.
-  ///   - ahead: seconds for which it has to last.
+  ///   - ahead: the number of seconds for which the certificate must still be valid.
   public static func problem(ofChain pem: [UInt8], now: Int64, lasting ahead: Int64 = 0) -> String? {
     let certificate: Certificate
     do { certificate = try parse(pem: pem)[0] } catch { return error.description }

@@ -1,7 +1,7 @@
 import COpenSSL
 import Glibc
 
-// Facts of a TLS connection and its certificates, for logs and headers. Read on demand, never before.
+// Details of a TLS connection and its certificates, for logs and headers. They are read from OpenSSL only when needed.
 extension TLSSession {
   /// OpenSSL's name of the cipher suite: "TLS_AES_128_GCM_SHA256". Empty before the handshake.
   public var cipher: String {

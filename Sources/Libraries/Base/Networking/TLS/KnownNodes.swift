@@ -26,7 +26,7 @@ public struct KnownNodes: Hashable, Sendable {
   public private(set) var workers: [NodeName: Worker] = [:]
   private let version: UInt64
 
-  /// - Parameter authorities: of the control nodes.
+  /// - Parameter authorities: the CAs of the control nodes.
   public init(authorities: [Certificate], workers: [Worker] = [], version: UInt64) {
     keys = Set(authorities.compactMap(\.keyDigest))
     self.version = version

@@ -3,7 +3,7 @@ import Primitives
 
 /// A certificate extension naming the node it was issued to. The certificate is valid only while that node is a member.
 ///
-/// An extension that others skip. It holds `key 32 · since 8`.
+/// The extension is not critical, so other TLS libraries ignore it. It holds the 32 bytes of `key`, then the 8 of `since`.
 public struct NodeMark: Hashable, Sendable {
   private static let identifier = "2.25.223728073059570739074212343079942292007"
   private static let byteCount = 40

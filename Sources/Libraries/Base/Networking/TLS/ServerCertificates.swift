@@ -29,7 +29,7 @@ extension PrivateKey {
     return EVP_PKEY_is_a(handle.pointer, "RSA") == 1 ? .rsa(bits: bits) : .ellipticCurve(bits: bits)
   }
 
-  /// - Parameter isPKCS8: otherwise PKCS #1 or SEC 1.
+  /// Encodes the key as unencrypted PEM: PKCS #8 if `isPKCS8`, and otherwise PKCS #1 or SEC 1.
   public func pem(isPKCS8: Bool = true) -> [UInt8] {
     let write = isPKCS8 ? PEM_write_bio_PrivateKey : PEM_write_bio_PrivateKey_traditional
     return PEMFile.withOutput(of: { write($0, handle.pointer, nil, nil, 0, nil, nil) }) { Array($0) } ?? []

@@ -154,16 +154,16 @@ public final class TLSContext: @unchecked Sendable {
 
   /// Prefers AES-128, which is as safe here and cheaper. The TLS 1.2 ciphers are Istio's (istio.io, "TLS configuration").
   private func setProtocol() throws(TLSError) {
-    let old =
+    let tls12Ciphers =
       "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384"
-    let new = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+    let tls13Ciphers = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
     try check(cossl_set_min_version(pointer, minimum.number) == 1)
     try check(cossl_set_max_version(pointer, options.maximum.number) == 1)
     if options.cipherSuites.isEmpty || SSL_CTX_set_cipher_list(pointer, options.cipherSuites.joined(separator: ":")) != 1 {
       ERR_clear_error()
-      try check(SSL_CTX_set_cipher_list(pointer, old) == 1)
+      try check(SSL_CTX_set_cipher_list(pointer, tls12Ciphers) == 1)
     }
-    try check(SSL_CTX_set_ciphersuites(pointer, new) == 1)
+    try check(SSL_CTX_set_ciphersuites(pointer, tls13Ciphers) == 1)
     try setGroups()
     cossl_set_peer_chain_bytes(pointer, TLSLimits.peerChainBytesMax)
   }

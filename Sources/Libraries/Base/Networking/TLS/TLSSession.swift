@@ -216,7 +216,7 @@ public final class TLSSession {
     while true {
       let result = socket.pointee.flush()
       guard case .bytes = result else { return result }
-      // Records are longer than their content, so at least so many of the caller's bytes have left.
+      // Records are longer than their content, so `count` is a lower bound on the caller's bytes that the kernel has taken.
       let count = max(0, encrypted - socket.pointee.unsent)
       encrypted -= count
       if count > 0 { return .bytes(count) }
@@ -277,7 +277,7 @@ public final class TLSSession {
     }
   }
 
-  /// Turns OpenSSL's account of a fatal error into ours. The session does nothing more afterwards, not even shut down.
+  /// Converts OpenSSL's fatal error to a `TLSError` and records it. The session does nothing more afterwards, not even shut down.
   private func fail(_ kind: Int32, _ code: Int32) -> TLSError {
     let error = reason(kind, code)
     failure = error
@@ -335,8 +335,8 @@ public final class TLSSession {
     // The session copied these settings from the initial context, so set them again.
     SSL_set_verify(ssl, chosen.verifyMode, nil)
     cossl_set_session_tickets(ssl, chosen.options.resumesSessions ? 1 : 0)
-    let number = chosen.sessionContext
-    return SSL_set_session_id_context(ssl, number, UInt32(number.count)) == 1
+    let sessionContext = chosen.sessionContext
+    return SSL_set_session_id_context(ssl, sessionContext, UInt32(sessionContext.count)) == 1
       && (hasSameGroups || cossl_set_session_groups(ssl, chosen.groups) == 1)
       && cossl_set_session_min_version(ssl, chosen.minimum.number) == 1
       && cossl_set_session_max_version(ssl, chosen.options.maximum.number) == 1

@@ -64,7 +64,7 @@ struct TLSSocket {
     return method
   }()
 
-  /// A failed system call leaves its reason in `errno`, as with OpenSSL's own socket.
+  /// Runs a read or write for OpenSSL, and converts its result to a BIO's. A failed system call leaves its reason in `errno`.
   private static func answer(_ bio: OpaquePointer?, _ direction: Int32, by call: (inout TLSSocket) -> IOResult) -> Int32 {
     BIO_clear_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_WRITE | BIO_FLAGS_SHOULD_RETRY)
     let result = call(&BIO_get_data(bio).assumingMemoryBound(to: TLSSocket.self).pointee)

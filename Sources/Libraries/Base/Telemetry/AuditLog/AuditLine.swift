@@ -6,8 +6,8 @@ public struct AuditLine: Sendable {
 
   /// - Parameters:
   ///   - event: what has happened.
-  ///   - node: the one that writes it.
-  ///   - now: since 1970-01-01 UTC.
+  ///   - node: the node that writes the line.
+  ///   - now: milliseconds since 1970-01-01 UTC.
   public init(_ event: String, on node: String, atMilliseconds now: UInt64) {
     var time: [UInt8] = []
     UTCTime.append(milliseconds: now, to: &time)

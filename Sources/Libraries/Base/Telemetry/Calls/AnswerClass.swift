@@ -9,7 +9,7 @@ public enum AnswerClass: Sendable {
   case rejection
   case failure
 
-  /// - Parameter isFailed: releases and trials differ in the refusals that they count as failures.
+  /// - Parameter isFailed: whether the call counts as a failure. The caller decides, since releases and trials count different refusals.
   public init(status: UInt16, grpcStatus: UInt8?, isFailed: Bool) {
     if isFailed {
       self = .failure

@@ -41,9 +41,11 @@ public struct CallLedger: Sendable {
 
   public init() {}
 
+  /// Counts one call and its duration.
+  ///
   /// - Parameters:
-  ///   - wayKey: differs between the ways of one flow.
-  ///   - way: is called only for the first such call.
+  ///   - wayKey: a key that distinguishes the `CallPath`s of one flow.
+  ///   - way: builds the `CallPath`. It runs only when the call starts a new entry.
   public mutating func count(
     _ flow: FlowID, _ result: CallResult, nanoseconds: UInt64, at now: Instant, wayKey: UInt64, way: () -> CallPath
   ) {

@@ -46,6 +46,7 @@ public struct CallRecord: Sendable {
   struct Name: Sendable {
     /// The trie node for the path, or for its recorded prefix. −1 marks a free slot.
     var node: Int32
+    /// Whether the path continues beyond the recorded prefix.
     var isLonger: Bool
     /// Empty for the overflow entry, which matches any method.
     var method: [UInt8]
@@ -87,16 +88,16 @@ public struct CallRecord: Sendable {
   /// The number of calls that were dropped because the record was full.
   public private(set) var missed: UInt64 = 0
 
-  /// - Parameter seed: keeps clients from knowing which calls are taken for one.
+  /// - Parameter seed: seeds the hash of calls, so that clients cannot predict which calls collide.
   public init(seed: UInt64) { self.seed = seed }
 
   /// Counts a call.
   ///
   /// - Parameters:
-  ///   - source: of a caller without an identity; zero for any other.
-  ///   - isRefused: by a policy.
+  ///   - source: the address of an unauthenticated caller, or zero for an authenticated one.
+  ///   - isRefused: whether a policy denied the call.
   ///   - isNew: false for a connection that was counted before, and is still open.
-  ///   - method: empty of an opaque connection, as path and host are.
+  ///   - method: empty for an opaque connection, like `path` and `host`.
   public mutating func note(
     _ entrance: Entrance, from source: PlainSources.Address = .zero, isRefused: Bool, isNew: Bool = true, at now: Instant,
     method: Span<UInt8>,
@@ -106,8 +107,8 @@ public struct CallRecord: Sendable {
     hash.add(method)
     hash.add(path)
     hash.add(host)
-    let isPlain = source.x | source.y != 0
-    if isPlain {
+    let isUnauthenticated = source.x | source.y != 0
+    if isUnauthenticated {
       hash.mix(source.x)
       hash.mix(source.y)
     }
@@ -115,7 +116,7 @@ public struct CallRecord: Sendable {
     if recent[place].hash != hash.value {
       let call = find(entrance, at: now, method, path, host)
       recent[place] = Recent(hash: hash.value, call: call)
-      if isPlain, call >= 0 { recent[place].source = sources.place(of: source, at: entrance.packed) }
+      if isUnauthenticated, call >= 0 { recent[place].source = sources.place(of: source, at: entrance.packed) }
     }
     let call = Int(recent[place].call)
     guard call >= 0 else {
@@ -123,7 +124,7 @@ public struct CallRecord: Sendable {
       return
     }
     if isNew { counts[call].add(isRefused: isRefused, at: now) } else { counts[call].last = now }
-    guard isPlain, !isRefused else { return }
+    guard isUnauthenticated, !isRefused else { return }
     counts[call].sources |= recent[place].source.bit
     sources.note(recent[place].source, at: now)
   }
@@ -142,7 +143,7 @@ public struct CallRecord: Sendable {
       return call
     }
     // As a last resort, count the call in the root's catch-all entry.
-    return call(at: root, isLonger: true, method.extracting(0..<0), host.extracting(0..<0), now, isLast: true) ?? -1
+    return call(at: root, isLonger: true, method.extracting(0..<0), host.extracting(0..<0), now, ignoringLimits: true) ?? -1
   }
 
   private mutating func root(of entrance: Entrance) -> Int32? {
@@ -192,13 +193,13 @@ public struct CallRecord: Sendable {
   }
 
   private mutating func call(
-    at node: Int32, isLonger: Bool, _ method: Span<UInt8>, _ host: Span<UInt8>, _ now: Instant, isLast: Bool = false
+    at node: Int32, isLonger: Bool, _ method: Span<UInt8>, _ host: Span<UInt8>, _ now: Instant, ignoringLimits: Bool = false
   ) -> Int32? {
     for call in nodes[Int(node)].calls where names[Int(call)].isLonger == isLonger {
       if Self.equal(method, names[Int(call)].method), Self.equal(host, names[Int(call)].host) { return call }
     }
     let hasRoom = names.count - freeCalls.count < TelemetryLimits.callsMax
-    guard isLast || (hasRoom && nodes[Int(node)].calls.count < TelemetryLimits.callsOfPathMax) else { return nil }
+    guard ignoringLimits || (hasRoom && nodes[Int(node)].calls.count < TelemetryLimits.callsOfPathMax) else { return nil }
     let name = Name(node: node, isLonger: isLonger, method: Self.copy(method), host: Self.copy(host))
     let count = Count(first: now, last: now)
     let call: Int32

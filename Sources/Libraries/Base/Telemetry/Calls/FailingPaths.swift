@@ -33,7 +33,8 @@ public struct FailingPaths: Sendable {
     succeeded.newer.insert(Self.key(bytes, host, method, path))
   }
 
-  /// Whether a 4xx on this path is worth a name. Such paths get only half of a service's names, since many are harmless.
+  /// Whether a 4xx on this path should be tracked, because the path succeeded earlier. Such paths may fill only half of a service's
+  /// slots, since many are harmless.
   public func mayBeLost(_ flow: FlowID, _ bytes: Span<UInt8>, host: Range<Int>, method: Range<Int>, path: Range<Int>) -> Bool {
     let key: UInt64 = Self.key(bytes, host, method, path)
     guard succeeded.newer.contains(key) || succeeded.older.contains(key) else { return false }

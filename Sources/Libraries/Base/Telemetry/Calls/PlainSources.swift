@@ -2,7 +2,7 @@ import Primitives
 
 /// The source addresses of unauthenticated callers at each `Entrance`, with the time of their last call.
 ///
-/// A call of the record has a bit for each of its entrance's addresses, so that many clients do not make many calls.
+/// Each entry of the `CallRecord` keeps one bit per source address, so that more clients do not create more entries.
 public struct PlainSources: Sendable {
   /// The two halves of an IPv6 address; IPv4 is mapped.
   public typealias Address = SIMD2<UInt64>

@@ -112,9 +112,9 @@ extension CallRecord {
   /// Returns the recorded calls with the names of their callers and destinations.
   ///
   /// - Parameters:
-  ///   - flows: of the worker's metrics.
-  ///   - now: the moment in both times, to tell one by the other.
-  ///   - text: of an address.
+  ///   - flows: the labels of each flow in the worker's metrics, by flow index.
+  ///   - now: the current monotonic time. With `milliseconds`, the current Unix time, it converts the calls' times to Unix time.
+  ///   - text: formats a source address.
   public func report(
     _ flows: [FlowLabels], now: Instant, milliseconds: UInt64, text: (PlainSources.Address) -> String = { "\($0)" }
   ) -> CallReport {

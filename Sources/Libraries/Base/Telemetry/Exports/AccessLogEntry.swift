@@ -18,7 +18,7 @@ public enum AccessLogEntry {
 
   /// The message that carries entries.
   ///
-  /// - Parameter source: who sends them and the log's name, in a stream's first message.
+  /// - Parameter source: the sender and the log's name. Pass it only for a stream's first message.
   public static func message(
     _ entries: [UInt8], isTCP: Bool, source: (node: String, cluster: String, log: String)?
   ) -> [UInt8] {
@@ -95,7 +95,7 @@ public enum AccessLogEntry {
     }
   }
 
-  // MARK: What connections have as well
+  // MARK: Fields common to requests and connections
 
   private static func common(_ record: AccessLogRecord, _ values: Values<some AccessLogTexts>, to common: inout ProtobufWriter)
   {
@@ -176,7 +176,7 @@ public enum AccessLogEntry {
     }
   }
 
-  // MARK: Of requests
+  // MARK: Fields of requests
 
   private static let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH"]
 

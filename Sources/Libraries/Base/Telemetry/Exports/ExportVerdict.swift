@@ -10,7 +10,7 @@ public enum ExportVerdict: Hashable, Sendable {
   /// The batch was rejected permanently.
   case refused
 
-  /// - Parameter retryAfter: the header of that name: seconds, or a date, which counts as none.
+  /// - Parameter retryAfter: the `Retry-After` header. Only a number of seconds is used, and a date is ignored.
   public init(httpStatus status: Int, retryAfter: [UInt8]?, body: [UInt8]) {
     switch status {
     case 200..<300: self = .taken(rejected: Self.rejected(body))

@@ -5,7 +5,7 @@ public struct LogRecordWriter: Sendable {
   private var body: AccessLogWriter
   private var labels: AccessLogWriter?
 
-  /// - Parameter labels: in JSON.
+  /// - Parameter labels: a JSON format whose members become the record's attributes.
   public init(_ body: AccessLogFormat, labels: AccessLogFormat?) {
     self.body = AccessLogWriter(body)
     self.labels = labels.map(AccessLogWriter.init)

@@ -27,7 +27,7 @@ public enum OTLPSignal: Sendable, Hashable {
 public enum OTLPMessage {
   /// Builds an OTLP export request around spans, metrics or log records that are already encoded as field 2.
   ///
-  /// - Parameter resource: attributes of what they tell of.
+  /// - Parameter resource: the attributes of the entity that produced the items.
   public static func request(_ items: [UInt8], of resource: [(name: String, value: String)]) -> [UInt8] {
     // Build the nested messages from the inside out, so that the items are copied only once.
     var scope = ProtobufWriter()
@@ -53,8 +53,8 @@ public enum OTLPMessage {
   /// A log record as an item of `request`.
   ///
   /// - Parameters:
-  ///   - line: the record's body; empty: none.
-  ///   - nanoseconds: since 1970-01-01 UTC.
+  ///   - line: the record's body, which is omitted if empty.
+  ///   - nanoseconds: when the event began, in nanoseconds since 1970-01-01 UTC, like `written`.
   public static func appendRecord(
     _ line: [UInt8], attributes: [(name: String, value: String)], began nanoseconds: UInt64, written: UInt64,
     trace: TraceContext?, to items: inout [UInt8]

@@ -8,9 +8,9 @@ public enum OTLPMetrics {
   /// Whole requests (`ExportMetricsServiceRequest`), each with the count of its series. A family may span several.
   ///
   /// - Parameters:
-  ///   - resource: attributes of what has counted.
-  ///   - started: since when, and `now`: nanoseconds since 1970-01-01 UTC.
-  ///   - bytes: a request ends with the series that makes it so long.
+  ///   - resource: the attributes of the entity that counted the metrics.
+  ///   - started: when counting began. Like `now`, it is in nanoseconds since 1970-01-01 UTC.
+  ///   - bytes: the target size of a request. A request ends after the series that reaches this size.
   public static func requests(
     _ families: [MetricFamily], resource: [(name: String, value: String)], started: UInt64, now: UInt64,
     splitAt bytes: Int = TelemetryLimits.metricsRequestBytes

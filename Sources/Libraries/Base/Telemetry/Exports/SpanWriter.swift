@@ -58,7 +58,9 @@ public struct SpanWriter: Sendable {
     return batch
   }
 
-  /// - Parameter origin: of Zipkin, the endpoint in JSON.
+  /// Starts a span. Its tags follow, and then `end`.
+  ///
+  /// - Parameter origin: the JSON for Zipkin's `localEndpoint`. OTLP ignores it.
   public mutating func begin(_ context: TraceContext, _ kind: Kind, _ times: Times, origin: [UInt8], name: [UInt8]) {
     count += 1
     switch form {
@@ -100,7 +102,7 @@ public struct SpanWriter: Sendable {
 
   // MARK: Tags
 
-  /// Inlined, so that the name and its length are constants.
+  /// Adds a tag to the current span. It is inlined, so that the name and its length are constants.
   ///
   /// - Parameter value: may be any bytes.
   @inlinable @inline(__always) public mutating func tag(_ name: StaticString, _ value: Span<UInt8>) {

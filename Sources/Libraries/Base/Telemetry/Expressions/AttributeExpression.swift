@@ -52,7 +52,9 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
   /// Whether it is true or false, rather than a text or a number.
   public var isCondition: Bool { kind == .bool || kind == .any }
 
-  /// - Parameter isServer: the side of the workload that asks, for its own attributes; nil: those have no value.
+  /// Evaluates the expression for one call.
+  ///
+  /// - Parameter isServer: whether the local workload is the server or the client. If nil, the local workload's attributes are missing.
   /// - Returns: the value as text; nil where an attribute is missing.
   public func text(_ attributes: some CallAttributes, isServer: Bool? = nil) -> String? {
     constantText ?? Self.text(of: ExpressionEvaluation(attributes, isServer: isServer).value(of: root))

@@ -64,8 +64,8 @@ public struct ApplicationMetrics {
   private var index: [String: Int] = [:]
   private let identity: [ApplicationFamily.Label]
 
-  /// - Parameter identity: labels for every sample. One that the application has given itself is called `exported_…` then, as
-  ///   Prometheus does it.
+  /// - Parameter identity: labels to add to every sample. An application's own label of the same name is renamed `exported_…`, as
+  ///   in Prometheus.
   public static func families(
     in text: [UInt8], identity: [ApplicationFamily.Label]
   ) throws(ApplicationMetricsError) -> [ApplicationFamily] {

@@ -23,7 +23,7 @@ public struct DryRunMetrics: Sendable {
 
     /// - Parameters:
     ///   - direction: `inbound` or `outbound`.
-    ///   - port: nil of opaque connections, which Envoy counts together.
+    ///   - port: nil for opaque connections, which Envoy counts together.
     public init(direction: String, port: UInt16?, app: String, namespace: String, action: String) {
       metric = port.map { "envoy_http_\(direction)_0_0_0_0_\($0)_rbac" } ?? "envoy_tcp_rbac"
       self.app = app

@@ -3,8 +3,8 @@ public enum Exposition {
   /// The whole page.
   ///
   /// - Parameters:
-  ///   - applications: metrics that applications have shown themselves.
-  ///   - isCompressed: by gzip; only for text.
+  ///   - applications: the metrics that were scraped from applications.
+  ///   - isCompressed: whether to gzip the page. The protobuf format ignores it.
   public static func page(
     _ families: [MetricFamily], applications: [ApplicationFamily] = [], format: ExpositionFormat = .prometheus,
     isCompressed: Bool = false

@@ -51,7 +51,7 @@ struct GzipWriter {
 
   /// Appends `text` up to the last offset in `cuts`, inserting `name` and the last labels at each. The rest stays in `text`.
   ///
-  /// - Parameter name: stands before the last labels, too.
+  /// - Parameter name: the sample name. The text of the previous `write` must have ended with it.
   mutating func repeatLine(_ text: inout [UInt8], cuts: [Int], name: RepeatedText) {
     guard let end = cuts.last else { return }
     let labels = lastLabels
@@ -142,7 +142,7 @@ private struct DeflateCodes {
     copy(bytes.count, distance: distance, to: &out)
   }
 
-  /// - Parameter count: at least the shortest length of a copy.
+  /// Writes back-references to `count` bytes that start `distance` bytes earlier. `count` must be at least 3.
   @inline(__always) mutating func copy(_ count: Int, distance: Int, to out: inout ByteCursor) {
     let shortest = Self.copyLengths.lowerBound
     let longest = Self.copyLengths.upperBound
@@ -220,7 +220,7 @@ private struct PendingBits {
   var bits: UInt64
   var count: Int
 
-  /// - Parameter length: at most 56.
+  /// Appends the low `length` bits of `value`, at most 56, and writes out the bytes that are complete.
   @inline(__always) mutating func write(_ value: Int, _ length: Int, to out: inout ByteCursor) {
     bits |= UInt64(truncatingIfNeeded: value) &<< UInt64(truncatingIfNeeded: count)
     count &+= length

@@ -125,11 +125,11 @@ struct MetricSums {
         let second = rank[sums[b.sum].flow]
         return first == second ? MetricFamily.precedes(a.values, b.values) : first < second
       }
-    func of(_ spoken: RequestProtocol) -> [Labelled] {
+    func series(of spoken: RequestProtocol) -> [Labelled] {
       labelled.filter { sums[$0.sum].outcome.requestProtocol == spoken }
     }
-    let grpc = of(.grpc)
-    let tcp = of(.tcp)
+    let grpc = series(of: .grpc)
+    let tcp = series(of: .tcp)
     let http = labelled.filter { sums[$0.sum].outcome.requestProtocol != .tcp }
     let all =
       Self.http.map { family($0, http, StandardLabels.http) } + Self.grpc.map { family($0, grpc, StandardLabels.http) }

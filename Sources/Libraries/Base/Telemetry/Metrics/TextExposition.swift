@@ -22,7 +22,7 @@ struct TextExposition {
     if gzip == nil { out.removeAll(keepingCapacity: true) } else { gzip?.out.removeAll(keepingCapacity: true) }
   }
 
-  /// - Parameter applications: families that the node does not have itself.
+  /// Ends the page with the application families whose names differ from all of the node's own.
   mutating func finish(with applications: [ApplicationFamily]) {
     for family in applications {
       appendTitle(family.name, help: family.help, type: family.type(isOpenMetrics: isOpenMetrics))

@@ -44,7 +44,7 @@ package final class GossipSeal {
   /// The number of datagrams that were decrypted but that this version could not decode.
   private(set) var unreadable: UInt64 = 0
 
-  /// - Parameter life: what this node's datagrams are numbered under; higher with every start of the process.
+  /// - Parameter life: the epoch that this node's datagrams carry for replay protection. It must rise with every start of the process.
   package init(joinSecret: [UInt8]?, cluster: DNSLabel, life: UInt64) {
     self.cluster = cluster
     self.life = life

@@ -104,7 +104,8 @@ package final class MembershipDriver: EventHandler, TimerHandler {
 
   package func prove(by pairCipher: @escaping (NodeName) -> AEAD?) { seal.pairCipher = pairCipher }
 
-  /// - Parameter classes: nil until the first worker token.
+  /// Sets which nodes are control and worker nodes. `classes` is nil until the first worker token, and from then on every datagram
+  /// must prove its sender.
   package func take(_ classes: NodeClasses?) {
     swim.classes = classes
     seal.provenSender = classes == nil ? nil : swim.local.name
@@ -112,15 +113,14 @@ package final class MembershipDriver: EventHandler, TimerHandler {
 
   /// Whether a message of gossip or of the registry is within its sender's allowance.
   package func admits(bytes: Int, from node: NodeName) -> Bool {
-    guard swim.classes?.workerNodes[node] != nil, !allowance.admits(bytes: bytes, from: node, at: EventLoop.monotonicNow())
-    else {
-      return true
-    }
+    let isWorker: Bool = swim.classes?.workerNodes[node] != nil
+    guard isWorker else { return true }
+    if allowance.admits(bytes: bytes, from: node, at: EventLoop.monotonicNow()) { return true }
     refused.claims &+= 1
     return false
   }
 
-  /// The cluster has removed a node: nothing is kept of it.
+  /// Drops all state of a node that the cluster has removed.
   package func forget(_ node: NodeName) {
     seal.forget(node)
     allowance.forget(node)
@@ -178,7 +178,7 @@ package final class MembershipDriver: EventHandler, TimerHandler {
     arm()
   }
 
-  /// A message that came on the link with `peer`.
+  /// Handles a SWIM message that arrived on the link with `peer`.
   package func receive(_ bytes: [UInt8], from peer: NodeName) {
     guard let message = try? SWIMMessage(decoding: bytes) else {
       refused.unreadable &+= 1

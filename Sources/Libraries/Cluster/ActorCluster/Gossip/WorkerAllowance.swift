@@ -6,7 +6,7 @@ struct WorkerAllowance {
   /// The time at which each worker node's rate limit budget is full again.
   private var fullAt: [NodeName: Instant] = [:]
 
-  /// - Parameter bytes: of the message. A registry entry takes some hundred.
+  /// Whether the node may send a message of this size now, which is then charged to it. A registry entry has a few hundred bytes.
   mutating func admits(bytes: Int, from node: NodeName, at now: Instant) -> Bool {
     let start = max(fullAt[node] ?? now, now)
     guard start - now < GossipLimits.workerBurst else { return false }

@@ -1,9 +1,10 @@
 import Consensus
 import Primitives
 
-/// Tells from the large messages of Raft whether the leader is bringing this node up to date, so that it need not pull.
+/// Detects from large Raft messages that the leader is bringing this node up to date, so that the node need not pull entries too.
 struct CatchUpWatch {
-  /// A broken link or a new leader repeats a message or two. A leader of 0.5.0 fills a slow link with copies, and may never finish.
+  /// The number of useless messages at which this node pulls after all. A broken link or a new leader repeats one or two, but a
+  /// leader of 0.5.0 fills a slow link with copies, and may never finish.
   private static let repeatsMax: Int = 3
 
   private var until: Instant = .zero
@@ -16,7 +17,7 @@ struct CatchUpWatch {
     until = now + ClusterLimits.catchUpPause
   }
 
-  /// The last large message has brought nothing new.
+  /// Records that the last large message contained nothing new.
   mutating func noteRepeat() { repeats += 1 }
 
   func isUnderWay(at now: Instant) -> Bool { now < until && repeats < Self.repeatsMax }

@@ -75,8 +75,9 @@ final class HealthPollDriver: TimerHandler {
     slowestFollower = core.slowestSync(among: situation.raft.configuration.voters)
     let before = exchange(&health, with: core.health(in: situation, at: now))
     let faultBefore = exchange(&fault, with: situation.report.fault)
-    outputs.healthChanged(
-      (before.outage == nil) != (health.outage == nil) || before.pollResult.refusals != health.pollResult.refusals
-        || faultBefore?.stopsVoting != fault?.stopsVoting)
+    let outageBeganOrEnded: Bool = (before.outage == nil) != (health.outage == nil)
+    let refusalsChanged: Bool = before.pollResult.refusals != health.pollResult.refusals
+    let votingChanged: Bool = faultBefore?.stopsVoting != fault?.stopsVoting
+    outputs.healthChanged(outageBeganOrEnded || refusalsChanged || votingChanged)
   }
 }

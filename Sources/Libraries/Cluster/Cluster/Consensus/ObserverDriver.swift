@@ -101,9 +101,11 @@ final class ObserverDriver: TimerHandler, TurnHandler {
 
   func takeState(of leader: NodeName) { feed(.diverged(from: leader)) }
 
+  /// Handles a peer's catch-up message.
+  ///
   /// - Parameters:
-  ///   - isPaced: the peer is no control node.
-  ///   - generation: the peer's. A later one has voters that this node cannot know.
+  ///   - generation: the peer's cluster generation. If it is later than this node's, the peer is believed even if not a known voter.
+  ///   - isPaced: whether the peer's pulls are rate-limited, as they are unless it is a control node.
   func receive(_ bytes: [UInt8], from peer: NodeName, of generation: Generation, isPaced: Bool) {
     guard let message = try? CatchUpMessage(decoding: bytes) else { return }
     if workerCount != raft.state.rights.workers.count { peersChanged() }

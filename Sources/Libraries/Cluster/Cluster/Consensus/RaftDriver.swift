@@ -94,7 +94,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     noteHistory()
   }
 
-  /// State from other nodes proves that the cluster exists, so a node without a log must not bootstrap a new one.
+  /// Tells Raft if the applied state has a history. The cluster then exists, so a node without a log must not bootstrap a new one.
   private func noteHistory() {
     if state.hasHistory { raft.handle(.historyKnown, at: EventLoop.monotonicNow(), into: &effects) }
   }
@@ -203,7 +203,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     if (raft.status.last, raft.arrivedSnapshotBytes) == before { catchUp.noteRepeat() }
   }
 
-  /// Whether large batches or chunks bring this node forward, and the disk takes them.
+  /// Whether the leader is bringing this node up to date through Raft, and the disk keeps up with it.
   func isCatchingUp(at now: Instant) -> Bool {
     catchUp.isUnderWay(at: now) && fault == nil && !isPersisting && raft.status.configuration.contains(raft.local)
   }

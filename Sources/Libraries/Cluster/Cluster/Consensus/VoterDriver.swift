@@ -21,15 +21,15 @@ final class VoterDriver {
     self.members = members
   }
 
-  func start() { loop.schedule(after: ClusterLimits.voterInterval) { [weak self] in self?.look() } }
+  func start() { loop.schedule(after: ClusterLimits.voterInterval) { [weak self] in self?.stepAndReschedule() } }
   func stop() { isStopped = true }
 
-  private func look() {
+  private func stepAndReschedule() {
     guard !isStopped else { return }
     step()
     // Non-voters check less often, because only a voter can become the leader before the next check.
     let interval: Duration = ClusterLimits.voterInterval * (raft.status.configuration.contains(local.name) ? 1 : 8)
-    loop.schedule(after: interval) { [weak self] in self?.look() }
+    loop.schedule(after: interval) { [weak self] in self?.stepAndReschedule() }
   }
 
   /// Makes one membership change, if this node is the leader and a change is needed.

@@ -7,7 +7,7 @@ import Primitives
 enum AuthorityRule {
   /// Whether an operator's CA may sign.
   ///
-  /// - Parameter uses: of all live nodes.
+  /// - Parameter uses: the CA usage that each live node reports.
   static func maySign(_ authority: UInt64, _ uses: [AuthorityUse]) -> Bool {
     !uses.isEmpty && uses.allSatisfy { $0.trusted == authority }
   }

@@ -6,7 +6,9 @@ import Primitives
 /// Decides who may hold the certificate-authority role. A new CA signs nothing until every live node reports trusting it, or some
 /// would reject its certificates.
 public enum IssuerRule {
-  /// - Parameter bundleVersions: of the trust bundle of every live member; 0 where it is not known yet.
+  /// Returns the nodes whose CA every live member trusts.
+  ///
+  /// - Parameter bundleVersions: the trust bundle version of each live member, or 0 where it is not known yet.
   static func issuers(anchors: [TrustAnchor], bundleVersions: [UInt64]) -> Set<NodeName> {
     guard let oldest = bundleVersions.min() else { return [] }
     // A renewed CA keeps its key, so what it signs also verifies under its previous certificate.
@@ -26,11 +28,17 @@ public enum IssuerRule {
   static func replaced(anchors: [TrustAnchor], bundleVersions: [UInt64]) -> [TrustAnchor] {
     guard let oldest = bundleVersions.min() else { return [] }
     return Dictionary(grouping: anchors, by: \.node).values.filter { $0.count > 1 }.flatMap { own -> [TrustAnchor] in
-      let known = own.filter { $0.added.number <= oldest }.compactMap { anchor in anchor.parsed.map { (anchor, $0) } }
+      let trustedByAll: [TrustAnchor] = own.filter { $0.added.number <= oldest }
+      let known: [(anchor: TrustAnchor, certificate: Certificate)] = trustedByAll.compactMap { anchor in
+        anchor.parsed.map { (anchor: anchor, certificate: $0) }
+      }
       // After a clock jump a node may renew its CA twice in a second. If it uses the earlier certificate, it announces it again.
       return known.filter { old in
-        known.contains { ($0.1.notAfter, $0.0.added) > (old.1.notAfter, old.0.added) && $0.1.isRenewal(of: old.1) }
-      }.map(\.0)
+        known.contains { new in
+          let isNewer: Bool = (new.certificate.notAfter, new.anchor.added) > (old.certificate.notAfter, old.anchor.added)
+          return isNewer && new.certificate.isRenewal(of: old.certificate)
+        }
+      }.map(\.anchor)
     }.sorted { $0.added < $1.added }
   }
 

@@ -99,7 +99,7 @@ public struct JoinSecretFiles: Sendable {
 
   /// - Parameters:
   ///   - pki: where the node keeps its private keys.
-  ///   - neighbours: the same of the cluster's other nodes, as far as they are of this host.
+  ///   - neighbours: the key directories of the cluster's other nodes on this host.
   public init(shared: String, pki: String, neighbours: [String] = []) {
     self.shared = shared
     kept = Self.kept(in: pki)

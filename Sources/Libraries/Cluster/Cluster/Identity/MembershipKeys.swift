@@ -23,7 +23,7 @@ final class MembershipKeys {
     self.links = links
   }
 
-  /// Takes the keys from this node's disk, and returns the gossip keys that follow from them.
+  /// Stores the keys that were loaded from this node's disk, and returns the per-peer gossip keys that derive from them.
   func load(authorityKey: PrivateKey, controlKey: [UInt8]) -> PairKeys {
     let pairKeys = PairKeys(cluster: local.cluster, authority: authorityKey)
     self.authorityKey = authorityKey

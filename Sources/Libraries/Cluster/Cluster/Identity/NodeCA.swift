@@ -18,7 +18,7 @@ public final class NodeCA: Sendable {
 
   /// Loads the CA from a data directory, or creates one. A CA that is not currently valid is renewed at once.
   ///
-  /// - Parameter logged: its certificates in the log, of which one replaces a damaged file.
+  /// - Parameter logged: this node's CA certificates in the Raft log. The latest with the right key replaces a damaged file.
   public init(
     directory: String, trustDomain: String, node: NodeName, now: Int64, lifetime: Duration, logged: [Certificate] = []
   ) throws {
@@ -33,18 +33,18 @@ public final class NodeCA: Sendable {
     if !fileExists(keyPath), fileExists(path) { throw lost }
     guard let key = try fileExists(keyPath) ? StoredKey.load(keyPath) : StoredKey.make(keyPath) else { throw lost }
     let chain = try Self.load(path)
-    let copy = logged.filter { (try? $0.publicKey) == key.publicKey }.max { $0.notAfter < $1.notAfter }
+    let loggedCopy = logged.filter { (try? $0.publicKey) == key.publicKey }.max { $0.notAfter < $1.notAfter }
     let signer: CertificateSigner
-    if let first = chain.first, first.isSelfSigned || chain.count > 1 || first == copy || copy == nil,
+    if let first = chain.first, first.isSelfSigned || chain.count > 1 || first == loggedCopy || loggedCopy == nil,
       (try? first.publicKey) == key.publicKey
     {
       // A CA signed by an operator's root is sent as an intermediate with the certificates that it issues.
       signer = try CertificateSigner(certificate: first, key: key, intermediates: chain.count > 1 ? chain : [])
       repair = nil
     } else {
-      guard copy != nil || chain.isEmpty else { throw lost }
+      guard loggedCopy != nil || chain.isEmpty else { throw lost }
       signer =
-        try copy.map { try CertificateSigner(certificate: $0, key: key) }
+        try loggedCopy.map { try CertificateSigner(certificate: $0, key: key) }
         ?? CertificateSigner.selfSigned(trustDomain: trustDomain, node: node, key: key, now: now, lifetime: seconds)
       let event = fileExists(path) ? DamagedFile.setAside(path, because: "it holds no certificate of this node's CA") : nil
       repair = event.map { "\($0); this node has written it again" }
@@ -135,7 +135,7 @@ public final class NodeCA: Sendable {
 
   /// Issues a leaf for the request's key and the given identity. The chain excludes this CA's own certificate.
   ///
-  /// - Parameter mark: the node that asks; nil for this one, whose certificate ends with this authority.
+  /// - Parameter mark: identifies the requesting node. Nil for this node itself, whose certificate is valid only as long as this CA is.
   public func issue(
     for request: CertificateSigningRequest, identity: SPIFFEID, now: Int64, lifetime: Duration, mark: NodeMark? = nil
   ) throws(CertificateError) -> [Certificate] {

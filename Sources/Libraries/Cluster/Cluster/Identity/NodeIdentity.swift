@@ -22,7 +22,7 @@ public struct NodeIdentity: Sendable {
 
   /// Loads the identity of a data directory, or makes one.
   ///
-  /// - Parameter trust: a stored certificate that it refuses is replaced, since no link would open to renew it.
+  /// - Parameter trust: the trust bundle. A stored certificate that fails under it is replaced, since no link would open to renew it.
   public init(
     directory: String, authority: NodeCA, node: NodeName, now: Int64, lifetime: Duration, trust: TrustBundle? = nil
   ) throws {
@@ -44,7 +44,7 @@ public struct NodeIdentity: Sendable {
     hasLapsed = false
   }
 
-  /// Replaces a certificate that is missing, about to expire or not valid yet; false when it is none of these.
+  /// Replaces a certificate that is missing, about to expire or not valid yet. Returns false if no replacement was needed.
   public mutating func selfIssueIfInvalid(by authority: NodeCA, at now: Int64) throws -> Bool {
     guard try certify(by: authority, at: now) else { return false }
     CertificateWriter.writeSoon(chain, to: chainPath)

@@ -28,9 +28,9 @@ public struct OperatorCA: Sendable {
   /// Loads the CA, and checks that its certificates will verify under its roots.
   ///
   /// - Parameters:
-  ///   - files: their contents by name, as they were saved; the chain may be left out where there is nothing between.
+  ///   - files: the contents of each file by name. The chain file may be missing if there are no intermediates.
   ///   - now: seconds since 1970.
-  ///   - hasKey: false for `publicFiles`.
+  ///   - hasKey: false if the files lack the private key, as `publicFiles` do.
   public init(files: [String: [UInt8]], now: Int64, hasKey: Bool = true) throws(FileError) {
     func content(_ file: File) throws(FileError) -> [UInt8] {
       guard let bytes = files[file.rawValue], !bytes.isEmpty else {
@@ -79,8 +79,8 @@ public struct OperatorCA: Sendable {
     do { return try PrivateKey(pem: pem) } catch { throw FileError("\(File.key.rawValue): \(error)") }
   }
 
-  /// Nodes show each other their chains and the root above, in messages of a limited size. Under a CA that does not fit, no node
-  /// could renew its certificate.
+  /// Throws if the CA's certificates do not fit the messages in which nodes exchange their chains and roots. No node could renew
+  /// its certificate under such a CA.
   private func checkSize() throws(FileError) {
     if let large = above.first(where: { $0.der.count > Self.exchangedBytesMax }) {
       throw FileError(

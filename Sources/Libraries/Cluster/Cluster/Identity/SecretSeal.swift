@@ -20,17 +20,21 @@ public struct SecretSeal: Sendable {
   /// On a worker node, which has no key, the Secrets that control nodes decrypted for it. Nil on a control node.
   public var borrowed: [RecordKey: FetchedSecret]?
 
-  /// - Parameter mark: what the log says of the present join secret; nil where it says nothing yet.
+  /// - Parameter mark: the log's fingerprint of the current join secret, or nil if the log has none yet.
   public init(joinSecret: [UInt8], cluster: DNSLabel, mark: SecretFingerprint? = nil) {
     self.init(key: Self.key(of: joinSecret, cluster: cluster), cluster: cluster, mark: mark)
   }
 
-  /// - Parameter key: of the cluster, as another member gave it; nil while it is not known.
+  /// - Parameter key: the cluster's encryption key as received from another member, or nil while it is not known.
   public init(key: [UInt8]?, cluster: DNSLabel, mark: SecretFingerprint? = nil) {
     let known = key.flatMap { $0.count == Self.keyBytes ? $0 : nil }
     self.key = known ?? secureRandom(count: Self.keyBytes)
     authenticated = [Self.format] + Array(cluster.string.utf8)
-    isShared = known.map { key in mark.map { $0.check == Self.check(of: key) } ?? true } ?? false
+    if let known {
+      isShared = mark.map { $0.check == Self.check(of: known) } ?? true
+    } else {
+      isShared = false
+    }
     former = isShared ? FormerSecret.chain(mark?.former ?? [], openedWith: self.key, authenticating: authenticated) : []
   }
 

@@ -36,7 +36,7 @@ public struct WorkloadIdentity: Sendable {
   /// Discards the certificate from memory. Its file remains until `renew` replaces it.
   public mutating func dropCertificate() { chain = [] }
 
-  /// - Parameter chain: verified by the node's trust bundle.
+  /// Adopts and stores a renewed chain, which the caller has verified against the node's trust bundle.
   public mutating func renew(_ chain: [Certificate]) throws {
     let issued: SPIFFEID = (try? chain.first?.spiffeID()).flatMap { $0.path == id.path ? $0 : nil } ?? id
     try StoredChain.replace(chainPath, with: chain, key: key, id: issued)

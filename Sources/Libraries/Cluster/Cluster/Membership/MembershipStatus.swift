@@ -59,7 +59,7 @@ struct MembershipStatus {
 
   var isStaying: Bool { desiredState == .active && !isLeaving }
 
-  /// Returns whether the desired state has changed.
+  /// Sets the desired state, and returns whether it has changed.
   mutating func take(_ new: DesiredNodeState) -> Bool { exchange(&desiredState, with: new) != new }
 
   mutating func beginLeaving() { isLeaving = true }
@@ -71,14 +71,17 @@ struct MembershipStatus {
 
   /// Records a peer's refusal, and returns the reason if this node must now fence itself.
   ///
-  /// - Parameter isAlone: one control node may lag behind the log, so its word alone excludes nobody whom others accept.
+  /// - Parameter isAlone: whether no control node accepts this node. Only then is it excluded, since one peer may lag behind the log.
   mutating func refused(by node: NodeName, _ code: LinkRejection, _ text: String, isAlone: Bool) -> FencingReason? {
     if code.deniesMembership, isAlone { exclusion = text }
     switch code {
     case .formerVoter: return .formerVoter(text)
     // Fence only on a repeated refusal: after the first, the peer probes the name's holder, which may be this node's dead
     // process.
-    case .nameInUse: return formerHost != nil && !nameRefusedBy.insert(node).inserted ? .copy : nil
+    case .nameInUse:
+      guard formerHost != nil else { return nil }
+      let isRepeated: Bool = !nameRefusedBy.insert(node).inserted
+      return isRepeated ? .copy : nil
     default: return nil
     }
   }

@@ -73,8 +73,10 @@ final class PeerDriver {
     return true
   }
 
+  /// Has the links stay connected to the chosen neighbours, or to all known nodes if `chosen` is nil.
   func keep(_ chosen: Neighbourhood?) {
-    guard exchange(&isDiallingDue, with: false) || chosen != neighbourhood else { return }
+    let haveSeedsChanged: Bool = exchange(&isDiallingDue, with: false)
+    guard haveSeedsChanged || chosen != neighbourhood else { return }
     neighbourhood = chosen
     // A member may have moved since `update`.
     let wanted: [NodeName: SocketAddress] = (chosen?.linked ?? Array(names)).reduce(into: [:]) { wanted, node in

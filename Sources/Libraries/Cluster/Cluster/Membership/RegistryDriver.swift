@@ -96,7 +96,7 @@ final class RegistryDriver: TimerHandler, TurnHandler {
     try? attempt { (registry, now, effects) throws(PublishError) in try registry.compact(sign: sign, at: now, into: &effects) }
   }
 
-  /// The cluster has removed a node: nothing is kept of it.
+  /// Drops all entries of a node that the cluster has removed.
   func forget(_ node: NodeName) {
     act { registry, _, effects in registry.forget(node, into: &effects) }
   }

@@ -1,7 +1,7 @@
 import Primitives
 import Transport
 
-/// The answer to whether a peer is of 0.3.0 or later.
+/// Whether a peer runs version 0.3.0 or later, as found by asking it.
 public enum PeerVersion: Sendable {
   case supported, tooOld, unanswered
 }

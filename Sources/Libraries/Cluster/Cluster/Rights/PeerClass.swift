@@ -13,7 +13,7 @@ public enum PeerClass: Hashable, Sendable, CaseIterable {
   /// A worker node that is joining or leaving, or a node that was just removed.
   case unknown
 
-  /// - Parameter local: this node.
+  /// Classifies a peer as the node `local` sees it.
   public init(of peer: LinkPeer, in control: ControlState, on local: NodeName) {
     let isGone = control.desiredState(of: peer.node) == .gone
     let isAdmitted = control.trust.nodes.contains(peer.node)

@@ -112,7 +112,9 @@ final class RaftStore {
     try marks.write(mark, isSynced: mark.hardState != before)
   }
 
-  /// - Parameter writing: also writes a page. That measures a throttled disk, but would wear a healthy one.
+  /// Syncs the watermark file, so that the caller can time the disk.
+  ///
+  /// - Parameter writing: whether to write a page first. That measures a throttled disk, but would wear a healthy one.
   func probe(writing: Bool) throws(StorageError) {
     if writing { try marks.write(mark, isSynced: false) }
     try marks.sync()
@@ -273,7 +275,7 @@ final class RaftStore {
 
   /// Loads the entries, stopping before the first corrupt one if peers can resend the rest.
   ///
-  /// - Parameter mayDrop: whether they can, where that is known from elsewhere than this log.
+  /// - Parameter mayDrop: whether corrupt entries may be dropped. If nil, they may be if the intact part names several voters.
   private func loadEntries(after snapshot: Snapshot?, mayDrop: Bool?) throws(StorageError) -> [LogEntry] {
     var entries: [LogEntry] = []
     do { try readEntries(into: &entries) } catch {

@@ -35,7 +35,7 @@ struct RegistryStore {
 
   /// Writes the registry entries that changed since the last call, in one transaction.
   ///
-  /// - Parameter wallSeconds: now.
+  /// - Parameter wallSeconds: the current Unix time, which is saved with each written entry.
   mutating func keep(_ registry: Registry, wallSeconds: Int64) throws(StorageError) {
     let changed: Set<RegistryKey>? = mark.flatMap(registry.keysChanged(since:))?.filter { $0.owner != registry.owner }
     if changed?.isEmpty != true {

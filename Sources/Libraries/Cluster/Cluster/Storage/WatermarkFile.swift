@@ -5,7 +5,7 @@ import Primitives
 /// The Raft store's high-water mark, `raft.mark`, updated in place after each write to the store. It alternates between two
 /// slots, so that a torn write leaves the previous mark intact.
 ///
-/// A slot is `length u32 · sequence u64 · hard state · last index u64 · its term u64 · other voters u8 · CRC-32C u32`.
+/// A slot is `length varint · sequence u64 · hard state · last index u64 · its term u64 · other voters u8 · CRC-32C u32`.
 final class WatermarkFile {
   /// Each slot fills one disk page, so that a bad sector damages only one of them.
   private static let slotBytes = 4_096

@@ -56,7 +56,7 @@ public struct Observer: Sendable, Equatable {
   public var gracePeriod: Duration = .zero
   /// Raft is bringing this node up to date, so a pull would send the same data over the same link again.
   public var isFedByRaft: Bool = false
-  /// Over a slow link a page takes longer than the timeout, and asking again only queues a copy. So each expiry doubles it.
+  /// How often the timeout was doubled, which each expiry does: over a slow link a response is late, and asking again queues a copy.
   private var doublings: Int = 0
   private var timeout: Duration { Self.timeout * (1 << min(doublings, Self.doublingsMax)) + gracePeriod }
   private var generator: SeededGenerator
@@ -212,7 +212,7 @@ public struct Observer: Sendable, Equatable {
 
   // MARK: Entries
 
-  /// - Parameter state: becomes the one that the effects lead to.
+  /// Verifies pulled entries. Once they reach the goal, it emits them as an effect and advances `state` to the result.
   private mutating func take(
     _ entries: [LogEntry], after: LogIndex, from peer: NodeName, _ state: inout ControlState, at now: Instant,
     into effects: inout [Effect]
@@ -290,7 +290,7 @@ public struct Observer: Sendable, Equatable {
     let isBehind = arrived.applied.index < state.applied.index
     guard transfer.isForced || (!isBehind && arrived.head != state.head) else { return }
     let hasDiverged = transfer.isForced || !arrived.continues(state)
-    let isTaken = !hasDiverged || (isOfLeader && arrived.outranks(state))
-    effects.append(isTaken ? .install(arrived, diverged: hasDiverged) : .distrusted(peer))
+    let mayInstall = !hasDiverged || (isOfLeader && arrived.outranks(state))
+    effects.append(mayInstall ? .install(arrived, diverged: hasDiverged) : .distrusted(peer))
   }
 }

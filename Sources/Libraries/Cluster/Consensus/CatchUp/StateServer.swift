@@ -10,12 +10,14 @@ public struct StateServer: Sendable, Equatable {
 
   public init() {}
 
-  /// - Parameter keepsBytes: the asker takes a state that is a few seconds old, and so cannot restart the transfers of others.
+  /// Returns the chunk at `offset` of the snapshot at index `asked`, or else the first chunk of the cached or a new snapshot.
+  ///
+  /// - Parameter keepsBytes: whether to serve the cached snapshot even if it is a few seconds old, so that other transfers go on.
   public mutating func answer(
     at asked: LogIndex?, offset: Int, state: ControlState, now: Instant, keepsBytes: Bool = false
   ) -> CatchUpMessage {
     if asked == nil || asked != index || index == nil {
-      // Whoever asks for a replaced state gets the present bytes. Making new ones would restart the next asker in turn, for ever.
+      // A request for a replaced snapshot gets the cached one. Encoding a new one would make the peers restart each other's transfers.
       let wantsNewest: Bool = asked == nil && !keepsBytes
       if index == nil || (index != state.applied.index && wantsNewest) || now - madeAt > Self.life {
         bytes = state.snapshot()

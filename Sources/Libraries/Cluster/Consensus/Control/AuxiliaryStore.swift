@@ -35,7 +35,7 @@ public struct AuxiliaryStore: Sendable, Equatable {
     return change.puts.reduce(-replaced) { $0 + Self.cost($1.key, $1.bytes) }
   }
 
-  /// Nil deletes.
+  /// Writes a record, or deletes it if `content` is nil.
   mutating func set(_ key: RecordKey, to content: [UInt8]?, at index: LogIndex) {
     let old = records[key]
     guard old?.bytes != content else { return }

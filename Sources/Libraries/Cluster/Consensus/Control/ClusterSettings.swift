@@ -2,7 +2,7 @@ import Primitives
 
 /// Settings of the cluster file that hold for all nodes, and that may change while the cluster runs.
 ///
-/// Nodes that joined with a token have files of their own, so the log decides. A setting that it lacks is taken from the node's file.
+/// The nodes' files may differ, so the Raft log decides. A setting that the log lacks is taken from the node's own file.
 public struct ClusterSettings: Hashable, Sendable {
   /// The settings, named as in the cluster file. The raw values are stored in the Raft log.
   public enum Key: UInt8, CaseIterable, Sendable {
@@ -58,7 +58,7 @@ public struct ClusterSettings: Hashable, Sendable {
   /// Returns the changes that a node should propose to these settings: values that an operator edited in its file, and values
   /// missing from the log. A merely outdated file changes nothing.
   ///
-  /// - Parameter last: the file as it was when the log last had its edits; nil at the first start.
+  /// - Parameter last: the file's settings when its edits were last committed to the log. Nil at the first start.
   public func change(toward file: ClusterSettings, last: ClusterSettings?) -> ClusterSettings {
     ClusterSettings(
       file.values.filter { key, value in

@@ -1,6 +1,6 @@
 /// Limits on the control state. A command that would exceed one changes nothing, and its outcome names the limit.
 ///
-/// The bounds of the decoder are part of a command's format: a higher one takes a new kind of command, or the nodes would differ.
+/// The decoder's limits are part of a command's format. Raising one requires a new kind of command, or old and new nodes would diverge.
 public enum ControlLimits {
   /// Configuration objects in the control state (security: 10^5 small objects must not stop a cluster).
   public static let objectsMax = 50_000

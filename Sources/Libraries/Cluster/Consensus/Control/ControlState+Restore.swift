@@ -12,8 +12,8 @@ extension ControlState {
 
   /// The state that a new cluster of one node begins with when it is restored from this one.
   ///
-  /// Objects, their revisions and the addresses of services come back. Who took part does not: authorities, admitted nodes, tokens, keys
-  /// and holders were the old cluster's. Epochs and indexes go on from where they were, so that none is used twice.
+  /// It restores the objects, their revisions and the addresses of services, but not the old cluster's CAs, nodes, tokens, keys or
+  /// role holders. Epochs and indexes go on from where they were, so that none is used twice.
   ///
   /// - Parameters:
   ///   - file: the settings of the new cluster's file; those that are not the default replace the restored ones.

@@ -8,13 +8,7 @@ extension ControlState {
 
   public func snapshot() -> [UInt8] {
     var writer = ByteWriter(reserving: objectBytes + 4096)
-    // The oldest format that holds the state, so that a failed upgrade can go back to the previous program.
-    let version: UInt8 =
-      if settings[.forgetDeadNodesSeconds] != nil || settings[.authorities] != nil { 8 } else if rights != Rights() {
-        7
-      } else if !settings.isEmpty { 6 } else if auxiliary.revision != .zero {
-        5
-      } else if identity != nil { 4 } else { 3 }
+    let version: UInt8 = oldestSufficientVersion
     writer.uint8(version)
     applied.encode(to: &writer)
     writer.varint(revision.number)
@@ -41,6 +35,15 @@ extension ControlState {
     let digest = Digest(of: writer.bytes)
     writer.raw(digest.bytes)
     return writer.bytes
+  }
+
+  /// The oldest format that holds the state, so that a failed upgrade can go back to the previous program.
+  private var oldestSufficientVersion: UInt8 {
+    if settings[.forgetDeadNodesSeconds] != nil || settings[.authorities] != nil { return 8 }
+    if rights != Rights() { return 7 }
+    if !settings.isEmpty { return 6 }
+    if auxiliary.revision != .zero { return 5 }
+    return identity != nil ? 4 : 3
   }
 
   /// Restores what `snapshot()` wrote.

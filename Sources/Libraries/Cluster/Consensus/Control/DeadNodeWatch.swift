@@ -14,8 +14,8 @@ public struct DeadNodeWatch: Sendable {
   ///
   /// - Parameters:
   ///   - live: members that are alive or suspect, this node among them.
-  ///   - lost: when membership last called a member dead, or heard that it stops.
-  ///   - consensus: the voters and learners. `VoterSelection` takes the vote of a dead node once another can have it.
+  ///   - lost: when gossip last reported each member as dead or stopped.
+  ///   - consensus: the voters and learners. They are never due, so `VoterSelection` has to replace them first.
   public mutating func due(
     after period: Duration, in control: ControlState, live: Set<NodeName>, lost: [NodeName: Instant], consensus: Set<NodeName>,
     at now: Instant

@@ -107,8 +107,8 @@ public struct RoleAssignment: Sendable, Equatable {
     case .steppedDown: leadership = nil
     case .members(let candidates): see(candidates, at: now)
     case .roles(let table): see(table, at: now)
-    case .renewal(let renewal, let holder, let isSure):
-      if isSure { renew(renewal, from: holder, at: now, into: &effects) }
+    case .renewal(let renewal, let holder, let leaderHoldsLease):
+      if leaderHoldsLease { renew(renewal, from: holder, at: now, into: &effects) }
     }
     decide(at: now, into: &effects)
   }
@@ -134,7 +134,8 @@ public struct RoleAssignment: Sendable, Equatable {
 
   private mutating func see(_ candidates: [RoleCandidate], at now: Instant) {
     let sorted = candidates.filter { !$0.isWorker }.sorted { $0.name < $1.name }
-    let isNews = sorted.filter { $0.liveness == .alive }.map(\.name) != members.filter { $0.liveness == .alive }.map(\.name)
+    let hasAliveSetChanged =
+      sorted.filter { $0.liveness == .alive }.map(\.name) != members.filter { $0.liveness == .alive }.map(\.name)
     if sorted != members, var leadership {
       for index in leadership.leases.indices where leadership.leases[index].lacksCandidate {
         leadership.leases[index].proposedUntil = now
@@ -142,7 +143,7 @@ public struct RoleAssignment: Sendable, Equatable {
       self.leadership = leadership
     }
     members = sorted
-    if isNews { leadership?.changed = now }
+    if hasAliveSetChanged { leadership?.changed = now }
   }
 
   private mutating func see(_ table: RoleTable, at now: Instant) {
@@ -167,7 +168,7 @@ public struct RoleAssignment: Sendable, Equatable {
     var lease = leadership.leases[slot(renewal.role)]
     let state = roles[renewal.role]
     guard state.holder == holder, state.epoch == renewal.epoch, lease.proposedUntil == nil, !lease.isRetiring,
-      member(holder)?.isLeaving != true, !isAstray(holder, with: renewal.role)
+      member(holder)?.isLeaving != true, !isUnfitByClock(holder, with: renewal.role)
     else { return }
     // The holder counts its lease from when it sent the renewal, so its lease ends no later than this.
     lease.endsAt = max(lease.endsAt, now + settings.leaseDuration)
@@ -180,7 +181,7 @@ public struct RoleAssignment: Sendable, Equatable {
   private func member(_ name: NodeName) -> RoleCandidate? { members.first { $0.name == name } }
 
   /// Whether the holder's clock makes it unfit for a role that another node could take.
-  private func isAstray(_ holder: NodeName, with role: Role) -> Bool {
+  private func isUnfitByClock(_ holder: NodeName, with role: Role) -> Bool {
     role == .certificateAuthority && member(holder)?.hasWrongClock == true
       && eligible(for: role).contains { $0.liveness == .alive && !$0.hasWrongClock }
   }
@@ -238,7 +239,7 @@ public struct RoleAssignment: Sendable, Equatable {
       case .dead: return "\(holder) is dead"
       case .left: return "\(holder) stopped"
       case .alive, .suspect, nil:
-        return isAstray(holder, with: role) ? "the clock of \(holder) is wrong" : "the lease of \(holder) ended"
+        return isUnfitByClock(holder, with: role) ? "the clock of \(holder) is wrong" : "the lease of \(holder) ended"
       }
     }
     if mutated(.assignEarly), member(holder)?.liveness != .alive { return "the holder seems dead" }

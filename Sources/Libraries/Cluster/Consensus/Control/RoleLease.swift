@@ -53,7 +53,7 @@ public struct RoleRenewal: Hashable, Sendable {
 
 public enum RoleLeaseInput: Sendable, Equatable {
   case tick
-  /// A message of Raft is being answered.
+  /// This node is answering a Raft message, so a renewal that is nearly due can share its packet.
   case heartbeat
   /// The roles as this node has applied them.
   case roles(RoleTable)

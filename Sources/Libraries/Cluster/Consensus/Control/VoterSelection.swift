@@ -28,7 +28,7 @@ public struct VoterCandidate: Hashable, Sendable {
 extension VoterCandidate {
   /// A node as the leader sees it.
   ///
-  /// - Parameter runs: gossip knows where it is.
+  /// - Parameter runs: whether gossip reports the node as alive.
   public init(
     _ name: NodeName, runs: Bool, zone: String, raft: RaftStatus, state: ControlState, pollResult: PollResult, at now: Instant
   ) {
@@ -82,7 +82,7 @@ public struct VoterSelection: Hashable, Sendable {
     if good.count + lost.count > desired || (good.count >= desired && !(departing + lost).isEmpty) {
       // Remove departing voters first, then dead ones, then the last by name. Within each group the leader goes last.
       let group = [departing, lost, good.reversed()].first { !$0.isEmpty } ?? []
-      // If one that departs is dead, the others may be needed for the majority that removes it.
+      // Remove a dead departing voter first, because the live ones may be needed for the majority that removes it.
       if let dead = departing.first(where: { known[$0]?.isAlive != true }) { return .remove(dead) }
       if let out = group.first(where: { $0 != local }) ?? group.first { return .remove(out) }
     }
@@ -108,15 +108,15 @@ public struct VoterSelection: Hashable, Sendable {
     _ configuration: ClusterConfiguration, _ candidates: [VoterCandidate], beside good: [NodeName]
   ) -> [NodeName] {
     let zones = Dictionary(candidates.map { ($0.name, $0.zone) }) { first, _ in first }
-    func crowd(_ zone: String) -> Int { good.count { zones[$0] == zone } }
+    func voterCount(_ zone: String) -> Int { good.count { zones[$0] == zone } }
     return candidates.filter { $0.isAlive && !$0.isGoing && !configuration.isVoter($0.name) }
       .sorted { a, b in
-        let x = crowd(a.zone)
-        let y = crowd(b.zone)
-        if x != y { return x < y }
-        let p = configuration.learners.contains(a.name)
-        let q = configuration.learners.contains(b.name)
-        return p == q ? a.name < b.name : p
+        let votersNearA = voterCount(a.zone)
+        let votersNearB = voterCount(b.zone)
+        if votersNearA != votersNearB { return votersNearA < votersNearB }
+        let isLearnerA = configuration.learners.contains(a.name)
+        let isLearnerB = configuration.learners.contains(b.name)
+        return isLearnerA == isLearnerB ? a.name < b.name : isLearnerA
       }.map(\.name)
   }
 }

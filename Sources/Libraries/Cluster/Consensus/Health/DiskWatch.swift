@@ -16,7 +16,9 @@ public struct DiskWatch: Sendable, Equatable {
     pending += 1
   }
 
-  /// - Parameter time: without the waits for a processor, which are not the disk's fault.
+  /// Records a finished write.
+  ///
+  /// - Parameter time: how long the write itself took. It excludes waiting for a CPU, which is not the disk's fault.
   public mutating func ended(after time: Duration, at now: Instant) {
     pending -= 1
     since = now

@@ -48,10 +48,10 @@ public struct HealthPoll: Sendable {
 
   /// When to feed `tick` next. Feed one also when the leader changes.
   public private(set) var nextDeadline: Instant
-  /// How long the cluster had been unable to commit as of `lookedAt`, as far as this node knows.
+  /// How long the cluster had been unable to commit as of `lastInputAt`, as far as this node knows.
   private var unwritable: Duration = .zero
-  private var lookedAt: Instant
-  private var heard: (leader: NodeName, result: PollResult, at: Instant)?
+  private var lastInputAt: Instant
+  private var lastPoll: (leader: NodeName, result: PollResult, at: Instant)?
   private var answers: [NodeName: (answer: HealthPollMessage.Answer, at: Instant)] = [:]
   private var askers: [NodeName: Instant] = [:]
   private var responses: PollResponses?
@@ -59,16 +59,16 @@ public struct HealthPoll: Sendable {
 
   public init(at now: Instant) {
     nextDeadline = now
-    lookedAt = now
+    lastInputAt = now
   }
 
   public mutating func handle(_ input: Input, in situation: Situation, at now: Instant, into effects: inout [Effect]) {
-    unwritable += now - lookedAt
-    lookedAt = now
+    unwritable += now - lastInputAt
+    lastInputAt = now
+    let leadsInSameTerm: Bool = situation.raft.state == .leader && responses?.term == situation.raft.term
     // A leader that was itself paused could not receive responses, so do not blame the members for the silence.
-    if situation.raft.state != .leader || responses?.term != situation.raft.term || now - nextDeadline > situation.freshness {
-      responses = nil
-    }
+    let wasPaused: Bool = now - nextDeadline > situation.freshness
+    if !leadsInSameTerm || wasPaused { responses = nil }
     switch input {
     case .tick: tick(situation, at: now, into: &effects)
     case .received(.call(let result, let age), let peer):
@@ -77,8 +77,8 @@ public struct HealthPoll: Sendable {
     case .received(.ask, let peer):
       if situation.raft.configuration.isVoter(peer) { askers[peer] = now }
       // Spare a node that has just found this leader from reporting an outage while it waits for the next poll.
-      if let heard, responses != nil, heard.leader == situation.raft.local, unwritable < situation.freshness {
-        effects.append(.send(.call(heard.result, age: unwritable), to: [peer]))
+      if let lastPoll, responses != nil, lastPoll.leader == situation.raft.local, unwritable < situation.freshness {
+        effects.append(.send(.call(lastPoll.result, age: unwritable), to: [peer]))
       }
       effects.append(.send(.answer(answer(situation, at: now)), to: [peer]))
     case .received(.answer(let answer), let peer):
@@ -92,9 +92,9 @@ public struct HealthPoll: Sendable {
 
   public func health(in situation: Situation, at now: Instant) -> ClusterHealth {
     var health = ClusterHealth()
-    let duration = unwritable + (now - lookedAt)
-    if let heard, now - heard.at < situation.memberTimeout {
-      health.pollResult = heard.result
+    let duration = unwritable + (now - lastInputAt)
+    if let lastPoll, now - lastPoll.at < situation.memberTimeout {
+      health.pollResult = lastPoll.result
     } else {
       health.pollResult.refusals = situation.refusals
     }
@@ -151,7 +151,7 @@ public struct HealthPoll: Sendable {
     guard let age else { return effects.append(.send(.ask, to: members)) }
     hear(result, aged: age, from: local, situation, at: now)
     effects.append(.send(.call(result, age: age), to: members))
-    // Heartbeats need no disk, so nobody would replace this leader before the next change hangs.
+    // A leader with a stalled disk hands over. Heartbeats need no disk, so nobody would replace it before the next change hangs.
     if case .stalled? = situation.report.fault,
       let voter = situation.raft.configuration.voters.first(where: { result[$0]?.isFit == true && answers[$0] != nil })
     {
@@ -174,12 +174,12 @@ public struct HealthPoll: Sendable {
     _ result: PollResult, aged age: Duration, from leader: NodeName, _ situation: Situation, at now: Instant
   ) {
     unwritable = age
-    if age < situation.freshness { heard = (leader, result, now) }
+    if age < situation.freshness { lastPoll = (leader, result, now) }
   }
 
   private func answer(_ situation: Situation, at now: Instant) -> HealthPollMessage.Answer {
     HealthPollMessage.Answer(
-      report: situation.report, leader: unwritable < situation.freshness ? heard?.leader : nil, askers: askers.keys.sorted(),
+      report: situation.report, leader: unwritable < situation.freshness ? lastPoll?.leader : nil, askers: askers.keys.sorted(),
       copies: situation.refusals.filter { $0.kind == .copy })
   }
 }

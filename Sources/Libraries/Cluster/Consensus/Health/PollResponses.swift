@@ -68,10 +68,10 @@ struct PollResponses: Sendable {
     entries = Dictionary(names.map { ($0, entries[$0] ?? Entry(heardAt: now)) }) { first, _ in first }
     note(situation.report, of: local, situation, at: now)
     for name in names {
+      guard let entry = entries[name], let head = entry.report?.head, let divergedSince = entry.divergedSince else { continue }
       // Wait until a majority has confirmed this leader again, since the member may simply be following a newer one.
-      guard let entry = entries[name], let head = entry.report?.head, let since = entry.divergedSince, now >= entry.nextWarning,
-        (situation.raft.confirmedAt ?? .zero) > since
-      else { continue }
+      let isLeaderConfirmed: Bool = (situation.raft.confirmedAt ?? .zero) > divergedSince
+      guard isLeaderConfirmed, now >= entry.nextWarning else { continue }
       entries[name]?.nextWarning = now + HealthLimits.freshness
       effects.append(.send(.diverged(head), to: [name]))
     }

@@ -29,7 +29,8 @@ struct Progress: Sendable, Equatable {
     let bytes: Int
   }
 
-  /// The empty chunks that have no reply yet. Only the reply to one that was sent after the present chunk shows that it was lost.
+  /// Counts the unanswered empty chunks, which ask a follower for its offset, by whether they were sent before or after the current chunk.
+  /// Only the reply to one sent after the current chunk can show that this chunk was lost.
   struct Questions: Sendable, Equatable {
     var beforeChunk: Int = 0
     var afterChunk: Int = 0

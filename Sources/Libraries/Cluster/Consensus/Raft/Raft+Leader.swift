@@ -138,10 +138,11 @@ extension Raft {
   mutating func transferLeadership(to target: NodeName?, at now: Instant, into effects: inout [RaftEffect]) {
     guard case .leader(var leader) = state, leader.transfer == nil else { return }
     let candidates = otherVoters.filter { leader.progress[$0]?.isActive == true }
+    // The voter with the longest matching log is best. Among equals, the first name wins.
     let best = candidates.max { a, b in
-      let x = leader.progress[a]?.match ?? .zero
-      let y = leader.progress[b]?.match ?? .zero
-      return x == y ? b < a : x < y
+      let matchOfA = leader.progress[a]?.match ?? .zero
+      let matchOfB = leader.progress[b]?.match ?? .zero
+      return matchOfA == matchOfB ? b < a : matchOfA < matchOfB
     }
     guard let chosen = target ?? best, otherVoters.contains(chosen) else { return }
     leader.transfer = Transfer(target: chosen, deadline: now + settings.electionTimeout.lowerBound)

@@ -32,7 +32,8 @@ extension Raft {
     }
   }
 
-  /// A probe may be refused, and is repeated until it is answered. So it carries no more than the small entry that began this term.
+  /// Returns the entries for a follower's next append. A probe may be refused and repeated, so it carries at most the small entry
+  /// that began this term.
   private func batch(for progress: Progress, firstOfTerm: LogIndex) -> [LogEntry] {
     guard case .probe = progress.state else { return log.entries(from: progress.next, bytesMax: settings.appendBytesMax) }
     return progress.next == firstOfTerm ? log.entries(from: firstOfTerm, bytesMax: 0) : []

@@ -62,7 +62,8 @@ extension Raft {
     effects.append(chunk(of: snapshot, at: offset, bytesMax: bytesMax, to: peer))
   }
 
-  /// Heartbeats overtake chunks, so their replies cannot tell a lost chunk from a slow one. An empty chunk travels behind it, and can.
+  /// Sends an empty chunk behind the chunk in flight. The reply shows whether that chunk was lost or is only slow, which the reply
+  /// to a heartbeat cannot, because heartbeats overtake chunks.
   func askAboutChunk(_ peer: NodeName, _ progress: inout Progress, into effects: inout [RaftEffect]) {
     guard case .snapshot(let position, let offset, var questions) = progress.state else { return }
     questions.afterChunk += 1

@@ -19,7 +19,7 @@ public struct Raft: Sendable, Equatable {
   var log: RaftLog
   var state: State
   var generator: SeededGenerator
-  /// See `HardState`.
+  /// This and `newcomerSince` guard against a lost disk. `HardState` describes both.
   var isFounder: Bool
   var newcomerSince: Term?
   /// Whether this node learnt as an observer that the cluster has a history, so that it never bootstraps another.
@@ -29,7 +29,8 @@ public struct Raft: Sendable, Equatable {
   public internal(set) var healUntil: LogPosition?
   /// The terms that this server has entered since it last saw a leader commit an entry of its own.
   var termsWithoutCommit: Int = 0
-  /// It outlasts a change of role, because a slow link also delays the heartbeats that keep this server a follower.
+  /// The partly received snapshot. It outlasts a change of role, because a slow link also delays the heartbeats that keep this
+  /// server a follower.
   var arrivingSnapshot: ArrivingSnapshot?
   public var arrivedSnapshotBytes: Int { arrivingSnapshot?.state.count ?? 0 }
   /// Changes since the last `persist` effect; empty between calls of `handle`.

@@ -14,7 +14,8 @@ extension ControlState {
   /// back to its initial single-node state is also a leader.
   public func outranks(_ own: ControlState) -> Bool {
     guard generation == own.generation else { return generation > own.generation }
-    // Break the tie if two surviving nodes each ran quorum recovery, so that exactly one of them yields.
+    // If two surviving nodes each ran quorum recovery, exactly one must yield. The higher term wins, and then the lower voter name,
+    // which is why the names are swapped in the comparison.
     if generation.number > 0, configuration.voters.count == 1, own.configuration.voters.count == 1,
       configuration.voters != own.configuration.voters
     {

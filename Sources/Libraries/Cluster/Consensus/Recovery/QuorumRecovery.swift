@@ -10,8 +10,8 @@ public struct QuorumRecovery: Sendable {
   private let term: Term
 
   /// - Parameters:
-  ///   - log: of the node that recovers. Its uncommitted entries take effect, since they may have been acknowledged.
-  ///   - states: as this node and the other survivors have applied them.
+  ///   - log: the Raft log of the recovering node. Its uncommitted entries take effect, since they may have been acknowledged.
+  ///   - states: the control states that this node and the other survivors have reached.
   public init(log: RecoveredState, states: [ControlState]) throws(ControlStateError) {
     newest = ControlState()
     if let snapshot = log.snapshot { newest = try ControlState(restoring: snapshot.state) }

@@ -5,7 +5,7 @@ public enum RightsChange: Hashable, Sendable {
   case harden(Bool)
   /// Replaces the workload identities that an existing worker node may host.
   case grant(NodeName, WorkerGrant)
-  /// - Parameter confining: its namespaces become those of a team.
+  /// Adds a kubeconfig. If `confining` is set, its namespaces become team namespaces (`Rights.teams`).
   case recordKubeconfig(KubeconfigRecord, confining: Bool)
   case revokeKubeconfig(String)
   /// Takes a namespace back from its team, and revokes the kubeconfigs that name it.

@@ -74,7 +74,7 @@ public struct NeighbourPacket: Hashable, Sendable {
     return header + ends + message
   }
 
-  /// RFC 4443 2.3
+  /// The ICMPv6 checksum (RFC 4443 2.3). `ends` holds the source address and the destination address.
   private static func checksum(ends: ArraySlice<UInt8>, _ message: ArraySlice<UInt8>) -> UInt16 {
     var sum = message.count + Int(icmp)
     for part in [ends, message] {

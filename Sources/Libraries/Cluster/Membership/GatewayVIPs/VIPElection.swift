@@ -213,12 +213,12 @@ public struct VIPElection: Sendable {
 
   /// Handles a peer's probe for the VIP. A partitioned peer probes once and pauses, so one that persists can serve traffic.
   private mutating func heardProbe(from hardware: [UInt8], at now: Instant, into effects: inout [Effect]) {
-    guard case .stranded(let reason) = situation.fitness, !isReloading, let asking = peer(at: hardware) else { return }
-    let recent: [Instant] = (tenure?.probes[asking.name] ?? []).filter { now - $0 < ElectionLimits.insistence } + [now]
-    tenure?.probes[asking.name] = recent
+    guard case .stranded(let reason) = situation.fitness, !isReloading, let prober = peer(at: hardware) else { return }
+    let recent: [Instant] = (tenure?.probes[prober.name] ?? []).filter { now - $0 < ElectionLimits.insistence } + [now]
+    tenure?.probes[prober.name] = recent
     guard recent.count >= ElectionLimits.probes else { return }
     quietUntil = now + ElectionLimits.strandedPause
-    giveUp(because: "\(reason), and \(asking.name) asks for it", into: &effects)
+    giveUp(because: "\(reason), and \(prober.name) asks for it", into: &effects)
   }
 
   /// Stops electing, and keeps the VIP with a longer lifetime for the next process.
@@ -247,7 +247,8 @@ public struct VIPElection: Sendable {
     }
     // A higher claim without a live holder came and went while this node was partitioned, so traffic may still go there.
     for other in situation.peers where rivals.contains(other) || other.vipClaim.claim > (tenure?.claim ?? own) {
-      guard tenure?.beaten.updateValue(other.vipClaim.claim, forKey: other.name) != other.vipClaim.claim else { continue }
+      guard tenure?.beaten[other.name] != other.vipClaim.claim else { continue }
+      tenure?.beaten[other.name] = other.vipClaim.claim
       if rivals.contains(other) {
         tenure?.announcements = [now] + (asksLink ? ElectionLimits.announcementDelays.map { now + $0 } : [])
       } else {
@@ -315,7 +316,9 @@ public struct VIPElection: Sendable {
     if case .reserve = situation.fitness { isCandidate = true }
     // In a cloud, a cut-off node must not be a candidate, as it would take the address from a working holder.
     if isStranded { isCandidate = asksLink && now >= quietUntil }
-    if exchange(&mayInherit, with: false), situation.isInherited {
+    let inheritsAddress: Bool = mayInherit && situation.isInherited
+    mayInherit = false
+    if inheritsAddress {
       if isCandidate, holder == nil { return take(because: "the previous process held it", at: now, into: &effects) }
       effects.append(.remove)
     }
@@ -336,22 +339,24 @@ public struct VIPElection: Sendable {
       probing = nil
       return
     }
-    var asking = probing ?? Probing(since: now, nextAt: now)
-    if now >= asking.nextAt {
-      let hasGathered = situation.isInformed && (former != nil || now - asking.since >= ElectionLimits.gathering)
-      let isForgiven = holder != nil && now - asking.since < ElectionLimits.suspicion
-      if asksLink ? asking.unanswered >= ElectionLimits.probes && !isForgiven : hasGathered {
+    var round = probing ?? Probing(since: now, nextAt: now)
+    if now >= round.nextAt {
+      let hasGathered = situation.isInformed && (former != nil || now - round.since >= ElectionLimits.gathering)
+      let sparesSuspectedHolder = holder != nil && now - round.since < ElectionLimits.suspicion
+      let isUnanswered: Bool = round.unanswered >= ElectionLimits.probes
+      let isFree: Bool = asksLink ? isUnanswered && !sparesSuspectedHolder : hasGathered
+      if isFree {
         let reason = former.map {
           $0.state.isLive && holder == nil
             ? "\($0.name) has given it up" : "\($0.name) \(MemberState.phrase(for: $0.state.description))"
         }
         return take(because: reason ?? "nobody held it", at: now, into: &effects)
       }
-      asking.unanswered += 1
-      asking.nextAt = now + ElectionLimits.probeGap
+      round.unanswered += 1
+      round.nextAt = now + ElectionLimits.probeGap
       if asksLink { effects.append(.send(.probe)) }
     }
-    probing = asking
+    probing = round
   }
 
   private var isHandoverFresh: Bool { predecessor.map { steppedAt - $0.seenAt < ElectionLimits.stall } ?? false }

@@ -159,8 +159,8 @@ extension Registry {
       if isAnswer, pulls.removeValue(forKey: peer) != nil { hasSynchronised = true }
       return
     }
-    let isLong: Bool = requests.count > RegistryLimits.newsOwnersMax
-    if isLong, pulls.contains(where: { $0.key != peer && $0.value.isCatchingUp }) {
+    let isBulkPull: Bool = requests.count > RegistryLimits.newsOwnersMax
+    if isBulkPull, pulls.contains(where: { $0.key != peer && $0.value.isCatchingUp }) {
       if isAnswer { pulls[peer] = nil }
       return
     }
@@ -168,7 +168,7 @@ extension Registry {
     let rest = Array(requests.dropFirst(size).prefix(RegistryLimits.ownersMax))
     pulls[peer] = Pull(
       until: now + configuration.pullTimeout + gracePeriod, rest: rest,
-      isCatchingUp: isLong && classes?.controlNodes.contains(peer) != false)
+      isCatchingUp: isBulkPull && classes?.controlNodes.contains(peer) != false)
     effects.append(.send(.request(Array(requests.prefix(size))), to: peer))
   }
 

@@ -18,9 +18,9 @@ extension Registry {
 
   /// Stores an entry that another process of this node has verified, if it is newer. Such a copy is never forwarded.
   public mutating func adopt(verified payload: [UInt8], unlessAmong kept: Set<RegistryKey>, at now: Instant) {
-    guard let new = try? RegistryEntry(payload: payload), !kept.contains(new.key) else { return }
-    guard entry(new.key).map({ $0.version < new.version }) ?? true else { return }
-    _ = store(new, SignedEntry(payload: payload, signature: []), at: now)
+    guard let adopted = try? RegistryEntry(payload: payload), !kept.contains(adopted.key) else { return }
+    if let stored = entry(adopted.key), stored.version >= adopted.version { return }
+    _ = store(adopted, SignedEntry(payload: payload, signature: []), at: now)
   }
 
   /// Restores saved entries in any order, verifying each as if it came from a peer.

@@ -185,7 +185,7 @@ public struct Registry: Hashable, Sendable {
 
   /// All workloads in the order of their keys. Those of owners that are not live stay, marked unreachable.
   ///
-  /// - Parameter crashed: lists those that have crashed, which count as gone everywhere else.
+  /// - Parameter crashed: if true, lists only the crashed workloads, which are otherwise left out.
   public func workloads(live: Set<NodeName>, crashed: Bool = false) -> [PlacedWorkload] {
     ownerNames.flatMap { name -> [PlacedWorkload] in
       guard let entries = owners[name] else { return [] }

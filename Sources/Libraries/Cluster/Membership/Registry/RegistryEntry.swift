@@ -238,10 +238,12 @@ public struct WorkloadRegistryEntry: Hashable, Sendable {
   /// Sorts by the bytes of the key; the first of equal keys stays.
   public mutating func setLabels(_ labels: [Label]) {
     var sorted: [Label] = []
-    for (_, label) in labels.enumerated().sorted(by: {
+    let byKeyThenPosition = labels.enumerated().sorted {
       $0.element.key.utf8.elementsEqual($1.element.key.utf8)
         ? $0.offset < $1.offset : $0.element.key.utf8.lexicographicallyPrecedes($1.element.key.utf8)
-    }) where sorted.last.map({ !$0.key.utf8.elementsEqual(label.key.utf8) }) ?? true {
+    }
+    for (_, label) in byKeyThenPosition {
+      if let previous = sorted.last, previous.key.utf8.elementsEqual(label.key.utf8) { continue }
       sorted.append(label)
     }
     self.labels = sorted

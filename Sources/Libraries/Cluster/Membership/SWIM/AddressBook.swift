@@ -50,15 +50,17 @@ public struct AddressBook: Hashable, Sendable {
     func isDialled(_ seed: Seed) -> Bool { seed.name != known.local && owners[seed.address, default: seed.name] == seed.name }
     func isMember(_ seed: Seed) -> Bool { !known.departed.contains(seed.name) && !known.isRemoved(seed.name) }
     func isRemembered(_ seed: Seed) -> Bool { remembered(seed.name)?.address == seed.address }
-    let further: [Seed] =
+    let otherSeeds: [Seed] =
       (known.admitted.filter { !isRemembered($0) }.sorted { $0.name < $1.name } + known.contacts).filter(isMember)
       + known.listed
-    var taken: [NodeName: Set<NodeAddress>] = [:]
-    return seen.filter { isMember($0) && isDialled($0) }
-      + further.filter { seed in
-        isDialled(seed) && !(isRemembered(seed) && isMember(seed))
-          && taken[seed.name, default: []].insert(seed.address).inserted
-      }
+    var result: [Seed] = seen.filter { isMember($0) && isDialled($0) }
+    var addedAddresses: [NodeName: Set<NodeAddress>] = [:]
+    for seed in otherSeeds where isDialled(seed) {
+      let isAlreadyInResult: Bool = isRemembered(seed) && isMember(seed)
+      if isAlreadyInResult { continue }
+      if addedAddresses[seed.name, default: []].insert(seed.address).inserted { result.append(seed) }
+    }
+    return result
   }
 
   private func place(of name: NodeName) -> Int { seen.partitionPoint { $0.name < name } }

@@ -19,7 +19,7 @@ public struct NodeAddress: Hashable, Comparable, Sendable, CustomStringConvertib
 
 /// A node's self-published SWIM record. Only that node may replace it, with a higher incarnation.
 ///
-/// All tables and rumors of a process that have one from the same message share it.
+/// Copies of a record share their storage, so it is stored once for all the tables and rumors that hold it.
 public struct MemberRecord: Hashable, Sendable {
   private struct Fields: Hashable, Sendable {
     let name: NodeName

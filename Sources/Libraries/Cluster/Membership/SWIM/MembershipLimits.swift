@@ -38,7 +38,8 @@ public enum MembershipLimits {
   /// The minimum gap between refutations or member syncs that worker nodes trigger. It is short enough that a worker gets its
   /// response within the minimum suspicion timeout.
   static let hintGap: Duration = .milliseconds(500)
-  /// After this time, the next round spares no ping: heartbeats neither carry the registry's digest nor show that UDP works.
+  /// The interval between probe rounds that ping every member, even one that was just heard. Raft's heartbeats cannot replace these
+  /// pings, because they neither carry the registry's digest nor show that UDP works.
   static let fullRoundInterval: Duration = .seconds(1)
   /// Without any datagram for this long, UDP counts as blocked: every full round brings answers.
   static let deafness: Duration = .seconds(2)

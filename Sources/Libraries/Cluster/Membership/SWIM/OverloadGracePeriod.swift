@@ -15,22 +15,22 @@ struct OverloadGracePeriod: Hashable, Sendable {
   /// busy ones rarely, so only refutations show how slow the others are.
   private static let severeMax: Duration = .seconds(30)
   /// A refutation within this time after a late timer counts as coinciding with it (see `severeMax`).
-  private static let together: Duration = .seconds(5)
+  private static let coincidenceWindow: Duration = .seconds(5)
 
-  private var sum = Level(wear: 5)
-  private var severe = Level(wear: 2)
+  private var sum = Level(decayFactor: 5)
+  private var severe = Level(decayFactor: 2)
   private var lateUntil: Instant = .zero
 
   private struct Level: Hashable, Sendable {
     /// The decay rate: the grace period shrinks by one second in this many seconds.
-    let wear: UInt64
+    let decayFactor: UInt64
     var calmAt: Instant = .zero
 
     func time(at now: Instant) -> Duration {
-      now < calmAt ? .nanoseconds(Int64((calmAt.nanoseconds - now.nanoseconds) / wear)) : .zero
+      now < calmAt ? .nanoseconds(Int64((calmAt.nanoseconds - now.nanoseconds) / decayFactor)) : .zero
     }
 
-    mutating func raise(to time: Duration, at now: Instant) { calmAt = max(calmAt, now + time * wear) }
+    mutating func raise(to time: Duration, at now: Instant) { calmAt = max(calmAt, now + time * decayFactor) }
   }
 
   /// Caps the grace period by cluster size, as suspicions cost more in large ones. Up to five members, `Awareness` suffices.
@@ -49,7 +49,7 @@ struct OverloadGracePeriod: Hashable, Sendable {
   mutating func timerFired(late: Duration, members: Int, at now: Instant) {
     let isLarge: Bool = members > MembershipLimits.smallClusterMax
     guard late > (isLarge ? Self.idleLateness : Self.usualLateness) else { return }
-    lateUntil = now + Self.together
+    lateUntil = now + Self.coincidenceWindow
     // Scale the delay by cluster size: the leader and new nodes do work per member, and incur the delay each time.
     let ofBusyNodes: Duration = isLarge ? min((late - Self.idleLateness) * (members / 4), Self.afterLateTimerMax) : .zero
     add(max(late * 2, ofBusyNodes), members: members, at: now)

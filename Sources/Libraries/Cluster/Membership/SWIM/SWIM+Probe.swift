@@ -65,7 +65,7 @@ extension SWIM {
     if let target { startProbe(of: target, kind: .regular, at: now, into: &effects) }
   }
 
-  /// Any message, such as a heartbeat of Raft, spares the probe of the member whose turn it is.
+  /// Records a message from a member, such as a Raft heartbeat. If the member is next to be probed, the message can replace that probe.
   mutating func heard(from name: NodeName, at now: Instant) {
     table.heard(name, at: now)
     guard nextInOrder(at: now) == name, !isFullRound, awareness.score == 0, table.suspects.isEmpty else { return }

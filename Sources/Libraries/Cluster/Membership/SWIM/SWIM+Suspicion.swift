@@ -55,8 +55,9 @@ extension SWIM {
       if let due = suspicion.verifyAt, now >= due {
         table.update(name) { $0.suspicion?.verifyAt = nil }
         startProbe(of: name, kind: .verification, at: now, into: &effects)
-      } else if now >= suspicion.deadline, !prolong(suspicion, of: entry, at: now) {
-        decide(suspicion, of: entry, at: now, into: &effects)
+      } else if now >= suspicion.deadline {
+        let wasProlonged: Bool = prolong(suspicion, of: entry, at: now)
+        if !wasProlonged { decide(suspicion, of: entry, at: now, into: &effects) }
       }
     }
   }

@@ -20,7 +20,7 @@ public struct Neighbourhood: Hashable, Sendable {
   /// - Parameters:
   ///   - live: the live members besides `local`.
   ///   - known: the other nodes with an address, live or not.
-  ///   - voters: a new leader has its links already, and needs no handshake with every node.
+  ///   - voters: the Raft voters. Every node links to them, so that a new leader needs no handshake with every node.
   public init?(of local: NodeName, live: [NodeName], known: Set<NodeName>, voters: [NodeName]) {
     guard max(live.count, known.count) > TopologyLimits.keptLinksMax else { return nil }
     let near: Set<NodeName> = Self.neighbours(of: local, among: live)

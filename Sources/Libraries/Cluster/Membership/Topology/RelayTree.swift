@@ -2,7 +2,7 @@ import Primitives
 
 /// Splits the targets of a query among relays, each of which queries its group and responds for it.
 ///
-/// Groups depend on the names alone, so that whoever asks uses the links that the relays have to their groups.
+/// Groups depend only on the node names, so every caller forms the same groups, and the relays can reuse their links.
 public struct RelayTree: Hashable, Sendable {
   public struct Group: Hashable, Sendable {
     public let relay: NodeName
@@ -13,7 +13,7 @@ public struct RelayTree: Hashable, Sendable {
   /// The nodes that the caller queries directly.
   public private(set) var direct: [NodeName] = []
 
-  /// - Parameter relays: the other nodes that may relay, sorted. A group without one of its own borrows one.
+  /// - Parameter relays: the other nodes that may relay, sorted. A group that contains none of them gets a relay from outside.
   public init(asking nodes: [NodeName], from local: NodeName, relays: [NodeName]) {
     guard nodes.count > TopologyLimits.keptLinksMax + 1, !relays.isEmpty else {
       direct = nodes

@@ -92,20 +92,20 @@ struct AccessCompiler: Sendable {
   ) -> [Int: AccessPolicies] {
     defer { closePrivatePorts(of: &workloads, store) }
     if policies.isEmpty { return [:] }
-    var asked: [Known] = []
+    var lookups: [Known] = []
     for index in workloads.indices {
       let record = store.entries[workloads[index].workload].record
-      workloads[index].access = access(at: selection.place(record, [[]]), &asked)
-      workloads[index].accessByService = accessByService(to: record, catalog, &asked)
+      workloads[index].access = access(at: selection.place(record, [[]]), &lookups)
+      workloads[index].accessByService = accessByService(to: record, catalog, &lookups)
     }
     for index in gateways.indices where workloads.indices.contains(gateways[index].localWorkload) {
-      apply(to: &gateways[index], of: store.entries[workloads[gateways[index].localWorkload].workload].record, &asked)
+      apply(to: &gateways[index], of: store.entries[workloads[gateways[index].localWorkload].workload].record, &lookups)
     }
     var leaving: [Int: AccessPolicies] = [:]
-    for (service, names) in targeted.names { leaving[service] = access(at: Place(services: [names]), &asked) }
-    let others = access(at: Place(services: [[]]), &asked)
+    for (service, names) in targeted.names { leaving[service] = access(at: Place(services: [names]), &lookups) }
+    let others = access(at: Place(services: [[]]), &lookups)
     if !others.isEmpty { leaving[AccessPolicies.otherServices] = others }
-    known = asked
+    known = lookups
     return leaving
   }
 
@@ -125,13 +125,16 @@ struct AccessCompiler: Sendable {
     }
   }
 
-  private mutating func apply(to listener: inout GatewayListener, of record: WorkloadRecord, _ asked: inout [Known]) {
+  private mutating func apply(to listener: inout GatewayListener, of record: WorkloadRecord, _ lookups: inout [Known]) {
     var own: [AccessPolicies] = []
-    for gateway in listener.passedGateways { own.append(access(at: selection.place(record, passing: gateway), &asked)) }
-    if listener.hasIstioGateways { own.append(access(at: selection.place(record), &asked)) }
+    for gateway in listener.passedGateways { own.append(access(at: selection.place(record, passing: gateway), &lookups)) }
+    if listener.hasIstioGateways { own.append(access(at: selection.place(record), &lookups)) }
     let isAlike = own.allSatisfy { $0 == own.first }
-    listener.access =
-      isAlike ? own.first ?? access(at: selection.place(record), &asked) : access(at: selection.place(record), &asked)
+    if isAlike, let common = own.first {
+      listener.access = common
+    } else {
+      listener.access = access(at: selection.place(record), &lookups)
+    }
     listener.accessByGateway = isAlike ? [] : Array(own.prefix(listener.classes.count))
     if !isAlike { Self.markSharedHosts(of: &listener) }
     // Clients outside the mesh have no mesh certificate, so do not require mutual TLS.
@@ -149,7 +152,7 @@ struct AccessCompiler: Sendable {
   }
 
   private mutating func accessByService(
-    to record: WorkloadRecord, _ catalog: ServiceCatalog, _ asked: inout [Known]
+    to record: WorkloadRecord, _ catalog: ServiceCatalog, _ lookups: inout [Known]
   ) -> [Int: AccessPolicies] {
     if targeted.names.isEmpty { return [:] }
     let services = catalog.services(of: record)
@@ -161,46 +164,48 @@ struct AccessCompiler: Sendable {
     }
     let names = targets(with: written.map(\.service))
     if names.isEmpty { return [:] }
-    var result = [AccessPolicies.otherServices: access(at: selection.place(record, names), &asked)]
-    for service in services { result[service] = access(at: selection.place(record, [targeted.names[service] ?? []]), &asked) }
+    var result = [AccessPolicies.otherServices: access(at: selection.place(record, names), &lookups)]
+    for service in services { result[service] = access(at: selection.place(record, [targeted.names[service] ?? []]), &lookups) }
     // An endpoint declared in configuration must not bypass the policies of the services that its workload belongs to.
     for front in written where result[front.service] == nil {
       let passed = [front.service] + written.filter { $0.service == front.service }.compactMap(\.through)
-      result[front.service] = access(at: selection.place(record, targets(with: passed)), &asked)
+      result[front.service] = access(at: selection.place(record, targets(with: passed)), &lookups)
     }
     return result
   }
 
   /// Returns the access policies for calls to a workload, on whichever node it runs.
   ///
-  /// - Parameter service: that is called, an index into the catalog's entries. Any other than those in front of the workload, and
-  ///   nil, meets the policies of them all.
+  /// - Parameter service: the called service, as an index into the catalog's entries. If it is nil or not a service of this workload,
+  ///   the policies of all the workload's services apply.
   func policies(of record: WorkloadRecord, as service: Int?, in catalog: ServiceCatalog) -> AccessPolicies {
     var copy = self
-    var asked: [Known] = []
-    let byService = copy.accessByService(to: record, catalog, &asked)
+    var lookups: [Known] = []
+    let byService = copy.accessByService(to: record, catalog, &lookups)
     return service.flatMap { byService[$0] } ?? byService[AccessPolicies.otherServices]
-      ?? copy.access(at: selection.place(record, [[]]), &asked)
+      ?? copy.access(at: selection.place(record, [[]]), &lookups)
   }
 
   /// Returns the access policies for calls through a gateway's listener.
   func policies(of record: WorkloadRecord, passing gateway: PolicySelection.PassedGateway?) -> AccessPolicies {
     var copy = self
-    var asked: [Known] = []
-    var access = copy.access(at: selection.place(record, passing: gateway), &asked)
+    var lookups: [Known] = []
+    var access = copy.access(at: selection.place(record, passing: gateway), &lookups)
     access.mutualTLS = MutualTLSRequirement()
     return access
   }
 
   // MARK: Places
 
-  /// - Parameter asked: all that this snapshot has asked for so far.
-  private mutating func access(at place: Place, _ asked: inout [Known]) -> AccessPolicies {
+  /// Returns the policies at an enforcement point, from the cache if possible.
+  ///
+  /// - Parameter lookups: this compilation's lookups so far, to which this one is appended.
+  private mutating func access(at place: Place, _ lookups: inout [Known]) -> AccessPolicies {
     // Fast path: lookups nearly always come in the same order as last time.
-    let isNext = asked.count < known.count && known[asked.count].place == place
-    let earlier = isNext ? known[asked.count] : known.first { $0.place == place } ?? asked.first { $0.place == place }
+    let isNext = lookups.count < known.count && known[lookups.count].place == place
+    let earlier = isNext ? known[lookups.count] : known.first { $0.place == place } ?? lookups.first { $0.place == place }
     let found = if let earlier { earlier } else { make(place) }
-    asked.append(found)
+    lookups.append(found)
     return found.access
   }
 

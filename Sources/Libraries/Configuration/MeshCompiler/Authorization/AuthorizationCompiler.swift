@@ -48,8 +48,8 @@ struct AuthorizationCompiler {
   }
 
   /// - Parameters:
-  ///   - policies: of the workload, or the Gateway; the oldest first.
-  ///   - services: those of each service that is called.
+  ///   - policies: the policies of the workload or Gateway, oldest first.
+  ///   - services: the policies of each called service.
   func compile(_ policies: [Policy], atServices services: [[Policy]] = [], for traffic: Traffic) -> AuthorizationPolicies {
     func rules(_ action: AuthorizationPolicy.Action, _ policies: [Policy]) -> AuthorizationRules? {
       let some = policies.filter { $0.spec.action == action && !$0.isDryRun }
@@ -120,14 +120,14 @@ struct AuthorizationCompiler {
       let operations = rule.to.map { tests.tests($0) }
       let conditions = rule.when.map { tests.test($0) }
       // Fail closed on a condition that cannot be evaluated: an ALLOW rule never matches, and a DENY rule drops the condition.
-      let isAskable: (RuleTests.Test) -> Bool = { test in
+      let canEvaluate: (RuleTests.Test) -> Bool = { test in
         guard case .test(let test) = test else { return false }
         return traffic == .requests || !test.attribute.isOfRequests
       }
-      let isWhole = (sources + operations + [conditions]).allSatisfy { $0.allSatisfy(isAskable) }
-      if policy.spec.action == .allow && !isWhole { return nil }
+      let canEvaluateAll = (sources + operations + [conditions]).allSatisfy { $0.allSatisfy(canEvaluate) }
+      if policy.spec.action == .allow && !canEvaluateAll { return nil }
       let kept: ([RuleTests.Test]) -> [AttributeTest] = { tests in
-        tests.filter(isAskable).compactMap { if case .test(let test) = $0 { test } else { nil } }
+        tests.filter(canEvaluate).compactMap { if case .test(let test) = $0 { test } else { nil } }
       }
       return AuthorizationRule(
         sources: sources.map(kept), operations: operations.map(kept), conditions: kept(conditions),

@@ -11,7 +11,7 @@ struct KeyServerCompiler: Sendable {
   private var rules: [TokenRule] = []
   private var urls: [TokenRule.KeySource: HTTPURL] = [:]
 
-  /// - Parameter callers: the workloads of this node with the rules that they enforce. Made only when a URL names a service.
+  /// - Parameter callers: returns this node's workloads with the JWT rules that they enforce. It is called only if a URL names a service.
   mutating func update(
     _ rules: [TokenRule], callers: () -> [Verifier], _ settings: MeshSettings, _ pool: inout ClusterPool
   ) {
@@ -26,7 +26,8 @@ struct KeyServerCompiler: Sendable {
     // Sort for determinism, because new clusters are numbered in this order.
     for (source, url) in named.sorted(by: { ($0.value, $0.key.namespace ?? "") < ($1.value, $1.key.namespace ?? "") }) {
       var identities: Set<SPIFFEID> = []
-      let users = all.filter { $0.rules.contains { $0.keys == source } && identities.insert($0.identity).inserted }
+      let verifiers = all.filter { $0.rules.contains { $0.keys == source } }
+      let users = verifiers.filter { identities.insert($0.identity).inserted }
       // A team's DestinationRules must not decide how the keys of a mesh-wide policy are fetched for others.
       let trusted = users.filter { !settings.teams.contains($0.client.scope.namespace) }
       let own = (trusted.isEmpty || source.namespace != nil ? users : trusted).prefix(CompilerLimits.keyCallersMax)

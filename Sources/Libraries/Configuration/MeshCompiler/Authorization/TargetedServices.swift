@@ -15,7 +15,7 @@ struct TargetedServices: Sendable {
     update(catalog.entries.indices, catalog, objects)
   }
 
-  /// - Parameter indices: of the catalog, that have another entry or none any more.
+  /// - Parameter indices: the catalog indices whose entry has changed or been removed.
   mutating func update(_ indices: some Sequence<Int>, _ catalog: ServiceCatalog, _ objects: ConfigStore) {
     if wanted.isEmpty { return }
     for index in indices {

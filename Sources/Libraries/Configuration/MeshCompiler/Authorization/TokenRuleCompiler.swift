@@ -3,7 +3,8 @@ import Primitives
 import SnapshotModel
 
 extension TokenRule {
-  /// - Parameter isOfTeam: a team's workloads fetch keys by the team's DestinationRules, so they fetch them for nobody else.
+  /// - Parameter isOfTeam: whether the policy is in a team's namespace. Its keys are fetched under the team's DestinationRules, so
+  ///   they are not shared with other namespaces.
   init(_ rule: RequestAuthentication.Rule, from origin: AuthorizationRule.Origin, isOfTeam: Bool) {
     let written: [Location] =
       rule.fromHeaders.map { .header(name: Array($0.name.lowercased().utf8), prefix: Array($0.prefix.utf8)) }

@@ -9,8 +9,8 @@ public struct GatewayDryRun: Sendable {
   private let applications: [WorkloadRecord]
 
   /// - Parameters:
-  ///   - gateways: of all nodes. Where none is a default gateway, one is assumed, since it may start at any time.
-  ///   - applications: matter only for the names of the routes' destinations.
+  ///   - gateways: the gateway workloads of all nodes. If none is a default gateway, one is assumed, since it may start at any time.
+  ///   - applications: the other workloads, which matter only for the names of the routes' destinations.
   public init(_ settings: MeshSettings, gateways: [WorkloadRecord], applications: [WorkloadRecord] = []) {
     let usual = GatewayDefinition.nodeDefault
     var assumed = WorkloadRecord(

@@ -8,7 +8,7 @@ struct AnnotatedListeners {
 
   /// Applies a setting only if all Gateways that it affects have it, and returns findings for the other settings.
   ///
-  /// The settings go before those of EnvoyFilters, which so have the last word, as in Istio.
+  /// The settings are inserted before those of EnvoyFilters, so that EnvoyFilters override them, as in Istio.
   func apply(to listeners: inout [GatewayListener]) -> [Finding] {
     guard placements.values.contains(where: { !$0.infrastructure.listenerSettings.isEmpty }) else { return [] }
     var findings: [Finding] = []

@@ -25,7 +25,7 @@ extension GatewayAPI {
 
     /// Returns the TLS settings from the BackendTLSPolicy for the named port, or else from that for the whole Service.
     ///
-    /// - Parameter gateway: whose certificate is shown, where it has one.
+    /// - Parameter gateway: the calling Gateway. If it has a client certificate, that is presented to the backend.
     func tls(of service: Service, portName: String, by gateway: ObjectKey?) -> UpstreamTLS? {
       if byPort.isEmpty { return nil }
       // ServiceEntries of several namespaces may have one host.
@@ -35,7 +35,7 @@ extension GatewayAPI {
       return tls.map(certificate.shown)
     }
 
-    /// The hosts whose TLS may differ from that by another table.
+    /// The hosts whose TLS settings may differ between the two tables.
     func hosts(differingFrom other: BackendTLSTable) -> Set<String> {
       let keys = Set(byPort.keys).union(other.byPort.keys)
       let differing = certificates.isEmpty && other.certificates.isEmpty ? keys.filter { byPort[$0] != other.byPort[$0] } : keys

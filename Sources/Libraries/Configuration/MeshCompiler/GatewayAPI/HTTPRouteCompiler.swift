@@ -39,7 +39,7 @@ extension GatewayAPI {
 
     /// The routes of one host, ordered by specificity.
     ///
-    /// - Parameter port: redirects that name neither port nor scheme go there.
+    /// - Parameter port: the target port of redirects that name neither a port nor a scheme.
     func routes(_ candidates: [Candidate], port: UInt16, _ destination: GatewayDestination) -> [SnapshotModel.Route] {
       let entries = candidates.flatMap { item in
         let place = Place(route: item.route.key, gateway: item.gateway, port: port)
@@ -76,8 +76,7 @@ extension GatewayAPI {
     private static func rank(_ match: HTTPMatch) -> [Int] {
       let path: [Int]
       if let grpc = match.grpc {
-        let exact = grpc.isRegex ? 0 : 1
-        path = [0, 1 - exact, -(grpc.service?.utf8.count ?? 0), -(grpc.method?.utf8.count ?? 0)]
+        path = [0, grpc.isRegex ? 1 : 0, -(grpc.service?.utf8.count ?? 0), -(grpc.method?.utf8.count ?? 0)]
       } else {
         switch match.path {
         case .exact(let text): path = [0, 0, -text.utf8.count, 0]

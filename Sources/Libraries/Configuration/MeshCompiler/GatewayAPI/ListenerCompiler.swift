@@ -45,7 +45,7 @@ extension GatewayAPI {
         + vips.map { address in (address, indices.filter { gatewayVIPs($0).contains(address) }) }
     }
 
-    /// An invalid listener still reserves its host name, so that a wildcard listener of another owner cannot serve it.
+    /// Returns the invalid listeners that still reserve their host name, so that a wildcard listener of another owner cannot serve it.
     private func closedListeners(among indices: [Int], beside served: [Int], port: UInt16) -> [Int] {
       indices.filter { index in
         let listener = topology.listeners[index]
@@ -145,8 +145,8 @@ extension GatewayAPI {
 
     /// Virtual hosts of listeners that share a port. A host belongs to the listener that names it most specifically, and to no other.
     ///
-    /// - Parameter gateways: that the listeners are of.
-    /// - Returns: also whose each route is, where there are several Gateways.
+    /// - Parameter gateways: the Gateways that the listeners belong to.
+    /// - Returns: the table and, if there are several Gateways, each route's owner as an index into `gateways`, by virtual host.
     private func table(
       _ indices: [Int], of gateways: [ObjectKey] = [], port: UInt16, _ destination: HTTPRouteCompiler.GatewayDestination
     ) -> (RouteTable, owners: [[Int]]) {

@@ -4,7 +4,7 @@ import SnapshotModel
 extension GatewayAPI.Session {
   /// The proxy's session persistence settings for a rule.
   ///
-  /// - Parameter rule: names it in the mesh, for sessions that have no name.
+  /// - Parameter rule: a mesh-wide identifier of the rule, from which a session without a name derives one.
   func persistence(of rule: String, _ matches: [GatewayAPI.HTTPMatch]) -> SessionPersistence {
     let own = "mesh-session-" + String(EndpointCompiler.key(rule), radix: 16)
     let name = name ?? own

@@ -48,14 +48,14 @@ struct LoginCompiler: Sendable {
 
   /// Call this after everything else that changes routes or access.
   ///
-  /// - Parameter record: of a listener's gateway workload.
+  /// - Parameter record: returns the gateway workload of a listener.
   func apply(
     to listeners: inout [GatewayListener], _ objects: ConfigStore, _ topology: GatewayAPI.Topology?, _ settings: MeshSettings,
     record: (GatewayListener) -> WorkloadRecord
   ) -> [Finding] {
     guard let attachments else { return [] }
     // Include the placeholder for a login excluded after a crash (it has a `problem`), as the real one may have set cookies.
-    let hasFields: Bool = !headers.isEmpty || attachments.logins.contains { $0.oidc != nil || $0.problem != nil }
+    let hasHeadersOrCookies: Bool = !headers.isEmpty || attachments.logins.contains { $0.oidc != nil || $0.problem != nil }
     var conflicts: [Finding] = []
     // Cache by Gateway: each server of an Istio Gateway may become a listener, and all of them share the same hosts.
     var ofIstio: [[ObjectKey]: [GatewayLogins.Site]] = [:]
@@ -68,7 +68,7 @@ struct LoginCompiler: Sendable {
       let workload: WorkloadRecord = record(listener)
       let place = LoginListener(gateways: gateways, namespace: workload.namespace, settings: settings)
       logins.used = place.logins(in: byGateway)
-      if logins.used.isEmpty, !hasFields { continue }
+      if logins.used.isEmpty, !hasHeadersOrCookies { continue }
       logins.teams = settings.teams
       logins.guests = Set(logins.used.filter { place.isGuest(attachments.logins[$0]) })
       var reserved: [String: GatewayLogins.ReservedHeader] = [:]

@@ -92,7 +92,11 @@ struct ListenerPatchCompiler {
     }
     // Deduplicate settings, such as a log that two Gateways request. Keep reply mappers, since the first match wins there.
     var seen: Set<ListenerSetting> = []
-    return agreed.reversed().filter { if case .replyMapper = $0 { true } else { seen.insert($0).inserted } }.reversed()
+    let lastFirst: [ListenerSetting] = agreed.reversed().filter { setting in
+      if case .replyMapper = setting { return true }
+      return seen.insert(setting).inserted
+    }
+    return lastFirst.reversed()
   }
 
   private static func settings(of patch: EnvoyFilter.Patch) -> [ListenerSetting] {

@@ -66,8 +66,8 @@ struct RouteInserter {
     }
   }
 
-  /// - Parameter owners: of the routes, where Gateways share the listener. A new route belongs to the first Gateway that its patch is
-  ///   for and that has a route on the host, and passes that Gateway's policies.
+  /// - Parameter owners: each route's Gateway as an index into `gateways`, or nil unless Gateways share the listener. A new route
+  ///   belongs to the first Gateway that its patch targets and that has a route on the host, and passes that Gateway's policies.
   private static func insert(
     _ due: [Insertion], into host: VirtualHost, at site: PatchSite, owners: [Int]?, among gateways: [String]
   ) -> (routes: [Route], owners: [Int]) {

@@ -97,9 +97,9 @@ struct SharedServices {
       }
   }
 
-  /// If several sites have a port, this site determines its protocol, or else the first site does.
+  /// Builds the entry of a cross-site service. If several sites have a port, this site determines its protocol, or else the first site does.
   ///
-  /// - Parameter visible: says who sees it, where `local` does not.
+  /// - Parameter visible: the entry whose `exportTo` applies if `local` is nil.
   private func entry(
     _ id: ServiceID, _ name: Name, _ local: Entry?, _ sites: [ImportedService], _ isOfGuests: Bool, _ settings: MeshSettings,
     only site: DNSLabel? = nil, seenAs visible: Entry? = nil

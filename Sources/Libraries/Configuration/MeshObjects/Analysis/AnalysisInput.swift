@@ -57,13 +57,13 @@ public struct AnalysisInput {
 
   /// Adds the objects of a source. A later one of a kind, namespace and name takes the place of an earlier one.
   ///
-  /// Nothing is validated; what is no object is left out.
+  /// Nothing is validated, and documents that are not Kubernetes objects are skipped.
   ///
-  /// - Parameter namespace: of objects that name none.
+  /// - Parameter namespace: the namespace for objects that name none.
   public mutating func add(_ source: ConfigSource, namespace: String = "") {
     for document in YAMLParser.parse(source.bytes).documents {
-      let items = document["kind"].flatMap { DocumentTree($0).text }.map { $0.hasSuffix("List") } == true
-      let documents = items ? DocumentTree(document)["items"].items.compactMap(\.node) : [document]
+      let isList = document["kind"].flatMap { DocumentTree($0).text }.map { $0.hasSuffix("List") } == true
+      let documents = isList ? DocumentTree(document)["items"].items.compactMap(\.node) : [document]
       for document in documents { add(document, source: source.name, namespace: namespace) }
     }
   }
@@ -184,7 +184,7 @@ public struct AnalysisInput {
     return find(gateways[key.kind] ?? .named(key.kind.documentKind), key.name, from: key.namespace)
   }
 
-  /// - Parameter name: as `GatewayName.resolve` gives it.
+  /// - Parameter name: the Gateway's name in the form that `GatewayName.resolve` returns.
   func gateway(_ kind: AnalyzedKind, named name: String) -> AnalyzedResource? {
     GatewayName.keys(of: name).first.flatMap { find(kind, $0.name, from: $0.namespace) }
   }

@@ -31,7 +31,8 @@ enum AuthorizationAnalysis {
         let port = provider[kind]["port"].number ?? provider[kind]["port"].text.flatMap { Int($0) }
         let host = directory.candidates(for: parts.last ?? "", from: namespace, exportTo: []).first
         let ports = host?.ports ?? []
-        if host != nil, ports.isEmpty || port.map(ports.contains) ?? true { continue }
+        let isPortValid: Bool = ports.isEmpty || (port.map(ports.contains) ?? true)
+        if host != nil, isPortValid { continue }
         let missing = host == nil ? "no service '\(service)'" : "no port \(port ?? 0) of the service '\(service)'"
         let field = host == nil ? "service" : "port"
         report.add(

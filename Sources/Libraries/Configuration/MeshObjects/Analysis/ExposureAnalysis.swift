@@ -35,8 +35,8 @@ enum ExposureAnalysis {
 
   @Sendable private static func sharedPorts(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     for (port, listeners) in listenersByPort(input).sorted(by: { $0.key < $1.key }) {
-      var told: Set<String> = []
-      for own in listeners where told.insert(own.owner.label).inserted {
+      var reportedOwners: Set<String> = []
+      for own in listeners where reportedOwners.insert(own.owner.label).inserted {
         let other = listeners.first {
           $0.gateway.fullName != own.gateway.fullName && own.sharesAddress(with: $0) && !own.isMeantToShare(with: $0)
         }

@@ -124,7 +124,8 @@ enum GatewayAnalysis {
     return input.pods.contains { Labels.match(a, $0.labels) && Labels.match(b, $0.labels) }
   }
 
-  /// Where Istio answers 404 on a reused connection, a node answers 421, and the client connects anew.
+  /// Reports Gateways that share a certificate. This matters only for Istio, which answers 404 on a reused connection. A node answers
+  /// 421, and the client reconnects.
   @Sendable private static func certificates(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     guard input.isForIstio else { return }
     let gateways = input.all(.istioGateway)

@@ -37,9 +37,10 @@ enum GuardAnalysis {
   @Sendable private static func coverage(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     guard GuardCoverage.guardKinds.contains(where: { !input.all($0.documentKind).isEmpty }) else { return }
     // Istio's analyzer already reports AuthorizationPolicies whose selector matches nothing.
-    let told: Set<String> = input.hasWorkloads ? AuthorizationAnalysis.policiesWithoutWorkload(input) : []
+    let alreadyReported: Set<String> = input.hasWorkloads ? AuthorizationAnalysis.policiesWithoutWorkload(input) : []
     for gap in GuardCoverage(PolicyTargets(input.index.objects, settings(of: input), isWhole: true)).all {
-      guard let resource = input.find(gap.key), gap.effect != .unattached || !told.contains(resource.label) else { continue }
+      guard let resource = input.find(gap.key) else { continue }
+      if gap.effect == .unattached, alreadyReported.contains(resource.label) { continue }
       report.add(gap.finding(in: resource.source, resource.root.node))
     }
   }

@@ -229,7 +229,7 @@ enum PolicyAnalysis {
         let path = (FieldPath.spec / "configPatches")[index] / "patch"
         let place = item["applyTo"].text ?? ""
         let name = patchedName(item)
-        func relative() {
+        func reportRelativeOperation() {
           if hasPriority { return }
           let message: String = versioned.contains(name) ? Code.relativeOperationWithVersion : Code.relativeOperation
           report.add(
@@ -248,7 +248,7 @@ enum PolicyAnalysis {
           report.add(Code.removeUsedWrongly, filter, at: path, "REMOVE does nothing on \(place)")
         case "REPLACE" where !["NETWORK_FILTER", "HTTP_FILTER", "VIRTUAL_HOST"].contains(place):
           report.add(Code.replaceUsedWrongly, filter, at: path, "REPLACE does nothing on \(place)")
-        case "REMOVE", "REPLACE", "INSERT_BEFORE", "INSERT_AFTER": relative()
+        case "REMOVE", "REPLACE", "INSERT_BEFORE", "INSERT_AFTER": reportRelativeOperation()
         default: break
         }
         if !(item["match"]["proxy"]["proxyVersion"].text ?? "").isEmpty { versioned.insert(name) }

@@ -22,9 +22,8 @@ enum ReferenceAnalysis {
         guard input.guardFacts == nil else { return min(problem.severity, .warning) }
         // An object that is missing from the files may still exist in the cluster.
         if problem.isOfDestination || problem.path.name == "selector" { return nil }
-        return min(
-          problem.severity,
-          problem.code == Finding.Code.referenceNotFound && problem.path.name != "sectionName" ? .info : .warning)
+        let mayExistInCluster: Bool = problem.code == Finding.Code.referenceNotFound && problem.path.name != "sectionName"
+        return min(problem.severity, mayExistInCluster ? .info : .warning)
       }
     },
   ]

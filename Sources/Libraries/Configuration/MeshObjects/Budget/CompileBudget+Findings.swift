@@ -34,6 +34,7 @@ extension CompileBudget {
 
   private static let hint = "make it smaller, or raise the annotation \(annotation) of \(MeshConfiguration.key)"
 
+  /// Sorts by descending size, then by ascending key, which is why only the sizes are swapped in the comparison.
   private static func largestFirst(_ sizes: [ObjectKey: Int]) -> [(key: ObjectKey, value: Int)] {
     sizes.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
   }

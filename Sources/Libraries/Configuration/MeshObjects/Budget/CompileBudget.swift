@@ -76,7 +76,7 @@ package struct CompileBudget: Sendable {
 
   /// Returns the bytes that a namespace's objects add, including costs multiplied with other objects, even if over budget.
   ///
-  /// - Parameter keys: of the objects that they replace.
+  /// - Parameter keys: the keys of the stored objects that `objects` replace.
   func bytes(addedBy objects: [StoredObject], replacing keys: [ObjectKey]) -> Int {
     var budget = self
     for key in keys + objects.map(\.key) { budget.remove(key) }

@@ -12,10 +12,15 @@ struct ProductTable: Sendable {
 
     mutating func add(_ amount: Int, to group: String?) {
       guard let group else { return ungrouped += amount }
-      if others[group] == nil, first.group == group || first.amount == 0 { return first = (group, first.amount + amount) }
+      let fitsInline: Bool = first.group == group || first.amount == 0
+      if others[group] == nil, fitsInline {
+        first = (group, first.amount + amount)
+        return
+      }
       let old = others[group] ?? 0
       others[group] = old + amount == 0 ? nil : old + amount
-      largestOther = amount < 0 && old == largestOther ? others.values.max() ?? 0 : max(largestOther, old + amount)
+      let hasLargestShrunk: Bool = amount < 0 && old == largestOther
+      largestOther = hasLargestShrunk ? others.values.max() ?? 0 : max(largestOther, old + amount)
     }
   }
 
@@ -28,7 +33,7 @@ struct ProductTable: Sendable {
   private var products: [Footprint.Product: Factors] = [:]
   private(set) var total = 0
 
-  /// - Parameter amount: negative takes back what was added.
+  /// Adds `amount` to one factor of each of the term's products. A negative amount undoes an earlier addition.
   mutating func add(_ term: Footprint.Term, amount: Int) {
     if amount == 0 { return }
     Self.forEachProduct(of: term) { product in

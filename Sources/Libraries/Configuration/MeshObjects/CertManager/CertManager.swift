@@ -148,7 +148,8 @@ extension CertManager.Account {
     for (position, solver) in solvers.enumerated() {
       let selector = solver.selector
       // ACME CAs validate wildcards only by DNS-01, and never validate IP addresses that way.
-      if solver.method == .gateway ? name.hasPrefix("*.") : AddressForm.isAddress(name) { continue }
+      let isUnsuitable: Bool = solver.method == .gateway ? name.hasPrefix("*.") : AddressForm.isAddress(name)
+      if isUnsuitable { continue }
       let zone = selector.zones.filter { name == $0 || name.hasSuffix(".\($0)") }.map(\.utf8.count).max()
       guard Labels.match(selector.labels, labels), selector.names.isEmpty || selector.names.contains(name),
         selector.zones.isEmpty || zone != nil

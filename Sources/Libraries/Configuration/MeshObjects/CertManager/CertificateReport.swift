@@ -53,9 +53,9 @@ public struct CertificateReport: Codable, Hashable, Sendable {
 }
 
 extension YAMLNode {
-  /// `status` of an issuer.
+  /// Returns an issuer's `status` in cert-manager's format.
   ///
-  /// - Parameter account: its URL, once it is registered.
+  /// - Parameter account: the URL of the issuer's ACME account, or nil until the account is registered.
   public static func status(ofAccount account: String?, problem: String?) -> YAMLNode {
     guard let account else {
       let reason = problem == nil ? "Pending" : "ErrRegisterACMEAccount"

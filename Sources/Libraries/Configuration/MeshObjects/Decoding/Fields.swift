@@ -84,9 +84,9 @@ struct Fields {
       case .bool, .int, .double: hint = "put it in quotes"
       default: break
       }
-    } else if case .string(let text) = node.value, case .string = ScalarResolution.plain(text) {
-    } else if case .string = node.value {
-      hint = "leave the quotes out"
+    } else if case .string(let text) = node.value {
+      let isStringWithoutQuotes: Bool = if case .string = ScalarResolution.plain(text) { true } else { false }
+      if !isStringWithoutQuotes { hint = "leave the quotes out" }
     }
     error(name, "expected \(expected), found \(node.kind)", hint: hint)
   }
@@ -322,7 +322,7 @@ struct Fields {
     entries(name) { (node, path, report) in Fields.decode(node, at: path, into: &report) }
   }
 
-  /// - Parameter nested: what to do about a value that is a mapping or a list.
+  /// - Parameter nested: the hint for the error about a value that is a mapping or a list.
   mutating func stringMap(_ name: String, nested: String? = nil, nullIsEmpty: Bool = false) -> [String: String] {
     let pairs: [Keyed<String>] = entries(name) { (node, path, report) in
       if nullIsEmpty, case .null = node.value { return "" }

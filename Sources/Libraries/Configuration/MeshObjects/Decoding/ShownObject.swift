@@ -10,7 +10,7 @@ public struct ShownObject {
   /// When the spec last changed, in Unix seconds. Nil for objects stored by versions that did not record it.
   public let changed: Int64?
 
-  /// - Parameter canonical: as `MeshObject.stored` gave it; nil when this version cannot read it.
+  /// Reads the bytes that `MeshObject.stored` returned. Returns nil if this version cannot read them.
   public init?(canonical: [UInt8]) {
     guard let head = Self.head(of: canonical), let metadata = head["metadata"] else { return nil }
     let isSecret = DocumentTree(head)["kind"].text == "Secret"

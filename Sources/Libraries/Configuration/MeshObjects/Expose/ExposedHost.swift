@@ -71,7 +71,7 @@ public struct ExposedHost: Encodable, Sendable {
     return addresses().filter { !known.names(containing: $0).isEmpty }
   }
 
-  /// - Parameter entries: the addresses of the ServiceEntries of `expose`, by their hosts.
+  /// - Parameter entries: the endpoint address of each ServiceEntry that `expose` created, keyed by the entry's host.
   private init?(_ gateway: MeshObject, _ objects: [ObjectKey: MeshObject], _ entries: [String: String]) {
     let key = gateway.key
     let isIstio = gateway.key.kind == .gateway

@@ -91,7 +91,7 @@ public struct Exposure: Sendable {
 
   /// A ClusterIssuer that solves ACME challenges at the gateways.
   ///
-  /// - Parameter authorities: PEM, by which the server is verified.
+  /// - Parameter authorities: the PEM CA certificates that verify the ACME server.
   public static func clusterIssuer(_ name: String, server: HTTPURL, email: String?, authorities: [UInt8]?) -> String {
     var account: [(String, YAMLNode)] = [("server", .text(server.description))]
     if let email { account.append(("email", .text(email))) }
@@ -103,7 +103,7 @@ public struct Exposure: Sendable {
 
   /// A Certificate that no Gateway uses.
   ///
-  /// - Parameter attempt: as for `objects(for:certifiedIn:retrying:)`.
+  /// - Parameter attempt: the time of a retry, in milliseconds since 1970. It ends the pause after a failed order.
   public static func certificate(
     _ name: String, in namespace: String, for hosts: [String], by issuer: ObjectKey, retrying attempt: Int64?
   ) -> String {

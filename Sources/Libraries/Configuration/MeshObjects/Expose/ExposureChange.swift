@@ -93,14 +93,14 @@ public struct ExposureChange: Sendable {
   }
 
   func hasSameEffect(as other: ExposureChange) -> Bool {
-    func essence(_ document: Document) -> [[UInt8]] {
+    func comparableBytes(_ document: Document) -> [[UInt8]] {
       YAMLParser.parse(Array(document.text.utf8)).documents.map { tree in
         // Ignore the added response headers, because rate limits written by 0.3.0 have no Retry-After.
         let filter: ArraySlice<String> = ["spec", "configPatches", "patch", "value", "typed_config"]
         return JSONText.canonical(tree.changing(filter) { $0.setting("response_headers_to_add", to: nil) })
       }
     }
-    return refusals == other.refusals && Set(written.map(essence)) == Set(other.written.map(essence))
+    return refusals == other.refusals && Set(written.map(comparableBytes)) == Set(other.written.map(comparableBytes))
   }
 
   /// Drops the ServiceEntries of `expose` that no route leads to any more.
@@ -119,7 +119,7 @@ public struct ExposureChange: Sendable {
 
   /// Refuses the change if it removes an access control unintentionally. Otherwise reports who gains access.
   ///
-  /// - Parameter teams: their guards cannot keep the administrator from a host.
+  /// - Parameter teams: the teams' namespaces. The loss of a team's access control never blocks the administrator's change.
   public mutating func judge(by comparison: GatewayComparison, teams: Set<String>) {
     if !comparison.isComplete {
       refusals.append("these host names have too many routes and policies to tell who would gain access")

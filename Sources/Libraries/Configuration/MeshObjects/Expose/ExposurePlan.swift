@@ -10,9 +10,9 @@ public struct ExposurePlan: Sendable {
   public private(set) var change: ExposureChange
 
   /// - Parameters:
-  ///   - variants: by host, what holds in place of `exposure`.
-  ///   - issuer: the document of `exposure.issuer`, where the run writes that too.
-  ///   - attempts: by host, the time of a retry.
+  ///   - variants: the settings that replace `exposure` for particular hosts, keyed by host.
+  ///   - issuer: the YAML document of `exposure.issuer`, if this run also writes the issuer.
+  ///   - attempts: the time at which a failed certificate order is retried, keyed by host.
   public init(
     _ exposure: Exposure, hosts: [String], variants: [String: Exposure] = [:], issuer: String? = nil,
     retrying attempts: [String: Int64] = [:],
@@ -41,7 +41,7 @@ public struct ExposurePlan: Sendable {
     let moved = change
     write(fresh.filter { $0.key.kind != .certificate }, for: exposure, at: host)
     addPolicies(of: exposure, at: host)
-    // Skip the migration if the command changes nothing, as when a script repeats it.
+    // Skip a migration that manual edits block if the command changes nothing, as when a script repeats it.
     guard let move, !move.obstacles.isEmpty, !move.mendsPolicy, change.hasSameEffect(as: moved) else { return }
     unmoved.secrets = change.secrets
     unmoved.remarks.append("\(host) has these routes and policies already, so its edited objects stay as they are")

@@ -5,8 +5,9 @@ public struct ExposureRemoval: Sendable {
   public private(set) var change: ExposureChange
 
   /// - Parameters:
-  ///   - path: only the rule for this prefix goes.
-  ///   - trial: the dry run of the same removal without this argument. Names that fall to another there are kept closed.
+  ///   - path: if set, only the rule for this path prefix is removed.
+  ///   - trial: the dry run of the same removal, planned without a `trial`. A host whose requests went to another Gateway in that
+  ///     dry run is kept closed.
   public init(of names: [String], path: String?, in namespace: String, among all: [MeshObject], after trial: GatewayComparison?)
   {
     change = ExposureChange(in: namespace, among: all)
@@ -26,12 +27,12 @@ public struct ExposureRemoval: Sendable {
 
   private mutating func remove(_ host: ExposedHost, after trial: GatewayComparison?) {
     let names = change.own(host.gateway).map(Exposure.hosts) ?? []
-    let falls = trial?.holders.contains { holder in
+    let fallsToOtherGateway = trial?.holders.contains { holder in
       names.contains(where: { HostName.covers($0, holder.host) }) && holder.before != holder.after
         && (holder.fallsToWildcard || trial?.gains.contains { $0.host == holder.host } == true)
     }
     var keys = change.keys(onlyOf: host)
-    if falls == true, !host.isClosed, let gateway = change.own(host.gateway) {
+    if fallsToOtherGateway == true, !host.isClosed, let gateway = change.own(host.gateway) {
       close(host, like: gateway)
       keys.removeAll { $0.kind == .kubernetesGateway }
       change.remarks.append(

@@ -26,7 +26,9 @@ struct ExposureUpdate {
     former = Ports(plain: port("http", wanted: exposure.plainPort), secure: port("https", wanted: exposure.securePort))
   }
 
-  /// - Parameter fresh: what a first run would write in its place.
+  /// Returns the stored object with the options applied.
+  ///
+  /// - Parameter fresh: the document that a first run of `expose` would write for this object.
   func updated(_ stored: MeshObject, like fresh: YAMLNode) throws(Obstacle) -> YAMLNode {
     let tree: YAMLNode = stored.tree
     switch stored.key.kind {

@@ -7,13 +7,13 @@ extension GatewayAPI {
     package let key: ObjectKey
     package var accepted = Condition.accepted
     package var resolved = Condition.resolved
-    /// Services, by fully qualified host, with the name of a port or nil for all.
+    /// The targeted Services as `name.namespace`, each with the name of a port, or nil for all ports.
     package let targets: [(service: String, portName: String?)]
     /// The targeted ServiceEntry hosts, each with an optional port name. They are in the policy's namespace.
     package let entryTargets: [(host: String, portName: String?)]
     package let tls: UpstreamTLS
 
-    /// Oldest first: of policies with the same target the first wins.
+    /// Resolves the BackendTLSPolicies among `objects`, which must be oldest first. Of policies with the same target, the first wins.
     static func resolve(_ objects: [StoredObject], _ references: ReferenceTable) -> [BackendPolicy] {
       var claimed: Set<String> = []
       return objects.compactMap { stored in

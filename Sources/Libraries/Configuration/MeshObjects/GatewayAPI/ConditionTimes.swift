@@ -20,7 +20,7 @@ extension GatewayAPI {
     /// Returns the transition time. A new or changed condition gets its object's last change time, unless that is known to
     /// precede the previous transition. Otherwise it gets the current time.
     ///
-    /// - Parameter changed: when the object was, since 1970; nil when that is not known.
+    /// - Parameter changed: when the object last changed, in seconds since 1970, or nil if that is unknown.
     mutating func since(_ condition: Condition, at place: String, changed: Int64?) -> Int64 {
       let known = before.seen[place]
       let since: Int64

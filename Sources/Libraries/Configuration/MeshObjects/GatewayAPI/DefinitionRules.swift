@@ -27,7 +27,7 @@ extension GatewayAPI {
       if problems.count < ConfigLimits.findingsMax { problems.append((path, reason)) }
     }
 
-    /// - Parameter name: of the field that holds the value, or the list of which it is an item.
+    /// - Parameter name: the name of the field that holds the value. For a list item, it is the name of the list.
     private mutating func visit(_ value: DocumentTree, named name: String, at path: FieldPath) {
       if let text = value.text {
         if let form = Self.missedForm(of: text, named: name) { refuse(path, "'\(text.prefix(80))' is not \(form)") }

@@ -37,7 +37,7 @@ extension GatewayAPI {
         read(own ?? [:], at: .annotations, into: &report)
       } else {
         read(gateway.annotations, at: Self.path / "annotations", into: &report)
-        nameSkipped(at: Self.path / "annotations", into: &report)
+        reportSkipped(at: Self.path / "annotations", into: &report)
       }
       guard let key = object.flatMap({ gateway.parametersKey(in: $0.key.namespace) }),
         case .configMap(let map)? = objects(key)?.spec
@@ -51,10 +51,10 @@ extension GatewayAPI {
         guard let patch = DocumentTree(embedded: text, at: path / name, into: &report) else { continue }
         read(patch, name, at: path / name, into: &report)
       }
-      nameSkipped(at: path, into: &report)
+      reportSkipped(at: path, into: &report)
     }
 
-    private mutating func nameSkipped(at path: FieldPath, into report: inout Report) {
+    private mutating func reportSkipped(at path: FieldPath, into report: inout Report) {
       guard !skipped.isEmpty else { return }
       let names = skipped.prefix(ConfigLimits.skippedNamesMax).map { $0.prefix(120) }.joined(separator: ", ")
       let more = skipped.count > ConfigLimits.skippedNamesMax ? " and more" : ""
@@ -79,7 +79,7 @@ extension GatewayAPI {
       }
     }
 
-    /// - Parameter name: of the patched field, from the ConfigMap's key on.
+    /// - Parameter name: the dotted path of the patched field, starting with the ConfigMap's key, such as `service.spec.type`.
     private mutating func read(_ value: DocumentTree, _ name: String, at path: FieldPath, into report: inout Report) {
       let pod = "deployment.spec.template"
       switch name {

@@ -28,7 +28,7 @@ extension GatewayAPI {
     /// The listeners that lost their port, each with the Gateway or Ingress that took it.
     private(set) var displaced: [Loss] = []
     private var outranked: Set<Int> = []
-    private var takers: [Int: ObjectKey] = [:]
+    private var portTakers: [Int: ObjectKey] = [:]
     private let scope: GatewayScope
     private let teams: Set<String>
 
@@ -76,10 +76,10 @@ extension GatewayAPI {
     }
 
     /// For a listener that no node opens, the Istio Gateway or Ingress that took its port.
-    func taker(from listener: Int) -> ObjectKey? { opened.contains(listener) ? nil : takers[listener] }
+    func taker(from listener: Int) -> ObjectKey? { opened.contains(listener) ? nil : portTakers[listener] }
 
     /// The listeners that no node opens, because others have their port or host.
-    var excluded: Set<Int> { outranked.union(takers.keys).subtracting(opened) }
+    var excluded: Set<Int> { outranked.union(portTakers.keys).subtracting(opened) }
 
     /// Why no node opens a listener's port; nil when one does.
     func obstacle(to listener: Int) -> String? {
@@ -121,7 +121,7 @@ extension GatewayAPI {
           let seat = Seat(listener: index, node: node, site: position)
           if let taker = servers.holder(of: port, against: listener) {
             displaced.append(Loss(seat: seat, port: port, taker: taker))
-            takers[index] = taker
+            portTakers[index] = taker
             obstacles[index] = "\(taker) has this port, and cannot share it with the listener"
             continue
           }

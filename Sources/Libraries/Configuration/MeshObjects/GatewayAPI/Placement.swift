@@ -27,10 +27,11 @@ extension GatewayAPI {
 
     /// A team's Gateway is served only by gateways of its own namespace.
     var isOfTeam = false
-    /// Nil also if something else is said to enforce it.
+    /// The setting by which the Gateway asks for a private address. Nil if there is none, or if the waiver annotation is set.
     let privateRequest: PrivateRequest?
 
-    /// The request that keeps the public default gateways from serving the Gateway. One that names their address gets them.
+    /// The request that keeps the public default gateways from serving the Gateway. Nil if the Gateway names an address or a Service,
+    /// because it then chooses its gateways itself.
     var awaitedPrivacy: PrivateRequest? { addresses.isEmpty && services.isEmpty ? privateRequest : nil }
 
     static let nameAnnotation: String = IstioKey.gatewayName.name
@@ -97,7 +98,9 @@ extension GatewayAPI {
       return (name == usual ? [usual] : [usual, name]).map { "\($0).\(gateway.namespace).svc.\(domain)" }
     }
 
-    /// - Parameter hasOwnGateways: then no other gateway stands in, whatever its addresses name.
+    /// Whether the gateway workload `site` serves this Gateway.
+    ///
+    /// - Parameter hasOwnGateways: whether the Gateway has dedicated workloads. If so, no other workload serves it.
     package func isServed(by site: GatewaySite, hasOwnGateways: Bool) -> Bool {
       guard addresses.isEmpty || !self.addresses(at: site).isEmpty else { return false }
       if isOfTeam, site.namespace != gateway.namespace { return false }

@@ -20,12 +20,12 @@ extension GatewayAPI {
     public func status(of key: ObjectKey) -> YAMLNode? { byKey[key] }
 
     /// - Parameters:
-    ///   - services: what requests can be sent to, as a snapshot lists it.
+    ///   - services: the mesh's services, as a snapshot lists them.
     ///   - address: where this mesh's gateways are reached.
-    ///   - secondAddress: the same in the other address family.
-    ///   - fleet: the gateway workloads; nil: one at these addresses is assumed to serve every listener.
-    ///   - times: of the status before this one.
-    ///   - seconds: now, since 1970.
+    ///   - secondAddress: the gateways' address in the other IP family.
+    ///   - fleet: the gateway workloads. If nil, one gateway at these addresses is assumed to serve every listener.
+    ///   - times: the transition times of the previous status.
+    ///   - seconds: the current time, in seconds since 1970.
     public init(
       objects: [StoredObject], services: ChunkedArray<Service>, domain: String, address: String, secondAddress: String? = nil,
       fleet: Fleet? = nil, teams: Set<String> = [],
@@ -257,7 +257,7 @@ private struct StatusWriter {
     return .map([("ancestors", .list(list))])
   }
 
-  /// - Parameter place: which part of the object's status they belong to.
+  /// - Parameter place: the part of the object's status that the conditions belong to, such as a listener's name.
   private mutating func conditions(_ conditions: [Condition], of key: ObjectKey, at place: String = "") -> YAMLNode {
     let stamp = stamps[key] ?? ObjectStamp()
     return .list(

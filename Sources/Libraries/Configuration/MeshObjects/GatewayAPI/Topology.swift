@@ -53,7 +53,7 @@ extension GatewayAPI {
     /// Oldest first, then by name.
     package private(set) var routes: [Route] = []
     package private(set) var attachments: [Attachment] = []
-    /// By host.
+    /// The routes that are attached to services, by the service's host.
     package private(set) var meshAttachments: [String: [MeshAttachment]] = [:]
     private(set) var parents: [ParentStatus] = []
     /// The ListenerSets of the served Gateways.
@@ -70,7 +70,7 @@ extension GatewayAPI {
     /// The hosts whose ports the routes depend on, whether or not such services exist.
     package private(set) var namedHosts: Set<String> = []
     package private(set) var policies: [BackendPolicy] = []
-    /// `Accepted` of this mesh's GatewayClasses.
+    /// The `Accepted` condition of each of this mesh's GatewayClasses.
     private(set) var classes: [ObjectKey: Condition] = [:]
 
     private struct PortPlace: Hashable {
@@ -153,7 +153,7 @@ extension GatewayAPI {
       }
     }
 
-    /// `Accepted` of a Gateway or ListenerSet.
+    /// Returns the `Accepted` condition of a Gateway or ListenerSet.
     func acceptance(of owner: ObjectKey) -> Condition {
       if let refusal = refusals[owner] { return refusal }
       let own = listeners(of: owner)
@@ -190,14 +190,20 @@ extension GatewayAPI {
       for index in own {
         listenersOnPort[PortPlace(of: listeners[index]), default: []].append(index)
       }
-      // Listeners of earlier objects win the port. If the remaining ones conflict with each other, none wins.
-      for rivals in [0..<own.lowerBound, own] {
-        let conflicts = own.compactMap { index in conflict(of: index, with: rivals).map { (index, $0) } }
-        for (index, conflict) in conflicts {
-          listeners[index].conflicted = conflict
-          listeners[index].accepted = Condition("Accepted", false, conflict.reason, conflict.message)
-          if conflict == Self.mixedTermination { listeners[index].supportedKinds = [] }
-        }
+      // Listeners of earlier objects win the port.
+      reject(own, conflictingWith: 0..<own.lowerBound)
+      // If the remaining listeners of this object conflict with each other, none wins.
+      reject(own, conflictingWith: own)
+    }
+
+    /// Rejects each candidate that conflicts with a rival. Both ranges are indices into `listeners`.
+    private mutating func reject(_ candidates: Range<Int>, conflictingWith rivals: Range<Int>) {
+      // A rejected listener no longer competes, so find all conflicts before rejecting any.
+      let conflicts = candidates.compactMap { index in conflict(of: index, with: rivals).map { (index, $0) } }
+      for (index, conflict) in conflicts {
+        listeners[index].conflicted = conflict
+        listeners[index].accepted = Condition("Accepted", false, conflict.reason, conflict.message)
+        if conflict == Self.mixedTermination { listeners[index].supportedKinds = [] }
       }
     }
 
@@ -274,31 +280,26 @@ extension GatewayAPI {
     /// Why a listener cannot share its port with others of its Gateway (Gateway API, "Handling indistinct Listeners").
     private func conflict(of index: Int, with rivals: Range<Int>) -> Condition? {
       let own = listeners[index]
-      func isAmongThem(_ listener: ServedListener) -> Bool {
+      func competesForPort(_ listener: ServedListener) -> Bool {
         !listener.conflicted.isTrue && listener.accepted.reason != "UnsupportedProtocol"
       }
-      guard isAmongThem(own) else { return nil }
+      guard competesForPort(own) else { return nil }
       let place = PortPlace(of: own)
-      func rival(where conflicts: (Int) -> Bool) -> Listener? {
+      func firstRival(where conflicts: (Listener) -> Bool) -> Listener? {
         let found = listenersOnPort[place]?.first {
-          $0 != index && rivals.contains($0) && conflicts($0) && isAmongThem(listeners[$0])
+          $0 != index && rivals.contains($0) && conflicts(listeners[$0].spec) && competesForPort(listeners[$0])
         }
         return found.map { listeners[$0].spec }
       }
       let transport = Self.transport(own.spec)
-      if let other = rival(where: {
-        listeners[$0].spec.protocol != own.spec.protocol && Self.transport(listeners[$0].spec) != transport
-      }) {
+      if let other = firstRival(where: { Self.transport($0) != transport }) {
         return Condition(
           "Conflicted", true, "ProtocolConflict", "port \(own.spec.port) speaks \(other.protocol) for \(other.name)")
       }
-      return rival { listeners[$0].spec.hostname == own.spec.hostname }.map { other in
-        let isMixed =
-          other.protocol == "TLS" && own.spec.protocol == "TLS" && other.tls?.isPassthrough != own.spec.tls?.isPassthrough
-        return isMixed
-          ? Self.mixedTermination
-          : Condition("Conflicted", true, "HostnameConflict", "the listener \(other.name) has this port and host")
-      }
+      guard let other = firstRival(where: { $0.hostname == own.spec.hostname }) else { return nil }
+      let areBothTLS: Bool = other.protocol == "TLS" && own.spec.protocol == "TLS"
+      if areBothTLS, other.tls?.isPassthrough != own.spec.tls?.isPassthrough { return Self.mixedTermination }
+      return Condition("Conflicted", true, "HostnameConflict", "the listener \(other.name) has this port and host")
     }
 
     /// The conflict between terminating and passthrough listeners. Such listeners support no route kinds.

@@ -96,7 +96,10 @@ struct AddressPools: Sendable {
     for placement in placements {
       for address in placement.vips {
         let position = positions[address] ?? found.count
-        if positions.updateValue(position, forKey: address) == nil { found.append(GatewayVIP(address: address)) }
+        if positions[address] == nil {
+          positions[address] = position
+          found.append(GatewayVIP(address: address))
+        }
         let bytes = AddressForm.parse(address) ?? []
         let containing = pools.filter { $0.spec.contains(bytes) }
         let covering = advertisements.filter { one in containing.contains { one.covers($0.meta) } }

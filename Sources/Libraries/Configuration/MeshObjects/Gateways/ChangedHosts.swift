@@ -57,13 +57,14 @@ package struct ChangedHosts {
     var oldest: Set<ObjectKey> = []
     for stored in objects.filter({ $0.key.kind == .kubernetesGateway }).sorted(by: StoredObject.isOlder) {
       guard case .kubernetesGateway(let gateway) = stored.object.spec else { continue }
-      // The oldest listener determines a port's protocol.
-      for listener in gateway.listeners
-      where ports.insert(["\(listener.port)", listener.protocol] + gateway.askedAddresses).inserted {
-        oldest.insert(stored.key)
+      // The oldest listener determines a port's protocol, so its Gateway is always kept.
+      for listener in gateway.listeners {
+        let portKey: [String] = ["\(listener.port)", listener.protocol] + gateway.askedAddresses
+        if ports.insert(portKey).inserted { oldest.insert(stored.key) }
       }
     }
-    // A certificate decides nothing about the servers of Istio's Gateways but their handshakes.
+    // A renewed certificate affects only the handshakes of Istio's servers, so the Istio Gateways of other hosts can be left out,
+    // unless there are also Gateway API listeners.
     let isRenewal = changed.allSatisfy { $0.key.kind == .secret && !$0.key.name.hasSuffix("-cacert") }
     let keepsServers = !isRenewal || !oldest.isEmpty
     var all = objects

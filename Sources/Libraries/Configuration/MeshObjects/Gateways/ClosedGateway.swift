@@ -23,7 +23,7 @@ public struct ClosedGateway: Sendable, Hashable {
   /// The dead nodes that would otherwise serve the Gateway.
   public var deadNodes: [String] = []
 
-  /// - Parameter objects: at least those of `kinds`.
+  /// - Parameter objects: must include all objects whose kind is in `kinds`.
   public static func all(among objects: [StoredObject], at places: [Place], _ settings: ReferenceRules.Settings)
     -> [ClosedGateway]
   {

@@ -27,7 +27,9 @@ struct CopiedLabels {
       let wanted = Self.labels(of: key, next)
       let usual = GatewayDefinition(name: site.name).labels
       let old = site.labels.filter { name, value in
-        wanted[name] != value && usual[name] != value && (wanted[name] != nil || former[name] == value)
+        let isStillValid: Bool = wanted[name] == value || usual[name] == value
+        let isManagedByGateway: Bool = wanted[name] != nil || former[name] == value
+        return isManagedByGateway && !isStillValid
       }
       guard !old.isEmpty else { continue }
       let ports = site.targetPorts.sorted { $0.key < $1.key }.map { GatewayDefinition.Port($0.key, targetPort: $0.value) }

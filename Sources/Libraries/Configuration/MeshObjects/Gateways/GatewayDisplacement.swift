@@ -25,7 +25,7 @@ package enum GatewayDisplacement {
     let taker: ObjectKey
   }
 
-  /// - Parameter current: the configuration before, with its Secrets open.
+  /// - Parameter current: the configuration before the change, with its Secrets decrypted.
   package static func findings(
     writing written: [MeshObject] = [], deleting deleted: [ObjectKey] = [], in current: ConfigurationIndex,
     _ settings: ReferenceRules.Settings
@@ -37,16 +37,16 @@ package enum GatewayDisplacement {
     guard before.contains(where: { $0.key.kind == .kubernetesGateway }) else { return [] }
     let after =
       before.filter { !gone.contains($0.key) } + changed.map { StoredObject($0, created: current[$0.key]?.created ?? .max) }
-    let losses = share(after, settings).lost
+    let losses = assignPorts(after, settings).lost
     guard !losses.isEmpty else { return [] }
-    let served = share(before, settings).served
-    var told: Set<Listener> = []
+    let served = assignPorts(before, settings).served
+    var reported: Set<Listener> = []
     return losses.compactMap { loss -> Finding? in
       let owner = loss.listener.owner
       let name = loss.listener.name
       // A team cannot take a port from others, and must not learn their names.
       let isHidden = settings.teams.contains(loss.taker.namespace) && loss.taker.namespace != owner.namespace
-      guard !isHidden, served.contains(loss.listener), told.insert(Listener(owner: owner, name: name)).inserted
+      guard !isHidden, served.contains(loss.listener), reported.insert(Listener(owner: owner, name: name)).inserted
       else { return nil }
       var finding = Finding(
         severity: .warning, code: Finding.Code.conflictingGateways, object: loss.taker.description, path: .spec,
@@ -66,7 +66,7 @@ package enum GatewayDisplacement {
       || [AdoptedClasses.key, GatewayScope.key, MeshConfiguration.key].contains(object.key)
   }
 
-  private static func share(_ objects: [StoredObject], _ settings: ReferenceRules.Settings) -> (
+  private static func assignPorts(_ objects: [StoredObject], _ settings: ReferenceRules.Settings) -> (
     served: Set<Listener>, lost: [Loss]
   ) {
     let ordered = DiscoveredNamespaces.visible(objects).sorted(by: StoredObject.isOlder)

@@ -2,7 +2,7 @@ import SnapshotModel
 
 /// The servers of Istio's Gateways and Ingresses at one gateway workload, and the listeners of the Gateway API that they exclude.
 ///
-/// The compiler, the status of Gateways and the warnings of a change all go by this.
+/// The compiler, the status of Gateways and the warnings about a change all use this type, so they agree.
 package struct IstioServers {
   package struct Server {
     package let gateway: ObjectKey
@@ -26,8 +26,8 @@ package struct IstioServers {
   private let site: GatewaySite
 
   /// - Parameters:
-  ///   - objects: oldest first, with the Gateways that Ingresses come to.
-  ///   - openedPort: the port that the workload opens for a server's.
+  ///   - objects: the objects, oldest first, including the Gateways that are generated from Ingresses.
+  ///   - openedPort: maps a server's port to the port that the workload opens.
   package init(
     at site: GatewaySite, among objects: [StoredObject], _ scope: GatewayScope, teams: Set<String>,
     openedPort: (UInt16) -> UInt16

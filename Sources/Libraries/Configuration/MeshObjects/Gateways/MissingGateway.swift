@@ -2,7 +2,7 @@ import Primitives
 
 /// Infers the missing gateway workload that an Istio Gateway selects, so that `apply` can suggest a command to add it.
 enum MissingGateway {
-  /// - Parameter key: of the Gateway.
+  /// Infers the gateway workload that the selector of `gateway` expects. `key` is the key of that Gateway.
   static func definition(for gateway: Gateway, _ key: ObjectKey, _ scope: GatewayScope, _ index: ConfigurationIndex)
     -> GatewayDefinition
   {

@@ -46,7 +46,7 @@ enum AnnotationGuards {
     return String(parts[1])
   }
 
-  /// Whether it asks for a load balancer that only a private network reaches.
+  /// Whether an annotation asks for a load balancer that only a private network reaches.
   static func asksForPrivateAddress(_ key: String, _ value: String) -> Bool {
     if key == IstioKey.serviceType.name { return value == "ClusterIP" }
     guard let name = controllerSetting(key) else { return false }

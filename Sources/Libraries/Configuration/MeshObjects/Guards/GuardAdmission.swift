@@ -12,7 +12,7 @@ enum GuardAdmission {
 
   /// Reports unenforced access controls in stored objects that the mesh starts serving because it takes over their class.
   ///
-  /// - Parameter state: with the change.
+  /// - Parameter state: the configuration after the change.
   static func adopted(by changes: [Plan.Change], in state: ConfigurationIndex) -> [Finding] {
     let changed = Set(changes.filter { $0.action != .unchanged }.map(\.key))
     let adopted = changed.contains(AdoptedClasses.key) ? AdoptedClasses(state[AdoptedClasses.key]?.object).names : []

@@ -55,7 +55,7 @@ enum PatchGuards {
 
   /// Returns the first access restriction found in a piece of Envoy configuration.
   ///
-  /// - Parameter isClassed: its author has declared it to be authentication or authorization.
+  /// - Parameter isClassed: whether the patch's `filterClass` declares it to be authentication or authorization.
   static func restriction(
     in value: DocumentTree, isClassed: Bool = false
   ) -> (subject: String, replacement: UnenforcedGuard.Replacement)? {

@@ -70,7 +70,7 @@ extension HostConfinement {
 
   /// Checks only the configured text. The proxy checks the resolved address when it connects.
   ///
-  /// - Parameter nodeAddresses: count as local, too.
+  /// - Parameter nodeAddresses: the nodes' own addresses, which also count as local endpoints.
   public func allow(_ use: HostUse, in namespace: String, nodeAddresses: Set<[UInt8]> = []) -> Bool {
     guard confines(namespace) else { return true }
     switch use.kind {
@@ -91,7 +91,7 @@ extension HostConfinement {
 
   /// Reports forbidden host access: as errors in the objects that a change writes, and as warnings in unchanged ones.
   ///
-  /// - Parameter node: whose cluster file has the grants.
+  /// - Parameter node: the name of the node whose cluster file is checked, for the hint.
   public func findings(
     of changeSet: ChangeSet, over current: ConfigurationIndex, nodeAddresses: Set<[UInt8]>, node: String
   ) -> [Finding] {

@@ -4,7 +4,7 @@ import SnapshotModel
 // Determines the services, hosts and paths that each login policy protects.
 extension LoginAttachments {
   /// One route object that names a Gateway, with the policies that may guard its requests.
-  private struct Way {
+  private struct BoundRoute {
     let root: ObjectKey
     /// The root route and the VirtualServices to which it delegates.
     let routes: [ObjectKey]
@@ -12,7 +12,7 @@ extension LoginAttachments {
     let ofRoutes: Set<Int>
   }
 
-  private var ways: [Way] {
+  private var boundRoutes: [BoundRoute] {
     var byObject: [GatewayLogins.Target: Set<Int>] = [:]
     for (target, index) in targets where !logins[index].isOpen {
       var whole: GatewayLogins.Target = target
@@ -24,7 +24,7 @@ extension LoginAttachments {
       if gateways.isEmpty { return nil }
       let family: [ObjectKey] = [root] + delegates(of: root).removingRepeats()
       let ofRoutes: Set<Int> = Set(family.flatMap { byObject[GatewayLogins.Target($0)] ?? [] })
-      return Way(root: root, routes: family, gateways: gateways.sorted(), ofRoutes: ofRoutes)
+      return BoundRoute(root: root, routes: family, gateways: gateways.sorted(), ofRoutes: ofRoutes)
     }
   }
 
@@ -42,9 +42,11 @@ extension LoginAttachments {
     var found: [Int: Set<String>] = [:]
     var known: [ObjectKey: [String]] = [:]
     var added: [Int: Set<ObjectKey>] = [:]
-    for way in ways {
-      for index in way.ofRoutes.union(way.gateways.flatMap { ofGateways[$0] ?? [] }) {
-        for route in way.routes where wanted.contains(index) && added[index, default: []].insert(route).inserted {
+    for boundRoute in boundRoutes {
+      for index in boundRoute.ofRoutes.union(boundRoute.gateways.flatMap { ofGateways[$0] ?? [] }) {
+        guard wanted.contains(index) else { continue }
+        for route in boundRoute.routes {
+          guard added[index, default: []].insert(route).inserted else { continue }
           if known[route] == nil { known[route] = services(of: route, domain: domain) }
           found[index, default: []].formUnion(known[route] ?? [])
         }
@@ -72,23 +74,23 @@ extension LoginAttachments {
 
   /// Returns the protected hosts and paths that depend on a missing object, and could fall through to an unprotected route.
   ///
-  /// - Parameter guardedGateways: have other access controls than logins.
+  /// - Parameter guardedGateways: the Gateways that have access controls other than logins.
   package func places(needing missing: Set<ObjectKey>, guardedGateways: Set<ObjectKey>, teams: Set<String>)
     -> [GatewayLogins.ClosedPlace]
   {
     let ofGateways: [ObjectKey: Set<Int>] = loginsOfGateways
     let broken: Set<ObjectKey> = Set(routes.keys.filter { !missing.isDisjoint(with: parts(ofGateway: $0, missing)) })
     var found: [GatewayLogins.ClosedPlace] = []
-    for way in ways {
-      let gone: [ObjectKey] = way.routes.filter(missing.contains)
-      let refused: [[UInt8]] = gone.isEmpty ? [] : guardedPaths(of: way)
-      for gateway in way.gateways where !gone.isEmpty || broken.contains(gateway) {
-        let guards: Set<Int> = way.ofRoutes.union(ofGateways[gateway] ?? [])
+    for boundRoute in boundRoutes {
+      let gone: [ObjectKey] = boundRoute.routes.filter(missing.contains)
+      let refused: [[UInt8]] = gone.isEmpty ? [] : guardedPaths(of: boundRoute)
+      for gateway in boundRoute.gateways where !gone.isEmpty || broken.contains(gateway) {
+        let guards: Set<Int> = boundRoute.ofRoutes.union(ofGateways[gateway] ?? [])
         let isGuarded: Bool = !guards.isEmpty || guardedGateways.contains(gateway)
         if !isGuarded, refused.isEmpty { continue }
         let causes: Set<String> = Set((gone + (broken.contains(gateway) ? [gateway] : [])).map(\.namespace))
         let policy: Int? = guards.count == 1 && !guardedGateways.contains(gateway) && refused.isEmpty ? guards.first : nil
-        let (wanted, all) = requests(of: way.root)
+        let (wanted, all) = requests(of: boundRoute.root)
         let prefixes: [[UInt8]] = isGuarded ? all : refused
         for host in hosts(of: gateway).flatMap({ own in wanted.compactMap { HostName.narrower($0, own) } }) {
           for cause in causes.sorted() {
@@ -104,8 +106,8 @@ extension LoginAttachments {
   }
 
   /// The path prefixes that the route's rules deny or send to an external authorizer.
-  private func guardedPaths(of way: Way) -> [[UInt8]] {
-    let paths: [String] = way.routes.flatMap { key -> [String] in
+  private func guardedPaths(of boundRoute: BoundRoute) -> [[UInt8]] {
+    let paths: [String] = boundRoute.routes.flatMap { key -> [String] in
       guard case .virtualService(let service)? = objects[key]?.spec else {
         return (route(key)?.rules ?? []).filter(\.asksAuthorizer).flatMap(\.prefixes)
       }

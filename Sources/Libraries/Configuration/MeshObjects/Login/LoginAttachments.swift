@@ -41,8 +41,8 @@ package struct LoginAttachments: Sendable {
   private(set) var parents: [ObjectKey: Set<ObjectKey>] = [:]
 
   /// - Parameters:
-  ///   - teams: namespaces that cannot replace the login of another's Gateway.
-  ///   - withoutPolicies: finds the routes of Gateways even where there is no SecurityPolicy.
+  ///   - teams: the teams' namespaces, whose policies cannot replace the login of another namespace's Gateway.
+  ///   - withoutPolicies: whether to find the routes of Gateways even if there is no SecurityPolicy.
   package init(_ all: [StoredObject], teams: Set<String>, withoutPolicies: Bool = false) {
     let written: [StoredObject] = all.filter { $0.key.kind == .securityPolicy }.sorted(by: StoredObject.isOlder)
     if written.isEmpty, !withoutPolicies { return }

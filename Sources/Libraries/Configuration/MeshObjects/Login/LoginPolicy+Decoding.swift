@@ -31,13 +31,13 @@ extension LoginPolicy: FieldDecodable {
     }
   }
 
-  /// - Parameter header: in lower case.
+  /// Whether a header may carry a client's identity to the application. `header` must be in lower case.
   static func canNameClient(_ header: String) -> Bool {
     let reserved: [String] = ["host", "cookie", "connection", "content-length", "transfer-encoding", "upgrade", "te", "expect"]
     return NameForm.isFieldName(header) && !reserved.contains(header) && !header.hasPrefix("x-mesh-")
   }
 
-  /// Nil where the annotation is malformed.
+  /// Parses the `HEADER=CLAIM` pairs of the claim headers annotation. Returns nil if it is malformed.
   static func claimHeaders(in annotation: String) -> [OpenIDLogin.ClaimHeader]? {
     let pairs: [[Substring]] = annotation.filter { !$0.isWhitespace }.split(separator: ",").map { $0.split(separator: "=") }
     let all: [OpenIDLogin.ClaimHeader] = pairs.filter { $0.count == 2 }.map {

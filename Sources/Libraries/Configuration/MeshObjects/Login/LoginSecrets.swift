@@ -24,7 +24,9 @@ final class LoginSecrets {
       }
   }
 
-  /// - Parameter warnings: gets what keeps single users or clients out.
+  /// Returns the policy's login, with the values of its Secrets filled in.
+  ///
+  /// - Parameter warnings: receives the problems that lock out only single users, such as an unusable password line.
   func login(of policy: LoginPolicy, _ stored: StoredObject, warnings: inout [String]) -> Login {
     let namespace: String = stored.key.namespace
     var login = Login(policy: "\(namespace)/\(stored.key.name)", created: stored.created)

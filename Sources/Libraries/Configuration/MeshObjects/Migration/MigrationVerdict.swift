@@ -53,8 +53,8 @@ public struct MigrationVerdict: Encodable, Sendable {
   /// Validates the objects together, as `apply` would. If an object has several variants, the one in the same folder is used.
   ///
   /// - Parameters:
-  ///   - classes: of other controllers, judged as after `gateway adopt`.
-  ///   - furtherChecks: those of `apply` that need the host, such as compiling a script.
+  ///   - classes: the classes of other controllers that are treated as if `gateway adopt` had taken them over.
+  ///   - furtherChecks: the checks of `apply` that need the host, such as compiling a script.
   public init(
     _ sources: [ConfigSource], namespace: String = "default", adopting classes: [String] = [],
     settings: ReferenceRules.Settings = ReferenceRules.Settings(),

@@ -58,8 +58,8 @@ public struct ChangeSet: Sendable {
   /// Parses and checks sources. Nothing throws: every problem of every source is a finding.
   ///
   /// - Parameters:
-  ///   - defaultNamespace: of objects that name none.
-  ///   - isFixed: objects that name another namespace are errors (kubectl, `--namespace`).
+  ///   - defaultNamespace: the namespace for objects that name none.
+  ///   - isFixed: whether objects that name another namespace are errors, as with kubectl's `--namespace`.
   public init(_ sources: [ConfigSource], defaultNamespace: String = "default", isFixed: Bool = false) {
     var bytes = 0
     for source in sources {

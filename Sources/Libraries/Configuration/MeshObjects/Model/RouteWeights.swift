@@ -21,7 +21,7 @@ public struct RouteWeights {
 
   /// The object with new weights in one rule, as YAML.
   ///
-  /// - Parameter rule: its place in `http` of a VirtualService, or `rules` of an HTTPRoute.
+  /// - Parameter rule: the rule's index in `http` of a VirtualService, or `rules` of an HTTPRoute.
   public func written(into object: MeshObject, rule: Int) throws(Refusal) -> String {
     let isGatewayAPI = object.key.kind == .httpRoute
     guard isGatewayAPI || object.key.kind == .virtualService else {

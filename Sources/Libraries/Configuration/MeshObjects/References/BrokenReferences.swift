@@ -43,12 +43,13 @@ struct BrokenReferences {
         users.filter { !settings.teams.contains(change.key.namespace) || $0.namespace == change.key.namespace })
     }
     let labelled = changes.filter { $0.key.kind == .namespace }.map(\.key.name)
-    let wide =
+    let indirectlyConcerned =
       changesDefaults ? Array(state.objects.keys) : Self.concerned(by: discovered, labelled: labelled, in: state, settings)
-    concerned.formUnion(wide.filter { Self.routeKinds.contains($0.kind) })
+    concerned.formUnion(indirectlyConcerned.filter { Self.routeKinds.contains($0.kind) })
     concerned.subtract(changes.map(\.key))
     self.settings = settings
     routes = Array(concerned.sorted().prefix(ConfigLimits.analyzedMax))
+    // A problem that already affected all callers also counts as known for some callers.
     known = Set(
       Self.problems(of: routes, in: state, settings).flatMap { key, problem in
         [false, problem.isEvident].map { Place(key: key, path: problem.path, code: problem.code, isEvident: $0) }

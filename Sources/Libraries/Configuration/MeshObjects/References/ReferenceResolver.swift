@@ -126,16 +126,16 @@ final class ReferenceResolver {
     let host = HostName.resolve(destination.name, namespace: namespace, domain: directory.domain)
     let candidates = directory.candidates(for: destination.name, from: namespace, exportTo: exportTo)
     // A route with no clients yet is checked from its own namespace, and only for problems that affect all callers.
-    let named = Visibility.resolve(exportTo, own: namespace, byDefault: ["."]).sorted().map { $0 == "*" ? namespace : $0 }
-    let judges = all.isEmpty ? named.map { Client(namespace: $0) } : all
+    let exportedTo = Visibility.resolve(exportTo, own: namespace, byDefault: ["."]).sorted().map { $0 == "*" ? namespace : $0 }
+    let checkedClients = all.isEmpty ? exportedTo.map { Client(namespace: $0) } : all
     var ofHost: UnresolvedReference?
     var ofPort: UnresolvedReference?
     var ofSubset: UnresolvedReference?
-    for client in judges {
+    for client in checkedClients {
       ofHost = ofHost ?? problem(ofGateway: client, destination)
-      let (last, named, service) = directory.target(of: host, seenFrom: client.namespace)
+      let (finalHost, named, service) = directory.target(of: host, seenFrom: client.namespace)
       guard let service else {
-        ofHost = ofHost ?? problem(ofHost: last, destination, in: namespace, for: client)
+        ofHost = ofHost ?? problem(ofHost: finalHost, destination, in: namespace, for: client)
         continue
       }
       ofHost =
@@ -144,13 +144,13 @@ final class ReferenceResolver {
       if ofPort == nil {
         ofPort = problem(ofPortAt: service, destination, in: namespace)
         let fitsAnother = ofPort != nil && candidates.contains { problem(ofPortAt: $0, destination, in: namespace) == nil }
-        if fitsAnother, last == host, !teams.contains(namespace) {
+        if fitsAnother, finalHost == host, !teams.contains(namespace) {
           ofPort?.hint =
             "callers in \(place(of: client, toldTo: namespace)) use its definition in \(service.namespace); add the port there"
         }
       }
       // For a Gateway API backend that is an alias, the port must also exist on the alias itself.
-      if case .backend = destination.form, last != host, let alias = named {
+      if case .backend = destination.form, finalHost != host, let alias = named {
         ofPort = ofPort ?? problem(ofPortAt: alias, destination, in: namespace)
       }
       ofSubset = ofSubset ?? problem(ofSubsetAt: service, destination, in: namespace, for: client)

@@ -15,8 +15,9 @@ final class RouteClients {
     /// Keeps only the workloads whose labels satisfy `isKept`. Returns nil if none remain.
     func narrowed(_ isKept: ([String: String]) -> Bool) -> Client? {
       let kept = labels.filter(isKept)
-      return kept.isEmpty && !(labels.isEmpty && isKept([:]))
-        ? nil : Client(namespace: namespace, gateway: gateway, labels: kept)
+      // A client without known workloads is judged as one workload without labels.
+      let remains: Bool = labels.isEmpty ? isKept([:]) : !kept.isEmpty
+      return remains ? Client(namespace: namespace, gateway: gateway, labels: kept) : nil
     }
   }
 
@@ -185,7 +186,9 @@ final class RouteClients {
     return found
   }
 
-  /// - Parameter fallback: where such a gateway will run, if none is known yet.
+  /// The chosen gateway workloads, as one client for each namespace.
+  ///
+  /// - Parameter fallback: the namespace to assume if no such workload is known yet.
   private func gateways(
     named name: String, otherwiseIn fallback: String = GatewayDefinition.defaultNamespace,
     where isChosen: (ReferenceRules.Settings.Workload) -> Bool

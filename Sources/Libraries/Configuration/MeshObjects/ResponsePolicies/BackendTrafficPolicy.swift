@@ -35,7 +35,7 @@ public struct BackendTrafficPolicy: Hashable, Sendable {
 }
 
 extension ResponseOverride {
-  /// A team may not redirect to another host: its scripts could read that host's pages from their visitor's address.
+  /// Whether the override redirects to a named host. A team may not do so: its scripts could read that host's pages from their visitor's address.
   var namesHost: Bool { if case .redirect(_?, _, _, _) = action { true } else { false } }
 }
 

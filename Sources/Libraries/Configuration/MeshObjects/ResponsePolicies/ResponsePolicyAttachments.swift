@@ -66,7 +66,9 @@ package struct ResponsePolicyAttachments: Sendable {
         if let refusal { note(refusal, of: stored.key, at: target.path) }
         let gateways = subjects[key]?.gateways.prefix(ResponsePolicyLimits.ancestors) ?? []
         for gateway in gateways.isEmpty ? [key] : gateways {
-          guard conditions[gateway]?.isTrue ?? (conditions.count < ResponsePolicyLimits.ancestors) else { continue }
+          // Keep the first problem at each Gateway, and add no Gateway beyond the limit.
+          let mayRecord: Bool = conditions[gateway]?.isTrue ?? (conditions.count < ResponsePolicyLimits.ancestors)
+          guard mayRecord else { continue }
           conditions[gateway] = refusal ?? problem ?? .accepted
         }
       }
@@ -81,7 +83,7 @@ package struct ResponsePolicyAttachments: Sendable {
     byPlace[Place(target: gateway, section: listener)] ?? byPlace[Place(target: gateway, section: nil)]
   }
 
-  /// Skips a response override whose error page is missing. The other overrides still apply.
+  /// Builds the policy, with its error pages read from ConfigMaps. An override whose page is missing is skipped; the others still apply.
   private mutating func resolve(_ written: BackendTrafficPolicy, _ key: ObjectKey, _ objects: [ObjectKey: MeshObject])
     -> (ResponsePolicy, problem: GatewayAPI.Condition?)
   {

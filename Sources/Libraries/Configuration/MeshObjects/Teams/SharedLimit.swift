@@ -87,8 +87,8 @@ package enum SharedLimit: Sendable, CaseIterable {
   ///
   /// - Parameters:
   ///   - claims: oldest first.
-  ///   - owner: of a claim, with the places that it takes.
-  ///   - objects: finds the Namespaces.
+  ///   - owner: returns a claim's namespace, and how much of this limit the claim uses.
+  ///   - objects: looks up the Namespace objects, whose annotation may raise a team's share.
   package func inTurn<Claim>(
     _ claims: [Claim], teams: Set<String>, among objects: (ObjectKey) -> MeshObject?,
     owner: (Claim) -> (namespace: String, places: Int)

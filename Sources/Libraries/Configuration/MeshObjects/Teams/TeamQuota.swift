@@ -26,7 +26,7 @@ public struct TeamQuota: Sendable {
 
   /// The quotas that a namespace exceeds by more than before. Existing excess must not block all further changes.
   ///
-  /// - Parameter objects: all of the namespace, after and `before` a change.
+  /// - Parameter objects: all objects of the namespace after a change. `before` has those before it.
   func excess(of objects: [StoredObject], before: [StoredObject], in budget: CompileBudget) -> [(share: String, isLent: Bool)] {
     var found: [(share: String, isLent: Bool)] = []
     for limit in SharedLimit.allCases {

@@ -50,7 +50,9 @@ extension TeamRules {
     return [refusal(path, "select the shared gateway", hint: hint)]
   }
 
-  /// - Parameter name: of a Gateway of another namespace, `namespace/name`.
+  /// Refuses the first of the hosts that another namespace's Gateway has not granted to this team.
+  ///
+  /// - Parameter name: that Gateway, as `namespace/name`.
   func ungranted(_ hosts: [String], at name: String) -> [Problem] {
     let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
     guard parts.count == 2,

@@ -8,10 +8,12 @@ extension TeamRules {
     func isOfName(_ character: Character) -> Bool { character.isLetter || character.isNumber || "-.".contains(character) }
     return findings.map { finding in
       guard let object = byName[finding.object] else { return finding }
-      let open = [object.key.namespace, settings.rootNamespace, GatewayDefinition.defaultNamespace]
+      let visibleNamespaces = [object.key.namespace, settings.rootNamespace, GatewayDefinition.defaultNamespace]
       func isHidden(_ word: Substring) -> Bool {
         let parts = word.split(separator: "/")
-        guard parts.count == 2, !open.contains(String(parts[0])), !index.all(in: String(parts[0])).isEmpty else { return false }
+        guard parts.count == 2, !visibleNamespaces.contains(String(parts[0])), !index.all(in: String(parts[0])).isEmpty else {
+          return false
+        }
         return !Set(parts).isSubset(of: object.yaml.split { !isOfName($0) })
       }
       func shown(_ text: String) -> String {

@@ -27,9 +27,11 @@ public struct TeamRules {
     return findings(of: objects, replacing: [], in: index, settings) { _ in nil }
   }
 
+  /// Checks the teams' objects in a change, and the quotas of their namespaces.
+  ///
   /// - Parameters:
   ///   - old: the versions of the objects before the change.
-  ///   - index: with the objects.
+  ///   - index: the configuration with the change already applied.
   static func findings(
     of objects: [MeshObject], replacing old: [StoredObject], in index: ConfigurationIndex, _ settings: ReferenceRules.Settings,
     place: (ObjectKey) -> ChangeSet.Place?
@@ -93,8 +95,8 @@ public struct TeamRules {
       return exportedServices.filter { $0.spec.selects(entry) }.prefix(1).map { writtenEndpoints(behind: $0.name) }
     case .endpoints(let written):
       let service = written.serviceName.flatMap { index[ObjectKey(kind: .service, namespace: namespace, name: $0)]?.object }
-      let isPrivate = written.groups.allSatisfy(\.addresses.isEmpty) || service.map(isExported) == false
-      return isPrivate ? [] : [writtenEndpoints(behind: written.serviceName ?? "")]
+      let isHarmless = written.groups.allSatisfy(\.addresses.isEmpty) || service.map(isExported) == false
+      return isHarmless ? [] : [writtenEndpoints(behind: written.serviceName ?? "")]
     case .sidecar(let sidecar):
       guard sidecar != sidecar.withoutHostPorts else { return [] }
       return [

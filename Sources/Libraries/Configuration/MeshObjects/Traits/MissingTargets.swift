@@ -8,7 +8,7 @@ package struct MissingTargets {
   /// The route names of the missing VirtualServices.
   private var routeNames: Set<String> = []
 
-  /// - Parameter served: with the earlier versions that stand in.
+  /// - Parameter served: the objects in force, including earlier versions that stand in for objects that were left out.
   package init(leftOut: [MeshObject], served: [StoredObject]) {
     let present: [ObjectKey: MeshObject] = Dictionary(served.map { ($0.key, $0.object) }) { first, _ in first }
     let absent: [MeshObject] = leftOut.filter { present[$0.key] == nil }
@@ -27,6 +27,7 @@ package struct MissingTargets {
     }
   }
 
+  /// Whether a route of this name belongs to a missing object.
   /// A delegate's routes are named `root-delegate`, and those of the Gateway API `namespace.name.number`.
   private func isMissing(route name: String?) -> Bool {
     guard let name, !name.isEmpty else { return false }

@@ -10,7 +10,7 @@ struct ChangeAnalysis {
   /// The keys of the changed objects, indexed by the names that analyzers use for them.
   private let keys: [String: ObjectKey]
 
-  /// - Parameter state: with the change.
+  /// - Parameter state: the configuration with the change already applied.
   init(_ changeSet: ChangeSet, in state: ConfigurationIndex, settings: ReferenceRules.Settings) {
     let objects = changeSet.objects
     keys = Dictionary(objects.map { (Self.label($0.key), $0.key) }) { first, _ in first }

@@ -48,11 +48,14 @@ extension References {
 
   /// Finds a DestinationRule's missing Secrets. Each caller takes the Secret from its own namespace.
   func missingCredentials(of rule: DestinationRule, in namespace: String) -> [Problem] {
-    Set(rule.allBlocks.compactMap { $0.tls?.credentialName }).sorted().filter { name in
-      !Set([namespace] + (settings.gateways + (settings.workloads ?? [])).map(\.namespace)).contains { place in
+    func existsForSomeCaller(_ name: String) -> Bool {
+      let callerNamespaces: Set<String> = Set([namespace] + (settings.gateways + (settings.workloads ?? [])).map(\.namespace))
+      return callerNamespaces.contains { place in
         [name, "\(name)-cacert"].contains { index[ObjectKey(kind: .secret, namespace: place, name: $0)] != nil }
       }
-    }.map {
+    }
+    let names: [String] = Set(rule.allBlocks.compactMap { $0.tls?.credentialName }).sorted()
+    return names.filter { !existsForSomeCaller($0) }.map {
       missing(.spec, "there is no Secret \($0.prefix(253))", hint: "until the caller's namespace has one, its calls fail")
     }
   }
@@ -69,10 +72,10 @@ extension References {
     ]
   }
 
-  /// Files alone do not say which gateways run.
+  /// Whether the running gateways are known. They are not when only files are checked.
   private var knowsGateways: Bool { !settings.gatewaySites.isEmpty || (settings.workloads != nil && settings.gateways.isEmpty) }
 
-  /// A Gateway that asks to be private loses that only at a gateway which listens at its node's addresses.
+  /// Reports a Gateway that asks to be private, but may be served by a gateway that listens at its node's addresses.
   private func droppedPrivacy(of placement: GatewayAPI.Placement) -> [Finding] {
     guard let request = placement.privateRequest else { return [] }
     let isAtNode = placement.serving(among: settings.gatewaySites).contains { GatewayLabels.addresses($0.labels).isEmpty }

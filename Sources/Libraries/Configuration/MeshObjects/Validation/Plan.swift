@@ -114,6 +114,7 @@ public enum LineDifference {
     var after = b.map { " \($0)" }
     for case .remove(let offset, let line, _) in difference { before[offset] = "-\(line)" }
     for case .insert(let offset, let line, _) in difference { after[offset] = "+\(line)" }
+    // Merge the two marked texts: each line of the new text is preceded by the lines that were removed before it.
     return after.flatMap { line in
       let removed = before.prefix { $0.utf8.first != ASCII.space }
       before = before.dropFirst(removed.count + (line.utf8.first == ASCII.space ? 1 : 0))

@@ -72,9 +72,9 @@ package enum PolicyRules {
     }
   }
 
-  /// Routes ignore the port in a request's host, and policies do not.
+  /// Warns about a host that is listed without a port. Routes ignore the port in a request's host, but policies compare it.
   ///
-  /// - Parameter guards: a request that matches none of the hosts gets further than one that does.
+  /// - Parameter guards: true if matching the list restricts a request, so that a client could evade the rule by adding a port.
   private static func checkPorts(of hosts: [String], guards: Bool, at path: FieldPath, into report: inout Report) {
     let all = Set(hosts.map { $0.lowercased() })
     if all.contains("*") || all.contains("*:*") { return }

@@ -25,7 +25,8 @@ struct References {
   let resolver: ReferenceResolver
   private let tenants: TenantRules?
   /// Registered hosts, grouped by the domain after their first label. Built only when a hint is needed.
-  private lazy var registered: [Substring: [String]] = Dictionary(grouping: settings.registeredHosts, by: References.rest)
+  private lazy var registered: [Substring: [String]] = Dictionary(
+    grouping: settings.registeredHosts, by: References.parentDomain)
   /// Registered hosts, grouped by their first label.
   private lazy var namesakes: [Substring: [String]] = Dictionary(grouping: settings.registeredHosts) { $0.prefix { $0 != "." } }
   /// The scope of the object being checked, if it belongs to a team.
@@ -126,7 +127,7 @@ struct References {
     }.map { warning($0, status: object.key.kind.group == GatewayAPI.group ? 500 : 503) }
   }
 
-  /// A service outlives its workloads, so a route to it is no mistake. It is information, since its calls fail.
+  /// Reports destinations that have lost their last workload. Their calls fail, but the route is valid, so this is only information.
   private func stoppedDestinations(of object: MeshObject) -> [Problem] {
     if settings.stoppedHosts.isEmpty { return [] }
     return WrittenDestination.all(of: object, domain: settings.domain).compactMap { destination in
@@ -170,18 +171,18 @@ struct References {
     return (defined + (namesakes[name] ?? [])).min()
   }
 
-  private static func rest(_ host: String) -> Substring { host.drop { $0 != "." } }
+  private static func parentDomain(_ host: String) -> Substring { host.drop { $0 != "." } }
 
   /// The known host that differs least in its first label.
   private mutating func nearest(to host: String) -> String? {
-    let rest = Self.rest(host)
+    let rest = Self.parentDomain(host)
     let known: [String] = registered[rest] ?? []
     guard index.count(of: .domain(rest)) + known.count <= ConfigLimits.hintCandidatesMax else { return nil }
     let hosts = index.definitions(of: .domain(rest)).flatMap { key -> [String] in
       if case .serviceEntry(let entry)? = index[key]?.object.spec { return entry.hosts.map { $0.lowercased() } }
       return ["\(key.name)\(rest)"]
     }
-    let labels = Set((hosts + known).filter { Self.rest($0) == rest }.map { String($0.prefix { $0 != "." }) })
+    let labels = Set((hosts + known).filter { Self.parentDomain($0) == rest }.map { String($0.prefix { $0 != "." }) })
     return Spelling.nearest(to: String(host.prefix { $0 != "." }), among: labels.sorted()).map { $0 + rest }
   }
 

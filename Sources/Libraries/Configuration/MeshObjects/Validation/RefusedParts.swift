@@ -27,12 +27,15 @@ extension References {
     if let refusal = topology.refusals[key], object.parametersKey.map({ index[$0] != nil }) ?? true {
       add(Code.negativeCondition, .spec, "it is not served: \(refusal.message)")
     }
-    let isUncertain = objects.contains { $0.object.isSealed } || object.certificateKeys.contains { index[$0] == nil }
+    let hasUnknownSecret = objects.contains { $0.object.isSealed } || object.certificateKeys.contains { index[$0] == nil }
     for (position, listener) in topology.listeners(of: key).enumerated() {
       let authorities = listener.clientValidation?.authorities.compactMap { $0.key(from: listener.gateway.namespace) } ?? []
       let lacksCA = authorities.contains { index[$0] == nil && !object.certificateKeys.contains($0) }
-      let doubtful = ["InvalidCertificateRef"] + (lacksCA ? [] : ["InvalidCACertificateRef", "NoValidCACertificate"])
-      let failed = [listener.resolved, listener.accepted].first { !$0.isTrue && !(isUncertain && doubtful.contains($0.reason)) }
+      // These reasons may stem from a Secret that is missing or sealed.
+      let reasonsOfSecrets = ["InvalidCertificateRef"] + (lacksCA ? [] : ["InvalidCACertificateRef", "NoValidCACertificate"])
+      let failed = [listener.resolved, listener.accepted].first {
+        !$0.isTrue && !(hasUnknownSecret && reasonsOfSecrets.contains($0.reason))
+      }
       guard let failed else { continue }
       add(
         Code.negativeCondition, (.spec / "listeners")[position],

@@ -43,7 +43,7 @@ struct TenantRules {
     case .serviceEntry(let entry):
       guard reachesOthers(entry.exportTo.isEmpty ? serviceExports : entry.exportTo, namespace) else { return [] }
       // For an external host, the older of two entries wins for other namespaces, so only service names can be hijacked.
-      return foreign(entry.hosts, namespace, index).filter { service(in: $0.host) != nil }
+      return foreign(entry.hosts, namespace, index).filter { serviceNamespace(in: $0.host) != nil }
     default: return []
     }
   }
@@ -62,7 +62,7 @@ struct TenantRules {
 
   /// Returns another namespace that owns the host or, for a wildcard, any host that it covers.
   private func owner(of host: String, besides namespace: String, _ index: ConfigurationIndex) -> String? {
-    if let found = service(in: host) { return found == namespace ? nil : found }
+    if let found = serviceNamespace(in: host) { return found == namespace ? nil : found }
     if host.hasPrefix("*"), zones.contains(where: { HostName.covers(host, "a.a\($0)") }) { return "every namespace" }
     let keys = host.hasPrefix("*") ? index.definitions(ofHost: host) : index.definitions(of: .host(host))
     let owners = keys.filter { key in
@@ -74,7 +74,7 @@ struct TenantRules {
   }
 
   /// Extracts the namespace from `name.namespace.svc.domain` or `*.namespace.svc.domain`.
-  private func service(in host: String) -> String? {
+  private func serviceNamespace(in host: String) -> String? {
     guard let suffix = zones.first(where: host.hasSuffix) else { return nil }
     return host.dropLast(suffix.count).split(separator: ".").last.map(String.init).flatMap { $0 == "*" ? nil : $0 }
   }

@@ -36,12 +36,12 @@ enum UnreadKeys {
       consequence: "a class has no defaults; name such a ConfigMap in infrastructure.parametersRef", idleValues: []),
   ]
 
-  /// Call it last, since a key that another check has reported is left out.
+  /// Reports the object's unread keys. Call it after all other checks, because it skips the keys that they have reported.
   static func check(_ meta: ObjectMeta, _ spec: MeshObject.Spec, kind: ObjectKind, into report: inout Report) {
     for (place, written) in [(IstioKey.Place.labels, meta.labels), (.annotations, meta.annotations)] {
       let path: FieldPath = .root / "metadata" / place.rawValue
       var idle: [String] = []
-      for name in istios(among: written) where !IstioKey.isRead(name, in: place, of: spec) {
+      for name in istioKeys(among: written) where !IstioKey.isRead(name, in: place, of: spec) {
         let loss: Loss? = losses.first { $0.kind == kind && $0.place == place && $0.name == name }
         if let loss, !loss.idleValues.contains(written[name]?.lowercased() ?? "") {
           report.notEnforced(path / name, "\(name): \(loss.consequence)")
@@ -52,11 +52,11 @@ enum UnreadKeys {
       note(idle, at: path, into: &report)
     }
     if case .workloadGroup(let group) = spec {
-      note(istios(among: group.annotations), at: .spec / "metadata" / "annotations", into: &report)
+      note(istioKeys(among: group.annotations), at: .spec / "metadata" / "annotations", into: &report)
     }
   }
 
-  private static func istios(among written: [String: String]) -> [String] { written.keys.filter(IstioKey.isIstios).sorted() }
+  private static func istioKeys(among written: [String: String]) -> [String] { written.keys.filter(IstioKey.isIstios).sorted() }
 
   private static func note(_ names: [String], at path: FieldPath, into report: inout Report) {
     if names.isEmpty { return }
@@ -66,7 +66,7 @@ enum UnreadKeys {
 }
 
 extension Finding {
-  /// Whether it only lists unread labels or annotations. The path is compared as text, in which form it comes from other nodes.
+  /// Whether the finding only lists unread labels or annotations. The path is compared as text, because other nodes send it as text.
   package var listsUnreadKeys: Bool {
     guard severity == .info, code == Code.notEnforced else { return false }
     return ["metadata.labels", "metadata.annotations", "spec.metadata.annotations"].contains(path.description)

@@ -23,7 +23,7 @@ enum VirtualServiceRules {
 
   static func appliesToMesh(_ service: VirtualService) -> Bool { service.gateways.isEmpty || service.gateways.contains("mesh") }
 
-  /// A gateway may route TLS by the server names that sidecars send, `outbound_.PORT_.SUBSET_.HOST`.
+  /// Whether the text is a valid host. TLS routes at a gateway may also use the server names that sidecars send, `outbound_.PORT_.SUBSET_.HOST`.
   private static func isHost(_ host: String, of service: VirtualService) -> Bool {
     if NameForm.isWildcardHost(host) { return true }
     let parts = host.split(separator: "_.", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)

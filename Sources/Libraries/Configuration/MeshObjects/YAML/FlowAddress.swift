@@ -22,9 +22,9 @@ enum FlowAddress {
       let isPrefix =
         word.count > 2 && word.suffix(2).elementsEqual([ASCII.colon, ASCII.colon])
         && (byte == ASCII.comma || byte == ASCII.rightBracket)
-      let follows = repaired.last.map { $0 == ASCII.leftBracket || $0 == ASCII.comma || $0 == ASCII.space } ?? false
-      repaired += isPrefix && follows ? [ASCII.quote] + word + [ASCII.quote] : word
-      found = found || (isPrefix && follows)
+      let beginsItem = repaired.last.map { $0 == ASCII.leftBracket || $0 == ASCII.comma || $0 == ASCII.space } ?? false
+      repaired += isPrefix && beginsItem ? [ASCII.quote] + word + [ASCII.quote] : word
+      found = found || (isPrefix && beginsItem)
       word.removeAll()
       repaired.append(byte)
     }

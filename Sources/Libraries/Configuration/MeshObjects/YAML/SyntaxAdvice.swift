@@ -2,11 +2,11 @@ import Primitives
 
 /// Identifies the character that caused a libyaml error, if any. libyaml's message says only what it expected.
 ///
-/// Problems are told apart by these words: libyaml gives no number but for the stage that has met them.
+/// Errors are told apart by their message, because libyaml's error code names only the stage that failed.
 enum SyntaxAdvice {
-  /// - Parameters:
-  ///   - error: in libyaml's words.
-  ///   - first: the line where what it was reading began.
+  /// Replaces libyaml's error with advice, if a likely cause is found in the text.
+  ///
+  /// - Parameter first: the line on which the construct that libyaml was reading began.
   static func explain(_ error: YAMLError, since first: Int, in text: [UInt8]) -> YAMLError {
     // A leading non-YAML comment parses as a scalar up to the first ':', so the error may be reported far below it.
     let blanks = text.prefix { $0 == ASCII.space || $0 == ASCII.newline }

@@ -6,8 +6,8 @@ extension YAMLNode {
   func setting(_ key: String, to new: YAMLNode?) -> YAMLNode {
     guard case .mapping(var entries) = value else { return self }
     let index: Int? = entries.firstIndex { $0.key == key }
-    let entry: [YAMLEntry] = new.map { [YAMLEntry(key: key, position: position, value: $0)] } ?? []
-    entries.replaceSubrange(index.map { $0..<$0 + 1 } ?? entries.count..<entries.count, with: entry)
+    if let index { entries.remove(at: index) }
+    if let new { entries.insert(YAMLEntry(key: key, position: position, value: new), at: index ?? entries.count) }
     return YAMLNode(.mapping(entries), at: position)
   }
 

@@ -55,7 +55,7 @@ struct YAMLTreeBuilder {
   /// The remaining byte budget for alias expansion.
   private var aliasRoom: Int
 
-  /// - Parameter sourceBytes: of a source that may have aliases.
+  /// - Parameter sourceBytes: the size of the source, which limits how far its aliases may expand.
   init(sourceBytes: Int = 0) { aliasRoom = min(ConfigLimits.aliasedBytesMax, sourceBytes * ConfigLimits.aliasGrowthMax) }
 
   mutating func handle(_ event: YAMLEvent, at position: SourcePosition) throws(YAMLError) {
@@ -155,8 +155,13 @@ struct YAMLTreeBuilder {
 
   private func key(_ text: String, at position: SourcePosition) {
     guard let top = stack.last else { return }
-    let isKnown = top.entries.prefix(Self.fewKeys).contains { $0.key == text }
-    top.isKeyRepeated = isKnown || (top.entries.count >= Self.fewKeys && !top.keys.insert(text).inserted)
+    let isAmongFirstKeys = top.entries.prefix(Self.fewKeys).contains { $0.key == text }
+    if isAmongFirstKeys || top.entries.count < Self.fewKeys {
+      top.isKeyRepeated = isAmongFirstKeys
+    } else {
+      let isNewKey = top.keys.insert(text).inserted
+      top.isKeyRepeated = !isNewKey
+    }
     if text == Self.mergeKey { top.hasMerge = true }
     top.pendingKey = (text, position)
   }

@@ -1,6 +1,6 @@
 /// The ports on which a workload requires mutual TLS (Istio, PeerAuthentication).
 ///
-/// Between workloads there is mutual TLS in any case; PERMISSIVE and DISABLE let others in beside them.
+/// Workloads always use mutual TLS with each other. PERMISSIVE and DISABLE also admit plaintext clients.
 public struct MutualTLSRequirement: Sendable, Hashable {
   public var isStrict: Bool
   /// The application ports on which the workload-wide requirement is inverted.

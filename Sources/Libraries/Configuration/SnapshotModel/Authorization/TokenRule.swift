@@ -23,7 +23,8 @@ public struct TokenRule: Sendable, Hashable {
   public enum KeySource: Sendable, Hashable {
     /// The JWKS, given inline.
     case inline([UInt8])
-    /// - Parameter namespace: of the policy, for a team, and for a host without a dot, which each namespace may have.
+    /// The JWKS at a URL. `namespace` is the policy's. It is set for a team's policy, and for a host without a dot, whose meaning depends
+    /// on the namespace.
     case url(String, namespace: String? = nil)
     /// The JWKS that the issuer's OpenID configuration points to.
     case discovery(issuer: String, namespace: String? = nil)

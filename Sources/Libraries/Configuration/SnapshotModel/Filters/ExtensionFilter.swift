@@ -80,7 +80,7 @@ public struct FilterBinding: Sendable, Hashable {
     self.matches = matches
   }
 
-  /// - Parameter service: a call that names none of the workload's services passes the filters of all.
+  /// - Parameter service: the called service. If it is nil, the call passes the filters of all the workload's services.
   public func appliesToServer(port: UInt16, service: Int?) -> Bool {
     guard let exemptServices else { return false }
     return service.map(exemptServices.contains) != true && isMatched(.server, port)

@@ -114,11 +114,11 @@ public struct GatewayLogins: Sendable, Hashable {
       ?? targets[Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)]
   }
 
-  /// Nil where the request needs no login.
+  /// The index of the login that a request has to pass; nil if it needs none.
   ///
   /// - Parameters:
-  ///   - origin: of the request's route; nil without one.
-  ///   - host: the domain of its virtual host, or else its own host, in lower case.
+  ///   - origin: where the request's route was defined; nil if it has no route.
+  ///   - host: the domain of the request's virtual host, or else the request's own host, in lower case.
   public func login(of origin: RouteOrigin?, at host: String) -> Int? {
     guard let origin else { return login(ofSitesAt: host, boundTo: nil) }
     let route = Target(kind: origin.kind, namespace: origin.namespace, name: origin.name)

@@ -72,7 +72,7 @@ public struct PatchMatch: Hashable, Sendable {
       && (routes.action == .any || routes.action == names.action)
   }
 
-  /// - Parameter name: Istio's, such as `outbound|9080|v1|reviews.default.svc.cluster.local`.
+  /// - Parameter name: the cluster's name in Istio's form, such as `outbound|9080|v1|reviews.default.svc.cluster.local`.
   public func holds(forCluster name: String, in context: Context) -> Bool {
     guard holds(in: context) else { return false }
     if let wanted = cluster.name { return wanted == name }

@@ -60,11 +60,12 @@ public struct PatchedRoute: Sendable {
   private(set) var routeMetadata: [ScriptMetadata] = []
   private(set) var hostMetadata: [ScriptMetadata] = []
 
-  /// - Parameter plugins: those of WasmPlugins and TrafficExtensions that apply here, in their order.
+  /// - Parameter plugins: the filters of the WasmPlugins and TrafficExtensions that apply at `place`, in their order.
   public init(_ patches: WorkloadPatches, at place: Place, plugins: [FilterBinding] = []) {
     var place = place
     if place.site.context != .outbound { place.site.servicePorts = patches.servicePorts[place.site.port] ?? [] }
     site = place.site
+    // `levels` has the patches of the route at 0, of the virtual host at 1, and of the route configuration at 2.
     let levels = RoutePatch.Level.allCases.map { level in patches.routes.filter { $0.level == level && $0.holds(at: place) } }
     func settings<Settings: PatchSettings>(_ level: Int) -> [Settings] {
       levels[level].compactMap { $0.effects[Settings.self] }
@@ -75,9 +76,9 @@ public struct PatchedRoute: Sendable {
     hostDescriptors = settings(1)
     routeMetadata = settings(0)
     hostMetadata = settings(1)
-    let counting = levels.map { $0.filter { $0.effects[RouteDescriptors.self] != nil } }
-    keepsHostDescriptors = counting[1].contains { host in
-      !counting[0].isEmpty && counting[0].allSatisfy { $0.scope.spares(host.id) }
+    let descriptorPatches = levels.map { $0.filter { $0.effects[RouteDescriptors.self] != nil } }
+    keepsHostDescriptors = descriptorPatches[1].contains { host in
+      !descriptorPatches[0].isEmpty && descriptorPatches[0].allSatisfy { $0.scope.spares(host.id) }
     }
     timeout = (settings(0) as [RouteTimeout]).last?.duration
     merge(headers: levels.indices.map { settings($0) })

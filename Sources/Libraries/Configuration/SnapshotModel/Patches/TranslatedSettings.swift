@@ -164,7 +164,9 @@ extension PatchEffects {
     }
   }
 
-  /// - Parameter replacement: also gets the words that tell the filter from the others of this patch, each after a blank.
+  /// Returns a copy in which each script, plug-in and external processor is replaced.
+  ///
+  /// - Parameter replacement: gets the filter, and a name suffix that distinguishes it from the other filters of this patch.
   public func replacingCode(by replacement: (ExtensionFilter, _ place: String) -> ExtensionFilter) -> PatchEffects {
     replacingCode(at: "", by: replacement)
   }

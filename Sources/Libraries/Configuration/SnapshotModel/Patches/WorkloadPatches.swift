@@ -44,7 +44,7 @@ public struct PatchScope: Hashable, Sendable {
 
   public init(_ match: PatchMatch = PatchMatch()) { self.match = match }
 
-  /// - Parameter id: of a filter; it begins with `Kind namespace/`.
+  /// Whether the patch must leave a filter or patch alone, because its `id` (`Kind namespace/…`) is in `sparedNamespace`.
   func spares(_ id: String) -> Bool { sparedNamespace.map { id.contains(" \($0)/") } ?? false }
 
   func covers(_ place: PatchedRoute.Place) -> Bool {

@@ -119,7 +119,7 @@ public struct AdoptionPlanner {
     return mayCall ? nil : "has no port and no connection; if it makes calls: mesh-node adopt \(program.attachName)"
   }
 
-  /// A service and the socket or timer that starts it are one workload.
+  /// The unit that is attached instead of this one, if any. A service and the socket or timer that starts it are one workload.
   private func substitute(for program: Program) -> Program? {
     func hasOwnPorts(_ service: Program, besides trigger: Program) -> Bool {
       !Set(ports(of: service).offered).isSubset(of: ports(of: trigger).offered)
@@ -133,8 +133,9 @@ public struct AdoptionPlanner {
     return survey.programs.first { other in
       if program.starts(other) { return other.isAttached || hasOwnPorts(other, besides: program) }
       guard program.starts != nil, other.starts == program.starts, other.id != program.id else { return false }
-      let isFirst = (program.listeners.count, other.id) < (other.listeners.count, program.id)
-      return other.isAttached || (isConsidered(other) && isFirst)
+      // Of two units that start the same service, the one with more listeners wins, and then the one with the smaller id.
+      let isOtherPreferred = (-other.listeners.count, other.id) < (-program.listeners.count, program.id)
+      return other.isAttached || (isConsidered(other) && isOtherPreferred)
     }
   }
 
@@ -176,8 +177,8 @@ public struct AdoptionPlanner {
     ports.address = best == survey.nodeAddress ? nil : best
     ports.onLoopback = numbers(\.isLoopback).subtracting(open).sorted()
     // Treat ports in the ephemeral range as assigned by the kernel, unless the program has no other port.
-    let drawn = offered.filter(survey.ephemeralPorts.contains)
-    if drawn.count < offered.count, program.kind != .socket { offered.subtract(drawn) }
+    let ephemeral = offered.filter(survey.ephemeralPorts.contains)
+    if ephemeral.count < offered.count, program.kind != .socket { offered.subtract(ephemeral) }
     ports.offered = offered.sorted()
     return ports
   }

@@ -9,7 +9,7 @@ struct PatroniRoles {
   private let primary: String
   private let replicas: String
 
-  /// - Parameter isFree: false for a name that something else has.
+  /// - Parameter isFree: tells whether a service name is still unused.
   init(of service: String, ports: [UInt16], isFree: (String) -> Bool) {
     let takesUsualNames = service == Self.members && isFree("db") && isFree("db-replicas")
     self.service = service

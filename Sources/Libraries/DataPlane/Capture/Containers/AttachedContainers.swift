@@ -20,8 +20,8 @@ public struct AttachedContainers: Hashable, Sendable {
   /// The contents of the files to write, by path.
   ///
   /// - Parameters:
-  ///   - arguments: of `mesh-node attach --foreground`.
-  ///   - socketUnit: opens the engine's socket, where the engine has no daemon that does.
+  ///   - arguments: the arguments of `mesh-node attach --foreground`.
+  ///   - socketUnit: the systemd unit that opens the engine's socket, for an engine that has no daemon to do so.
   public func files(arguments: [String], socketUnit: String?) -> [String: String] {
     let header = "# Written by `mesh-node attach`, removed by `mesh-node detach \(selector.option)`."
     return [

@@ -14,7 +14,7 @@ public struct ContainerGuard: Sendable {
   private let exclusions: Exclusions
   private let sealsOtherPorts: Bool
 
-  /// - Parameter ports: the gate holds only these, since it also stands before containers that are not attached.
+  /// - Parameter ports: the ports to guard. The gate blocks only these, because it also affects containers that are not attached.
   public init(_ selector: ContainerSelector, ports: [UInt16], exclusions: Exclusions, sealsOtherPorts: Bool = false) {
     self.sealsOtherPorts = sealsOtherPorts
     tableName = Self.tableName(selector)
@@ -28,7 +28,7 @@ public struct ContainerGuard: Sendable {
 
   /// A table that filters on bridges, and so covers published ports, host programs and neighbouring containers alike.
   ///
-  /// - Parameter interfaces: their indexes, which unlike names and addresses are not reused.
+  /// - Parameter interfaces: the indexes of the admitted interfaces. Unlike names and addresses, indexes are not reused.
   func gate(admitting interfaces: Set<UInt32>) -> PacketTable {
     let known = interfaces.isEmpty ? "" : "oif != { \(interfaces.sorted().map(String.init).joined(separator: ", ")) } "
     let rules = ports.isEmpty ? [] : ["tcp dport \(Rule.set(ports)) \(Rule.newConnection) oifname \"veth*\" \(known)drop"]

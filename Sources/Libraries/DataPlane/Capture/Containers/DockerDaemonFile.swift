@@ -37,7 +37,9 @@ public struct DockerDaemonFile: Sendable {
     settings["default-runtime"] = .string(Self.runtime)
   }
 
-  /// - Parameter isInUse: a container has the runtime, and could not start without it.
+  /// Stops using the mesh's runtime for new containers.
+  ///
+  /// - Parameter isInUse: true if a container still has that runtime. Its entry then stays, or the container could not start.
   public mutating func remove(isInUse: Bool) {
     // Set the default runtime explicitly: if the file names none, Docker keeps the old one on reload.
     if settings["default-runtime"]?.string == Self.runtime { settings["default-runtime"] = .string("runc") }

@@ -231,7 +231,7 @@ public struct EngineContainer: Sendable, Codable {
     Dictionary(grouping: bindings, by: \.address).mapValues { Set($0.map(\.inner)) }
   }
 
-  /// Compose leaves out `/tcp`, and writes a range as `8000-8010`.
+  /// The TCP ports of a key such as `80/tcp`. Compose leaves out `/tcp`, and writes a range as `8000-8010`.
   private static func tcpPorts(_ key: String) -> [UInt16] {
     let parts = key.split(separator: "/")
     let bounds = (parts.first ?? "").split(separator: "-").map { UInt16($0) }
@@ -266,7 +266,9 @@ public struct EngineContainer: Sendable, Codable {
   /// Whether the container shares the network namespace of another container.
   public var isGuestInNetwork: Bool { networkMode.hasPrefix("container:") }
 
-  /// - Parameter wasHealthy: the same process has passed the engine's check before, and then counts until a probe fails.
+  /// Why the container should get no requests; nil if it is ready.
+  ///
+  /// - Parameter wasHealthy: true if this process has passed the engine's check before. It then stays ready until a probe fails or it is paused.
   public func condition(wasHealthy: Bool) -> Condition? {
     wasHealthy && condition != .paused && !extras.hasFailedProbe ? nil : condition
   }

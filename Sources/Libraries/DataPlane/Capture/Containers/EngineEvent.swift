@@ -14,7 +14,9 @@ public struct EngineEvent: Decodable, Sendable {
 
   public var isSignal: Bool { action == "kill" }
 
-  /// - Parameter milliseconds: since 1970, when its process was first seen. An event that is read late may mean the one before.
+  /// Whether this event is a signal that stops the container.
+  ///
+  /// - Parameter milliseconds: when the container's process was first seen, since 1970. An older event may be about its previous process.
   public func stops(_ container: EngineContainer, knownSince milliseconds: UInt64) -> Bool {
     guard let nanoseconds, nanoseconds / 1_000_000 >= milliseconds else { return false }
     guard isSignal, actor?.attributes?["name"] == container.name else { return false }

@@ -20,7 +20,7 @@ public struct NetworkNamespace: Sendable, Hashable {
 
   public var isOwn: Bool { SystemFile.status(Self.ownPath)?.st_ino == inode }
 
-  /// It belongs to a user namespace that a user other than root has made (ioctl_ns(2)).
+  /// Whether this network belongs to a user namespace that a user other than root has made (ioctl_ns(2)).
   public var isRootless: Bool {
     let getUserNamespace: UInt = 0xB701
     let getOwner: UInt = 0xB704

@@ -31,7 +31,7 @@ public struct PodmanSpec: Decodable {
     (protocols ?? "").isEmpty || protocols?.split(separator: ",").contains("tcp") == true
   }
 
-  /// It counts as starting until podman can say whether it has a health check.
+  /// The container that this spec describes. It counts as starting until podman can say whether it has a health check.
   public func container(starting process: pid_t) -> EngineContainer {
     var bindings: [EngineContainer.Binding] = []
     for mapping in portmappings ?? [] where Self.hasTCP(mapping.protocols) {

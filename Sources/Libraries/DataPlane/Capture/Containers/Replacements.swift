@@ -26,7 +26,7 @@ public struct Replacements: Sendable {
 
   public init() {}
 
-  /// - Parameter hasEnded: false for its stop signal.
+  /// Records that a container has exited or, if `hasEnded` is false, that it has got its stop signal.
   public mutating func note(_ container: EngineContainer, of service: String, hasEnded: Bool, at now: Instant) {
     guard let process = container.process else { return }
     var predecessor =
@@ -54,7 +54,7 @@ public struct Replacements: Sendable {
 
   /// The addresses of the service's containers that are being replaced; nil if there are none.
   ///
-  /// - Parameter used: the addresses of the engine's running containers by name, since it gives a free address out again at once.
+  /// - Parameter used: the addresses of the running containers, by name. An address that another container has taken over is left out.
   public func formerAddresses(of service: String, used: [String: [String]]) -> [String]? {
     let own = predecessors.values.filter { $0.service == service }
     guard !own.isEmpty else { return nil }

@@ -101,6 +101,7 @@ public struct LocalApplications {
 }
 
 extension IPAddress {
+  /// Whether the address belongs to this host, as shown by binding a socket to it.
   fileprivate var isLentToPrograms: Bool {
     do throws(SystemError) { _ = try DatagramSocket(boundTo: .ip(self, port: 0)) } catch { return false }
     return true

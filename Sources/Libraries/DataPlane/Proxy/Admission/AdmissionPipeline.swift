@@ -198,7 +198,7 @@ final class AdmissionPipeline {
 
   /// Records an authorization decision if the audit log or a policy requires it.
   ///
-  /// - Parameter refusal: nil for a call that they allow.
+  /// - Parameter refusal: nil if the policies allow the call.
   func trace(_ refusal: Admission.Refusal?, of subject: some AdmissionSubject) {
     guard let policies, policies.leavesTrace || (refusal != nil && subject.worker.state.options.auditLog != nil) else { return }
     let place = DecisionTrace.Place(point, calledBy: subject.sourceLocal)

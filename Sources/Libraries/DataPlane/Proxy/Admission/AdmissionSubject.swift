@@ -107,7 +107,7 @@ extension AdmissionSubject {
   /// Whether the caller has a mesh identity, so that in Istio the call would use mutual TLS.
   var hasIdentity: Bool { sourceLocal != nil || downstream?.peer != nil }
 
-  /// - Parameter policies: of the Gateway whose route is taken.
+  /// - Parameter policies: the policies of the Gateway that owns the request's route.
   @inline(__always) func admit(atGateway index: Int, by policies: InboundPolicies?, filters: SelectedFilters? = nil) -> Bool {
     var steps = policies?.steps ?? AdmissionSteps()
     if let filters { steps.formUnion(filters.steps) }
@@ -126,7 +126,7 @@ extension AdmissionSubject {
       self, at: EnforcementPoint(.egress(egress), in: state), through: egress.policies.steps, of: egress.policies)
   }
 
-  /// - Parameter own: the state that knows the workload.
+  /// - Parameter own: the serving state that `target` indexes into.
   @inline(__always) fileprivate func admit(to target: InboundTarget, in own: ServingState, filters: SelectedFilters?) -> Bool {
     let policies = own.policies(at: target)
     var steps = policies?.steps ?? AdmissionSteps()

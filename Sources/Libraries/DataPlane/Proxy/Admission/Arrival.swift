@@ -21,8 +21,8 @@ extension RequestHead {
     return id
   }
 
-  /// A route or filter may have made a request into one that no parser has seen, such as `//admin` of `/api/admin`. Between nodes,
-  /// the workload's node reads it anew. This does the same within a node. Returns the reply to a request that is invalid now.
+  /// Validates and normalises a request again for a call within this node, as the destination's node would for a remote call. A route or
+  /// filter may have rewritten it, for example from `/api/admin` to `//admin`. Returns the reply if the request is now invalid.
   @inline(__always) mutating func arrive(at target: InboundTarget, in state: ServingState, on worker: Worker) -> LocalReply? {
     do throws(MessageError) {
       try readAgain(by: state.pathNormalization)

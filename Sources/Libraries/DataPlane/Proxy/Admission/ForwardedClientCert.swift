@@ -6,9 +6,11 @@ import SnapshotModel
 /// `x-forwarded-client-cert`, by which a workload's side names the caller to its application (Istio, `forwardClientCertDetails`).
 /// `GatewayCertificateField` has the same header for a gateway's clients.
 enum ForwardedClientCert {
+  /// Updates the header as the target's settings say. A caller without a mesh identity leaves it unchanged.
+  ///
   /// - Parameters:
-  ///   - caller: from another node; nil where a workload of this node itself calls; or
-  ///   - source: of this one, an index into the state's local workloads. Other callers are unknown.
+  ///   - caller: the client connection, whose certificate identifies a caller on another node; nil if the proxy itself calls.
+  ///   - source: a caller on this node, as an index into the state's local workloads.
   static func tell(
     of caller: DownstreamConnectionInfo?, _ source: Int?, to target: InboundTarget, in head: inout RequestHead,
     _ worker: Worker,

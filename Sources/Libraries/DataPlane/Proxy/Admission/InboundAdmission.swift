@@ -39,7 +39,7 @@ struct InboundAdmission {
     activity.began()
   }
 
-  /// An application with limits has a single pool for all callers, or one pool's idle connections would use up the shared limit.
+  /// Whether all callers share one connection pool. With limits they must, or one pool's idle connections could use up the limit.
   var hasOnePool: Bool { limits != nil && addressed?.isUsual != false }
 
   /// The address at which the application listens.
@@ -57,7 +57,7 @@ struct InboundAdmission {
 
   /// Whether the application gets the request by HTTP/2. That is up to its port, wherever the caller runs.
   ///
-  /// - Parameter cluster: that of a caller on this node.
+  /// - Parameter cluster: the cluster that a caller on this node was routed to; nil for any other caller.
   @inline(__always) func speaksHTTP2(
     to head: borrowing RequestHead, isGRPC: Bool, from cluster: ClusterIndex?, in state: ServingState
   ) -> Bool {
@@ -68,7 +68,7 @@ struct InboundAdmission {
     return state.speaksHTTP2(at: target, calledAt: called)
   }
 
-  /// gRPC fails over HTTP/1.1. It goes that way only if every declaration says HTTP/1.1, and no setting asks for an upgrade.
+  /// Whether a gRPC call uses HTTP/2, which it needs. It does unless every declaration says HTTP/1.1 and no setting asks for an upgrade.
   private func keepsGRPCOnHTTP2(from cluster: ClusterIndex?, in snapshot: MeshSnapshot) -> Bool {
     if target.declared != .http || snapshot.settings.upgradesHTTP1 { return true }
     if let limits, limits.pool.http2 != .byPort { return true }
@@ -76,16 +76,16 @@ struct InboundAdmission {
     return snapshot.clusters[cluster].protocol != .http || snapshot.clusters[cluster].connectionPool.http2 != .byPort
   }
 
-  /// The workload in another state, an index into its local workloads; nil when it is gone.
+  /// The workload's index among the local workloads of another serving state; nil if the workload is gone.
   func localWorkload(in state: ServingState) -> Int? { state.activity.firstIndex { $0 === activity } }
 
-  /// - Parameter state: the call's own.
+  /// - Parameter state: the serving state with which the call began.
   func workloadKey(in state: ServingState) -> String {
     let snapshot = (newer ?? state).snapshot
     return snapshot.workloads[snapshot.localWorkloads[target.localWorkload].workload].key
   }
 
-  /// - Parameter state: the call's own.
+  /// - Parameter state: the serving state with which the call began.
   func point(in state: ServingState) -> EnforcementPoint { EnforcementPoint(.workload(target), in: newer ?? state) }
 
   mutating func refuse(with refusal: Admission.Refusal) {

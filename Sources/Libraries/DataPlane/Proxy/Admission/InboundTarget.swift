@@ -22,7 +22,7 @@ struct InboundTarget: Sendable, Hashable {
   var isNew = false
   /// Several services share the port, and the call does not identify one of them unambiguously.
   var isAmbiguous = false
-  /// The services' ports in front of it disagree about the version of HTTP, so that the called one decides.
+  /// The services that target this port declare different HTTP versions, so the called service decides which is used.
   var hasSeveralVersions: Bool = false
   /// The workload has the label of `LegacyHTTP`.
   var isLegacyHTTP = false
@@ -32,8 +32,8 @@ struct InboundTarget: Sendable, Hashable {
   /// The workload's side of a call, for metrics.
   ///
   /// - Parameters:
-  ///   - source: as the call's own state knows it.
-  ///   - state: the same.
+  ///   - source: the calling workload, as an index into the snapshot of `state`.
+  ///   - state: the serving state with which the call began.
   func hop(from source: WorkloadIndex?, _ caller: DownstreamConnectionInfo?, in state: ServingState) -> Hop {
     Hop(
       reporter: .destination, localWorkload: isNew ? nil : localWorkload, isSecure: caller?.peer != nil || source != nil,

@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// A pending check with a service outside the proxy of whether a call may proceed.
+/// A pending question to a service outside the proxy: may this call proceed?
 final class PendingCheck {
   enum Question {
     /// - Parameters:
@@ -102,8 +102,8 @@ final class PendingCheck {
     }
     if call != nil { return }
     let asking = point.state.snapshot.localWorkloads[local]
-    let isAway = cluster != nil || asking.calledServices[authorizer.service] != nil
-    let verdict = isAway ? AuthorizerVerdict(nil, of: authorizer) : .nobody(authorizer)
+    let authorizerExists = cluster != nil || asking.calledServices[authorizer.service] != nil
+    let verdict = authorizerExists ? AuthorizerVerdict(nil, of: authorizer) : .nobody(authorizer)
     worker.loop.schedule(after: .zero) { [self] in complete(with: verdict) }
   }
 

@@ -55,7 +55,7 @@ struct ByteStream: ~Copyable {
   var isTLS: Bool { session != nil }
   /// The TLS session; nil without TLS.
   var tls: TLSSession? { session }
-  /// In TLS 1.3, a server that refuses our certificate says so only after the handshake. It has read no request.
+  /// The error if the server refused our certificate, and so read no request. In TLS 1.3, it says so only after the handshake.
   var certificateRefusal: TLSError? { session?.isOwnCertificateRefused == true ? session?.failure : nil }
 
   /// Offers these application protocols instead of the context's, before a client's handshake.
@@ -165,7 +165,7 @@ struct ByteStream: ~Copyable {
 }
 
 extension ProxyError.ConnectFailure {
-  /// - Parameter code: of connecting.
+  /// Classifies the `errno` of a failed `connect`.
   init(errno code: Int32, isIPv6: Bool = false) {
     switch code {
     case ECONNREFUSED: self = .refused

@@ -77,7 +77,7 @@ final class ReadBuffer {
     }
   }
 
-  /// Reads once. `wouldBlock` also when the buffer is full; ask `makeRoom` first.
+  /// Reads once. Also returns `wouldBlock` if the buffer is full and cannot grow.
   func fill(from stream: borrowing ByteStream) -> IOResult {
     guard makeRoom() else { return .wouldBlock }
     let result = stream.read(into: UnsafeMutableRawBufferPointer(start: memory + end, count: capacity - end))

@@ -14,7 +14,7 @@ public struct GatewayChallenge: Hashable, Sendable {
 
   /// - Parameters:
   ///   - isTLS: TLS-ALPN-01 instead of HTTP-01.
-  ///   - namespace: only its gateways answer; nil: all.
+  ///   - namespace: the namespace whose gateways answer the challenge; nil for all gateways.
   public init(isTLS: Bool, name: String, proof: String, namespace: String?) {
     self.isTLS = isTLS
     self.name = name
@@ -63,7 +63,7 @@ final class ChallengeAnswers: Sendable {
 
   var needsClientHello: Bool { !contexts.isEmpty }
 
-  /// Nil for any other request, even under the same path, since it may be for an application's own ACME client.
+  /// Answers a pending HTTP-01 challenge. Nil for any other token, which may belong to an application's own ACME client.
   func reply(to head: borrowing RequestHead, at port: ListeningPort, in snapshot: MeshSnapshot) -> ProxyReply? {
     guard head.method == .get, let challenge = first(of: byPath[head.headers.copy(head.path)], at: port, in: snapshot) else {
       return nil

@@ -54,7 +54,7 @@ final class ConnectionManager: Sendable {
   /// Where `patches.logs` begin in `ScopedLogs.added`.
   let firstLog: Int
 
-  /// - Parameter parsed: the heads that the parser takes at least, where one connection carries requests of several listeners.
+  /// - Parameter parsed: the lowest limits that the parser may have. Set if one connection carries requests for several listeners.
   init(
     _ settings: [ListenerSetting], of mesh: ProxyDefaults, _ options: ProxyOptions, parsed: MeshHopSettings? = nil,
     firstLog: Int = 0
@@ -100,15 +100,15 @@ final class ConnectionManager: Sendable {
   /// The timeout for a connection's first bytes. On a patched listener, the idle timeout also applies.
   var firstBytesTimeout: Duration { isPatched ? min(headTimeout, idleTimeout) : headTimeout }
 
-  /// A connection between nodes keeps its own windows and number of streams.
+  /// The HTTP/2 limits of a connection to this listener. Between nodes, patches can only raise the limits on headers.
   func http2Limits(isMesh: Bool) -> HTTP2Limits {
     var http2 = isMesh ? HTTP2Limits.mesh : .downstream
     let usual = MessageLimits()
-    let bytes = limits.headBytes - usual.headBytes
-    let fields = limits.fields - usual.fields
+    let extraBytes = limits.headBytes - usual.headBytes
+    let extraFields = limits.fields - usual.fields
     if isMesh {
-      http2.message.headBytes += max(0, bytes) + max(0, fields) * 32
-      http2.message.fields += max(0, fields)
+      http2.message.headBytes += max(0, extraBytes) + max(0, extraFields) * 32
+      http2.message.fields += max(0, extraFields)
     } else {
       http2.message = limits
       http2.concurrentStreams = patches.concurrentStreams ?? http2.concurrentStreams

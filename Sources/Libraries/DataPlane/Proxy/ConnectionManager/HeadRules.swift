@@ -61,7 +61,9 @@ struct HeadRules {
     return redirect
   }
 
-  /// - Parameter port: of the listener.
+  /// Removes the port from the authority, if a patch asks for that.
+  ///
+  /// - Parameter port: the listener's port. Unless the patch strips any port, only this one is removed.
   func stripPort(from head: inout RequestHead, at port: UInt16?) {
     guard let mode = manager.patches.strippedPort, head.port != nil, mode == .any || head.port == port else { return }
     head.setAuthority(head.headers.copy(head.host))

@@ -244,8 +244,8 @@ extension ManagedRequest {
   /// Applies `local_reply_config`. The client-side configuration does not apply to a server-side rejection.
   func map(_ reply: inout ProxyReply) {
     let admission = exchange.inboundAdmission
-    let isCallees = isRefusedByCallee || (exchange.peers.inbound == nil && admission?.isDenied == true)
-    let candidates = isCallees ? [callee?.manager] : [exchange.manager, callee?.manager]
+    let isCalleesReply = isRefusedByCallee || (exchange.peers.inbound == nil && admission?.isDenied == true)
+    let candidates = isCalleesReply ? [callee?.manager] : [exchange.manager, callee?.manager]
     guard reply.answer.details != "cors_preflight",
       let manager = candidates.compactMap({ $0 }).first(where: {
         !$0.patches.replyMappers.isEmpty || $0.patches.replyFormat != nil

@@ -20,7 +20,7 @@ final class RequestBuffer {
   var isHolding: Bool { continuation != nil }
   var isOverLimit: Bool { exchange.info.requestBodyBytes > limit }
 
-  /// False when the request has been refused, or is held until `next` is called.
+  /// Applies a limit to the body. Returns false if the request has been refused, or is held until `next` is called.
   ///
   /// - Parameter next: nil where the request cannot wait.
   func admit(upTo bytes: UInt64?, then next: (() -> Void)?) -> Bool {

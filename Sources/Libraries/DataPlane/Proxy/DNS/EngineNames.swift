@@ -31,7 +31,7 @@ struct EngineNames {
   /// - Parameters:
   ///   - service: the mesh's name for what was asked for.
   ///   - workload: the `WorkloadFacts.key` of the container that asks.
-  ///   - then: gets the engine's server where that has to answer.
+  ///   - then: gets the engine's name server if Docker's record wins, or nil if the mesh's record does.
   func decide(_ question: DNSQuestion, meaning service: String, for workload: String, then: @escaping (SocketAddress?) -> Void)
   {
     // Ignore the query's type: the mesh's IPv6 address must not be returned beside another container's IPv4 address.

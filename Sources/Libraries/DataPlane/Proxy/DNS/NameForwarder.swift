@@ -26,7 +26,7 @@ final class NameForwarder {
 
   /// - Parameters:
   ///   - asked: the application's own choice of a server, where that is known.
-  ///   - network: of a container, which then gets the answer of that server or none.
+  ///   - network: the network of the container that asks. If it is set, only `asked` is queried, and never the host's servers.
   func forward(
     _ request: [UInt8], isDatagram: Bool, to asked: SocketAddress?, from network: PrivateNetwork? = nil,
     within limit: Duration = NameLimits.forwardedTimeout, _ worker: Worker, then: @escaping NameResponder.Send

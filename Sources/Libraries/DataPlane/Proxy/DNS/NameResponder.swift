@@ -17,9 +17,9 @@ struct NameResponder {
   }
 
   /// - Parameters:
-  ///   - message: passes `DNSQuestion.isRequest`.
-  ///   - server: finds the name server that the application has sent it to.
-  ///   - send: is called once, perhaps before this returns; for a zone transfer once for each message, and at its end with none.
+  ///   - message: a DNS message for which `DNSQuestion.isRequest` is true.
+  ///   - server: finds the name server that the application has sent the message to.
+  ///   - send: is called once, perhaps before this returns. A zone transfer calls it for each message, and finally with an empty one.
   func answer(_ message: [UInt8], isDatagram: Bool, server: () -> SocketAddress?, _ send: @escaping Send) {
     let snapshot = worker.state.snapshot
     let local = worker.state.localWorkload(key: workload).map { snapshot.localWorkloads[$0] }

@@ -23,7 +23,7 @@ final class NameWatch: Sendable {
 
   /// Replaces the set of watched names. `changed` is called on the resolver's thread when a name's addresses change.
   func watch(_ names: [String], changed: @escaping @Sendable () -> Void) {
-    let new = state.withLock { state -> [(String, UInt64)] in
+    let addedNames = state.withLock { state -> [(String, UInt64)] in
       state.changed = changed
       let wanted = Set(names)
       guard wanted != Set(state.wanted.keys) else { return [] }
@@ -36,18 +36,18 @@ final class NameWatch: Sendable {
         return (name, state.nextNumber)
       }
     }
-    for (name, number) in new { ask(name, number) }
+    for (name, number) in addedNames { ask(name, number) }
   }
 
   private func ask(_ name: String, _ number: UInt64) {
     resolver.ask(name) { found, life in
-      let changed = self.state.withLock { state -> (@Sendable () -> Void)?? in
-        guard state.wanted[name] == number else { return nil }
-        guard found.isAnswered, state.known[name].map(Set.init) != Set(found.addresses) else { return .some(nil) }
+      let (isWatched, changed) = self.state.withLock { state -> (Bool, (@Sendable () -> Void)?) in
+        guard state.wanted[name] == number else { return (false, nil) }
+        guard found.isAnswered, state.known[name].map(Set.init) != Set(found.addresses) else { return (true, nil) }
         state.known[name] = found.addresses
-        return .some(state.changed)
+        return (true, state.changed)
       }
-      guard let changed else { return }
+      guard isWatched else { return }
       changed?()
       self.resolver.after(life) { self.askAgain(name, number) }
     }

@@ -40,8 +40,8 @@ final class Resolver: Sendable {
 
   func refresh(every rate: Duration) { refreshSeconds.store(max(1, rate.components.seconds), ordering: .relaxed) }
 
-  /// The known addresses if they are fresh, or good enough until newer ones come; else nil, and `answer` is called on the
-  /// resolver's thread. An empty list means that the name cannot be resolved.
+  /// Returns the cached addresses, even stale ones while they are being refreshed. If there are none, it returns nil and calls `answer`
+  /// on the resolver's thread. An empty list means that the name cannot be resolved.
   ///
   /// - Parameter keepingLast: a name that has no addresses any more keeps its last ones (Envoy, LOGICAL_DNS).
   func addresses(

@@ -27,7 +27,7 @@ struct EntryRequest {
 
   /// The route to the entry; nil if no entry takes the request.
   ///
-  /// - Parameter address: of the request's host, if that had to be resolved.
+  /// - Parameter address: the resolved address of the request's host; nil if no lookup was needed.
   func route(at address: IPAddress?) -> (RoutePlan, RouteFacts)? {
     let request = address.map { TCPRequest(to: $0, port: self.request.port) } ?? self.request
     guard let entry = EntryLookup.entry(for: request, in: table), let routes = exchange.routeTable else { return nil }

@@ -195,7 +195,7 @@ extension Exchange {
     return true
   }
 
-  /// Without the query, which may hold secrets.
+  /// The method, authority and path. The query is left out, because it may hold secrets.
   private var requestLine: String {
     "\(head.headers.text(head.methodName)) \(head.headers.text(head.authority))\(head.headers.text(head.path))"
   }

@@ -5,7 +5,7 @@ import Traffic
 
 // Counts attempts for the canary analysis of a release. Other requests pay only for checking the endpoint's `side`.
 extension Exchange {
-  /// - Parameter status: 0 where no response came.
+  /// Counts the current attempt, if its endpoint is part of a release. `status` is 0 if no response came.
   @inline(__always) func countForRelease(status: Int) {
     if let side = lease.endpoint?.side { count(at: side, status: UInt16(clamping: status)) }
   }
@@ -39,7 +39,7 @@ extension Exchange {
     snapshot.clusters[cluster].release?.count(side, waiting: now - attempt.began)
   }
 
-  /// An attempt whose response was passed on counts at its end, since the body may break off.
+  /// Counts an attempt whose response was forwarded. This happens at the response's end, since the body may break off.
   @inline(never) func countResponseForRelease() {
     let status = exchange(&info.uncountedStatus, with: 0)
     guard let side = lease.endpoint?.side else { return }

@@ -29,7 +29,8 @@ extension Exchange {
     return input
   }
 
-  /// A caller on the application's node sees the reset itself. One on another node gets a reply that names it as the cause.
+  /// Whether the application closed or reset the connection. A caller on the same node sees the reset directly. A caller on another node
+  /// gets a response that names the reset as its cause.
   private func hasApplicationHungUp(in outcome: AttemptOutcome) -> Bool {
     guard case .response = outcome else { return outcome == .reset && peers.inbound == nil && inboundAdmission != nil }
     return info.cause == .closed || info.cause == .reset
@@ -72,7 +73,7 @@ extension Exchange {
     return route == nil ? snapshot.settings.defaultRetry : routeRetry
   }
 
-  /// By default, the workload's side retries a request twice that has never reached the application.
+  /// The retry policy of the destination's side. By default it allows two retries of a request that never reached the application.
   var workloadRetryPolicy: RetryPolicy? { isGRPC ? nil : snapshot.settings.inboundRetry }
 
   func localReply(for failure: UpstreamFailure) -> ProxyReply {

@@ -46,13 +46,13 @@ extension Exchange {
     return context
   }
 
-  /// At a gateway, a trusted proxy may have ended the client's TLS.
+  /// Whether the client used HTTPS. At a gateway, that includes TLS that a trusted proxy has terminated.
   var isHTTPS: Bool { isGateway ? head.isHTTPS : caller.isTLS }
 
   /// The policies of the Gateway whose route the request takes.
   func policies(atGateway index: Int) -> InboundPolicies? { policies(at: index, on: routing.plan.route) }
 
-  /// - Parameter route: nil: the one that fits the request now.
+  /// The policies of the Gateway that owns `route`. If `route` is nil, the route that matches the request now is used.
   func policies(at gateway: Int, on route: RouteReference?) -> InboundPolicies? {
     guard let all = state.gatewayPolicies[gateway] else { return nil }
     return all.areForAll ? all : all.policies(for: head, on: route, at: snapshot.gateways[gateway], isHTTPS: head.isHTTPS)

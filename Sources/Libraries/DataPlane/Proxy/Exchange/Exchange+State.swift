@@ -49,7 +49,7 @@ extension Exchange {
     var isReady = false
     /// The attempt goes to another node, by mTLS.
     var isMesh = false
-    /// It goes to a workload with the label of `LegacyHTTP`.
+    /// The attempt goes to a workload with the label of `LegacyHTTP`.
     var isLegacyHTTP = false
     /// The PROXY header of a new connection.
     var preface: [UInt8] = []
@@ -66,7 +66,7 @@ extension Exchange {
     var moves: Int = 0
     /// The attempts at silent nodes that go on beside the present one, oldest first; nil where there is none.
     var earlier: [EarlierAttempt]?
-    /// The earlier attempts; nil where none has failed.
+    /// A record of the attempts that have failed; nil if none has.
     var failures: FailedAttempts?
     /// A reused connection failed this request, so the next attempt must open a new one.
     var mustOpenNew = false

@@ -253,7 +253,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if lend(&head.headers, to: { $0.contains(.originalPath) }), !isFromNodeOfSite { head.headers.remove(.originalPath) }
   }
 
-  /// A known calling workload implies that the peer is a node of this site, since only those identify it.
+  /// Whether the peer is a node of this site. Only such nodes name the calling workload, so a known source implies one.
   private var isFromNodeOfSite: Bool { peers.inbound != nil && peers.source != nil && caller.peer != nil && !caller.isInner }
 
   // MARK: Route
@@ -284,7 +284,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
     follow()
   }
 
-  /// - Parameter isFinal: nothing else can be meant by the request's host.
+  /// Carries out the routing plan: forwards the request, or answers it locally.
+  ///
+  /// - Parameter isFinal: true if the host is not to be tried as a forwarded port or a ServiceEntry any more.
   func follow(isFinal: Bool = false) {
     switch routing.plan.outcome {
     case .forward(let drawn, _):
@@ -413,7 +415,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     return true
   }
 
-  /// Finds the filters of the calling workload or gateway; nil where none applies. Otherwise the request has a route afterwards.
+  /// Finds the filters of the calling workload or gateway; nil where none applies. If any apply, this also routes the request.
   private func selectClientFilters() -> SelectedFilters? {
     guard let local = peers.sourceLocal, let table = state.filters else { return nil }
     let isPatched = table.isPatched[local].asClient
@@ -474,7 +476,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     mutate(by: mutations)
   }
 
-  /// The values are read from the head while it changes, so the change is made to a copy.
+  /// Applies header changes to the request. It edits a copy, because the new values may be read from the original head.
   func mutate(by mutations: [HeaderChange]) {
     var headers = head.headers
     headers.apply(mutations, ExchangeValues(exchange: self), isOfClient: true)
@@ -608,7 +610,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     guard let load, worker.connectionQueues.queue(of: load).add(self, policy) else { return reply(.overflow) }
   }
 
-  /// Returns false if the request has to fail now.
+  /// Pauses the request until its service may have an endpoint again. Returns false if the request has to fail now.
   ///
   /// - Parameter leaveAttempt: gives up the attempt that has failed, if any.
   @inline(never) private func waitForEndpoint(leaveAttempt: () -> Void) -> Bool {
@@ -679,7 +681,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     return false
   }
 
-  /// False when the workload has refused the request, or a step has paused it.
+  /// Admits the request to a workload of this node. False when the workload has refused the request, or a step has paused it.
   private func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
     attempt.isLegacyHTTP = target.isLegacyHTTP
     // Skip admission if the request already passed it, and then waited for a connection or lost its connection.
@@ -698,7 +700,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     return true
   }
 
-  /// Makes the request of a caller on this node into what another node would have sent, and this one read. False if it is refused.
+  /// Prepares a local caller's request as if it had arrived from another node. Returns false if the request is refused.
   private func arrive(at target: InboundTarget) -> Bool {
     let own = target.isNew ? worker.state : state
     original.clientCertificate = head.headers.joined(.forwardedClientCert)
@@ -784,7 +786,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     connectAnew(key, address.host, address.port, snapshot.clusters[cluster], address.security, http2: http2)
   }
 
-  /// gRPC uses HTTP/2 also where the port declares no protocol.
+  /// Whether to call the cluster with HTTP/2. A gRPC call does so even if the port declares no protocol.
   @inline(__always) private func speaksHTTP2(by key: borrowing UpstreamKey, to cluster: ClusterIndex) -> Bool {
     let declared = snapshot.clusters[cluster].protocol
     let use = snapshot.clusters[cluster].connectionPool.http2
@@ -805,7 +807,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if serial == request, queuePosition.isWoken { queuePosition.queue?.remove(self, hasUsedTurn: true) }
   }
 
-  /// The cluster by which a caller on this node has chosen the workload. Its pool limits the connections, as it would those to a node.
+  /// The routed cluster, if both caller and endpoint are on this node. Its connection pool settings apply as they would to a remote call.
   private var clusterOfLocalCall: ClusterIndex? { lend(&lease) { $0.isAtThisNode } ? routing.cluster : nil }
 
   /// Connects to the application of the workload that has admitted the request, in its port's protocol, wherever the caller runs.
@@ -920,13 +922,15 @@ final class Exchange: UpstreamObserver, TimerHandler {
   }
 
   private func resolve(_ name: String, _ discovery: Cluster.Discovery?, then: @escaping (Exchange, IPAddress?) -> Void) {
-    let token = attempt.began
+    let attemptBegan = attempt.began
     let bound = LoopBound((exchange: self, then: then), on: worker.loop)
     let known = worker.shared.resolver.addresses(of: name, now: now, keepingLast: discovery == .logicalDNS) { addresses in
       bound.loop.post {
         let (exchange, then) = bound.value
         // The client may have gone, or another request have begun, while the name was looked up.
-        guard exchange.phase.isConnecting, exchange.attempt.began == token, exchange.attempt.upstream == nil else { return }
+        guard exchange.phase.isConnecting, exchange.attempt.began == attemptBegan, exchange.attempt.upstream == nil else {
+          return
+        }
         then(exchange, addresses.first)
         exchange.client?.flush()
       }
@@ -1110,7 +1114,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// As in Envoy, a request that has no endpoint is not mirrored.
   private var hasMirrorsToBegin: Bool { routing.plan.mirrors != 0 && routing.mirrors == .tooEarly }
 
-  /// A workload of this node may refuse the request at once, which would leave no time for its copies. False if it has ended.
+  /// Starts mirroring before admission, because a workload of this node may refuse the request at once. False if the request has ended.
   @inline(never) private func mirrorWhatHasArrived() -> Bool {
     let request = serial
     routing.mirrors = .due
@@ -1438,7 +1442,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     attempt.upstream = nil
   }
 
-  /// Gives up the present attempt for an earlier one, which has an answer or is the only hope for one.
+  /// Abandons the current attempt and returns to an earlier one, because that has got a response or the current one has failed.
   func resume(_ earlier: EarlierAttempt) {
     forget(earlier)
     cancelTimers(keepingTotal: true)
@@ -1544,8 +1548,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
     dropUpstream()
   }
 
-  /// The workload's side retries by its own policy before the caller hears of a failure, also a caller on this node. A request that
-  /// has not been sent is better tried elsewhere at once.
+  /// Retries a call within this node by the destination workload's own policy, before the caller's policy applies. Returns whether it did.
+  /// An unsent request is not retried here, because it is better tried on another endpoint at once.
   private func retryAtWorkload(_ failed: RetryInput) -> Bool {
     guard peers.inbound == nil, failed.isSent, let done = inboundAdmission?.retries, let policy = workloadRetryPolicy else {
       return false
@@ -1654,7 +1658,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   func reply(_ error: ProxyError) { reply(ProxyReply(error)) }
 
-  /// - Parameter point: nil if a filter has refused the request.
+  /// Answers the request with a refusal.
+  ///
+  /// - Parameter point: where admission refused the request; nil if a filter did.
   func reply(_ refusal: Admission.Refusal, at point: EnforcementPoint.Kind?) {
     if filters?.takesReply ?? true, let unreached = pipeline?.filters?.startRest(on: worker), !unreached.isEmpty {
       openFilters().addUnreached(unreached)
@@ -1733,7 +1739,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// Responds to bytes that cannot be parsed as a request. They are not routed or attributed to any service.
   ///
-  /// - Parameter method: HTTP/1 needs none, because the connection ends with the response.
+  /// - Parameter method: the refused request's method. HTTP/1 callers may omit it, because their connection ends with the response.
   func refuse(_ error: MessageError, answering method: HTTPMethod = .get, since began: Instant) {
     refuse(ProxyReply(error), answering: method, since: began)
   }
@@ -1855,7 +1861,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     head.headers.value(.grpcTimeout).flatMap { RequestTimeouts.grpcTimeout(head.headers.copy($0).span) }
   }
 
-  /// Takes the route's limit, capped by a gRPC caller's own. An injected delay is over by now and does not count.
+  /// Sets the response timeout: the route's, capped by a gRPC caller's deadline. An injected delay is over by now and does not count.
   private func limitTime() {
     let callerLimit = isGRPC ? callersTimeLimit : nil
     let limit = routing.overrides?.timeout ?? routing.facts.timeout

@@ -38,7 +38,7 @@ struct GatewayCertificateField {
 }
 
 extension DownstreamConnectionInfo {
-  /// `Hash`, `Cert`, `Chain`, `Subject`, `URI` and `DNS`, as Istio's gateways say them.
+  /// The header element for the client's verified certificate: `Hash`, `Cert`, `Chain`, `Subject`, `URI` and `DNS`, in Istio's format.
   fileprivate func provenElement(_ details: ProxyDefaults.CertificateDetails) -> [UInt8]? {
     guard let certificate else { return nil }
     if let known = cache.certificateElement, known.details == details { return known.text }

@@ -34,7 +34,7 @@ struct ProxyReply {
     }
   }
 
-  /// Whether it only says that the last attempt has not got through to an application.
+  /// Whether this reply only reports that the last attempt failed to get a response from an application.
   var isOfFailedAttempt: Bool {
     let failures: ResponseFlags = [
       .noHealthyUpstream, .upstreamOverflow, .upstreamConnectionFailure, .upstreamConnectionTermination, .upstreamRemoteReset,

@@ -7,7 +7,7 @@ import Traffic
 /// A connection that network filters work for.
 protocol FilteredConnection: AnyObject {
   var attributes: any CallAttributes { get }
-  /// A filter has closed it, or has failed.
+  /// Called when a filter has closed the connection, or has failed.
   func filtersEnded(with refusal: Admission.Refusal)
 }
 

@@ -84,7 +84,7 @@ final class ExchangeFilters: FilterChainOwner {
 
   /// Runs more filters on the request. Nothing has been sent upstream in this attempt yet.
   ///
-  /// - Parameter isForOneAttempt: they are those of an endpoint on this node, and a retry may choose another.
+  /// - Parameter isForOneAttempt: true for the filters of an endpoint on this node. A retry removes them, as it may choose another endpoint.
   func run(_ filters: [StreamFilter], isForOneAttempt: Bool = false, then next: @escaping () -> Void) {
     guard continuation == nil else { return chain.interrupt(.reply(.filterFailed)) }
     continuation = next
@@ -178,7 +178,7 @@ final class ExchangeFilters: FilterChainOwner {
     exchange.attempt.upstream?.flush()
   }
 
-  /// Mirrors get the request as it has left the client's filters.
+  /// Sends the request to its mirrors, with the body that the client's filters have produced.
   private func mirror() {
     guard isOpen, exchange.routing.plan.mirrors != 0, exchange.body.isReplayable,
       let body = chain.isMarked ? chain.recorded?.body : exchange.body.replay
@@ -188,7 +188,7 @@ final class ExchangeFilters: FilterChainOwner {
 
   // MARK: The response
 
-  /// A local reply passes the filters unless they have seen another response.
+  /// Whether a local reply passes the filters. It does not if they have already seen another response.
   var takesReply: Bool { chain.response.headers == nil }
   var holdsResponse: Bool { response != nil }
   var takesResponseBody: Bool { chain.hasRoom(.response) }

@@ -11,8 +11,8 @@ enum FilterLimits {
     let time: Duration
   }
 
-  /// A body that one filter holds unless a patch allows more: above gRPC's usual message limit of 4 MiB. Beyond it a request gets
-  /// 413, a response 500.
+  /// The largest body that one filter may hold, unless a patch allows more. It exceeds gRPC's usual message limit of 4 MiB.
+  /// A longer request gets 413, and a longer response 500.
   static let bodyBytes = 8 << 20
   /// A request body up to this length is collected and keeps a `content-length`, since some servers take no chunks.
   static let measuredBodyBytes: UInt64 = 1 << 20

@@ -5,8 +5,8 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// A client's connection that passes network filters before it is read as HTTP. The HTTP server gets one of a pair of sockets, so
-/// that it needs to know nothing of them.
+/// A client's connection that passes network filters before it is read as HTTP. The filtered bytes reach the HTTP server through a
+/// socket pair, so that the server needs to know nothing of the filters.
 final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEndObserver, TCPRelayObserver, TimerHandler {
   private static let tunnelPrefix = Array("CONNECT ".utf8)
 
@@ -14,7 +14,8 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   private let worker: Worker
   private let client: SocketEnd
   private var selected: SelectedFilters
-  private var heard: [UInt8]
+  /// The bytes that were read from the client before the relay started.
+  private var firstBytes: [UInt8]
   private var relay: TCPRelay?
   private var server: SocketEnd?
   private var timer = TimerToken.none
@@ -31,49 +32,52 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     self.caller = caller
     self.worker = worker
     self.selected = selected
-    heard = received
+    firstBytes = received
     lastMoved = worker.loop.now
   }
 
   func open() {
     worker.add(self)
     do throws(SystemError) { try client.open() } catch { return close() }
+    // Only a client that uses this port as its HTTP proxy may ask for a tunnel. A captured client already has a destination.
     guard caller.port.lendsIdentity, caller.destination == nil else { return startRelay() }
     client.observer = self
     look(after: worker.state.options.headerTimeout)
     endReady(client)
   }
 
-  /// On a proxy port, a tunnel passes the filters of its destination once it is open, and must not pass them twice.
+  /// Reads enough bytes to tell whether the client begins with CONNECT. Such a connection goes to the HTTP server unfiltered, because
+  /// its tunnel will pass the filters of its destination. Any other connection is relayed through the filters.
   func endReady(_ end: any TCPEnd) {
-    while heard.count < Self.tunnelPrefix.count, Self.tunnelPrefix.starts(with: heard) {
+    while firstBytes.count < Self.tunnelPrefix.count, Self.tunnelPrefix.starts(with: firstBytes) {
       let room = UnsafeMutableRawBufferPointer(rebasing: worker.buffers.relayScratch[..<Self.tunnelPrefix.count])
       switch client.read(into: room) {
-      case .bytes(let count): heard += room[..<count]
+      case .bytes(let count): firstBytes += room[..<count]
       case .wouldBlock: return
       case .endOfStream, .failed: return close()
       }
     }
-    guard heard.starts(with: Self.tunnelPrefix) else { return startRelay() }
+    guard firstBytes.starts(with: Self.tunnelPrefix) else { return startRelay() }
     let stream = client.handOver()
     finish()
-    worker.serveHTTP(stream, from: caller, received: heard, isFiltered: true)
+    worker.serveHTTP(stream, from: caller, received: firstBytes, isFiltered: true)
   }
 
   private func startRelay() {
     guard let pair = try? Socket.pair() else { return close() }
-    let near = SocketEnd(ByteStream(Socket(adopting: pair.0)), address: caller.address, loop: worker.loop)
-    let far = Socket(adopting: pair.1)
-    server = near
-    do throws(SystemError) { try near.open() } catch { return close() }
+    let relayEnd = SocketEnd(ByteStream(Socket(adopting: pair.0)), address: caller.address, loop: worker.loop)
+    let serverSocket = Socket(adopting: pair.1)
+    server = relayEnd
+    do throws(SystemError) { try relayEnd.open() } catch { return close() }
     let filters = ConnectionFilters(
-      selected.start(through: .admitted, on: worker), of: self, on: worker.loop, client: (client, exchange(&heard, with: [])),
-      server: (near, []))
+      selected.start(through: .admitted, on: worker), of: self, on: worker.loop,
+      client: (client, exchange(&firstBytes, with: [])),
+      server: (relayEnd, []))
     filters.client.whenWritingEnds = { [weak self] in self?.answered() }
     let relay = TCPRelay(client: filters.client, server: filters.server, worker: worker, observer: self)
     self.relay = relay
     look(after: worker.state.options.stalledTimeout)
-    worker.serveHTTP(ByteStream(far), from: caller, isFiltered: true)
+    worker.serveHTTP(ByteStream(serverSocket), from: caller, isFiltered: true)
     relay.start()
   }
 
@@ -91,11 +95,11 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
 
   // MARK: The end
 
-  // Whether the HTTP server has closed its socket. It enforces the timeouts, so the connection must then close too.
+  /// Whether the HTTP server has closed its socket. The server enforces the timeouts, so the connection must then close too.
   private var isServerGone: Bool {
     guard let descriptor = server?.plainDescriptor else { return false }
-    var question = pollfd(fd: descriptor, events: 0, revents: 0)
-    return poll(&question, 1, 0) == 1
+    var request = pollfd(fd: descriptor, events: 0, revents: 0)
+    return poll(&request, 1, 0) == 1
   }
 
   private func answered() {
@@ -103,6 +107,7 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     look(after: ProxyLimits.drainIdle)
   }
 
+  /// Restarts the timer.
   private func look(after time: Duration) {
     worker.loop.cancel(timer)
     timer = worker.loop.schedule(after: time, self)
@@ -113,7 +118,10 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     timer = .none
     guard let relay else { return close() }
     let timeout = isAnswered ? ProxyLimits.drainIdle : worker.state.options.stalledTimeout
-    guard isServerGone, isAnswered || worker.loop.now - lastMoved >= timeout else { return look(after: timeout) }
+    guard isServerGone else { return look(after: timeout) }
+    // The server has closed, but the client may still be reading the rest of its output.
+    let isStillDelivering: Bool = !isAnswered && worker.loop.now - lastMoved < timeout
+    if isStillDelivering { return look(after: timeout) }
     relay.stop(abortively: !isAnswered)
     finish()
   }

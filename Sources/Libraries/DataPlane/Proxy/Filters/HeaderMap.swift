@@ -5,7 +5,7 @@ typealias HeaderPair = (name: [UInt8], value: [UInt8])
 
 /// Headers or trailers as filters see them: lower-case names, with HTTP/2's pseudo-headers first.
 ///
-/// Changes of fields that frame a message or that nodes tell each other are ignored: the proxy writes those.
+/// Changes to framing headers and mesh-internal headers are ignored, because only the proxy writes them.
 final class HeaderMap {
   private enum StartLine {
     case none

@@ -54,7 +54,7 @@ struct SelectedFilters {
     isInbound = patches.route.site.context == .inbound
   }
 
-  /// Selects the filters of the receiving workload, but for those of patches.
+  /// Selects the filters of the receiving workload, except those that patches insert.
   init(at target: InboundTarget, in state: ServingState, isNetwork: Bool = false) {
     let service = target.namedService
     self.init(of: target.localWorkload, in: state, isNetwork) { $0.appliesToServer(port: target.port, service: service) }

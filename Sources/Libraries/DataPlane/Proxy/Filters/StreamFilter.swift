@@ -96,10 +96,10 @@ class StreamFilter {
   func onTrailers(_ direction: FilterDirection) { resume(direction) }
   func onClose() {}
 
-  /// Whether it may change the length of a body whose head it has passed on.
+  /// Whether the filter may change the length of a body after it has passed the head on.
   func mayResizeBody(_ direction: FilterDirection) -> Bool { false }
 
-  /// Whether it is also shown a local reply to a request that has not reached it.
+  /// Whether the filter also sees a local reply to a request that never reached the filter.
   var seesEveryResponse: Bool { false }
 
   // MARK: Actions

@@ -397,8 +397,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     swallow()
   }
 
-  /// Reads and drops the client's further bytes: left unread, they would make the kernel reset the connection, and the answer
-  /// be lost with it (RFC 9112 9.6); and a client that sends all before it reads would never read.
+  /// Reads and drops the client's further bytes. Unread bytes would make the kernel reset the connection, which destroys the response
+  /// (RFC 9112 9.6). Also, a client that sends its whole request before it reads would block forever.
   private func swallow() {
     var reads = 0
     while phase == .closing || phase == .lingering {
@@ -446,8 +446,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   var evictableSince: Instant? {
     if phase == .exchange, let exchange { return !decoder.isComplete && exchange.bodyIsTooSlow ? exchange.info.began : nil }
-    let mayGo = phase == .head && caller.port.listener.kind != .meshInbound
-    return mayGo || phase == .handshake || phase == .lingering ? waitsSince : nil
+    let awaitsHeadOfClient = phase == .head && caller.port.listener.kind != .meshInbound
+    return awaitsHeadOfClient || phase == .handshake || phase == .lingering ? waitsSince : nil
   }
 
   var requestsUnderWay: Int { phase == .exchange ? 1 : 0 }
@@ -546,7 +546,7 @@ extension HTTP1Downstream: Downstream {
 
   func touch() { if !isStalled { setDeadline(manager.streamIdleTimeout) } }
 
-  /// The exchange is over: the next request, or the end.
+  /// Moves on to the next request, or begins to close the connection.
   func exchangeEnded(keepAlive: Bool) {
     guard phase == .exchange else { return }
     isStalled = false

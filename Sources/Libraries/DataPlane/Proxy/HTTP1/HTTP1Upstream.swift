@@ -25,7 +25,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private var method = HTTPMethod.get
   /// The request's body goes in chunks.
   private var isChunked = false
-  /// The exchange waits for room; it is told once there is some.
+  /// Whether the exchange is waiting to be told that the output buffer has room.
   private var isCongested = false
   private var isFlushDeferred = false
   private var interims = InterimBudget()
@@ -42,7 +42,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private(set) var idleSince = Instant.zero
   /// The idle list in the pool that this connection came from and returns to.
   var shelf: UpstreamPool.Shelf?
-  /// How long it lay idle before the request it carries now.
+  /// How long the connection was idle before its current request.
   private var idledFor = Duration.zero
   private var requestsCarried = 0
   let terms: UpstreamConnectionLimits
@@ -342,8 +342,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     observer?.upstreamResponded(&head)
     guard phase == .busy else { return false }
     if decoder?.isComplete == true {
-      // A stray body could be read as another client's response. Reuse TLS connections anyway: the server is not a workload, and
-      // reconnecting is costly.
+      // If the response omits its body, the server might still send one, which would be read as another client's response. So the
+      // connection is closed, unless it uses TLS: that server is not a workload, and reconnecting is costly.
       finish(trailers: nil, reusable: !head.omitsBody || tls != nil)
       return false
     }

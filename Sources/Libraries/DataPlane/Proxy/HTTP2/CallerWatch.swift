@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Ends the server's end of a connection between nodes when the caller's end would end, so that applications learn of a lost caller.
+/// Watches a connection from another node, and resets it after the same silence as the caller would. So applications learn of a lost caller.
 final class CallerWatch: TimerHandler {
   private let connection: HTTP2DownstreamConnection
   private let descriptor: Int32
@@ -26,8 +26,8 @@ final class CallerWatch: TimerHandler {
 
   func take(_ told: Patience) {
     patience = told
-    let new = PeerKeepAlive(patience: told.present)
-    if exchange(&keepAlive, with: new) != new { new.apply(to: descriptor) }
+    let wanted = PeerKeepAlive(patience: told.present)
+    if exchange(&keepAlive, with: wanted) != wanted { wanted.apply(to: descriptor) }
   }
 
   /// Checks the connection from now on, for as long as it has streams.

@@ -23,7 +23,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
   private var linger: Linger?
   private var lingerTimer: TimerToken = .none
 
-  /// - Parameter isMesh: the calls of many clients share the connection.
+  /// - Parameter isMesh: whether the connection is between nodes, so that the calls of many clients share it.
   init(_ stream: consuming ByteStream, _ session: HTTP2Session, for owner: any HTTP2CarrierOwner, isMesh: Bool, worker: Worker)
   {
     backlog = isMesh ? SendBacklog() : .unlimited
@@ -63,7 +63,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler, TimerHandler {
     }
   }
 
-  /// Bytes that were read before the connection was known to be HTTP/2.
+  /// Passes received bytes to the session, including those that were read before the connection was known to be HTTP/2.
   func receive(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard let owner, !bytes.isEmpty else { return }
     do throws(HTTP2Error) {

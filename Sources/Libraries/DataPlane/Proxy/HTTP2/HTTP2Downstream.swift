@@ -165,7 +165,7 @@ final class HTTP2Downstream: Downstream {
 
   func takeTimeouts(of manager: ConnectionManager) { connection.takeTimeouts(of: manager) }
 
-  /// The end of the stream follows what was written. If the request is not complete by then, the session swallows the rest.
+  /// Flushes the response. If the request is incomplete, the session discards the rest of it, for a limited time.
   func exchangeEnded(keepAlive: Bool) {
     if !hasEnded {
       movedAt = connection.worker.loop.now

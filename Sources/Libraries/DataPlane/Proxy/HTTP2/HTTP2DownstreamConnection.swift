@@ -115,7 +115,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
 
   // MARK: A silent caller
 
-  /// All requests of a connection between nodes come from one workload.
+  /// An open exchange that identifies the caller. Any will do, since all requests of a connection between nodes come from one workload.
   var anyExchange: Exchange? { requests.first?.exchange }
 
   func followPeer() { callerWatch?.followPeer() }
@@ -176,6 +176,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     look(within: streamLimit(of: manager))
   }
 
+  /// Makes sure that the timer fires within `limit`.
   func look(within limit: Duration) {
     if timer == .none || worker.loop.now + limit < timerAt { schedule(limit) }
   }

@@ -140,7 +140,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     return read
   }
 
-  /// Whether a silence may take the request elsewhere: it has no response, and is a tunnel or is safe and without a body.
+  /// Whether the request may move if the peer is silent. That holds for an unanswered tunnel, or an unanswered safe request without a body.
   var canBeSentAgain: Bool { asksForTunnel || stream?.awaitsResponseToSafeHead == true }
 
   func end(trailers: HeaderBlock?) {
@@ -208,8 +208,8 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   func resume() {
     guard isPaused, let observer else { return }
     isPaused = false
-    let began = use
-    while use == began, !isPaused, let bytes = held.takePart() {
+    let originalUse = use
+    while use == originalUse, !isPaused, let bytes = held.takePart() {
       if let stream {
         session.consumed(stream, bytes.count)
         connection.flush()
@@ -218,7 +218,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       observer.flushClient()
     }
     // The client may have paused again or disconnected in the meantime.
-    guard use == began, !isPaused, hasEnded || heldFailure != nil else { return }
+    guard use == originalUse, !isPaused, hasEnded || heldFailure != nil else { return }
     if let heldFailure { fail(heldFailure) } else { finish(trailers: trailers) }
     observer.flushClient()
   }
@@ -246,9 +246,9 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       self.stream = nil
       return
     }
-    let began = use
-    while isTunnel, isPaused, use == began { resume() }
-    guard use == began else { return }
+    let originalUse = use
+    while isTunnel, isPaused, use == originalUse { resume() }
+    guard use == originalUse else { return }
     var failure = UpstreamFailure(.reset, isSent: !end.isNotProcessed)
     failure.cause = end.cause
     if let refusal = end.refusal {
@@ -271,6 +271,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   var hasOtherEndpoint: Bool { observer?.hasOtherEndpoint == true }
 
+  /// Tells the observer that the peer is silent.
   func isLate(_ silence: Silence, heardAt: Instant) {
     var silence = silence
     silence.isSent = stream != nil

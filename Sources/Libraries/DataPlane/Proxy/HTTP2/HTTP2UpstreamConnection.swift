@@ -7,7 +7,7 @@ import Traffic
 
 /// One HTTP/2 connection to an endpoint, shared by the requests of all clients with one source identity.
 ///
-/// Requests may be put on it while it is still being made; they begin when it is there.
+/// Requests may be assigned to it while it is connecting. They begin once it is established.
 final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private enum Phase { case connecting, handshake, ready, closed }
 
@@ -22,7 +22,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var carrier: HTTP2Carrier?
   private(set) var end: HTTP2UpstreamEnd?
 
-  /// Requests that wait for the connection to be there.
+  /// Requests that wait for the connection to be established.
   private var waiting: [HTTP2Upstream] = []
   /// Requests that wait for the peer's settings.
   private var waitingForSettings: [HTTP2Upstream] = []
@@ -46,7 +46,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var tunnels = 0
   private var tunnelWroteAt = Instant.zero
   private var toldPatience = ToldPatience()
-  /// Calls have waited here in a silence, and nothing has been received since. While connecting, only the node's silence counts.
+  /// Whether the peer went silent while calls were waiting, and has sent nothing since. While connecting, this is set only if the
+  /// peer's whole node is silent.
   private var hasMetSilence: Bool = false
   /// New requests use another connection until the peer sends something on this one.
   private var isUnresponsive = false
@@ -291,7 +292,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     look(for: .timer)
   }
 
-  /// A gap may take the whole of the default timeout, so connecting gets that once more. An operator's shorter one holds.
+  /// Fails the connection, or restarts its timeout if the peer's node is silent: a network gap may use up the whole default timeout.
+  /// A timeout below `ReachLimits.gapMax` is never restarted.
   private func connectTimedOut() {
     guard exchange(&hasMetSilence, with: false), peer?.reach != .reached, timeout >= ReachLimits.gapMax else {
       return failed(.connect(.timedOut))
@@ -326,7 +328,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     hasMetSilence = false
   }
 
-  /// Links between sites can stall for long, so requests keep waiting. The borders end them if the link stays silent.
+  /// Handles an unanswered PING. A missed `http2KeepAlive` ends the connection. Otherwise requests keep waiting, because links between
+  /// sites can stall for long, and the borders end the requests if the link stays silent.
   private func missed(_ ping: SilenceWatch.Ping) {
     guard !ping.isKeepAlive else { return giveUp(isSilent: true) }
     isUnresponsive = true
@@ -345,7 +348,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     tell(patience)
   }
 
-  /// The calls of a connection for tunnels all have the same endpoints, so one speaks for all.
+  /// How long this connection waits for a silent peer. Tunnels that share a connection have the same endpoints, so checking one is enough.
   private var patience: Patience {
     let hasOther = key.cargo != .requests && (waiting.first ?? requests.first)?.hasOtherEndpoint == true
     return Patience(for: key.cargo, hasOtherEndpoint: hasOther, pings: terms.keepAlive, keepAlive: terms.tcpKeepAlive)
@@ -400,8 +403,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     tellCalls(Silence(mayReconnect: mayReconnect, isUnexplained: reach == .reached && !isBack))
   }
 
-  /// Requests that were given up during a silence are still queued, and a reset keeps them from running late. The last bytes of
-  /// tunnels must still arrive.
+  /// Stops watching the peer of an idle connection. After a silence it also resets the connection, so that abandoned requests in the
+  /// send queue cannot run late. A connection for tunnels is not reset, because their last bytes must still arrive.
   private func restWatch() {
     checkPeer(after: nil)
     peer?.connection.rest()

@@ -2,7 +2,7 @@ import Primitives
 
 /// Decides how long an HTTP/2 connection stays after its last frame, if the peer does not close it first.
 ///
-/// A peer sends WINDOW_UPDATE as it reads. At a closed socket that brings a reset, which destroys what the peer has yet to read.
+/// A peer sends WINDOW_UPDATE as it reads. A closed socket would answer with a reset, which destroys what the peer has yet to read.
 struct Linger: Sendable {
   enum Step: Sendable { case wait, endWriting, close }
 

@@ -3,7 +3,8 @@ import Primitives
 import Traffic
 
 extension Patience {
-  /// Nil for a caller that has told none: a node before 0.6.0, a workload's own proxy, or a node of another site.
+  /// Reads the patience that the caller has announced. Nil if it has announced none, as with a node before 0.6.0,
+  /// a workload's own proxy, or a node of another site.
   init?(toldIn session: HTTP2Session) {
     guard let told = session.peerPatience else { return nil }
     func duration(_ seconds: UInt32) -> Duration { min(.seconds(max(1, seconds)), ReachLimits.patienceMax) }
@@ -11,13 +12,13 @@ extension Patience {
   }
 }
 
-/// The caller's side of `Patience`. It keeps to what the server's node has been told, so that both ends give up together.
+/// Tracks the `Patience` that a caller has announced to the server's node, so that both ends give up together.
 struct ToldPatience {
   private var told: Patience?
-  /// The shortest time by which the server's node may be going. A longer one counts once that has acknowledged it.
+  /// The shortest patience that the server's node may be applying. A longer value counts only once that node has acknowledged it.
   private(set) var binding: Duration = ReachLimits.patienceMax
 
-  /// Returns whether the session has something to send.
+  /// Announces `patience` if it has changed. Returns whether the session now has something to send.
   mutating func tell(_ patience: Patience, in session: HTTP2Session) -> Bool {
     if let told, session.isAnnouncementAcknowledged { binding = told.present }
     guard exchange(&told, with: patience) != patience else { return false }

@@ -58,24 +58,24 @@ struct SilenceWatch: Sendable {
 
   /// Returns whether to send a PING now, and after what time to look again.
   ///
-  /// - Parameter isAwaited: somebody waits for the peer.
+  /// - Parameter isAwaited: whether a request is waiting for the peer.
   mutating func look(at now: Instant, for cause: Cause, isAwaited: Bool) -> (sendsPing: Bool, again: Duration?) {
-    let isUsual = isAwaited && usual != nil && keepAlive == nil
+    let usesSitePings = isAwaited && usual != nil && keepAlive == nil
     let silence = now - heardAt
-    let wasAsking = ping != nil
+    let hadPendingPing = ping != nil
     if cause == .pathChange, isAwaited, let usual {
       let sentAt = ping?.sentAt ?? now
       let deadline = max(heardAt + usual.interval, sentAt) + ProxyLimits.pingTimeAfterPathChange
       ping = Ping(sentAt: sentAt, deadline: deadline, isKeepAlive: false)
-    } else if !wasAsking, isUsual || cause == .request, let usual, silence >= usual.interval {
+    } else if !hadPendingPing, usesSitePings || cause == .request, let usual, silence >= usual.interval {
       ping = Ping(sentAt: now, deadline: now + usual.timeout, isKeepAlive: false)
-    } else if !wasAsking, let keepAlive, silence >= keepAlive.interval {
+    } else if !hadPendingPing, let keepAlive, silence >= keepAlive.interval {
       ping = Ping(sentAt: now, deadline: now + keepAlive.timeout, isKeepAlive: true)
     }
-    isWatching = isUsual && ping == nil
-    guard let ping else { return (false, (isUsual ? usual : keepAlive).map { $0.interval - silence }) }
+    isWatching = usesSitePings && ping == nil
+    guard let ping else { return (false, (usesSitePings ? usual : keepAlive).map { $0.interval - silence }) }
     // Check again early: the ACK may come well before the deadline, and the next PING must precede any path update.
-    guard isUsual, let usual else { return (!wasAsking, ping.deadline - now) }
-    return (!wasAsking, min(ping.deadline - now, usual.interval))
+    guard usesSitePings, let usual else { return (!hadPendingPing, ping.deadline - now) }
+    return (!hadPendingPing, min(ping.deadline - now, usual.interval))
   }
 }

@@ -17,7 +17,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private let port: ListeningPort
   private let state: ServingState
   private var phase = Phase.handshake
-  /// Before TLS has begun.
+  /// The plain socket, until TLS begins and `stream` takes it over.
   private var socket: Socket?
   private var stream: ByteStream?
   private var registration: Registration?
@@ -320,7 +320,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     caller = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
     caller.peer = peer
     caller.tls = stream?.tls
-    // The kernel's timeout also ends a connection whose window stays closed, which only HTTP/2 rules out for a slow reader.
+    // The kernel's timeout also ends a connection whose TCP window stays closed. So use it only with HTTP/2, where a slow reader
+    // does not close that window.
     if stream?.applicationProtocol == "h2", let descriptor = stream?.descriptor { PeerKeepAlive.usual.apply(to: descriptor) }
     let isOpaque: Bool = (chosenEndpoint != nil && siteDomain == nil) || stream?.applicationProtocol == MeshProtocol.tcp
     guard isOpaque else { return serveHTTP() }

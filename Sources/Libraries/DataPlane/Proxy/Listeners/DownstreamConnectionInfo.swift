@@ -80,7 +80,7 @@ final class DownstreamConnectionInfo {
   /// Frees the cache while the connection is idle.
   func dropCache() { madeCache = nil }
 
-  /// `x-forwarded-for` with its IP address; nil of a Unix socket.
+  /// `x-forwarded-for` with the client's IP address; nil for a Unix socket.
   private(set) lazy var forwardedFor = address.ip.flatMap { HeaderLine(Names.forwardedFor, Array($0.description.utf8)) }
   var ipBytes: [UInt8] { cache.ipBytes }
   var localIPBytes: [UInt8] { cache.localIPBytes }

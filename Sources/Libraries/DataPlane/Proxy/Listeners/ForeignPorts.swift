@@ -28,7 +28,7 @@ public final class ForeignPorts: Sendable {
 
   /// - Parameters:
   ///   - wait: how long a port has to stay free.
-  ///   - remembered: what an earlier process reported. At boot the other program may start after the node.
+  ///   - remembered: the addresses that an earlier process reported as taken. At boot the other program may start after the node.
   ///   - report: hears the addresses of other programs whenever they change.
   public func configure(wait: Duration, remembered: Set<SocketAddress>, at now: Instant, report: @escaping Report) {
     state.withLock { state in
@@ -44,7 +44,7 @@ public final class ForeignPorts: Sendable {
 
   /// Why the listener must not be opened now; nil when it may.
   ///
-  /// - Parameter own: where this node listens.
+  /// - Parameter own: the addresses at which this node already listens.
   func refusal(of listener: ProxyListener, besides own: some Sequence<SocketAddress>, at now: Instant) -> SystemError? {
     let address = listener.address
     guard listener.isOfConfiguration || listener.isUDP, let port = address.port, port != 0 else { return nil }

@@ -10,9 +10,8 @@ struct CallRecorder {
   /// Writes down a request to a workload of this node, or to a gateway.
   ///
   /// - Parameters:
-  ///   - source: of a workload's caller without an identity.
-  ///   - bytes: of the request's head.
-  ///   - method: within them, as the others are.
+  ///   - source: the caller's address, if it calls a workload and has no identity.
+  ///   - bytes: the request's head. `method`, `path` and `host` are ranges in it.
   func note(
     _ entrance: CallRecord.Entrance, from source: PlainSources.Address = .zero, isRefused: Bool, _ bytes: [UInt8],
     method: Range<Int>, path: Range<Int>, host: Range<Int>

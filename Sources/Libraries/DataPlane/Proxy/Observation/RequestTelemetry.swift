@@ -49,7 +49,7 @@ struct RequestTelemetry {
     var reporter: Reporter
   }
 
-  /// - Parameter seed: of the record of calls.
+  /// - Parameter seed: the seed for the `CallRecord`.
   init(seed: UInt64) { calls = CallRecord(seed: seed) }
 
   /// Clears the caches keyed by snapshot index, which a new state invalidates. The counters are kept.
@@ -64,7 +64,7 @@ struct RequestTelemetry {
 
   /// Counts one finished request on one side. Returns the ID of its flow (the source and destination pair).
   ///
-  /// - Parameter attributes: for labels that depend on the request.
+  /// - Parameter attributes: supplies the values of custom labels. It is called only if the flow has any.
   @discardableResult
   mutating func record<Attributes: CallAttributes>(
     _ hop: Hop, _ state: ServingState, _ finished: FinishedRequest, _ attributes: () -> Attributes

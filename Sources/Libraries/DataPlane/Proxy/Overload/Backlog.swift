@@ -21,7 +21,7 @@ struct Backlog {
   /// The streams to drop while memory is short. While the node refuses requests, that is all stalled streams and the newest of
   /// the others, which caused the shortage.
   ///
-  /// - Parameter allowed: bytes that are little of the memory.
+  /// - Parameter allowed: the bytes of backlog that are spared, because so few are not the cause of the shortage.
   static func surplus(of all: [Backlog], allowed: Int, at level: OverloadManager.Level) -> [Backlog] {
     guard level > .normal else { return [] }
     let stalled = all.filter(\.isStalled).sorted { $0.standstill > $1.standstill }
@@ -29,6 +29,7 @@ struct Backlog {
     return stalled + sparingLast(allowed, of: all.filter { !$0.isStalled }.sorted { $0.age < $1.age })
   }
 
+  /// The backlogs without the last ones that together fit into `bytes`.
   private static func sparingLast(_ bytes: Int, of backlogs: [Backlog]) -> [Backlog] {
     var rest = backlogs
     var room = bytes

@@ -12,7 +12,7 @@ struct KernelText {
 
   /// Passes the file's text to `body`, or empty text if it is unreadable. The text is valid only during `body`.
   ///
-  /// - Parameter isShort: it holds one line.
+  /// - Parameter isShort: true for a file of one line, which is read into a smaller buffer.
   static func read<Result>(_ path: String, isShort: Bool = false, _ body: (KernelText) -> Result) -> Result {
     withUnsafeTemporaryAllocation(byteCount: isShort ? shortBytes : longBytes, alignment: 1) { room in
       let descriptor = path.withCString { open($0, O_RDONLY | O_CLOEXEC) }

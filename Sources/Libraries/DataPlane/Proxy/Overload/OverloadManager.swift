@@ -46,11 +46,11 @@ final class OverloadManager: Sendable {
 
   /// Applies the configured limits, adjusted to the current open files limit, which may have changed.
   func use(_ written: OverloadLimits) {
-    let new = written.following(files: OverloadLimits.filesOfThisProcess)
-    limits.withLock { $0 = new }
-    connectionsMax.store(new.connections, ordering: .relaxed)
-    files.use(new)
-    heldBodies.resize(to: new.heldBodiesBytes)
+    let adjusted = written.following(files: OverloadLimits.filesOfThisProcess)
+    limits.withLock { $0 = adjusted }
+    connectionsMax.store(adjusted.connections, ordering: .relaxed)
+    files.use(adjusted)
+    heldBodies.resize(to: adjusted.heldBodiesBytes)
   }
 
   /// The level by memory; read for each request.

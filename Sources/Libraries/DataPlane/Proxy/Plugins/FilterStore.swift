@@ -11,10 +11,10 @@ final class FilterStores: Sendable {
   func store(of workload: WorkloadFacts) -> FilterStore {
     stores.withLock { stores in
       if let known = stores[workload.key]?.store { return known }
-      let new = FilterStore(workload)
+      let newStore = FilterStore(workload)
       stores = stores.filter { $0.value.store != nil }
-      stores[workload.key] = Reference(store: new)
-      return new
+      stores[workload.key] = Reference(store: newStore)
+      return newStore
     }
   }
 
@@ -62,7 +62,7 @@ final class FilterStore: Sendable {
 
   func data(_ key: [UInt8]) -> (value: [UInt8], version: UInt32)? { contents.withLock { $0.data[key] } }
 
-  /// - Parameter expected: the version that is replaced; 0: any.
+  /// - Parameter expected: the version that the stored value must have; 0 accepts any version.
   func setData(_ key: [UInt8], _ value: [UInt8], expected: UInt32) throws {
     try contents.withLock { contents in
       let old = contents.data[key]

@@ -68,8 +68,8 @@ final class GatewayResponse: TimerHandler {
       response.rewrite(status: Int(redirectStatus))
       return nil
     }
-    let isUpstreams = exchange.info.details == "via_upstream"
-    guard let rule = rule(for: response, isLocal: !isUpstreams || isAnsweredByMesh), case .page(let page) = rule.action
+    let isFromUpstream = exchange.info.details == "via_upstream"
+    guard let rule = rule(for: response, isLocal: !isFromUpstream || isAnsweredByMesh), case .page(let page) = rule.action
     else { return nil }
     let values = ExchangeValues(exchange: exchange, response: response.headers, readers: .client)
     let headers: HeaderOperations = page.headers.filled(in: exchange, response: response.headers)
@@ -82,7 +82,7 @@ final class GatewayResponse: TimerHandler {
     exchange.worker.policyCounts.responses.count(rule)
     isReplaced = true
     // Let a body that arrived with its head finish, which keeps the connection reusable. Do not wait for any other.
-    if isUpstreams { timer = exchange.worker.loop.schedule(after: .zero, self) }
+    if isFromUpstream { timer = exchange.worker.loop.schedule(after: .zero, self) }
     return PageFilter(text)
   }
 

@@ -17,7 +17,7 @@ public struct ProxyIdentities: Sendable {
       try self.init(identity: identity, trust: AppendOnlyTrustBundle(bundle), curves: curves)
     }
 
-    /// - Parameter shared: with the node's other workloads.
+    /// - Parameter shared: the trust bundle that this workload shares with the node's other workloads.
     public init(identity: TLSIdentity, trust shared: AppendOnlyTrustBundle, curves: [String]) throws(TLSError) {
       var options = TLSOptions()
       options.curves = curves

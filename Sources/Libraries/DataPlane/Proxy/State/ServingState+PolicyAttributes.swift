@@ -9,9 +9,9 @@ extension ServingState {
   /// The policy attributes of a call at its destination workload.
   ///
   /// - Parameters:
-  ///   - request: nil of an opaque connection.
+  ///   - request: nil for an opaque connection.
   ///   - caller: nil where a workload of this node itself calls.
-  ///   - source: of this node, an index into the state's local workloads.
+  ///   - source: the calling workload if it runs on this node, as an index into the state's local workloads.
   ///   - own: the state that knows the target's workload.
   func call(
     _ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ source: Int?, to target: InboundTarget,
@@ -23,13 +23,13 @@ extension ServingState {
     if let known = caller?.cache.lastFacts, known.place == place, known.facts.fits(client, claims) {
       return InboundCall(request, known.facts)
     }
-    let new = call(
+    let inboundCall = call(
       request, from: caller, source, to: (own.localPeers[target.localWorkload].address, target.port), claims, by: manager)
-    if !target.isNew { caller?.cache.lastFacts = (place, new.facts) }
-    return new
+    if !target.isNew { caller?.cache.lastFacts = (place, inboundCall.facts) }
+    return inboundCall
   }
 
-  /// - Parameter place: address and port of the other end.
+  /// - Parameter place: the address and port of the call's destination.
   func call(
     _ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ source: Int?,
     to place: (address: [UInt8], port: UInt16), _ claims: VerifiedClaims? = nil, by manager: ConnectionManager? = nil
@@ -63,7 +63,7 @@ extension PolicyAttributes {
 
   /// Whether these cached attributes also describe a further request on the same connection.
   ///
-  /// - Parameter client: that proxies in front of the mesh have told.
+  /// - Parameter client: the client's address as reported by proxies in front of the mesh.
   fileprivate func fits(_ client: [UInt8]?, _ claims: VerifiedClaims?) -> Bool {
     self.claims === claims && remoteAddress == (client ?? sourceAddress)
   }

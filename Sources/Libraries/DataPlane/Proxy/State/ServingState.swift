@@ -80,7 +80,7 @@ final class ServingState: Sendable {
   /// Index into `snapshot.localWorkloads` by index into `snapshot.workloads`.
   private let localByWorkload: [WorkloadIndex: Int]
 
-  /// - Parameter old: the state before this one; what is counted of things that stay goes on.
+  /// - Parameter old: the previous state. The counts of the clusters, applications and workloads that remain are carried over.
   init(_ state: ProxyState, generation: UInt64, after old: ServingState? = nil, now: Instant = EventLoop.monotonicNow()) {
     snapshot = state.snapshot
     let isNext = old.map { state.snapshot.changes?.follows($0.snapshot.changes) ?? false } ?? false
@@ -195,7 +195,9 @@ final class ServingState: Sendable {
     managers?.manager(of: caller, in: self) ?? usualManager
   }
 
-  /// - Parameter isTLS: a call from this node counts as one by mutual TLS.
+  /// The manager of a local workload's port.
+  ///
+  /// - Parameter isTLS: whether the call came by TLS. A call from this node counts as mutual TLS.
   @inline(__always) func manager(at target: InboundTarget, isTLS: Bool = true) -> ConnectionManager {
     managers?.manager(at: target, isTLS: isTLS) ?? usualManager
   }
@@ -214,7 +216,7 @@ final class ServingState: Sendable {
     return serviceLines[service]
   }
 
-  /// A call with no other endpoint waits for a node that is only silent.
+  /// Whether the endpoint's node is reachable. A call that has no other endpoint waits for a node that is silent but not yet lost.
   func reach(ofNodeOf endpoint: Endpoint?) -> Reach { endpoint?.mesh.flatMap { unreachedPeers[$0.address] } ?? .reached }
 }
 

@@ -5,7 +5,7 @@ import SnapshotModel
 // A TCP route may carry HTTP to a workload. Another node finds those requests in the connection, and applies the workload's policies
 // to each. So the caller's own node does the same, and serves them as if another node had sent them.
 extension TCPForwarding {
-  /// The caller's TLS or PROXY header hides the requests from any node.
+  /// Whether to look for HTTP requests to this port. Originated TLS or a PROXY header would hide them, on any node.
   func mayCarryRequests(to target: InboundTarget) -> Bool {
     guard !isFlow, let cluster, !cluster.tls.originates, cluster.proxyProtocol == nil else { return false }
     return target.declared == .auto || target.declared.isHTTP

@@ -102,7 +102,7 @@ struct TunnelRefusal {
 
   /// - Parameters:
   ///   - target: the authority of the CONNECT.
-  ///   - failure: of the last try.
+  ///   - failure: why the last attempt to connect failed.
   init(_ refusal: TCPForwarding.Refusal, of target: [UInt8], after failure: ProxyError.ConnectFailure?) {
     let reason: String
     switch refusal {

@@ -32,7 +32,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   // True until the client's protocol is known (see TCPForwarding+ProtocolDetection.swift).
   var isListening = false
-  /// The port of a local workload that may get requests, although the caller's own side does not look for them.
+  /// Set if the connection goes to a local workload's port that may speak HTTP, so that requests are detected for that workload only.
   var listensFor: InboundTarget?
   /// The client's first bytes; they go to the server in front of the rest.
   var heard: [UInt8] = []
@@ -495,7 +495,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     countLateFailure()
   }
 
-  /// Many servers end a whole session with a reset, as PostgreSQL does with TLS. So a server that has answered has not failed.
+  /// Records a reset from the server's side. A server that has answered has not failed, since many end every session with a reset, as
+  /// PostgreSQL does with TLS.
   func noteServerFailure() {
     let ofTunnel = (server as? UpstreamTunnel)?.cause
     guard bytesFromServer == 0 || isFlow || ofTunnel == .nodeLost || ofTunnel == .endedByNode else { return }

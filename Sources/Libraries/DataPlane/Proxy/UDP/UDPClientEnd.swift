@@ -38,7 +38,7 @@ final class UDPClientEnd: DatagramEnd {
     observer?.endReady(self)
   }
 
-  /// Drops what waits. Returns the number of datagrams that never had an endpoint.
+  /// Drops the queued datagrams. Returns how many datagrams arrived for an upstream that never connected.
   func discard() -> UInt64 {
     budget.release(waiting.count)
     waiting = []

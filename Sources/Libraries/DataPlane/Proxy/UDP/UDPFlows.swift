@@ -65,7 +65,7 @@ final class UDPFlows {
     }
   }
 
-  /// - Parameter service: its host; empty where no route leads to one.
+  /// - Parameter service: the service's host; empty if no route leads to a service.
   func tally(atGateway: Bool, of service: String) -> UDPTally {
     var subject = UDPTally.Subject(isAtGateway: atGateway, service: service.isEmpty ? "unknown" : service)
     if tallies[subject] == nil, tallies.count >= UDPLimits.countedServices { subject.service = "other" }

@@ -9,7 +9,7 @@ struct EntryResolver {
 
   /// Calls `then` with the first address that an entry lists. The call has to go to that address, since the next DNS answer may differ.
   ///
-  /// - Parameter resumed: follows `then` where the answer had to be waited for.
+  /// - Parameter resumed: is called after `then`, but only if the answer came in a later turn.
   func resolve(_ request: TCPRequest, then: @escaping (IPAddress?) -> Void, resumed: @escaping () -> Void = {}) {
     let choose = { [table] (addresses: [IPAddress]) in
       then(addresses.first { EntryLookup.isListed(TCPRequest(to: $0, port: request.port), in: table) })

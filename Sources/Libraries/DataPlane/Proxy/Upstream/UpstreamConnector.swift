@@ -9,7 +9,7 @@ struct UpstreamConnector {
   let worker: Worker
 
   /// Begins to connect for a request. Unless the upstream is ready at once, the observer is told when it is.
-  /// Returns nil if the cluster has all the connections it may have, and this worker has one of them.
+  /// Returns nil if the cluster is at its connection limit. A worker's first connection to an endpoint is exempt from that limit.
   func openUpstream(
     _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ terms: UpstreamConnectionLimits,
     _ state: ServingState, http2: Bool, within timeout: Duration, preface: [UInt8] = [], from origin: CallOrigin = .node,
@@ -45,7 +45,7 @@ struct UpstreamConnector {
 
   /// Drains the connections opened under the old limits, so that a change also applies to ongoing traffic.
   ///
-  /// - Parameter clusters: the circuit breakers of those whose `connectionPool` has changed.
+  /// - Parameter clusters: identifies the circuit breakers of the clusters whose `connectionPool` has changed.
   func retireConnections(of clusters: Set<ObjectIdentifier>, after old: ServingState) {
     let applications = worker.state.applications(withOtherLimitsThanIn: old)
     if clusters.isEmpty, applications.isEmpty { return }

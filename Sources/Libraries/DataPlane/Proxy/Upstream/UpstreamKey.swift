@@ -117,7 +117,8 @@ struct UpstreamKey: Hashable {
     endpoint = (endpoint ^ UInt64(truncatingIfNeeded: hash ?? 0)) &* 31
   }
 
-  /// A silent connection between nodes ends as a whole, so tunnels share one only if they would give up at the same time.
+  /// Narrows the key to one cluster's tunnels. A silent connection between nodes ends as a whole, so tunnels share one only if they
+  /// would give up at the same time.
   ///
   /// - Parameter isPinned: the client has asked for this one instance.
   mutating func keep(forTunnelsOf cluster: UpstreamClusterState?, isSubset: Bool, isPinned: Bool) {
@@ -138,7 +139,7 @@ struct UpstreamKey: Hashable {
     }
   }
 
-  /// A PROXY header names the client of a connection, which carries requests of this client alone.
+  /// Narrows the key to one client, because a connection that begins with a PROXY header may carry only that client's requests.
   mutating func keep(forProxyHeaderOf caller: DownstreamConnectionInfo) {
     var hasher = Hasher()
     hasher.combine(endpoint)

@@ -16,7 +16,7 @@ struct UpstreamConnectionLimits {
   let load: CircuitBreakers?
   /// The inbound connection limits, if the upstream is a local application that has any.
   let limits: ApplicationLimits?
-  /// `InboundTarget.endpoint` of an application of this node, also of one that has no limits yet.
+  /// The `InboundTarget.endpoint` of the upstream if it is a local application. It is set even if the application has no limits yet.
   let application: UInt64?
 
   init(_ policy: ConnectionPoolPolicy?, _ load: CircuitBreakers?, _ limits: ApplicationLimits?, application: UInt64? = nil) {
@@ -71,7 +71,7 @@ final class UpstreamPool {
   /// The number of open connections, including busy ones.
   private var open: [UpstreamKey: Int] = [:]
   var all: [ObjectIdentifier: HTTP1Upstream] = [:]
-  /// The generation of the state in which some pool's limits changed last.
+  /// The generation of the latest state that changed the limits of any pool.
   var limitsSince: UInt64 = 0
   /// The open tunnels for TLS that an application on another node terminates. Nothing else retains them.
   private var carriers: [ObjectIdentifier: TLSCarrier] = [:]

@@ -31,14 +31,14 @@ public struct ProxyCounters: Sendable, Hashable {
   public var upstreamConnections: Int64 = 0
   public var lastHandshakeFailure: String?
 
-  /// Counts a handshake with a client; nil without TLS.
+  /// Counts a handshake with a client. `resumed` is nil for a connection without TLS, which is not counted.
   mutating func shookHands(resumed: Bool?) {
     guard let resumed else { return }
     handshakes += 1
     if resumed { handshakesResumed += 1 }
   }
 
-  /// Counts a handshake with a server or another node; nil without TLS.
+  /// Counts a handshake with a server or another node. `resumed` is nil for a connection without TLS, which is not counted.
   mutating func shookHandsUpstream(resumed: Bool?) {
     guard let resumed else { return }
     upstreamHandshakes += 1

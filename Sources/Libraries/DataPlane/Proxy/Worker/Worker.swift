@@ -110,7 +110,8 @@ final class Worker: TurnHandler {
       loop.schedule(after: ProxyLimits.answerSoon) { [self] in connections.adopt(state) }
     }
     if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
-    if case let moved = new.endings.movedAddresses(since: old.endings), !moved.isEmpty { endConnections(toMoved: moved) }
+    let moved = new.endings.movedAddresses(since: old.endings)
+    if !moved.isEmpty { endConnections(toMoved: moved) }
     if old.foreign != nil { ForeignAdmission.recheck(on: self, after: old) }
     guard new.unreachedPeers != old.unreachedPeers else { return }
     for connection in http2Upstreams.all { connection.followPeer() }
@@ -119,8 +120,8 @@ final class Worker: TurnHandler {
     }
   }
 
-  /// A call that waited may hold an older state, whose cluster indices differ. Each attempt looks the cluster up again, since the
-  /// old balancer of a recreated cluster gets no endpoint updates.
+  /// The current state of the cluster that has this index in `own`. A call that waited may hold an older state, whose indices differ.
+  /// Each attempt looks the cluster up again, since the old balancer of a recreated cluster gets no endpoint updates.
   @inline(__always) func clusterState(_ cluster: ClusterIndex, of own: ServingState) -> UpstreamClusterState? {
     guard let index = own === state ? cluster : clusterManager.index(of: cluster, in: own.snapshot) else { return nil }
     return clusterManager[index]
@@ -208,7 +209,7 @@ final class Worker: TurnHandler {
 
   /// Serves a connection as HTTP. The version comes from ALPN, or else from the first bytes.
   ///
-  /// - Parameter received: bytes that were read from it already, at most a read buffer's.
+  /// - Parameter received: the bytes already read from the stream. They must fit into one read buffer.
   func serveHTTP(
     _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, received: [UInt8] = [], isFiltered: Bool = false
   ) {
@@ -228,7 +229,7 @@ final class Worker: TurnHandler {
 
   /// Serves a connection that is opaque TCP, or whose protocol must be detected from its first bytes.
   ///
-  /// - Parameter received: bytes that were read from it already.
+  /// - Parameter received: the bytes already read from the stream.
   func forward(
     _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput, received: [UInt8] = []
   ) {

@@ -3,7 +3,7 @@ import SnapshotModel
 extension AuthorizationPolicies {
   /// The ALLOW and DENY rules without the conditions that cannot be evaluated.
   ///
-  /// - Parameter isWide: they are taken to let the call pass, not to keep it out.
+  /// - Parameter isWide: true assumes that every unknown condition favours the call, and false that none does.
   package func known(but isUnknown: (AttributeTest) -> Bool, isWide: Bool) -> AuthorizationPolicies {
     func known(_ rules: AuthorizationRules, isMet: Bool) -> AuthorizationRules {
       AuthorizationRules(rules.rules.compactMap { $0.known(but: isUnknown, isMet: isMet) })

@@ -3,7 +3,7 @@ import SnapshotModel
 extension Authorizer {
   /// Evaluates the dry-run policies alongside the real decision.
   ///
-  /// - Parameter decision: by the policies in force. What one of them denies never gets as far as policies that allow.
+  /// - Parameter decision: the decision of the enforced policies. If a DENY rule has refused the call, no ALLOW policy is evaluated.
   public func dryRun(_ facts: PolicyAttributes, _ request: (some RequestView)?, after decision: Decision) -> DryRunResult {
     var result = DryRunResult(policies: Array(repeating: nil, count: policies.dryRun.count))
     let reachesAllow = decision.isAllowed || decision.rule == nil

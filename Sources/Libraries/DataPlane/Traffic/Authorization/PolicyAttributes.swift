@@ -14,7 +14,7 @@ public final class PeerIdentity: Sendable {
   /// Whether the peer is from a guest site, which only a rule that names its trust domain can admit.
   public let isGuest: Bool
 
-  /// - Parameter isForeign: of a trust domain that is not the cluster's own.
+  /// - Parameter isForeign: whether the identity's trust domain is not the cluster's own.
   public init(_ id: SPIFFEID, isForeign: Bool = false) {
     isGuest = isForeign && RemoteSite.isGuest(domain: id.trustDomain)
     principal = Array("\(id.trustDomain)/\(id.path.joined(separator: "/"))".utf8)

@@ -56,7 +56,7 @@ struct RuleEvaluation<Request: RequestView> {
 
   /// Whether the call has the attribute with one of these values.
   ///
-  /// - Parameter widely: of a header that is sent several times, or as a list, each value counts, not only all of them together.
+  /// - Parameter widely: if a header is repeated or is a list, a match of any single item is enough. Otherwise the joined value must match.
   private func has(_ attribute: CallAttribute, _ values: [ValueMatch], widely: Bool, _ bytes: Span<UInt8>) -> Bool {
     switch attribute {
     case .principal: return has(facts.peer?.principal, values)

@@ -140,9 +140,9 @@ struct TokenAuthentication: Sendable {
         throw error
       }
     }
-    let new = VerifiedToken(token, by: keys, spaceDelimited: spaceDelimited)
-    verified.insert(new, text)
-    return new
+    let verifiedToken = VerifiedToken(token, by: keys, spaceDelimited: spaceDelimited)
+    verified.insert(verifiedToken, text)
+    return verifiedToken
   }
 
   /// Audiences are often URLs, whose scheme and last slash people write or leave out (Envoy, jwt_authn `audiences`).

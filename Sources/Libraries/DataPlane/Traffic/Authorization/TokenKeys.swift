@@ -7,9 +7,9 @@ public struct TokenKeys: Sendable {
   private var sets: [TokenRule.KeySource: JSONWebKeySet] = [:]
 
   /// - Parameters:
-  ///   - rules: that need them.
-  ///   - fetched: from providers. One that is not here was never to be had, and nothing takes its place.
-  ///   - old: of the state before; what stays is not read again.
+  ///   - rules: the rules whose key sets are needed.
+  ///   - fetched: the key sets fetched from providers. A remote source that is missing here has no keys.
+  ///   - old: the keys of the previous state. Its inline key sets are reused rather than parsed again.
   public init(
     for rules: [TokenRule] = [], fetched: [TokenRule.KeySource: JSONWebKeySet] = [:], after old: TokenKeys? = nil
   ) {

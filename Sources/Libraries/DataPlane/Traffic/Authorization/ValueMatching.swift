@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 
 extension ValueMatch {
-  /// - Parameter ignoringCase: the value's letters count as lower case; what is compared with is in lower case.
+  /// - Parameter ignoringCase: compares `value` in lower case. The pattern must already be in lower case.
   public func matches(_ value: Span<UInt8>, ignoringCase: Bool = false) -> Bool {
     switch self {
     case .exact(let text): value.count == text.count && Self.stands(text, in: value, at: 0, ignoringCase)

@@ -83,7 +83,7 @@ public struct CheckRequest: Sendable {
 }
 
 extension CheckRequest.HTTP {
-  /// - Parameter body: of the request, as far as the authorizer is told of it; nil where it is not.
+  /// - Parameter body: the part of the request's body that the authorizer gets; nil if it gets none.
   public init(_ head: RequestHead, isHTTP2: Bool, _ body: CheckedBody?) {
     let headers = head.headers
     id = headers.value(.requestID).map(headers.copy) ?? []
@@ -138,8 +138,8 @@ public struct CheckedBody: Sendable, Hashable {
   public var isPackedAsBytes: Bool
 
   /// - Parameters:
-  ///   - received: the beginning, or all of it.
-  ///   - isWhole: nothing more comes.
+  ///   - received: the bytes of the body that have arrived so far.
+  ///   - isWhole: whether they are the whole body.
   /// - Returns: nil when the body is longer than it may be.
   public init?(_ received: [UInt8], isWhole: Bool, announced: UInt64?, for terms: ExternalAuthorizer.Body) {
     isPartial = !isWhole || received.count > terms.bytesMax

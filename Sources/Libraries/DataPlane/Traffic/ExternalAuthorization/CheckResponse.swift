@@ -112,7 +112,7 @@ extension CheckResponse.Changes {
 extension CheckResponse.Field {
   /// A HeaderValueOption. Its older `append` takes precedence over `append_action`.
   ///
-  /// - Parameter usual: where neither is set. An authorizer's header must replace the one that a client has sent.
+  /// - Parameter usual: the action if neither is set. An authorizer's header must replace the one that a client has sent.
   fileprivate init(option: ProtobufReader, default usual: CheckResponse.Action = .overwrite) throws(ProtobufError) {
     self.init(name: [], value: [], action: usual)
     var appends: Bool?

@@ -30,7 +30,7 @@ struct BodyValues {
   private let escaping: Escaping
   private var room: Int
 
-  /// - Parameter room: bytes for all values together. The one that does not fit is cut, and those after it are left out.
+  /// - Parameter room: the most bytes of all values together. The first value that does not fit is truncated, and later ones are left out.
   init(_ escaping: Escaping, room: Int) {
     self.escaping = escaping
     self.room = room

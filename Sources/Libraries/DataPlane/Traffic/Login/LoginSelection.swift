@@ -14,7 +14,7 @@ public struct LoginSelection {
   /// Whether passing the login is not enough, since the application may read the path as that of a route with other rules.
   public private(set) var isAmbiguous: Bool = false
 
-  /// - Parameter route: that the request has; nil: none fits it.
+  /// - Parameter route: the route that the request has matched; nil if there is none.
   public init(
     _ logins: GatewayLogins, for head: RequestHead, on route: RouteReference?, in table: RouteTable, isHTTPS: Bool,
     _ claims: VerifiedClaims?
@@ -44,8 +44,8 @@ public struct LoginSelection {
 
   private func login(of route: Route?) -> Int? { logins.login(of: route?.origin, at: host) }
 
-  /// The route's login or, if no route matched, that of a route that might match once claims are known. The latter skips other
-  /// teams' logins.
+  /// The login of the request's route. Without a route, it is the host's login, or else that of a route which might match once claims
+  /// are known. In the last case, the logins of teams that do not own the gateway are skipped.
   private var ownLogin: Int? {
     if let position { return logins.login(of: routes[position].origin, at: host) }
     return login(of: nil) ?? routes.filter(\.matchesClaims).compactMap(login(of:)).first { !logins.guests.contains($0) }

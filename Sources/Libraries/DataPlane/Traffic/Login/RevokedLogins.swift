@@ -17,19 +17,19 @@ public struct RevokedLogins: Sendable, Equatable {
 
   /// Returns the logins that are new and were kept.
   @discardableResult public mutating func merge(_ other: RevokedLogins, at now: UInt64) -> RevokedLogins {
-    var new = RevokedLogins()
-    new.ends = other.ends.filter { $0.value > max(now, ends[$0.key] ?? 0) }
+    var added = RevokedLogins()
+    added.ends = other.ends.filter { $0.value > max(now, ends[$0.key] ?? 0) }
     if ends.values.contains(where: { $0 <= now }) { ends = ends.filter { $0.value > now } }
-    for (id, end) in new.ends { ends[id] = end }
-    guard ends.count > LoginLimits.revokedMax else { return new }
+    for (id, end) in added.ends { ends[id] = end }
+    guard ends.count > LoginLimits.revokedMax else { return added }
     let order: [(key: LoginID, value: UInt64)] = ends.sorted {
       ($0.value, $0.key.high, $0.key.low) < ($1.value, $1.key.high, $1.key.low)
     }
     for (id, _) in order.prefix(ends.count - LoginLimits.revokedMax) {
       ends[id] = nil
-      new.ends[id] = nil
+      added.ends[id] = nil
     }
-    return new
+    return added
   }
 
   /// A digest for comparing the set between nodes. The IDs are random, so their sum is sufficient.

@@ -71,8 +71,8 @@ public struct DNSQuestion: Hashable, Sendable {
   }
 
   /// - Parameters:
-  ///   - isDatagram: records that do not fit are left out, and the response says so.
-  ///   - isTruncated: records are missing already.
+  ///   - isDatagram: whether the response goes by UDP. Records that do not fit are left out, and the response is marked as truncated.
+  ///   - isTruncated: whether `records` is already incomplete.
   public func reply(_ code: Code = .noError, _ records: [DNSRecord] = [], isDatagram: Bool, isTruncated: Bool = false)
     -> [UInt8]
   {

@@ -252,9 +252,9 @@ public struct MeshZone: Sendable {
   private func serviceHost(_ name: String) -> (host: String, namespace: String)? {
     let inZone = name.without(domain: domain)
     let labels = (inZone ?? name).split(separator: ".")
-    guard let client, labels.count == 3 ? labels[2] == "svc" : inZone == nil && (1...2).contains(labels.count) else {
-      return nil
-    }
+    let isShortName: Bool = inZone == nil && (1...2).contains(labels.count)
+    let endsInSvc: Bool = labels.count == 3 && labels[2] == "svc"
+    guard let client, isShortName || endsInSvc else { return nil }
     let namespace = labels.count == 1 ? client.namespace : String(labels[1])
     return ("\(labels[0]).\(namespace).svc.\(domain)", namespace)
   }

@@ -4,7 +4,7 @@ public struct ResolverConfiguration: Hashable, Sendable {
   /// In lower case, without a dot at either end.
   public private(set) var searchDomains: [String] = []
 
-  /// - Parameter hostname: its domain is searched where the file names none.
+  /// - Parameter hostname: this host's name. Its domain is the search domain if the file names none.
   public init(_ text: String, hostname: String) {
     var written = hostname.split(separator: ".", maxSplits: 1).dropFirst()
     for line in text.split(whereSeparator: \.isNewline) {

@@ -17,7 +17,7 @@ public struct PastRequest: Hashable, Sendable, Codable {
   /// Why the node retained this request.
   public enum Interest: String, Hashable, Sendable, Codable { case failed, slow, sampled }
 
-  /// `x-request-id`; empty of an opaque connection, and where the mesh gives none.
+  /// `x-request-id`; empty for an opaque connection, and if the mesh assigns none.
   public var id: String
   /// The trace that it belongs to, as `traceparent` has it.
   public var trace: String?

@@ -48,8 +48,8 @@ public enum PastRequestLimits {
   public static let tapLasts: Duration = .seconds(5)
 
   /// - Parameters:
-  ///   - took: nanoseconds.
-  ///   - usual: for its destination, where that is known.
+  ///   - took: the request's duration in nanoseconds.
+  ///   - usual: the average duration at the request's destination, if that is known.
   public static func isSlow(_ took: UInt64, usual: UInt64?) -> Bool {
     guard took >= slowerThanUsualNanoseconds else { return false }
     return took >= UInt64(slow.nanosecondsClamped) || usual.map { took / UInt64(slowFactor) >= $0 } ?? false

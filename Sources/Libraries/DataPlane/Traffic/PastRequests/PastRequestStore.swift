@@ -7,7 +7,7 @@ public struct PastRequestStore: Sendable {
 
   public init() {}
 
-  /// - Parameter workers: share the node's limits.
+  /// - Parameter workers: the number of workers among which the node's limits are divided.
   public mutating func add(_ request: PastRequest, workers: Int) {
     if request.interest == .failed { failed.add(request) } else { others.add(request) }
     failed.trim(to: PastRequestLimits.failedBytesMax / max(1, workers))
@@ -20,7 +20,7 @@ public struct PastRequestStore: Sendable {
 
   /// The latest requests to these services that failed or were slow.
   ///
-  /// - Parameter microseconds: since 1970. Requests that ended earlier are left out.
+  /// - Parameter microseconds: a time since 1970. Requests that ended earlier are left out.
   public func sample(of services: Set<String>, since microseconds: UInt64) -> [SampledRequest] {
     failed.sample(of: services, since: microseconds) + others.sample(of: services, since: microseconds)
   }

@@ -5,9 +5,9 @@ extension PastRequest.Routing {
   /// How a request that has ended was routed.
   ///
   /// - Parameters:
-  ///   - request: with the target that the rules have seen. Its fields may have changed since.
-  ///   - claims: of its token, where a gateway has verified one.
-  ///   - plan: by which it went.
+  ///   - request: the request with the target that the rules have seen. Its headers may have changed since.
+  ///   - claims: the claims of its token, if a gateway has verified one.
+  ///   - plan: the router's decision for the request.
   public init(
     _ request: some RequestView, _ context: RequestContext, _ claims: VerifiedClaims?, by plan: RoutePlan, in table: RouteTable,
     cluster: String
@@ -46,7 +46,7 @@ extension PastRequest.Routing {
   ///
   /// - Parameters:
   ///   - endpoint: the last one that was chosen.
-  ///   - tried: how many have failed before.
+  ///   - tried: the number of attempts that failed before.
   public mutating func add(
     _ endpoint: Endpoint?, of cluster: Cluster, _ balancer: LoadBalancer?, tried: Int, at now: Instant, _ snapshot: MeshSnapshot
   ) {

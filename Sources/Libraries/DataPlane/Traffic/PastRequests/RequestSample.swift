@@ -10,7 +10,7 @@ public struct SampledRequest: Hashable, Sendable, Codable {
     public let status: UInt16?
   }
 
-  /// The most requests of one class. Five that all end at one of two replicas are unlikely to do so by chance.
+  /// The most requests of one class. So many are unlikely to all end at the same one of two replicas by chance.
   public static let eachMax: Int = 6
   /// A problem clears a minute after its last bad call, so older requests are of no use.
   public static let ageMillisecondsMax: UInt64 = 60_000
@@ -36,7 +36,9 @@ extension [SampledRequest] {
     let ranked = Dictionary(grouping: self, by: \.kind).values.flatMap { requests in
       requests.sorted { $0.ended > $1.ended }.prefix(SampledRequest.eachMax).enumerated()
     }
-    return ranked.sorted { ($0.offset, $1.element.ended) < ($1.offset, $0.element.ended) }.prefix(limit).map(\.element)
+    // The newest request of every class comes first, then the second newest of every class, and so on.
+    let byRank = ranked.sorted { a, b in a.offset != b.offset ? a.offset < b.offset : a.element.ended > b.element.ended }
+    return byRank.prefix(limit).map(\.element)
   }
 }
 

@@ -124,7 +124,8 @@ public struct OtherRoutes {
     }
   }
 
-  /// Express and ASP.NET ignore letter case and a last slash. Other servers do not, so only a more specific route counts.
+  /// Adds the routes that the path matches in lower case or without its last slash, since Express and ASP.NET ignore both. Other servers
+  /// do not, so only a more specific route counts.
   private mutating func addLenientVariants(of path: [UInt8], on route: RouteReference?, _ search: inout Search) {
     let kept = writtenBytes(of: route)
     let lowered = Array(path.prefix(kept)) + path.dropFirst(kept).map(ASCII.lowercased)

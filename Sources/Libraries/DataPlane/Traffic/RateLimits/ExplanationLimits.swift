@@ -49,7 +49,7 @@ extension RateLimitPolicy {
   /// The limits that a request counts towards.
   ///
   /// - Parameters:
-  ///   - place: the gateway or workload, for people.
+  ///   - place: the display name of the gateway or workload.
   ///   - isServed: whether the service that keeps the limits has instances.
   ///   - budgetStatus: what is known of a budget, and who keeps it.
   public func views(

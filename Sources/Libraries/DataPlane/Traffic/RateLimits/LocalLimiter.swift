@@ -83,7 +83,7 @@ public final class LocalLimiters: Sendable {
 
   public init() {}
 
-  /// - Parameter owner: the route or virtual host that counts for itself.
+  /// - Parameter owner: the route or virtual host whose requests are counted separately.
   public func limiter(of source: Source, owner: String) -> LocalLimiter {
     limiters.withLock { all in
       let limiter = all[source]?[owner] ?? LocalLimiter(source.limit)

@@ -40,8 +40,8 @@ public final class RateLimitAllowance: Sendable {
   }
 
   /// - Parameters:
-  ///   - nodes: among which the budget is divided.
-  ///   - wallClock: in milliseconds since 1970: windows begin by it.
+  ///   - nodes: the number of nodes among which the budget is divided.
+  ///   - wallClock: the time in milliseconds since 1970, to which windows are aligned.
   public init(budget: [UInt8], limit: Int, seconds: Int, nodes: Int, at now: Instant, wallClock: Int) {
     self.budget = budget
     self.limit = limit
@@ -60,7 +60,7 @@ public final class RateLimitAllowance: Sendable {
 
   /// Decides on one request.
   ///
-  /// - Returns: and whether the owner is to be asked for more now: with `ask`, and then `received` or `failed`.
+  /// - Returns: the outcome, and whether to ask the owner for more quota now. If so, call `ask`, and later `received` or `failed`.
   public func take(at now: Instant) -> (outcome: Outcome, asks: Bool) {
     let milliseconds = now.milliseconds
     var bits = state.load(ordering: .acquiring)
@@ -147,7 +147,7 @@ public final class RateLimitAllowance: Sendable {
 
   /// Falls back to local decisions until the budget's owner responds.
   ///
-  /// - Parameter denies: nothing passes then but what was borrowed before; else what this node had of the window before.
+  /// - Parameter denies: if true, only the quota that was already granted may be used. Otherwise the node also uses its fallback `share`.
   public func goOnAlone(at now: Instant, denies: Bool) {
     let last = last.withLock { $0 }
     let before = alone.withLock { $0 }

@@ -11,15 +11,15 @@ public struct RateLimitLedgers<Node: Hashable & Sendable>: Sendable {
   }
 
   /// - Parameters:
-  ///   - count: of nodes that may ask.
-  ///   - mayRecall: false once that has been done for this request.
+  ///   - count: the number of nodes that may ask for quota.
+  ///   - mayRecall: false if unused quota has already been recalled for this request.
   ///   - now: in milliseconds since 1970.
   public mutating func lend(
     _ request: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool = true, at now: Int
   ) -> RateLimitLedger<Node>.Answer {
     let key = key(of: request.budget, at: now)
-    let new = RateLimitLedger(of: keeper)
-    return ledgers[key, default: new].lend(request, to: node, among: count, mayRecall: mayRecall, at: now)
+    let emptyLedger = RateLimitLedger(of: keeper)
+    return ledgers[key, default: emptyLedger].lend(request, to: node, among: count, mayRecall: mayRecall, at: now)
   }
 
   public mutating func takeBack(_ count: Int, of budget: [UInt8], from node: Node, at now: Int) {
@@ -29,12 +29,12 @@ public struct RateLimitLedgers<Node: Hashable & Sendable>: Sendable {
 
   public mutating func note(_ note: RateLimitNote, at now: Int) {
     let key = key(of: note.budget, at: now)
-    let new = RateLimitLedger(of: keeper)
-    ledgers[key, default: new].note(note, at: now)
+    let emptyLedger = RateLimitLedger(of: keeper)
+    ledgers[key, default: emptyLedger].note(note, at: now)
   }
 
-  /// Clients control the number of budgets. Beyond the limit, new keys share budgets by hash, so heavy senders are still limited
-  /// and existing budgets are kept.
+  /// The key of a budget's ledger. Clients control the number of budgets, so beyond `capacity` new budgets share ledgers by hash.
+  /// Heavy senders are then still limited, and existing ledgers are kept.
   private mutating func key(of budget: [UInt8], at now: Int) -> [UInt8] {
     if ledgers.count < capacity || ledgers[budget] != nil { return budget }
     if now - sweptAt >= 1000 || now < sweptAt {

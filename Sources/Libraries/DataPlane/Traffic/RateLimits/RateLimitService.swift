@@ -123,7 +123,7 @@ extension RateLimit.Unit {
 extension RateLimitFilter {
   /// Converts a rate limit response, or its absence, into the decision on the request.
   ///
-  /// - Parameter response: nil when nobody could say.
+  /// - Parameter response: nil if no decision could be obtained.
   public func verdict(on response: RateLimitResponse?) -> AuthorizerVerdict {
     guard let response else {
       if !deniesOnFailure { return .goesOn(CheckResponse.Changes()) }

@@ -19,7 +19,7 @@ public struct ConnectionReach: Sendable {
   /// What the kernel knows of the connection.
   public struct Line: Sendable {
     let roundTrip: Duration
-    /// How long at least its keepalives or retransmissions have had no answer; nil if none is outstanding.
+    /// A lower bound on how long the connection's keepalives or retransmissions have been unanswered; nil if none is outstanding.
     let unanswered: Duration?
     let sinceAcknowledgement: Duration
 
@@ -51,7 +51,7 @@ public struct ConnectionReach: Sendable {
     askedAt = now
   }
 
-  /// The peer is back from a silence, and the connection has yet to show that it has outlasted that.
+  /// The peer is back from a silence, but has not answered on this connection since.
   public var awaitsProofOfReturn: Bool { peerReturn != nil && askedAt != nil }
 
   @inline(__always) public mutating func hear() { askedAt = nil }
@@ -62,7 +62,7 @@ public struct ConnectionReach: Sendable {
     return exchange(&isCheckNear, with: true) ? nil : shortestInterval
   }
 
-  /// Takes a changed state of the peer. After a return the silence counts anew, and the owner must send a PING.
+  /// Applies a change of the peer's reachability. When the peer returns, the silence is timed from now, and the owner must send a PING.
   public mutating func follow(_ new: Reach, isNewProcess: Bool, at now: Instant) {
     peer = new
     peerLostAt = new == .lost ? now : nil
@@ -134,7 +134,7 @@ public struct ConnectionReach: Sendable {
 
   /// The silence of the connection itself that ends it.
   private func ownLimit(on line: Line, _ patience: () -> Duration?) -> Duration? {
-    // A firewall of the restarted host may swallow what would bring its reset.
+    // A firewall on the restarted host may drop this connection's packets, so that no reset ever comes.
     if peerReturn == .newProcess { return ReachLimits.proofIfRestarted }
     return patience().map { max($0, ReachLimits.lostAfter, ReachLimits.resumption(afterGapAt: line.roundTrip)) }
   }

@@ -5,14 +5,15 @@ public struct Patience: Equatable, Sendable {
   /// What a connection carries. Tunnels are TCP connections, UDP flows and upgraded requests.
   public enum Cargo: Hashable, Sendable {
     case requests
-    /// Any instance of the service would do for them.
+    /// Tunnels that any instance of the service could serve.
     case tunnelsToService
-    /// They are for a subset, or for this one instance.
+    /// Tunnels that are meant for a subset, or for this one instance.
     case tunnelsToPart
   }
 
   public let present: Duration
-  /// What holds once the service has another instance, which the server's node may see while the caller's is silent.
+  /// The limit that replaces `present` once the service has another instance. The server's node may see that happen while the
+  /// caller's node is silent.
   public let withOtherInstance: Duration
 
   public init(present: Duration, withOtherInstance: Duration) {
@@ -31,7 +32,7 @@ public struct Patience: Equatable, Sendable {
 }
 
 extension TCPKeepAlive {
-  /// How long a silent peer is given. What is not written, or is zero, has Linux's default.
+  /// How long a peer may be silent before keepalive gives up. A setting that is missing or zero has Linux's default.
   fileprivate var total: Duration {
     func written(_ value: Duration?, or usual: Duration) -> Duration {
       guard let value, value > .zero else { return usual }

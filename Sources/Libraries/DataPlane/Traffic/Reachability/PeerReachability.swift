@@ -58,7 +58,8 @@ public struct PeerReachability: Sendable {
       recover(at: now)
     case .probeRefused: if silentSince != nil { reach = max(reach, .silent) }
     case .gossip(let isNowLive):
-      guard exchange(&isLive, with: isNowLive) != isNowLive else { break }
+      guard isLive != isNowLive else { break }
+      isLive = isNowLive
       if isLive {
         recover(at: now)
         returnedAt = now

@@ -4,7 +4,7 @@ import SnapshotModel
 import Telemetry
 
 extension GatewayListener {
-  /// - Parameter host: as the client has asked for it, before any rewrite.
+  /// - Parameter host: the host that the client has asked for, before any rewrite.
   public func responsePolicy(on route: RouteReference?, host: [UInt8], after refuser: Refuser? = nil) -> ResponsePolicy? {
     responses?.policy(on: route.flatMap { table[$0].origin }, of: route.flatMap(gateway(of:)), host: host, after: refuser)
   }

@@ -29,7 +29,7 @@ public struct TraceSampling: Hashable, Sendable {
     propagation = policy.propagation
   }
 
-  /// - Parameter ownID: the request's id where this proxy has just made it, which spares reading it back.
+  /// - Parameter ownID: the request's id if this proxy has just generated it, so that it need not be parsed from the headers.
   public func start(_ headers: HeaderBlock, ownID: RequestID? = nil, random: inout SeededGenerator) -> TraceStart {
     guard let ownID, !headers.mayContain(anyOf: deciding) else { return read(headers, &random) }
     let isSampled = (decidesByRequestID ? ownID.leadingDigits % Self.all : random.below(Self.all)) < share
@@ -98,7 +98,7 @@ extension TraceContext {
     if propagation.contains(.b3) { writeB3(to: &headers) }
   }
 
-  /// A request that came with `b3` keeps it beside the others: its application may propagate only that one.
+  /// Writes the `x-b3-*` headers. A request that came with the single `b3` header keeps that too, as its application may propagate no other.
   private func writeB3(to headers: inout HeaderBlock) {
     func set(_ name: HeaderName?, atMost bytes: Int = 32, _ value: (inout ByteCursor) -> Void) {
       if let name { headers.generate(name, atMost: bytes, value) }

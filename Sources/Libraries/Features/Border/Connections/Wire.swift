@@ -38,7 +38,7 @@ final class Wire: EventHandler, TurnHandler {
   private var reason: String = ""
 
   /// - Parameters:
-  ///   - preface: nil for a socket that is connected; else the bytes that go before TLS once it is.
+  ///   - preface: the bytes to send before TLS, once the socket has connected; nil if it is connected already.
   ///   - stall: ends the connection when sent bytes stay unacknowledged for so long.
   init(_ socket: consuming Socket, tls: TLSContext?, preface: [UInt8]?, stall: Duration?, on loop: EventLoop) throws {
     let number: Int32 = socket.descriptor

@@ -30,8 +30,9 @@ final class BorderPort {
       let wire = try? Wire(
         socket, tls: driver.tls.forSites, preface: nil, stall: BorderLimits.stallBetweenSites, on: driver.loop)
     else { return }
-    if greetings.count >= BorderLimits.greetingsMax, case let oldest = greetings.removeFirst(), oldest.isPending {
-      oldest.wire.close("too many greetings")
+    if greetings.count >= BorderLimits.greetingsMax {
+      let oldest: Greeting = greetings.removeFirst()
+      if oldest.isPending { oldest.wire.close("too many greetings") }
     }
     let greeted: ([UInt8], PairProof) -> Void = { frame, proof in
       guard let hello = try? BorderHello(decoding: frame) else { return wire.close("no greeting of a border") }

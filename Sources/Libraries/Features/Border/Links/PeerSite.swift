@@ -103,10 +103,9 @@ final class PeerSite {
       return client.refuse(.notExported)
     }
     guard !driver.isClosed else { return client.refuse(.noWay) }
-    guard
-      (links + endedLinks).lazy.flatMap(\.lanes).filter({ $0.session.role == .server }).reduce(0, { $0 + $1.streamCount })
-        <= streamsMax
-    else {
+    let incomingLanes = (links + endedLinks).lazy.flatMap(\.lanes).filter { $0.session.role == .server }
+    let incomingStreams: Int = incomingLanes.reduce(0) { $0 + $1.streamCount }
+    guard incomingStreams <= streamsMax else {
       overflowedAt = driver.loop.now
       return client.refuse(.tooManyStreams)
     }

@@ -33,7 +33,7 @@ public enum Regression: CaseIterable, Sendable {
 
   /// Whether the difference is large and significant enough to block a promotion, even when many pairs are compared.
   ///
-  /// - Parameter allowed: a share that may differ in any case.
+  /// - Parameter allowed: a difference between the two rates that is always tolerated.
   public func isLikely(_ candidate: AnswerCounts, beside baseline: AnswerCounts, allowing allowed: Double = 0) -> Bool {
     Comparison(self, candidate, beside: baseline).isLikely(allowing: allowed)
   }

@@ -17,7 +17,7 @@ public struct Tally: Hashable, Sendable, Codable {
     self.failures = failures
   }
 
-  /// A limit, which has no sampling error.
+  /// A tally that stands for a fixed failure rate. It is so large that it has no sampling error.
   init(share: Double) { self.init(requests: 1_000_000_000, failures: UInt64(share * 1e9)) }
 
   public mutating func add(_ other: Tally) {

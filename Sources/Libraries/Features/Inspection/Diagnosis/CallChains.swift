@@ -39,8 +39,9 @@ struct CallChains {
       return findings[index].cause = possible.max { findings[$0].tally.failures < findings[$1].tally.failures }
     }
     let trails: [FailedRequests.Trail] = finding.trails
-    let ends: [Int: [Int]] = Dictionary(grouping: trails.compactMap { cause(of: $0, among: isOpen) }, by: \.self)
-    if let (cause, votes) = ends.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) }),
+    let votesByCause: [Int: [Int]] = Dictionary(grouping: trails.compactMap { cause(of: $0, among: isOpen) }, by: \.self)
+    // The cause that most trails lead to needs at least half of them. The keys are crossed, so that the lower index wins a tie.
+    if let (cause, votes) = votesByCause.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) }),
       2 * votes.count >= trails.count
     {
       return findings[index].cause = cause
@@ -62,7 +63,7 @@ struct CallChains {
     return trail.hops.dropFirst().lazy.compactMap(lookup.index).first.flatMap { isOpen($0) ? $0 : nil }
   }
 
-  /// The bad calls of a dependency that the replicas with the finding have made.
+  /// The number of a dependency's bad calls that came from the replicas which `finding` is about.
   private func badCalls(of dependency: CallFinding, from finding: CallFinding, in periods: Range<Int>) -> UInt64 {
     let nodes = Set(finding.badRows.map(\.source.toNode))
     return dependency.badCalls(in: periods) { row in

@@ -115,9 +115,9 @@ public struct CallDetails: Sendable {
   public var suspects: Suspects { Suspects(failing: failed.keys.map(\.id), odd: odd.keys.map(\.id)) }
 
   /// - Parameters:
-  ///   - services: by id. The calls to all others are summed up by their nodes.
-  ///   - nodeCount: the nodes that are asked, which share the limit of rows.
-  ///   - elapsed: seconds of the step under way.
+  ///   - services: the ids of the services to break down. The calls to all other services are summed for each pair of nodes.
+  ///   - nodeCount: the number of nodes that are asked. They share the limit on rows.
+  ///   - elapsed: the seconds since the current step began.
   public func breakdown(of services: [String], nodeCount: Int, elapsed: Double) -> CallBreakdown {
     let ranks = Dictionary(services.enumerated().map { (CallParty(id: $1), $0) }) { first, _ in first }
     var rows: [Name: CallBreakdown.Row] = [:]

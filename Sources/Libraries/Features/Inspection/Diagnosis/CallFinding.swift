@@ -37,7 +37,7 @@ struct CallFinding: Sendable {
   var cause: Int?
   /// The indices of the findings of dependencies that may be its cause, where no failed request shows that.
   var suspects: [Int] = []
-  /// Its only caller has a problem too, but worked for a while beside this one.
+  /// Whether the only caller kept working for a while despite these bad calls, although it now has a problem too.
   var wasHarmless: Bool = false
   var impact: Impact = .loss
   /// A sample of the requests among the bad calls, each followed through the calls that it caused.

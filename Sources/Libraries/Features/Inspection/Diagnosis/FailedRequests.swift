@@ -21,7 +21,9 @@ struct FailedRequests: Sendable {
     }
   }
 
-  /// - Parameter milliseconds: since 1970. Requests that ended earlier belong to another fault.
+  /// The trails of the latest sampled requests among a finding's bad calls.
+  ///
+  /// - Parameter milliseconds: when the fault began, since 1970. Requests that ended earlier belong to another fault.
   func trails(of finding: CallFinding, since milliseconds: UInt64) -> [Trail] {
     let all: [Trail] = (trees[finding.service.id] ?? []).compactMap { tree in
       let first = tree.hops.indices.first {

@@ -56,7 +56,8 @@ extension FaultScope {
       tallies[dimension.value(of: call.source), default: Tally()].add(call.tally)
     }
     tallies[""] = nil
-    let sorted = tallies.sorted { ($1.value.share, $0.key) < ($0.value.share, $1.key) }
+    // The values with the highest failure rate come first.
+    let sorted = tallies.sorted { a, b in a.value.share != b.value.share ? a.value.share > b.value.share : a.key < b.key }
     let all = tallies.values.reduce(into: Tally()) { $0.add($1) }
     var inside = Tally()
     var choices = 0.0

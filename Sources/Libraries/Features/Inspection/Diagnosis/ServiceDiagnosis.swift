@@ -65,8 +65,8 @@ struct ServiceDiagnosis: Sendable {
     }
     // A caller that makes many calls for each request can fail by a rare fault. The failed requests then lead here.
     let isRare: Bool = finding.tally.share < HealthRules.failedShareMin
-    let ofRare: CallFinding.Impact? = finding.result.answer == .failure && !finding.symptom.isSlowness ? .unproven : nil
-    guard let impact = isRare ? ofRare : impact(of: finding, among: all) else { return nil }
+    let impactIfRare: CallFinding.Impact? = finding.result.answer == .failure && !finding.symptom.isSlowness ? .unproven : nil
+    guard let impact = isRare ? impactIfRare : impact(of: finding, among: all) else { return nil }
     finding.impact = impact == .unproven || finding.losesCalls ? impact : .degraded
     guard !finding.result.isOpaque else { return finding }
     finding.isAnsweredInTime = isAnsweredInTime(finding)
@@ -88,7 +88,8 @@ struct ServiceDiagnosis: Sendable {
     }
   }
 
-  /// A gateway refuses strangers all day. A route, however, can be lost only by a change.
+  /// Whether a gateway refuses calls that used to succeed, and not just strangers. Lost paths count only after a change of the
+  /// configuration, since nothing else removes a route.
   private func costsSuccesses(refusals finding: CallFinding, among all: [JudgedRow]) -> Bool {
     let hasLostRoute: Bool = hasLostPaths(finding) && circumstances.onsets.change(before: finding) != nil
     return hasLostRoute || hasDisplacedSuccesses(finding, among: all)
@@ -111,7 +112,8 @@ struct ServiceDiagnosis: Sendable {
     return finding.service.kind != .gateway && finding.callers.isSubset(of: inner) ? .innerLoss : .loss
   }
 
-  /// Compares each caller's calls with its baseline. Baselines are not kept by route or replica, so all its calls count.
+  /// The summed baselines of the callers whose calls have become worse; nil if there are none.
+  /// Baselines are not kept by route or replica, so all of a caller's calls are compared.
   private func usual(ifWorse finding: CallFinding, by regression: Regression, among all: [JudgedRow]) -> Tally? {
     let pairs = Set(finding.badRows.map(\.source.pair))
     var sum = Tally()
@@ -130,7 +132,7 @@ struct ServiceDiagnosis: Sendable {
     return sum.requests > 0 ? sum : nil
   }
 
-  /// Whether most rejections are on paths that no longer succeed. A proxy names the path of a rejection only if it used to.
+  /// Whether most rejections are on paths that no longer succeed. A proxy names a rejection's path only if that path used to succeed.
   private func hasLostPaths(_ finding: CallFinding) -> Bool {
     let named: [JudgedRow] = finding.rows.filter { !["", FailingPaths.others].contains($0.source.path) }
     let working = Set(
@@ -162,7 +164,7 @@ struct ServiceDiagnosis: Sendable {
     return lost > least && added > lost / 4
   }
 
-  /// A service or replica that has never worked has no baseline to compare with.
+  /// Whether the service or replica has no successful calls at all. One that has never worked has no baseline to compare with.
   private func hasNoSuccess(_ finding: CallFinding) -> Bool {
     guard !finding.result.isOpaque, finding.result.answer != .redirect,
       finding.rows.allSatisfy({ $0.result.answer != .success || $0.tally(finding.periods).requests == 0 })

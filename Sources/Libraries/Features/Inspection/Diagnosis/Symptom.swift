@@ -84,7 +84,7 @@ struct JudgedRow: Sendable {
 }
 
 extension [JudgedRow] {
-  /// A connection may fail in a later period than it was opened in.
+  /// The sum of all rows. It has at least as many requests as failures, though a connection may fail in a later period than it opened in.
   func tally(_ periods: Range<Int>) -> Tally {
     let sum = reduce(into: Tally()) { $0.add($1.tally(periods)) }
     return Tally(requests: Swift.max(sum.requests, sum.failures), failures: sum.failures)

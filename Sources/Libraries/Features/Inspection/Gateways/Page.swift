@@ -8,7 +8,7 @@ struct Page {
   /// The domain of the request's virtual host.
   var domain: String = ""
   var guards: [PageGuard] = []
-  /// The rules of all ALLOW policies, also where one admits everybody, so that they are no guard.
+  /// The rules of all ALLOW policies, including those that `guards` omits because one of their rules admits everybody.
   var allowRules: [AuthorizationRule] = []
   /// The SecurityPolicy that requires or waives a login for the page.
   var login: String?

@@ -12,7 +12,7 @@ struct Probe: Hashable {
 
   /// A probe at and below the path of each rule, with each condition that can hold there; nil for more than `limit`.
   ///
-  /// - Parameter changed: leaves out the paths that none of these rules can match.
+  /// - Parameter changed: if given, only the paths that one of these rules can match get a probe.
   static func all(for routes: [Route], after earlier: [Route] = [], below changed: [RouteMatch]? = nil, limit: Int) -> [Probe]?
   {
     let starts = Set((changed ?? [RouteMatch()]).map(\.literalStart))

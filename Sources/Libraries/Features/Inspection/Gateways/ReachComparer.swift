@@ -40,8 +40,8 @@ public struct ReachComparer {
 
   /// - Parameters:
   ///   - concerned: the names and wildcards that the change can bear on.
-  ///   - ignored: namespaces whose routes have no say in it.
-  ///   - onlyRoutes: the objects of a change that has nothing but routes.
+  ///   - ignored: the namespaces whose routes are left out of the comparison.
+  ///   - onlyRoutes: the changed objects if they are all routes; otherwise nil.
   public init(
     _ versions: [GatewayVersions], hosts concerned: [String], ignoring ignored: Set<String> = [], onlyRoutes: Set<String>? = nil
   ) {

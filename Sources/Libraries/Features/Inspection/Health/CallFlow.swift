@@ -17,7 +17,7 @@ public struct CallFlow: Sendable {
 
   public init() {}
 
-  /// - Parameter milliseconds: now, since 1970.
+  /// - Parameter milliseconds: the current time, since 1970.
   public init(_ call: RecentCalls.Call, over seconds: Double, at milliseconds: UInt64) {
     latest = call.latest
     minute = call.minute
@@ -112,8 +112,8 @@ public struct MeshCalls: Sendable {
   /// Adds the calls that one node has reported.
   ///
   /// - Parameters:
-  ///   - names: by place, as it told them with these calls or before.
-  ///   - milliseconds: now, since 1970.
+  ///   - names: the node's table of names, indexed by each call's `place`.
+  ///   - milliseconds: the current time, since 1970.
   public mutating func add(_ recent: RecentCalls, _ names: [ServiceCall?], at milliseconds: UInt64) {
     reports.append((recent, names, milliseconds))
   }

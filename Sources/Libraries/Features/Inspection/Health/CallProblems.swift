@@ -44,7 +44,7 @@ struct CallProblems {
 
   func possibleConsequences(of index: Int) -> Set<Int> { Set(bySuspect[index] ?? []) }
 
-  /// Evidence ends with the outage or the replicas that it is about.
+  /// Whether a finding is out of date, because its replicas are gone, or its cause or the network outage has ended.
   func hasEnded(_ index: Int) -> Bool {
     let finding: CallFinding = diagnosis.findings[index]
     let areReplicasGone: Bool = finding.badRows.allSatisfy { $0.source.workload.map(facts.goneReplicas.contains) ?? false }

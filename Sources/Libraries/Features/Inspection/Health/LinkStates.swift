@@ -14,7 +14,9 @@ public struct LinkStates: Sendable, Codable {
 
   public init() {}
 
-  /// - Parameter returned: the milliseconds since each peer came back.
+  /// Adds one node's report.
+  ///
+  /// - Parameter returned: for each peer that has become reachable again, the milliseconds since then.
   public mutating func add(unreached peers: [String], returned: [String: UInt64], of node: String, at now: UInt64) {
     for peer in peers { unreached[peer, default: []].append(node) }
     for (peer, age) in returned { returns[NodeLink(from: node, to: peer)] = now - min(now, age) }

@@ -91,7 +91,8 @@ public struct MeshHealth: Sendable {
     let lost = destinations + closed
     let lacking = destinations.isEmpty ? "gateway" : "endpoint"
     var rest = lost.isEmpty ? "the others have taken over" : "\(Self.list(lost)) had no other \(lacking)"
-    if case let waiting = facts.breakdown.requests(awaiting: node.name), waiting > 0 {
+    let waiting: UInt64 = facts.breakdown.requests(awaiting: node.name)
+    if waiting > 0 {
       rest += ", and \(waiting) \(waiting == 1 ? "request waits" : "requests wait") for it"
     }
     for index in stranded.compactMap({ graph.index(of: $0.service) }) { services[index] = .failing }
@@ -316,7 +317,8 @@ public struct MeshHealth: Sendable {
   private mutating func suspectTrial() {
     guard let began = facts.trialBegan else { return }
     for index in problems.indices where [.callsRefused, .serviceFailing, .missingDestination].contains(problems[index].code) {
-      guard problems[index].since + 10_000 >= began else { continue }
+      // A problem's start is known only to one time step.
+      guard problems[index].since + CallSeriesSteps.milliseconds >= began else { continue }
       let abort = "if the change on trial is the cause: mesh-node trial abort"
       problems[index].remedy = problems[index].remedy.map { "\($0); \(abort)" } ?? abort
     }
@@ -377,7 +379,7 @@ public struct MeshHealth: Sendable {
       && hasChange(for: refusal) { $0 + margin < refusal.sinceFirst && $0 < refusal.sinceLast + margin }
   }
 
-  /// Whether a change of a fitting age in milliseconds concerns the refused calls.
+  /// Whether a change of the configuration concerns the refused calls, and `fits` accepts its age in milliseconds.
   private func hasChange(for refusal: RecentRefusal, aged fits: (UInt64) -> Bool) -> Bool {
     guard let service = index(of: refusal.call.service).map({ graph.services[$0].party }) else { return false }
     let ends: (caller: CallParty, called: CallParty)? =

@@ -115,7 +115,7 @@ extension CallCause {
 extension [MeshProblem] {
   /// One problem for each cause, with its consequences under it. Errors come first, nodes before services, and a service before its callers.
   ///
-  /// - Parameter leading: so many problems are of the nodes themselves, and keep their order before the others.
+  /// - Parameter leading: the number of problems at the start that are about nodes and gateways. Within a level they come first, in order.
   func folded(leading: Int) -> [MeshProblem] {
     var causes: [Int: Int] = [:]
     func root(of index: Int) -> Int { causes[index].map(root) ?? index }
@@ -169,7 +169,7 @@ extension [MeshProblem] {
     func afterCallees(_ index: Int) -> [MeshProblem] {
       guard seen.insert(index).inserted else { return [] }
       let own = all[index]
-      // The diagnosis has related the findings. A problem without one, such as a lack of endpoints, goes by depth alone.
+      // The diagnosis has related the findings. A problem without a finding, such as a lack of endpoints, simply precedes its callers.
       let unrelated = (callees[own.service ?? ""] ?? []).filter {
         all[$0].level == own.level && (own.finding == nil || all[$0].finding == nil)
       }

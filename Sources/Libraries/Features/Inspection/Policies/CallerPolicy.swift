@@ -25,7 +25,8 @@ public struct CallerPolicy: Sendable {
     rules = []
   }
 
-  /// Continues a stored policy. False where that has another action or selector, so that a rule in it would mean something else.
+  /// Takes over a stored policy with its rules. Returns false if it has another action or target, since a rule would then mean
+  /// something else.
   public mutating func adopt(_ stored: JSONValue) -> Bool {
     guard case .object(let fields) = stored, case .object(let written)? = fields["spec"],
       (written["action"] ?? .string("ALLOW")) == spec["action"], written["selector"] == spec["selector"],
@@ -47,9 +48,11 @@ public struct CallerPolicy: Sendable {
     return JSONValue.object(object).text
   }
 
+  /// Adds callers to the rule for these ports, and creates that rule if necessary.
+  ///
   /// - Parameters:
-  ///   - principals: without the scheme.
-  ///   - ports: empty for all.
+  ///   - principals: SPIFFE IDs without the scheme.
+  ///   - ports: empty for all ports.
   public mutating func admit(_ principals: Set<String>, at ports: Set<UInt16>) {
     if principals.isEmpty { return }
     guard let index = rules.firstIndex(where: { CallerRule($0)?.ports == ports }), var rule = CallerRule(rules[index]) else {
@@ -59,7 +62,7 @@ public struct CallerPolicy: Sendable {
     rules[index] = rule.json
   }
 
-  /// Takes callers out of the rule for these ports, or without ports out of every rule. False where no rule had one of them.
+  /// Removes callers from the rule for these ports, or from every rule if `ports` is empty. Returns whether any rule has changed.
   public mutating func remove(_ principals: Set<String>, at ports: Set<UInt16>) -> Bool {
     let before = rules
     rules = rules.compactMap { written in

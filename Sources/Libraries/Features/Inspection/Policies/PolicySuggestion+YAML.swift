@@ -4,8 +4,8 @@ extension PolicySuggestion {
   /// The policies as YAML for `apply`, with comments on the calls that each rule covers.
   ///
   /// - Parameters:
-  ///   - remarks: lines that stand before all else.
-  ///   - isDryRun: the policies are to be tried, and not to decide.
+  ///   - remarks: comment lines for the top of the output.
+  ///   - isDryRun: whether the policies get the annotation `istio.io/dry-run`, so that they are evaluated but not enforced.
   public func yaml(_ remarks: [String], isDryRun: Bool = false) -> String {
     let head = remarks.map { "# \(Self.oneLine($0))\n" }.joined()
     return head + policies.map { Self.yaml($0, isDryRun) }.joined(separator: "---\n")

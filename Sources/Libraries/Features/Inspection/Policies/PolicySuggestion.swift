@@ -83,8 +83,8 @@ public struct PolicySuggestion: Hashable, Sendable {
 
   // MARK: Rules
 
-  /// Rules for calls among a service's own members. Their election and recovery calls, and those ports, are not seen in normal
-  /// operation.
+  /// A rule that admits every call among a service's own members, on any port. The record of normal operation lacks the calls that
+  /// they make for elections and recovery.
   private static func rules(ofMembers calls: [RecordedCall]) -> [Rule] {
     guard let last = calls.map(\.last).max() else { return [] }
     return [

@@ -22,7 +22,7 @@ struct RefusalFinding {
   }
 
   var level: HealthLevel { refusals.map(Self.level).max() ?? .atRisk }
-  /// Milliseconds since it began.
+  /// Milliseconds since the refusals began.
   var age: UInt64 { refusals.map(\.sinceFirst).max() ?? 0 }
 
   /// Rate limits and gateways turn clients away as a matter of course.

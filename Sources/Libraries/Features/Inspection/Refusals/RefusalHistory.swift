@@ -6,7 +6,7 @@ public struct RefusalHistory: Sendable {
   private struct Entry: Sendable {
     var total: UInt64 = 0
     var detail = ""
-    /// The first refusal after a minute without any.
+    /// The time of the first refusal after a minute without any.
     var began: UInt64
     var last: UInt64
     /// Oldest first.
@@ -25,16 +25,16 @@ public struct RefusalHistory: Sendable {
     }
     let step = CallSeriesSteps.step(at: now).number
     expire(at: step)
-    for (call, new) in counts.calls {
+    for (call, refused) in counts.calls {
       let key = call.key(in: entries)
-      let first = time(of: new.times?.lowerBound)
+      let first = time(of: refused.times?.lowerBound)
       var entry = entries[key] ?? Entry(began: first, last: first)
       if first - min(first, entry.last) > Self.minute { entry.began = first }
-      entry.total &+= new.count
-      entry.detail = new.detail
-      entry.last = time(of: new.times?.upperBound)
+      entry.total &+= refused.count
+      entry.detail = refused.detail
+      entry.last = time(of: refused.times?.upperBound)
       if entry.steps.last?.number != step { entry.steps.append((step, 0)) }
-      entry.steps[entry.steps.count - 1].count &+= new.count
+      entry.steps[entry.steps.count - 1].count &+= refused.count
       entries[key] = entry
     }
   }

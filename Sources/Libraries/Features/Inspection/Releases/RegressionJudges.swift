@@ -12,7 +12,7 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
   public private(set) var candidate = AnswerCounts()
   public private(set) var baseline = AnswerCounts()
 
-  /// - Parameter failures: the judge that has counted them so far.
+  /// - Parameter failures: the release's judge of failures, whose counts so far are taken over.
   init(failures: Judge = Judge()) {
     candidate.failures = failures.candidate.failures
     baseline.failures = failures.baseline.failures
@@ -34,7 +34,7 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
     let slow: (worse: Tally, better: Tally) = gap.tallies(candidate, baseline)
     observe(&slowness, slow, margin: gap.margin)
     if slow.worse.share <= HealthRules.majority { observe(&slownessWhenWarm, slow, margin: gap.margin) }
-    // The warm-up is over, or only a minority is slow, which the other judge sees.
+    // Either the warm-up is over, or only a minority is slow, which `slownessWhenWarm` detects.
     if slow.worse.requests > 0, !candidate.isTwiceAsSlow(as: baseline) { slowness.acquit() }
   }
 

@@ -51,7 +51,7 @@ public struct Release: Hashable, Sendable {
   /// The Service went back to the promoted selector after the release had failed.
   public internal(set) var isReverted: Bool = false
 
-  /// - Parameter selector: of the Service; empty where there is none.
+  /// - Parameter selector: the Service's selector; empty if it has none.
   public init(canary: String, selector: Selector) {
     self.canary = canary
     written = selector
@@ -138,7 +138,7 @@ public struct Release: Hashable, Sendable {
     message = reason
   }
 
-  /// Gives all requests back to the version that a promotion has replaced. The Service has to select that in the same entry.
+  /// Gives all requests back to the version that a promotion has replaced. The same Raft entry must make the Service select it.
   public mutating func undo(because reason: String, at now: UInt64) {
     end(isPromoted: false, because: reason, at: now)
     written = baseline

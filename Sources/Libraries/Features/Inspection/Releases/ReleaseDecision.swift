@@ -89,8 +89,9 @@ public struct ReleaseDecision: Sendable {
   private mutating func judge() {
     let verdict = verdict
     let heldSince: UInt64? = release.heldSince.take()
-    let stopped = weighty(stoppedNodes).map { "\(stop(of: $0)); \(verdict.sentence)" }
-    if let reason = verdict.decision == .takeBack ? verdict.sentence : stopped ?? crashes { return takeBack(because: reason) }
+    let stopped = namesIfSignificant(stoppedNodes).map { "\(stop(of: $0)); \(verdict.sentence)" }
+    if verdict.decision == .takeBack { return takeBack(because: verdict.sentence) }
+    if let reason = stopped ?? crashes { return takeBack(because: reason) }
     // The candidate must run for a whole interval without stopping.
     if facts.stops.candidate.count > facts.stops.baseline.count {
       release.changed = max(release.changed, facts.stops.candidate.latest)
@@ -107,7 +108,7 @@ public struct ReleaseDecision: Sendable {
       release.unhealthySince = nil
       return raise(to: max(release.weight, plan.weights[0]))
     }
-    if verdict.decision == .object, weighty(facts.silent) == nil {
+    if verdict.decision == .object, namesIfSignificant(facts.silent) == nil {
       hold(by: verdict.sentence, since: heldSince, isLasting: isStillWorse || !stoppedNodes.isEmpty)
     } else if let reason = reasonToWait(verdict) {
       release.message = withStops(reason)
@@ -134,7 +135,8 @@ public struct ReleaseDecision: Sendable {
     takeBack(because: "it could not go on for \(plan.deadline.components.seconds) s: \(release.message)")
   }
 
-  /// An objection from a warm-up takes many good calls to clear, and is no reason for a rollback meanwhile.
+  /// Whether the candidate was worse in a step within the last half of the deadline. An objection from a warm-up takes many good
+  /// calls to clear, and is no reason for a rollback meanwhile.
   private var isStillWorse: Bool {
     let now: UInt64 = CallSeriesSteps.step(at: facts.now).number
     return .seconds(Double(now - min(now, release.worseStep + 1)) * CallSeriesSteps.seconds) <= plan.deadline / 2
@@ -205,7 +207,7 @@ public struct ReleaseDecision: Sendable {
   }
 
   private func reasonToWait(_ verdict: Verdict) -> String? {
-    if let silent = weighty(facts.silent) {
+    if let silent = namesIfSignificant(facts.silent) {
       return "no counts from \(silent), which made a fifth of the requests or more; forget nodes that are gone for good"
     }
     if verdict.decision != .goOn { return verdict.sentence }
@@ -215,7 +217,7 @@ public struct ReleaseDecision: Sendable {
   }
 
   /// Names those of the given nodes that made calls, if together they made at least a fifth of the attempts.
-  private func weighty(_ nodes: Set<String>) -> String? {
+  private func namesIfSignificant(_ nodes: Set<String>) -> String? {
     let own = release.callers.filter { nodes.contains($0.key) }
     let part = own.values.reduce(0.0) { $0 + Double($1) }
     let whole = release.callers.values.reduce(0.0) { $0 + Double($1) }

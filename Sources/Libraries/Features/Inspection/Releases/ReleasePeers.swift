@@ -61,7 +61,8 @@ public struct ReleasePeers: Hashable, Sendable, Codable {
     for peer in other.peers { add(peer.direction, peer.name, candidate: peer.candidate, baseline: peer.baseline) }
   }
 
-  /// Takes the peers with enough calls out of `latest`. Where those were no worse, they replace the sums: a cold cache has warmed up.
+  /// Forgets a peer's earlier calls if its calls in `latest` are numerous and no worse than the baseline, as after a cold cache has
+  /// warmed up. Every peer with enough calls is then removed from `latest`, so that its counting starts again.
   mutating func forgetRecovered(by latest: inout ReleasePeers) {
     for peer in latest.peers where peer.candidate.total >= Self.recoveryCalls {
       guard !peer.isWorse, let index = peers.firstIndex(where: { $0.direction == peer.direction && $0.name == peer.name })

@@ -9,7 +9,7 @@ struct Verdict: Hashable, Sendable {
   }
 
   var decision: Decision
-  /// Without a capital and a full stop: `212 of 212 requests failed on v2, 0 of 1900 on v1`.
+  /// A clause with no initial capital and no full stop: `212 of 212 requests failed on v2, 0 of 1900 on v1`.
   var sentence: String
 
   init(_ decision: Decision, _ sentence: String) {

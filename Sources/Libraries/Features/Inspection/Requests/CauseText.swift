@@ -32,6 +32,7 @@ struct CauseText {
 
   var status: String { result.grpcStatus.flatMap { $0 == 0 ? nil : "gRPC status \($0)" } ?? "\(result.status)" }
 
+  /// The text between `before` and `after`, or nothing at all if the text is empty.
   private func part(_ before: String, _ text: String, _ after: String = "") -> String {
     text.isEmpty ? "" : before + text + after
   }

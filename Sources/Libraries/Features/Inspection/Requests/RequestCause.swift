@@ -15,7 +15,7 @@ public struct RequestCause: Hashable, Sendable, Codable {
   /// The index in the request tree of the call that caused the failure or delay.
   public var hop: Int
 
-  /// nil where nothing went wrong.
+  /// Returns nil if no call failed or was slow.
   public init?(of requestTree: RequestTree) {
     guard let first = requestTree.firstBadCall else { return nil }
     let trail: [Int] = requestTree.trail(from: first)
@@ -83,7 +83,9 @@ extension RequestTree.Hop {
   /// Whether a timeout or the caller has ended the call.
   fileprivate var hasRunOutOfTime: Bool { failing.has("UT", "DC") }
 
-  /// - Parameter countingRejection: whether a plain rejection has reached the client.
+  /// Whether the call has failed.
+  ///
+  /// - Parameter countingRejection: whether a plain rejection counts as a failure, as it does if it has reached the client.
   fileprivate func isFault(countingRejection: Bool) -> Bool { isPlainRejection ? countingRejection : request.hasFailed }
 
   /// The record that explains the failure: the server side's if it refused the call or could not reach its application.

@@ -20,7 +20,7 @@ public enum MicrosecondText {
 extension RequestTree {
   /// Lines for a terminal: the cause first, then the calls in order, then how the deciding one was routed.
   ///
-  /// - Parameter id: that was asked for.
+  /// - Parameter id: the request id that the user asked for.
   public func text(of id: String) -> String {
     guard let first = hops.first?.request else { return "" }
     let cause = RequestCause(of: self)

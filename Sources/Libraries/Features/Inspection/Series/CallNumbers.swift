@@ -20,7 +20,7 @@ public struct DurationCounts: Hashable, Sendable {
 
   public var total: UInt64 { count(from: 0) }
 
-  /// - Parameter milliseconds: the bound of a bucket.
+  /// The number of durations above `milliseconds`, which must be the bound of a bucket.
   func count(above milliseconds: Double) -> UInt64 {
     count(from: RequestMetrics.durationScale.shownBounds.firstIndex { $0 > milliseconds } ?? buckets.count - 1)
   }
@@ -36,7 +36,7 @@ public struct DurationCounts: Hashable, Sendable {
     return sum
   }
 
-  /// Without the empty buckets at the end.
+  /// The count of each bucket, without the empty buckets at the end.
   var counts: [UInt64] { (0..<((buckets.indices.last { buckets[$0] > 0 } ?? -1) + 1)).map { UInt64(buckets[$0]) } }
 
   public mutating func add(_ other: DurationCounts) {

@@ -96,19 +96,21 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   /// The name in each slot; nil for a free slot.
   public var names: [Name?] { slots.map { $0?.name } }
 
-  /// - Parameter elapsed: seconds of the step under way.
+  /// The recent counts of every name.
+  ///
+  /// - Parameter elapsed: the seconds since the current step began. In the first half of a step, `latest` includes the previous step.
   public mutating func recent(elapsed: Double) -> RecentCalls {
-    let isLong = elapsed >= CallSeriesSteps.seconds / 2
+    let isHalfOver = elapsed >= CallSeriesSteps.seconds / 2
     let known = past ?? summary()
     past = known
-    var recent = RecentCalls(seconds: isLong ? elapsed : elapsed + CallSeriesSteps.seconds)
+    var recent = RecentCalls(seconds: isHalfOver ? elapsed : elapsed + CallSeriesSteps.seconds)
     recent.calls.reserveCapacity(places.count)
     for place in slots.indices where slots[place] != nil {
       let now = slots[place]?.current ?? CallNumbers()
       let before = place < known.count ? known[place] : Past()
       var call = RecentCalls.Call(place: place)
       call.latest = now
-      if !isLong { call.latest.add(before.last) }
+      if !isHalfOver { call.latest.add(before.last) }
       call.minute = before.minute
       call.minute.add(now)
       call.requests = before.requests + now.requests

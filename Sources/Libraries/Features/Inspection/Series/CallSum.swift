@@ -50,7 +50,7 @@ public struct CallSum: Sendable {
 }
 
 extension RecentCalls.Call {
-  /// As `CallFlow.add`.
+  /// Adds another node's counts. Like `CallFlow.add`, it keeps the fault of the side that fails more often.
   fileprivate mutating func add(_ other: RecentCalls.Call) {
     latest.add(other.latest)
     minute.add(other.minute)

@@ -1,4 +1,4 @@
-/// A caller or callee: a vertex of the service graph. Parties are told apart by namespace and name, as people do.
+/// A caller or callee: a vertex of the service graph. Two parties are equal if namespace and name are, whatever their kind.
 public struct CallParty: Hashable, Sendable, Codable, Comparable {
   public enum Kind: UInt8, Sendable, Codable {
     case service, gateway
@@ -22,7 +22,7 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   /// All callers that have shown no identity. Only the nodes of the called workloads see their calls.
   public static let unknown = CallParty(.outside, namespace: "outside", name: "unknown")
 
-  /// The same party in another site, `reviews@west`; nil: in this one.
+  /// The same party in another site, such as `reviews@west`. If `site` is nil, the party is returned unchanged.
   public func at(site: String?) -> CallParty {
     site.map { CallParty(kind, namespace: namespace, name: "\(name)@\($0)") } ?? self
   }
@@ -51,7 +51,7 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   }
 }
 
-/// A caller with the service and version that it calls, as the caller's node saw them, if it has one.
+/// A caller with the service and version that it calls. The caller's node reports them, unless the caller is outside the mesh.
 public struct ServiceCall: Hashable, Sendable, Codable {
   public enum Protection: UInt8, Sendable, Codable {
     case none, mutualTLS

@@ -3,7 +3,7 @@ import SnapshotModel
 
 /// One end of the connection on which two borders exchange advertisements and heartbeats. It does no I/O itself.
 ///
-/// News goes as the difference from what was sent, and only when the driver has room. So a slow peer costs no memory.
+/// It sends only what has changed in the advertisement, and only when the connection has room. So a slow peer costs no memory.
 public struct AdvertisementChannel: Sendable {
   private enum Kind: UInt8 { case ping, pong, service, noService, authority, noAuthority, commit, leaving, removed, draining }
 
@@ -39,7 +39,7 @@ public struct AdvertisementChannel: Sendable {
 
   private static let samplesKept: Int = 8
 
-  /// - Parameter limits: of the peer's news.
+  /// - Parameter limits: the limits on the peer's advertisement.
   public init(isDialler: Bool, own: SiteAdvertisement, limits: AdvertisementLimits, at now: Instant) {
     self.isDialler = isDialler
     self.own = own
@@ -64,10 +64,14 @@ public struct AdvertisementChannel: Sendable {
       let number: UInt8 = (pings.last?.number ?? 0) &+ 1
       pings = pings.suffix(Self.samplesKept) + [(number, now)]
       pingAt = now + SiteLimits.pingInterval
+      // A ping carries the round trip plus one, so that 0 can mean that it is unknown.
       add(.ping, [number] + ByteWriter.bytes { $0.count(roundTrip.map { $0 + 1 } ?? 0) })
     }
     if let kind = farewell.take() { add(kind) }
-    if exchange(&hasSentDraining, with: isDraining) != isDraining { add(.draining, [isDraining ? 1 : 0]) }
+    if hasSentDraining != isDraining {
+      hasSentDraining = isDraining
+      add(.draining, [isDraining ? 1 : 0])
+    }
     guard hasUnsent else { return }
     hasUnsent = false
     guard own != sent else { return }
@@ -116,7 +120,8 @@ public struct AdvertisementChannel: Sendable {
     case .service:
       let service = try ExportedService(decoding: body)
       staged.services[service.id] = service
-      serviceBytes += body.count - (serviceSizes.updateValue(body.count, forKey: service.id) ?? 0)
+      let oldSize: Int = serviceSizes.updateValue(body.count, forKey: service.id) ?? 0
+      serviceBytes += body.count - oldSize
     case .noService:
       let id = String(decoding: body, as: UTF8.self)
       staged.services[id] = nil
@@ -124,7 +129,9 @@ public struct AdvertisementChannel: Sendable {
     case .authority:
       let authority = try SiteAuthority(decoding: body)
       if staged.trust.authorities.insert(authority).inserted { authorityBytes += authority.bytes.count }
-    case .noAuthority: authorityBytes -= staged.trust.authorities.remove(try SiteAuthority(decoding: body))?.bytes.count ?? 0
+    case .noAuthority:
+      let authority = try SiteAuthority(decoding: body)
+      if let removed = staged.trust.authorities.remove(authority) { authorityBytes -= removed.bytes.count }
     case .commit:
       guard serviceBytes <= limits.serviceBytes else { throw .tooLong }
       staged.trust.version = try reader.varint()

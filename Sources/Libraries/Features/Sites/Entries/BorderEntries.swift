@@ -25,7 +25,9 @@ public struct BorderEntries: Sendable {
     if case .link(let status)? = byKey[BorderEntry.Key(site: site.string)] { status } else { nil }
   }
 
-  /// - Parameter news: nil keeps the services that there are.
+  /// Updates the entries of one site: the state of the link, and the imported services.
+  ///
+  /// - Parameter news: the site's latest advertisement. If it is nil, the services imported so far are kept.
   public mutating func set(_ observed: LinkStatus, news: SiteAdvertisement?, of site: SiteRecord) {
     if let news, imports[site.name.string]?.services != news.services { take(news.services, of: site) }
     var status: LinkStatus = observed
@@ -54,6 +56,7 @@ public struct BorderEntries: Sendable {
     }
     var bytes = sizes.values.reduce(0, +)
     var leftOut: [String] = []
+    // Services that are already imported get room first.
     for id in wanted.filter(known.contains) + wanted.filter({ !known.contains($0) }) {
       let parts: [ExportedService] = services[id]?.parts ?? []
       let counts: [Int] = parts.map(\.bytes.count)

@@ -32,7 +32,7 @@ public struct SiteView: Sendable, Equatable {
   /// The live borders that reach the site. Borders that are about to stop come last.
   public let ways: [NodeName]
   public private(set) var status: LinkStatus
-  /// The live borders that do not reach it although others do, each with its reason.
+  /// The live borders that do not reach the site although others do, each with its reason.
   public let idleBorders: [NodeName: String]
   /// In the order of their ids.
   public let services: [ExportedService]
@@ -44,7 +44,7 @@ public struct SiteView: Sendable, Equatable {
 
   /// - Parameters:
   ///   - reports: in the order in which this node prefers the borders.
-  ///   - old: bridges the moment in which the only border starts again, and has no entries.
+  ///   - old: the previous view. Its services are kept while no border is connected, since a restarting border has no entries.
   public init(_ record: SiteRecord, _ reports: [Report], after old: SiteView?, atMilliseconds now: UInt64) {
     let connected: [Report] = reports.filter { $0.isLive && $0.status.isConnected }
     self.record = record

@@ -14,9 +14,10 @@ public struct BorderAddress: Sendable, Hashable, CustomStringConvertible {
     let isName: Bool = host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy {
       (try? DNSLabel(String($0))) != nil
     }
-    guard host.utf8.count <= SiteLimits.hostBytesMax, isName || AddressForm.isAddress(host),
-      AddressForm.isIPv6(host) == text.hasPrefix("["), AddressForm.parse(host)?.contains(where: { $0 != 0 }) != false
-    else { return nil }
+    guard host.utf8.count <= SiteLimits.hostBytesMax, isName || AddressForm.isAddress(host) else { return nil }
+    let hasRightBrackets: Bool = AddressForm.isIPv6(host) == text.hasPrefix("[")
+    let isUnspecifiedAddress: Bool = AddressForm.parse(host)?.allSatisfy { $0 == 0 } ?? false
+    guard hasRightBrackets, !isUnspecifiedAddress else { return nil }
     self.host = AddressForm.canonical(host)
     self.port = port
   }

@@ -61,7 +61,7 @@ public enum DomainRule {
   /// In a policy, this trust domain refers to whichever site evaluates the policy.
   public static let standard: String = "cluster.local"
 
-  /// - Parameter taken: this site's names and aliases, and the domains of the others that it trusts.
+  /// - Parameter taken: this site's own trust domain and its aliases, and the domains of the other sites that it trusts.
   public static func allows(_ domain: String, besides taken: Set<String>) -> Bool {
     domain != standard && !RemoteSite.isGuest(domain: domain) && !taken.contains(domain)
   }

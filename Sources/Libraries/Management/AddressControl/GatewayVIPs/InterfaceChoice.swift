@@ -8,8 +8,9 @@ enum InterfaceChoice {
   }
 
   /// - Parameters:
-  ///   - names: of L2Advertisements; empty: the interface with the narrowest subnet that holds the address.
-  ///   - nodeAddress: where a hook moves the address, it needs no Ethernet, and may lie in no subnet: then this one's interface has it.
+  ///   - names: the interfaces that L2Advertisements name. If empty, the one with the narrowest subnet around the VIP is chosen.
+  ///   - nodeAddress: set only if a hook moves the VIP. The interface then needs no Ethernet, and a VIP outside all subnets goes to
+  ///     the interface that has this address.
   static func interface(
     for address: IPAddress, named names: [String], among all: [HostInterface], orThatOf nodeAddress: IPAddress?
   )

@@ -15,6 +15,7 @@ import Telemetry
 /// The controller runs on the control loop, so that removing a VIP and sending the registry entry that announces the removal
 /// happen in the same turn. While there is no VIP, the controller has no timer and no socket.
 package actor VIPController: NodeComponent {
+  /// This node's state for one VIP.
   private final class Post {
     var entry: GatewayVIPs.Entry
     var election: VIPElection
@@ -150,6 +151,7 @@ package actor VIPController: NodeComponent {
     rest()
   }
 
+  /// Releases the tasks, sockets and timer, which are needed only while there is a VIP.
   private func rest() {
     for task in exchange(&watchers, with: []) { task.cancel() }
     for port in exchange(&ports, with: [:]).values { port.close() }
@@ -219,7 +221,7 @@ package actor VIPController: NodeComponent {
       if routes == nil {
         routes = try RouteSocket()
         lacksPrivileges = routes?.mayChangeAddresses != true
-        hostObstacle = !lacksPrivileges ? nil : "the node lacks CAP_NET_ADMIN; see: mesh-node check"
+        hostObstacle = lacksPrivileges ? "the node lacks CAP_NET_ADMIN; see: mesh-node check" : nil
       }
       interfaces = try routes?.interfaces() ?? []
     } catch {
@@ -421,10 +423,10 @@ package actor VIPController: NodeComponent {
     let vipClaims = posts.map { post -> VIPClaim in
       var vipClaim = post.election.vipClaim
       if vipClaim.holds, let trouble = post.hookTrouble { vipClaim.report(trouble) }
-      if exchange(&post.toldProblem, with: vipClaim.problem) != vipClaim.problem,
-        ![Self.hookRuns, ""].contains(vipClaim.problem),
-        post.situation.fitness != .leaving
-      {
+      let hasChanged: Bool = post.toldProblem != vipClaim.problem
+      post.toldProblem = vipClaim.problem
+      let isFault: Bool = !vipClaim.problem.isEmpty && vipClaim.problem != Self.hookRuns
+      if hasChanged, isFault, post.situation.fitness != .leaving {
         surroundings.tell(.bad("the gateway VIP \(post.entry.address): \(vipClaim.problem)"))
       }
       return vipClaim

@@ -12,7 +12,7 @@ import SnapshotModel
 struct AnalysisSource {
   let node: NodeServices
 
-  /// - Parameter query: `hosts=all` for the reachable ports of other nodes, too.
+  /// - Parameter query: with `hosts=all`, the result also lists the reachable ports of the other nodes.
   func live(_ query: QueryParameters) async throws -> LiveConfiguration {
     let objects = node.cluster.view.control.sortedObjects.compactMap { _, stored in
       (try? MeshObject.decode(canonical: stored.bytes))?.yaml
@@ -88,7 +88,9 @@ struct AnalysisSource {
     """
   }
 
-  /// - Parameter imported: the labels of its workloads in other sites.
+  /// The service as the YAML of a Service or a ServiceImport.
+  ///
+  /// - Parameter imported: the labels of the service's workloads in other sites.
   private func document(of service: Service, imported: Set<String>) -> String {
     let ports = service.ports.map { port in
       let name = port.name.isEmpty ? "\(port.protocol)-\(port.number)" : port.name

@@ -46,7 +46,9 @@ struct ConfigurationChanges {
 
   var author: String { "\(client.map { "\($0.person) at " } ?? "")node \(node.name)" }
 
-  /// - Parameter auditsDenial: also of a dry run.
+  /// Submits the change and, with `wait`, waits until the nodes serve it.
+  ///
+  /// - Parameter auditsDenial: whether a denial is written to the audit log even if the change is a dry run.
   func change(_ change: ConfigChange, wait: Bool, milliseconds: Int, auditsDenial: Bool = false) async throws -> ApplyReport {
     let started = ContinuousClock.now
     let deadline = started + .milliseconds(max(1, min(milliseconds, 600_000)))

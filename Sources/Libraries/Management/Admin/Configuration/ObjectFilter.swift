@@ -10,7 +10,7 @@ struct ObjectFilter {
   private let name: String?
   private let namespace: String?
 
-  /// - Parameter query: `kind` takes several, with commas between.
+  /// - Parameter query: may have `kind`, `name` and `namespace`. `kind` is a comma-separated list.
   init(_ query: QueryParameters) throws {
     for text in (query["kind"] ?? "").split(separator: ",") {
       guard let kind = ObjectKind(named: String(text)) else {

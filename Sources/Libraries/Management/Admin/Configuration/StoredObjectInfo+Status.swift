@@ -21,9 +21,9 @@ struct ObjectStatus {
 }
 
 extension StoredObjectInfo {
-  /// nil for an object that this version cannot read.
+  /// Fails for an object that this version cannot read.
   ///
-  /// - Parameter form: nil for whoever takes it in every form.
+  /// - Parameter form: the form in which the client wants the object. If nil, both YAML and JSON are filled in.
   init?(_ key: RecordKey, _ stored: ObjectRecord, _ all: ObjectStatus, form: ObjectForm? = nil) {
     guard let kind = ObjectKind(rawValue: key.kind), let shown = ShownObject(canonical: stored.bytes) else { return nil }
     // The object is decoded only where its content matters: for most kinds, decoding would be most of the work.

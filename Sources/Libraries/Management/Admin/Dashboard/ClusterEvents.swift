@@ -7,8 +7,8 @@ import Primitives
 /// Derives events for the dashboard's history by comparing two views of the cluster.
 public enum ClusterEvents {
   /// - Parameters:
-  ///   - isNew: this node was just started: whom it meets now was there before.
-  ///   - milliseconds: now, since 1970.
+  ///   - isNew: whether this node has just started. Members that it sees for the first time then cause no event, as they are not new.
+  ///   - milliseconds: the current time, since 1970.
   public static func between(_ old: ClusterView, _ new: ClusterView, isNew: Bool, at milliseconds: UInt64) -> [ClusterEvent] {
     var events: [ClusterEvent] = []
     for (member, before) in new.memberChanges(since: old) where member.name != new.raft.local && (before != nil || !isNew) {

@@ -36,8 +36,8 @@ struct DashboardSessions {
   ) -> Secret {
     codes = codes.filter { $0.value.begun.duration(to: now) <= DashboardLimits.codeLifetime }
     // Viewers and administrators have a limit each, so that no viewer ends an administrator's session.
-    let equals = codes.filter { $0.value.viewer.isReadOnly == viewer.isReadOnly }
-    if equals.count >= DashboardLimits.sessionsMax, let oldest = equals.min(by: { $0.value.begun < $1.value.begun })?.key {
+    let sameKind = codes.filter { $0.value.viewer.isReadOnly == viewer.isReadOnly }
+    if sameKind.count >= DashboardLimits.sessionsMax, let oldest = sameKind.min(by: { $0.value.begun < $1.value.begun })?.key {
       codes[oldest] = nil
     }
     let code = Self.secret(&random)
@@ -53,8 +53,8 @@ struct DashboardSessions {
       known.begun.duration(to: now) <= DashboardLimits.codeLifetime
     else { return nil }
     sessions = sessions.filter { !$0.value.isOver(at: now) }
-    let equals = sessions.filter { $0.value.viewer.isReadOnly == known.viewer.isReadOnly }
-    if equals.count >= DashboardLimits.sessionsMax, let oldest = equals.min(by: { $0.value.used < $1.value.used })?.key {
+    let sameKind = sessions.filter { $0.value.viewer.isReadOnly == known.viewer.isReadOnly }
+    if sameKind.count >= DashboardLimits.sessionsMax, let oldest = sameKind.min(by: { $0.value.used < $1.value.used })?.key {
       sessions[oldest] = nil
     }
     let cookie = Self.secret(&random)

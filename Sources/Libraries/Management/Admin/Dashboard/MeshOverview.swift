@@ -107,7 +107,7 @@ actor OverviewCache {
 
   private func removedNodes(in calls: CallBreakdown, _ view: ClusterView) -> Set<String> {
     Set(calls.rows.map(\.source.toNode)).filter { text in
-      // The nodes of other sites are shown with a dot, so they are no names.
+      // A node of another site is written with a dot, so it is not a valid `NodeName` and is skipped.
       guard let name = try? NodeName(text), view.member(name)?.state.isLive != true else { return false }
       return !view.isTrusted(name) || view.isDeparting(name)
     }

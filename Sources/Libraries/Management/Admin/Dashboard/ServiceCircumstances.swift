@@ -61,7 +61,7 @@ struct ServiceCircumstances {
     return !isEndpoint && view.registry.workload(.workload(node, namespace: namespace, name: name), live: []) == nil
   }
 
-  /// A place has the address of its workload's first port, so another port is recognised by its host.
+  /// Names the replica behind an ejected endpoint. Only the address of a replica's first port is known, so the host is compared first.
   private func replica(at ejected: MeshHealth.Facts.EjectedEndpoint) -> String? {
     func host(_ address: String) -> Substring { address.prefix(upTo: address.lastIndex(of: ":") ?? address.endIndex) }
     let near = (endpoints.places[ejected.service] ?? []).filter { place in

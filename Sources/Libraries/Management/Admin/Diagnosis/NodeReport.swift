@@ -28,7 +28,7 @@ public struct NodeReport {
 
   public init(node: NodeServices) { self.node = node }
 
-  /// - Parameter name: one of `Part`; a newer node may ask for another one.
+  /// - Parameter name: the raw value of a `Part`. A newer node may ask for a part that this version does not have.
   public func files(ofPart name: String) async throws -> [DiagnosisPart.File] {
     guard let part = Part(rawValue: name) else {
       throw AdminFailure(code: .notFound, message: "this version has no part '\(name)'")
@@ -63,7 +63,9 @@ public struct NodeReport {
     }
   }
 
-  /// - Parameter query: `part`, and the `node` that it is of; without: this one.
+  /// Returns one part of a node's report.
+  ///
+  /// - Parameter query: `part` names the part, and `node` the node. The defaults are `state` and this node.
   func diagnosis(_ query: QueryParameters) async throws -> DiagnosisAnswer {
     let part = query["part"] ?? NodeReport.Part.state.rawValue
     guard let name = query["node"], name != node.name.string else {

@@ -16,7 +16,9 @@ struct ExplainReceiver {
   /// What the route does to the headers of a request.
   var changes: [HeaderOperations] = []
 
-  /// - Parameter isRoutedHere: another site knows nothing of the priorities that endpoints have here.
+  /// Lists the receivers that the explained call may reach.
+  ///
+  /// - Parameter isRoutedHere: false if another site picks the endpoint. It ignores this site's priorities, so every eligible endpoint counts.
   static func all(of explanation: Explanation, _ target: ExplainTarget, isRoutedHere: Bool, _ snapshot: MeshSnapshot)
     -> [ExplainReceiver]
   {
@@ -30,7 +32,8 @@ struct ExplainReceiver {
       var outside = ExplainReceiver(address: "", port: cluster.targetPort ?? cluster.port, service: cluster.service)
       outside.changes = view.requestChanges
       if cluster.discovery == .originalDestination { found.append(outside) }
-      for endpoint in isRoutedHere ? view.endpointsInUse : view.endpoints.filter(\.isEligible) where endpoint.site == nil {
+      let candidates = isRoutedHere ? view.endpointsInUse : view.endpoints.filter(\.isEligible)
+      for endpoint in candidates where endpoint.site == nil {
         guard let colon = endpoint.address.lastIndex(of: ":"),
           let port = UInt16(endpoint.address[endpoint.address.index(after: colon)...])
         else { continue }
@@ -40,10 +43,8 @@ struct ExplainReceiver {
         if let name = endpoint.workload, let node = endpoint.node {
           receiver.workload = (name, node)
           if !target.isUDP { receiver.declared = declaration(of: cluster, snapshot) }
-        } else if !target.isUDP, receiver.leaving(snapshot) == nil,
-          let own = SocketAddress(endpoint: receiver.address, port: port).flatMap({ applications.port(at: $0) })
-        {
-          receiver = ExplainReceiver(own, snapshot)
+        } else if !target.isUDP, let localPort = receiver.localPort(among: applications, snapshot) {
+          receiver = ExplainReceiver(localPort, snapshot)
           receiver.changes = view.requestChanges
         }
         found.append(receiver)
@@ -55,6 +56,12 @@ struct ExplainReceiver {
   /// The policies that the caller's node enforces for a service outside the mesh.
   func leaving(_ snapshot: MeshSnapshot) -> AccessPolicies? {
     service.flatMap { snapshot.leaving[$0] ?? snapshot.leaving[AccessPolicies.otherServices] }
+  }
+
+  /// The port of a local application that has this receiver's address. Nil if the policies for outside services apply instead.
+  private func localPort(among applications: LocalApplications, _ snapshot: MeshSnapshot) -> LocalApplications.Port? {
+    guard leaving(snapshot) == nil else { return nil }
+    return SocketAddress(endpoint: address, port: port).flatMap { applications.port(at: $0) }
   }
 
   private static func declaration(of cluster: Cluster, _ snapshot: MeshSnapshot) -> PortProtocol {

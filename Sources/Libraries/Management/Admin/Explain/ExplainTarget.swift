@@ -17,7 +17,7 @@ struct ExplainTarget {
   /// The passthrough destination, if no service matches.
   var passedTo: SocketAddress?
 
-  /// - Parameter ports: of a host, for the advice where the URL needs one.
+  /// - Parameter ports: looks up the ports of a host. The error lists them if the URL needs a port and has none.
   init(_ request: ExplainRequest, options: RequestParser.Options = .init(), ports: (String) -> ServicePorts? = { _ in nil })
     throws
   {

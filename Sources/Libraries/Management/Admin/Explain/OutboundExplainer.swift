@@ -17,7 +17,7 @@ struct OutboundExplainer {
   private var zone: MeshZone { MeshZone(table: sender.outbound, in: snapshot) }
   private var lookup: ExplainLookup { ExplainLookup(node: node) }
 
-  /// - Parameter target: learns whether its requests are read, and where it is passed on to.
+  /// - Parameter target: its `isOpaque` and `passedTo` are updated to match the route.
   func route(_ request: ExplainRequest, _ target: inout ExplainTarget) async throws -> Explanation {
     let listeners = await node.snapshots.serving?.listeners.map(\.listener) ?? []
     let isCaptured = listeners.contains { $0.kind == .captured(workload: snapshot.workloads[sender.workload].key) }

@@ -6,7 +6,7 @@ struct ServicePorts {
   private let name: String
   private let service: Service
 
-  /// - Parameter namespace: of the caller, in which a short name is looked up.
+  /// - Parameter namespace: the caller's namespace, in which a short name is looked up.
   init?(of host: String, in namespace: String, _ snapshot: MeshSnapshot) {
     let name = host.hasSuffix(".") ? String(host.dropLast()) : host
     var beginnings = ["\(name).\(namespace).svc."]

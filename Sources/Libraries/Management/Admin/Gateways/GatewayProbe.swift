@@ -29,8 +29,11 @@ struct GatewayProbe {
 
   /// The timeout of one request. An application may be slow to serve its first request.
   private static let requestTime: Duration = .seconds(10)
-  static let time: Duration = requestTime * 2 + .seconds(7)
-  /// Enough for the gateway's own errors.
+  /// The time that a probe may take beyond its two requests, such as for finding the cause of a failure.
+  private static let extraTime: Duration = .seconds(7)
+  /// The timeout of a whole probe on another node: one request to the gateway, and one to its backend.
+  static let time: Duration = requestTime * 2 + extraTime
+  /// How much of a response body is read: enough for the gateway's own error messages.
   private static let bodyBytesMax: Int = 200
 
   let node: NodeServices
@@ -43,6 +46,7 @@ struct GatewayProbe {
     return GatewayProbeAnswer(results: nodes.compactMap { results[$0] }, missing: RequestSearch.list(missing))
   }
 
+  /// Probes this node's gateway. Unless it responds with 2xx, the policies and the backend are checked to find the failing step.
   func here(_ request: GatewayProbeRequest) async -> GatewayProbeResult {
     var result = GatewayProbeResult(node: node.name.string)
     guard let serving = await node.snapshots.serving else { return result }
@@ -93,8 +97,8 @@ struct GatewayProbe {
       let local = try? HTTPURL(parsing: "https://\(url.host):\(listener.port)\(url.target)")
     else { return nil }
     var rules = HTTPClient.Rules(bodyBytesMax: Self.bodyBytesMax)
-    // The certificate may come from a private CA that this host does not know.
     rules.cutsBody = true
+    // The certificate may come from a private CA that this host does not know.
     rules.trust = .nobody
     let client = HTTPClient(loop: node.loop) { _, answer in answer([address]) }
     // Imitate a browser, so that a login has to contact its provider.
@@ -104,7 +108,7 @@ struct GatewayProbe {
     }
   }
 
-  /// Returns the status; nil where the route has no target.
+  /// Calls the route's backend directly and returns its status; nil if the route has no backend.
   private func askBackend(for url: HTTPURL, at isListener: @escaping @Sendable (GatewayListener) -> Bool) async throws(Failure)
     -> Int?
   {
@@ -143,7 +147,9 @@ struct GatewayProbe {
       return rewritten.headers.copy(rewritten.path) != target.head.headers.copy(target.head.path)
     }
 
+    /// Throws if the gateway's policies deny the host and port to every client.
     func checkGatewayPolicies() throws(Failure) {
+      // Only conditions on the host and the port are evaluated. All others are assumed to let the request pass.
       var access = AccessPolicies()
       access.requests = listener.access(for: target.head, isHTTPS: true).requests.known(
         but: { ![.host, .destinationPort].contains($0.attribute) }, isWide: true)
@@ -154,6 +160,7 @@ struct GatewayProbe {
       throw Failure(.gateway, "the gateway refuses every client: \(denial.reason)")
     }
 
+    /// Throws if the backend's policies deny the gateway's request.
     func checkTargetPolicies(on node: NodeServices) async throws(Failure) {
       let gateway: LocalWorkload = snapshot.localWorkloads[listener.localWorkload]
       let answer = await RequestExplainer(node: node).answer(request, target, routed, from: ExplainCaller(gateway), snapshot)

@@ -34,9 +34,11 @@ struct ObjectFindings {
     let open = HardeningFinding(
       .closes, subject: "objects",
       reason: "can name any file or socket of a host, call its local ports, and run scripts in the node")
-    let leaves = [("scriptNamespaces", grants.scriptNamespaces), ("localEndpointNamespaces", grants.localEndpointNamespaces)]
+    let namespaceGrants = [
+      ("scriptNamespaces", grants.scriptNamespaces), ("localEndpointNamespaces", grants.localEndpointNamespaces),
+    ]
     return [open]
-      + leaves.filter { $1.contains(HostGrants.everyNamespace) }.map { key, _ in
+      + namespaceGrants.filter { $1.contains(HostGrants.everyNamespace) }.map { key, _ in
         HardeningFinding(
           .remains, subject: key, reason: "permits this to every namespace", remedy: "\"\(key)\": [\"NAMESPACE\"]")
       }

@@ -14,7 +14,9 @@ struct TeamNamespaces {
   /// The maximum number of objects that a refusal lists.
   private static let shownMax = 10
 
-  /// - Parameter asWriter: the namespaces will be confined, which must not change running traffic unnoticed.
+  /// Validates the requested namespaces and returns them.
+  ///
+  /// - Parameter asWriter: whether the team may write. That confines its namespaces, so objects that would lose effect cause a refusal.
   func admit(_ request: KubernetesAccessRequest, asWriter: Bool) async throws -> [DNSLabel] {
     guard let names = request.namespaces, !names.isEmpty else { return [] }
     guard names.count <= KubeconfigRecord.namespacesMax else {

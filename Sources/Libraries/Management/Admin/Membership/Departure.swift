@@ -46,7 +46,7 @@ struct Departure {
     return ["message": "node \(node.name) withdraws its workloads, tells the others and stops\n\(rejoining)\(warning)"]
   }
 
-  /// A node that has just rejoined is still marked as leaving.
+  /// The other nodes that stay in the cluster. That includes a node that has just rejoined and is still marked as leaving.
   private func others(in view: ClusterView) -> [NodeName] {
     view.control.trust.nodes.filter { other in
       let hasRejoined = view.control.desiredState(of: other) == .leaving && view.member(other)?.state == .alive

@@ -68,7 +68,7 @@ struct AllowedCallers {
 
   /// The SPIFFE ids of a caller.
   ///
-  /// - Parameter others: identities of callers that do not run now, such as timers. Asked for only where no workload has the name.
+  /// - Parameter others: returns the identities of callers that do not run now, such as timers. It is called only if no workload has the name.
   func identities(of text: String, others: () async -> Set<String>) async throws(AdminFailure) -> Set<String> {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
     let namedNamespace = parts.count == 2 ? parts[0] : namespace

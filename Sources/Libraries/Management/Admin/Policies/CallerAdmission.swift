@@ -130,7 +130,7 @@ struct CallerAdmission {
     return notes
   }
 
-  /// Nil where the policies do not admit the caller.
+  /// Returns a note that another rule still admits the caller; nil if none does.
   private static func admission(of identity: String, _ request: AllowRequest, _ target: AllowTarget, by access: AccessPreview)
     -> String?
   {

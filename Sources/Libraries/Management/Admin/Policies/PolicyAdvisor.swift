@@ -14,7 +14,7 @@ import Telemetry
 struct PolicyAdvisor {
   let node: NodeServices
 
-  /// - Parameter query: `namespace` of the workloads; `detail`: how finely calls are told apart; `dryRun`.
+  /// - Parameter query: `namespace` selects the workloads, `detail` is a `CallDetail`, and `dryRun=true` marks the policies as dry runs.
   func suggestion(_ query: QueryParameters) async throws -> SuggestionAnswer {
     let snapshot = try await node.snapshot()
     guard let detail = CallDetail(rawValue: query["detail"] ?? CallDetail.path.rawValue) else {

@@ -24,7 +24,7 @@ struct Releases {
 
   // MARK: Showing
 
-  /// - Parameter query: `namespace` and `name`, of a Service or its Canary; both optional.
+  /// - Parameter query: may filter by `namespace`, and by the `name` of a Service or its Canary.
   func list(_ query: QueryParameters) async -> [ReleaseInfo] {
     // Catch up first: a script may have just run `apply` on another node. Without a leader, show the local state.
     try? await node.configuration.reachDecided(deadline: .now + .seconds(1), includingAuxiliary: true)
@@ -63,14 +63,16 @@ struct Releases {
     let plan = record.plan(in: view.control)
     let sides = ServiceRelease(primary: release.baseline, candidate: release.candidate)
     let workloads = view.workloadRecords(in: record.service.namespace)
-    let healthy = workloads.filter { $0.health == .healthy }.map { sides.side(of: $0, behind: record.service.name) }
-    let weight = if release.phase == .succeeded { 100 } else if healthy.contains(.canary) { release.weight } else { 0 }
-    func side(_ side: ReleaseSide, _ name: String, _ selector: Release.Selector, _ tally: (Judge) -> Tally) -> ReleaseInfo.Side
+    let healthySides = workloads.filter { $0.health == .healthy }.map { sides.side(of: $0, behind: record.service.name) }
+    let hasHealthyCanary: Bool = healthySides.contains(.canary)
+    let canaryWeight = if release.phase == .succeeded { 100 } else if hasHealthyCanary { release.weight } else { 0 }
+    func sideInfo(_ side: ReleaseSide, _ name: String, _ selector: Release.Selector, _ tally: (Judge) -> Tally)
+      -> ReleaseInfo.Side
     {
       let answers = side == .canary ? release.judges.regressions.candidate : release.judges.regressions.baseline
       return ReleaseInfo.Side(
-        name: name, selector: selector, weight: side == .canary ? weight : 100 - weight,
-        healthyWorkloads: healthy.count { $0 == side }, requests: tally(release.judges.failures).requests,
+        name: name, selector: selector, weight: side == .canary ? canaryWeight : 100 - canaryWeight,
+        healthyWorkloads: healthySides.count { $0 == side }, requests: tally(release.judges.failures).requests,
         failures: tally(release.judges.failures).failures, slow: tally(release.judges.slowness).failures,
         redirects: answers.redirects, rejections: answers.rejections, p50Milliseconds: answers.durations.percentile(0.5),
         p99Milliseconds: answers.durations.percentile(0.99))
@@ -79,25 +81,25 @@ struct Releases {
     var notes: [String] = []
     if release.phase.isUnderWay {
       let forecast = SelectorForecast(of: record.service, in: view.control, workloads: workloads)
-      let harm = healthy.contains(.canary) ? forecast.harm(ofPromoting: release, workloadsMin: plan?.workloadsMin) : nil
+      let harm = hasHealthyCanary ? forecast.harm(ofPromoting: release, workloadsMin: plan?.workloadsMin) : nil
       let bypasses = forecast.bypasses
       notes = bypasses + (harm.map { ["the promotion will wait: \($0)"] } ?? [])
       let judge = release.judges.failures
-      if let cause = bypasses.first, weight > 0, judge.candidate.requests == 0, judge.baseline.requests == 0 {
+      if let cause = bypasses.first, canaryWeight > 0, judge.candidate.requests == 0, judge.baseline.requests == 0 {
         message += "; \(cause)"
       }
       if !view.quorum.isReachable { message = "nothing advances without a quorum; \(message)" }
     } else if let remedy = release.remedy(forSelector: ReleaseRecord.selector(of: record.service, in: view.control)) {
       notes = [remedy]
     }
-    let canary = release.candidate.isEmpty ? nil : side(.canary, release.names.candidate, release.candidate, \.candidate)
+    let canary = release.candidate.isEmpty ? nil : sideInfo(.canary, release.names.candidate, release.candidate, \.candidate)
     let began = release.began == 0 ? nil : release.began
     let isReverted: Bool? = release.isReverted ? true : nil
     return ReleaseInfo(
       namespace: record.service.namespace, service: record.service.name, name: release.canary, phase: release.phase.rawValue,
       isUnderWay: release.phase.isUnderWay,
       message: message,
-      primary: side(.primary, release.names.baseline, release.baseline, \.baseline),
+      primary: sideInfo(.primary, release.names.baseline, release.baseline, \.baseline),
       canary: canary,
       weights: plan?.weights ?? [], doubt: Self.doubtMax * release.judges.doubt / Tally.clearEvidence, doubtMax: Self.doubtMax,
       slowMilliseconds: plan?.slowAfter?.inMilliseconds, failedRequest: release.failedRequest,
@@ -138,7 +140,7 @@ struct Releases {
     }
   }
 
-  /// Plans again if the release controller committed an entry first.
+  /// Submits the change that `plan` returns, and plans again if the release controller committed an entry first.
   private func write(_ service: ObjectKey, _ plan: (ClusterView) async throws -> ConfigChange) async throws -> ReleaseReply {
     let deadline = ContinuousClock.now + AdminLimits.releaseChangeTime
     while true {
@@ -168,7 +170,7 @@ struct Releases {
 }
 
 extension AuditSink {
-  /// - Parameter tellClient: adds who asked for it; the judge's own decisions name nobody.
+  /// - Parameter tellClient: adds the client that asked for the change. It adds nothing for an automatic decision.
   public func note(_ record: ReleaseRecord, revision: UInt64?, _ tellClient: @escaping @Sendable (inout AuditLine) -> Void) {
     note("release") { line in
       line.add("service", record.id)

@@ -32,7 +32,7 @@ struct RequestSearch {
       id: id, text: requestTree.text(of: id), cause: RequestCause(of: requestTree), hops: requestTree.hops, missing: missing)
   }
 
-  /// - Parameter query: `service`, and `all=true` for those that have not failed, too.
+  /// - Parameter query: `service` selects a service. Only failed requests are listed, unless `all=true`.
   func latestRequests(_ query: QueryParameters) async throws -> LatestRequestsAnswer {
     let question = PastRequestQuestion(
       service: query["service"], isFailed: query["all"] != "true", limit: PastRequestLimits.listedMax)

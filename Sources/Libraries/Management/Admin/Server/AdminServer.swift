@@ -74,7 +74,7 @@ public struct AdminServer: Sendable {
     }
   }
 
-  /// - Parameter response: nil after a timeout: the change may be in the log, and take effect later.
+  /// - Parameter response: nil after a timeout. The action is still audited, since it may be in the log and take effect later.
   private func audit(_ action: String, _ call: AdminCall<Void>, _ response: HTTPResponse?) {
     guard let audit = node.audit else { return }
     let asked = try? JSONValue(parsing: call.request.body, limits: Self.auditedJSON)

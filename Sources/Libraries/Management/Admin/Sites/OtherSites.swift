@@ -5,7 +5,7 @@ import Primitives
 import Sites
 import SnapshotModel
 
-/// What `explain`, the dashboard and other commands ask about sites. With it, `Admin` need not wait for `SiteControl` in a build.
+/// What `explain`, the dashboard and other commands ask about sites. The protocol lets `Admin` build in parallel with `SiteControl`.
 package protocol OtherSites: Sendable {
   /// The sites of the snapshot that this node serves, sorted by name.
   var served: [SiteView] { get }

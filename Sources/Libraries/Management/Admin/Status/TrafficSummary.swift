@@ -78,7 +78,7 @@ private struct MinuteCounts {
   private var clientErrors: Double = 0
   private var retries: Double = 0
 
-  /// - Parameter totals: nil for a pair that had neither.
+  /// - Parameter totals: nil for a pair without 4xx responses and retries.
   init(_ flow: CallFlow, _ totals: CallTotals?) {
     requests = Double(totals?.requests ?? flow.minute.requests)
     clientErrors = Double(totals?.rejections ?? 0)

@@ -23,7 +23,7 @@ public struct LocalUsers: Sendable {
 
   /// The permissions on the registration socket, which never include `administer`. Grants decide each registration.
   ///
-  /// - Parameter groups: the supplementary ones.
+  /// - Parameter groups: the peer's supplementary groups.
   public func permissions(of peer: PeerCredentials?, in groups: [gid_t]) -> Set<AdminPermission> {
     guard let peer else { return [] }
     let isViewer = viewerGroup.map { $0 == peer.group || groups.contains($0) } ?? false

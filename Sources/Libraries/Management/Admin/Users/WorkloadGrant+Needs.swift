@@ -28,9 +28,10 @@ extension WorkloadGrant {
     func lacks(_ name: String, in names: [String]) -> Bool { !names.contains(name) && !names.contains(Self.wildcard) }
     var parts = needed.accounts.filter { lacks($0, in: accounts) }.map { "the account \($0)" }
     parts += needed.services.filter { lacks($0, in: services) }.map { "the service \($0)" }
-    for (key, value) in needed.labels.sorted(by: { $0.key < $1.key })
-    where labels[key].map({ lacks(value, in: [$0]) }) ?? (key != "version") {
-      parts.append("the label \(key)=\(value)")
+    for (key, value) in needed.labels.sorted(by: { $0.key < $1.key }) {
+      // A grant that names no version allows every version.
+      let isMissing: Bool = labels[key].map { lacks(value, in: [$0]) } ?? (key != "version")
+      if isMissing { parts.append("the label \(key)=\(value)") }
     }
     parts += needed.ports.filter { !ports.contains($0) }.map { "port \($0), which is privileged or not this user's" }
     if needed.capture, !capture { parts.append("capture") }

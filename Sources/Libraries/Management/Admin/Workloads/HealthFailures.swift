@@ -27,7 +27,7 @@ struct HealthFailures {
 
   /// Fetches the failure reasons of unhealthy workloads from their nodes, skipping nodes that respond slowly.
   ///
-  /// - Parameter service: whose endpoints the workloads are, where some of them fail a check for it.
+  /// - Parameter service: a service for which some of the workloads fail a separate check. Those failures are then reported too.
   func addingReasons(to workloads: [WorkloadInfo], in service: String? = nil) async -> [WorkloadInfo] {
     let failing = Set(workloads.filter { service != nil || $0.health == "starting" || $0.health == "unhealthy" }.map(\.node))
     let asked = node.cluster.view.aliveNodes.filter { failing.contains($0.string) }

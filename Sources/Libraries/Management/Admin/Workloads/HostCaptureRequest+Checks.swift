@@ -46,7 +46,11 @@ extension HostCaptureRequest {
   private static func authorize(_ ports: [UInt16], for user: uid_t) throws(CaptureError) {
     guard !LocalUsers.ownsNode(user) else { return }
     let owners = ListeningSockets.ofThisHost.owners
-    for port in ports where owners[port].map({ $0 != [user] }) ?? (port < GrantLimits.firstUnprivilegedPort) {
+    func isForbidden(_ port: UInt16) -> Bool {
+      guard let listeningUsers = owners[port] else { return port < GrantLimits.firstUnprivilegedPort }
+      return listeningUsers != [user]
+    }
+    for port in ports where isForbidden(port) {
       throw CaptureError("user \(user) may not capture port \(port), which is privileged or another user's: run this as root")
     }
   }

@@ -54,7 +54,7 @@ package struct ListeningSockets {
     [address.unmapped] + (address.isV6 ? [] : [.any]) + [.v6(high: 0, low: 0)]
   }
 
-  /// The kernel lists listening sockets first. Hundreds of thousands of connections may follow.
+  /// Reads a socket list of the kernel. Listeners come first, so `listenersOnly` stops before the connections, which may be very many.
   private static func lines(of path: String, listenersOnly: Bool) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return [] }

@@ -5,7 +5,8 @@ import Primitives
 extension WorkloadRequest {
   /// Rejects invalid labels, and control characters in workload fields that other nodes or the dashboard display.
   ///
-  /// - Parameter isReturning: it runs already, perhaps since a version that took any label, and a refusal would end its application.
+  /// - Parameter isReturning: whether the workload already runs. Invalid labels are then accepted: an earlier version may have
+  ///   allowed them, and a refusal would end the application.
   func checkTexts(isReturning: Bool) throws(AdminFailure) {
     let named = ["app": service, "version": version].merging(labels) { $1 }.sorted { $0.key < $1.key }
     for (key, value) in named where !isReturning {

@@ -111,7 +111,7 @@ struct Subscription {
 
   /// The next response, if one is due. Until the client ACKs or NACKs the last one, it gets only what it requests.
   ///
-  /// - Parameter mayRemove: otherwise resources that are gone stay, and the subscription remains stale.
+  /// - Parameter mayRemove: if false, the client keeps resources that no longer exist, and the subscription remains stale.
   mutating func update(from source: some ResourceSource, nonce: String, isDelta: Bool, mayRemove: Bool) -> Update? {
     guard isStale, outstanding == nil || owesResponse else { return nil }
     let wanted = wanted(from: source)

@@ -61,7 +61,7 @@ extension V3.StringMatcher {
 }
 
 extension V3.HeaderMatcher {
-  /// - Parameter value: nil for any.
+  /// - Parameter value: if nil, the header only has to be present.
   init(_ name: String, value: V3.StringMatcher?) {
     self.init()
     self.name = name
@@ -78,7 +78,7 @@ extension V3.HeaderValue {
 }
 
 extension V3.HeaderValueOption {
-  /// - Parameter format: with Envoy's command operators.
+  /// - Parameter format: the header's value, in which Envoy expands command operators such as `%ENVIRONMENT(X)%`.
   init(_ name: String, format: String, appends: Bool = false) {
     self.init()
     self.header = V3.HeaderValue(name, text: format)

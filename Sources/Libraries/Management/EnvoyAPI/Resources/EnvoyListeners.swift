@@ -42,7 +42,7 @@ struct EnvoyListeners {
     let meshHeaders = [EnvoyRoute.sourceHeader, EnvoyRoute.serviceHeader, "x-mesh-header-case"]
     var manager = V3.HttpConnectionManager()
     manager.statPrefix = name
-    // Nodes trust these headers of a response, and no client is to see them.
+    // Nodes trust these response headers, so they are removed before a client sees them.
     let ofResponses = meshHeaders + ["x-mesh-reason-phrase", "x-mesh-not-processed", "x-mesh-not-switched"]
     manager.httpFilters =
       [V3.HttpFilter("mesh-headers", removing: meshHeaders + removing, fromResponses: ofResponses)] + filters + [
@@ -69,7 +69,7 @@ struct EnvoyListeners {
   /// Builds an HTTP connection manager that gets the routes of the same name from RDS.
   func routingManager(_ name: String, filters: [V3.HttpFilter]) -> V3.HttpConnectionManager {
     let all = filters + [.faults, V3.HttpFilter(EnvoyRoute.corsFilter, V3.Cors().packed)]
-    // Only the router may tell the path before its rewrite.
+    // Only Envoy's router may set this header, which holds the path before a rewrite.
     var manager = manager(name, removing: ["x-envoy-original-path"], filters: all, telemetry: workload.telemetry?.client)
     manager.rds.configSource = .aggregated
     manager.rds.routeConfigName = name

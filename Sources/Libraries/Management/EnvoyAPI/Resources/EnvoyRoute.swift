@@ -194,7 +194,8 @@ struct EnvoyRoute {
     case nil where policy.scheme == nil: return nil
     case .fromProtocolDefault, nil: wanted = usual
     }
-    return wanted == usual && (policy.authority != nil || port == usualPort(isHTTPS: isHTTPS)) ? nil : wanted
+    let hasNoPortToStrip: Bool = policy.authority != nil || port == usualPort(isHTTPS: isHTTPS)
+    return wanted == usual && hasNoPortToStrip ? nil : wanted
   }
 }
 

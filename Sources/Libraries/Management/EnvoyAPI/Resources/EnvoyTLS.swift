@@ -16,7 +16,7 @@ enum EnvoyTLS {
   ]
   private static let systemAuthorities: String = systemBundle(where: fileExists)
 
-  /// On a host without any, Envoy's error names the first.
+  /// The first CA bundle that exists. If none does, it returns the first path, which Envoy's error then names.
   static func systemBundle(where exists: (String) -> Bool) -> String { systemBundles.first(where: exists) ?? systemBundles[0] }
 
   static func secrets(_ credentials: WorkloadCredentials) -> [V3.Secret] {

@@ -16,9 +16,9 @@ struct EnvoyTelemetry {
     report.commonConfig.logName = "requests"
     report.commonConfig.grpcService.envoyGrpc.clusterName = Bootstrap.serverCluster
     let logs = [V3.AccessLog("envoy.access_loggers.http_grpc", report.packed)]
-    guard settings?.logs.map({ !$0.isEmpty }) ?? (translation.snapshot.settings.accessLog?.file?.isEmpty == false) else {
-      return logs
-    }
+    let meshHasLogFile: Bool = translation.snapshot.settings.accessLog?.file?.isEmpty == false
+    let logsToOutput: Bool = settings?.logs.map { !$0.isEmpty } ?? meshHasLogFile
+    guard logsToOutput else { return logs }
     let output = V3.StdoutAccessLog { $0.logFormat.textFormatSource = V3.DataSource(inline: AccessLogFormat.istioText) }
     return logs + [V3.AccessLog("envoy.access_loggers.stdout", output.packed)]
   }
@@ -93,7 +93,7 @@ extension EnvoyResources {
       duration: common.duration ?? .zero)
   }
 
-  /// Envoy logs the last attempt of a request only.
+  /// Counts a logged request for the release of its service, if there is one. Envoy logs only a request's last attempt.
   func countForRelease(_ entry: V3.HTTPAccessLogEntry) {
     let common = entry.commonProperties
     guard let index = reference(common.upstreamCluster)?.index, let release = snapshot.clusters[index].release else { return }

@@ -21,7 +21,7 @@ struct PolicyFilters {
   private static var denyAll: V3.RBAC { V3.RBAC { $0.action = .allow } }
   static var denyingAll: [V3.HttpFilter] { http([denyAll]) }
 
-  /// - Parameter position: in the workload's ports.
+  /// - Parameter position: the port's index in `workload.ports`.
   init(port position: Int, of workload: LocalWorkload, at enforcer: RBACRules.Enforcer, _ translation: Translation) {
     self.workload = workload
     self.enforcer = enforcer
@@ -42,8 +42,8 @@ struct PolicyFilters {
     enforcer = .gateway
     self.translation = translation
     let bound = AddressForm.parse(listener.bind ?? workload.address)
-    let isKnown = bound?.contains { $0 != 0 } == true && !translation.snapshot.settings.proxy.expectsProxyProtocol
-    address = isKnown ? bound : nil
+    let isDestinationKnown = bound?.contains { $0 != 0 } == true && !translation.snapshot.settings.proxy.expectsProxyProtocol
+    address = isDestinationKnown ? bound : nil
     port = listener.port
     access = listener.access
     extensions = workload.filters.filter { $0.appliesToClient(port: listener.port, passing: listener.gateways) }

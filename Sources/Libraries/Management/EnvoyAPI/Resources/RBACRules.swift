@@ -69,7 +69,7 @@ struct RBACRules {
     return .allOf(conditions)
   }
 
-  /// nil when the client cannot evaluate it.
+  /// Translates one condition; nil if the client cannot evaluate it.
   ///
   /// - Parameter inLists: a header also matches when one of its comma-separated items does.
   private func principal(_ attribute: CallAttribute, _ value: ValueMatch, inLists: Bool) -> V3.Principal? {

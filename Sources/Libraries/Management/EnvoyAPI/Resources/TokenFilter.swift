@@ -13,7 +13,7 @@ struct TokenFilter {
 
   /// Matches a claim of the verified token, or an item of it where it is a list.
   ///
-  /// - Parameter scalar: also matches numbers and booleans, where it is exact or matches everything.
+  /// - Parameter scalar: the match for claims that are numbers or booleans. Only `exact` and `present` have an effect.
   static func claim(_ path: [String], _ text: V3.StringMatcher, or scalar: ValueMatch? = nil) -> V3.MetadataMatcher {
     let values = [V3.ValueMatcher { $0.stringMatch = text }] + scalars(scalar)
     var matcher = V3.MetadataMatcher(filter: name, path: [payloadKey] + path)

@@ -24,7 +24,7 @@ package struct Reconciler: Sendable {
 
   /// - Parameters:
   ///   - role: rounds run only while this node holds it.
-  ///   - wakeup: for causes that are not the cluster's changes.
+  ///   - wakeup: starts a round for a reason other than a change in the cluster.
   package init(
     _ cluster: (any ClusterAccess)? = nil, on changes: ClusterChange = [], holding role: Role? = nil,
     wakeup: Wakeup = Wakeup(), backoff: Backoff = Backoff(from: .milliseconds(200), upTo: .seconds(10))

@@ -22,7 +22,7 @@ package struct RecordLog: Sendable {
 
   /// Retries `decide` if another node wrote concurrently. Returns once this node serves the change.
   ///
-  /// - Parameter decide: nil where nothing has to change.
+  /// - Parameter decide: returns the change to write, or nil if nothing has to change.
   package func write(_ decide: (ControlState) throws -> AuxiliaryChange?) async throws {
     let deadline: ContinuousClock.Instant = .now + ControlLog.timeout
     try await configuration.reachDecided(deadline: deadline, includingAuxiliary: true)

@@ -19,7 +19,7 @@ struct PodSelector {
 
   var isEmpty: Bool { labels.isEmpty && expressions.isEmpty }
 
-  /// - Parameter ignoringAbsent: only labels that are there can contradict.
+  /// - Parameter ignoringAbsent: if true, a requirement on a label that `found` lacks counts as met.
   func matches(_ found: [String: String], ignoringAbsent: Bool = false) -> Bool {
     guard !isEmpty, labels.allSatisfy({ key, value in found[key].map { $0 == value.string } ?? ignoringAbsent }) else {
       return false

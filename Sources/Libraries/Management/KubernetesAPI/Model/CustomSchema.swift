@@ -30,8 +30,9 @@ struct CustomSchema: Sendable {
       let schema = member(name)
       if value != .null {
         members[name] = schema?.withoutNulls(value) ?? value
-      } else if !(schema.map { $0.json == true || $0.json["nullable"] == true } ?? keepsUnknown) {
-        members.removeValue(forKey: name)
+      } else {
+        let allowsNull: Bool = schema.map { $0.json == true || $0.json["nullable"] == true } ?? keepsUnknown
+        if !allowsNull { members.removeValue(forKey: name) }
       }
     }
     return .object(members)

@@ -40,7 +40,7 @@ struct Representation: Sendable {
     return kind.hasPrefix("as=\(metadataKind)") ? .metadata : nil
   }
 
-  /// - Parameter hasColumns: false for the later events of a watch.
+  /// - Parameter hasColumns: whether a table includes its column definitions. A watch sends them only with its first event.
   func single(_ object: APIObject, at now: Int64, hasColumns: Bool = true) -> [UInt8] {
     if form == .table { return list([object], version: object.version, at: now, hasColumns: hasColumns) }
     var bytes: [UInt8] = []

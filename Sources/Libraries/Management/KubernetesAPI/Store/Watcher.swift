@@ -29,7 +29,7 @@ struct Watcher: Sendable {
   private let representation: Representation
   private var hasSentColumns = false
 
-  /// - Parameter secondsMax: until the client's certificate ends.
+  /// - Parameter secondsMax: the time until the client's certificate expires. The watch ends by then.
   init(
     _ request: ResourceRequest, of user: APIUser, _ credential: APICredential, channel: any ResponseChannel, secondsMax: Int64
   ) throws {

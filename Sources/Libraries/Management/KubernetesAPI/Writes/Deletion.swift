@@ -43,8 +43,8 @@ struct Deletion {
   }
 
   /// - Parameters:
-  ///   - orphans: its dependents only lose their reference to it.
-  ///   - isFinalized: the request removes its last finalizer.
+  ///   - orphans: if true, the dependents of `root` are kept, and only lose their owner reference.
+  ///   - isFinalized: whether the request removes the last finalizer of `root`, so that its stored finalizers no longer count.
   mutating func delete(_ root: RecordKey, orphans: Bool = false, isFinalized: Bool = false) throws {
     if orphans { _ = releaseDependents(of: root) }
     var pending = [root]

@@ -170,7 +170,7 @@ struct ObjectUpdate {
 }
 
 extension APIObject {
-  /// A version from any node passes as long as the object has not been written since.
+  /// Throws a conflict if the preconditions fail. A version from any node passes unless the object has been written since.
   ///
   /// - Parameter preconditions: may have `uid` and `resourceVersion`.
   func check(preconditions: JSONValue, as resource: Resource) throws {

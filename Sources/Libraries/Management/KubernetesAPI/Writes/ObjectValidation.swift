@@ -35,7 +35,7 @@ struct ObjectValidation {
 
   private mutating func refuse(_ field: String, _ message: String) { causes.append(.init(field: field, message: message)) }
 
-  /// - Parameter allowsAnyName: such as `system:auth-delegator`.
+  /// - Parameter allowsAnyName: whether the name may be any path segment, such as `system:auth-delegator`, and not only a DNS name.
   private mutating func checkMetadata(_ object: JSONValue, allowsAnyName: Bool) {
     check(object["metadata"] ?? [:], is: .message(ProtobufSchemas.metadata), at: "metadata")
     let name = object.objectName

@@ -24,7 +24,7 @@ struct Transaction {
   /// Makes the change fail if this key is written before the change commits.
   mutating func depend(on key: RecordKey) { auxiliary.preconditions[key] = control.version(of: key) }
 
-  /// - Parameter old: as `StoredEntry.json` gives it.
+  /// - Parameter old: the stored object as `StoredEntry.json` returns it; nil for a new object.
   mutating func put(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource) {
     let key = resource.key(object.objectName)
     // A custom resource stored before its kind became built in turns into a configuration object at its next write.

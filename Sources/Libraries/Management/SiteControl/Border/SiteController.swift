@@ -97,7 +97,8 @@ actor SiteController: NodeComponent {
   func run() async {
     async let writing: Void = runWriterOnBorder()
     await Reconciler(cluster, on: [.members, .trust], wakeup: sites.changes).run {
-      if case let count = await step(), count > 0 { try? await Task.sleep(for: Self.pausePerEntry * count) }
+      let writtenCount: Int = await step()
+      if writtenCount > 0 { try? await Task.sleep(for: Self.pausePerEntry * writtenCount) }
       if trouble != nil { return .retry(atLatest: .seconds(1)) }
       return runtime == nil ? .never : .after(Self.saveInterval)
     }

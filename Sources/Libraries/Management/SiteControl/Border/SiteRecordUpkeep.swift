@@ -7,16 +7,18 @@ import Sites
 
 /// Decides what a border writes to the Raft log about another site: nothing in the steady state or when a guest reconnects.
 enum SiteRecordUpkeep {
-  /// - Parameter written: the bundle that this border has last found or put in the log. Two borders that hear different bundles of
-  ///   one version write once each, and not in turns.
+  /// - Parameter written: the trust bundle that this border last found in the log or wrote to it. It is not written again, so two
+  ///   borders that receive different bundles of one version do not keep overwriting each other.
   static func change(
     of record: SiteRecord, seen: BorderObservation.Site, written: SiteTrust?, _ ledger: SiteRecords, _ seal: SecretSeal
   ) -> AuxiliaryChange? {
-    if case let next = self.record(after: record, seen, ledger, seal), next != record { return ledger.writing(next) }
+    let next: SiteRecord = self.record(after: record, seen, ledger, seal)
+    if next != record { return ledger.writing(next) }
     let stored: SiteTrust? = ledger.trust[record.name]
-    guard record.hasJoined, let trust = seen.news?.trust, trust != stored, trust != written || stored == nil,
-      trust.version >= (stored?.version ?? 0)
-    else { return nil }
+    guard record.hasJoined, let trust = seen.news?.trust, trust != stored else { return nil }
+    let wasWritten: Bool = trust == written && stored != nil
+    let isOutdated: Bool = trust.version < (stored?.version ?? 0)
+    guard !wasWritten, !isOutdated else { return nil }
     return ledger.writing(trust, of: record.name)
   }
 

@@ -11,7 +11,7 @@ public struct ConfigurationAnalysis {
 
   /// - Parameters:
   ///   - stored: the objects of `live`.
-  ///   - files: take the place of stored objects of the same names.
+  ///   - files: the files to analyze. Their objects replace stored objects of the same names.
   ///   - now: seconds since 1970.
   public init(
     live: LiveConfiguration?, stored: [ConfigSource], files: [ConfigSource] = [], in namespace: String = "default", now: Int64
@@ -38,8 +38,8 @@ public struct ConfigurationAnalysis {
   }
 
   /// - Parameters:
-  ///   - names: the only analyzers to run; empty: all that have something to go by.
-  ///   - others: findings about the hosts.
+  ///   - names: the only analyzers to run. If empty, every analyzer runs whose scope applies to the input.
+  ///   - others: findings about the hosts, which are added to the result if `names` is empty.
   public func findings(of names: Set<String> = [], withKubernetes: Bool = false, besides others: [Finding] = []) -> [Finding] {
     var input = input
     input.isForIstio = withKubernetes || !names.isEmpty

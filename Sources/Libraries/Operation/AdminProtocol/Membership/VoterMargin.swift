@@ -8,7 +8,7 @@ public struct VoterMargin {
   private let running: [String]
 
   /// - Parameters:
-  ///   - members: including the unseen ones, which may be voters.
+  ///   - members: all members, including the unseen ones, which may be voters.
   ///   - answers: whether a node runs, for callers that know better than gossip.
   public init(_ members: [MemberInfo], answers: (MemberInfo) -> Bool = { $0.state == "alive" }) {
     let running = members.filter(answers)
@@ -20,7 +20,7 @@ public struct VoterMargin {
     self.running = running.map(\.name)
   }
 
-  /// Negative without a quorum.
+  /// How many more voters may stop. It is negative if the quorum is already lost.
   public var count: Int { voters.count - down.count - (voters.count / 2 + 1) }
 
   /// Says why the nodes that run on would lose their quorum if this one stopped. Nil if they would not.

@@ -87,11 +87,11 @@ public struct RoleInfo: Codable, Sendable, Hashable {
   public var holderPosture: String?
   public var assignedAt: String?
   public var reason: String
-  /// Whether a leader confirms the holder, as far as the answering node knows. This and `hasLeader` are nil from 0.5.0.
+  /// Whether a leader confirms the holder, as far as the answering node knows. Nodes of 0.5.0 send neither this nor `hasLeader`.
   public var isConfirmed: Bool?
   /// False if the answering node knows no leader with a quorum, so that the holder is only the last one that it knows.
   public var hasLeader: Bool?
-  /// The latest, newest first, if they were asked for.
+  /// The role's latest assignments, newest first; nil unless the query asks for them.
   public var moves: [RoleMove]?
 
   public init(

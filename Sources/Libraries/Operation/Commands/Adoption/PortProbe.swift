@@ -39,7 +39,9 @@ struct PortProbe {
     }
   }
 
-  /// - Parameter places: all at one address.
+  /// Finds which other nodes and containers can connect to each port.
+  ///
+  /// - Parameter places: the ports to try, which must all have the same IP address.
   func exposures(of places: [SocketAddress]) -> [PortExposure] {
     guard let address = places.first?.ip else { return [] }
     let isOnBridge = address != survey.nodeAddress && Self.bridgeAddresses().contains(address)

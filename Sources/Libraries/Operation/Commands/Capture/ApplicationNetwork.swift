@@ -21,7 +21,7 @@ final class ApplicationNetwork {
 
   /// Re-executes this program if it is still in the host's network namespace.
   ///
-  /// - Parameter own: the host's address, which the application finds here as well.
+  /// - Parameter own: the host's address, which is made a local address in the new namespace too.
   convenience init(with own: IPAddress, for node: AdminClient) throws {
     try Self.enter(own)
     try self.init(NamespaceRules(), isV6: own.isV6, for: node)

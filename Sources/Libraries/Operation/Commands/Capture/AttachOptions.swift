@@ -17,7 +17,7 @@ struct AttachOptions {
   /// Where the node connects to the application.
   let address: IPAddress
 
-  /// - Parameter defaults: each like `--name=value`; it counts unless that option is given.
+  /// - Parameter defaults: options in the form `--name=value`. Each applies unless `arguments` has that option.
   init(_ arguments: Arguments, defaults: [String]) throws {
     let file = try ClusterFile.load(arguments)
     let path = try existingPath(file.path)

@@ -26,7 +26,7 @@ enum Systemctl {
     return facts
   }
 
-  /// - Parameter instance: of one of the package's templates.
+  /// Throws unless systemd knows `instance`, which is an instance of one of the mesh-node package's template units.
   static func requirePackaged(_ instance: String) throws {
     guard try property("LoadState", of: instance) != "loaded" else { return }
     throw CommandFailure(

@@ -95,9 +95,9 @@ extension AttachedUnit {
     }
   }
 
-  /// Other sockets stay open meanwhile, and a timer's job is not interrupted.
+  /// Restarts the unit, so that it is captured. Sockets that are not in `reopened` stay open, and a timer's job is not interrupted.
   ///
-  /// - Parameter reopened: those that have to listen anew. systemd opens none whose service runs.
+  /// - Parameter reopened: the socket units that must listen anew. Their service is stopped too, or systemd would not start them.
   func restart(reopening reopened: [String]) throws {
     switch kind {
     case _ where !reopened.isEmpty:

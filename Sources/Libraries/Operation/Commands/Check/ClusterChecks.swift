@@ -5,7 +5,7 @@ import Problems
 
 /// Checks of what the cluster needs from a running node: that it can be called, and that it holds the join secret.
 enum ClusterChecks {
-  /// - Parameter others: of the node, whose notes may say the same as a warning.
+  /// - Parameter others: the node's earlier results. A warning there that the node is unreachable is replaced by an error.
   static func added(to others: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
     var results = others
     // Ignore errors, since older nodes lack this admin endpoint.

@@ -4,7 +4,7 @@ import Problems
 
 /// Tries whether the host's firewall lets captured calls pass. Whether other nodes get through shows only on their hosts.
 enum FirewallChecks {
-  /// - Parameter firewalld: its verdict, where it runs.
+  /// - Parameter firewalld: the result of checking firewalld; nil if it does not run or answer.
   static func all(firewalld: CheckResult?) -> [CheckResult] {
     guard let listing = try? ChildProcess.output(of: ["nft", "list", "tables"]),
       let blocked = try? RedirectProbe.ofHost.blockedAddressesBeforeCapture()

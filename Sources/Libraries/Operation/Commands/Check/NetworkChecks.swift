@@ -40,7 +40,9 @@ enum NetworkChecks {
     }
   }
 
-  /// - Parameter severity: of a node that does not answer.
+  /// Checks that each peer accepts connections and full-size packets.
+  ///
+  /// - Parameter severity: the outcome to report for a peer that fails.
   static func reachability(of peers: [Peer], _ ports: MeshPorts, severity: CheckResult.Outcome) -> [CheckResult] {
     let hasProfile = (ports.mesh, ports.link) == (MeshPorts().mesh, MeshPorts().link)
     let withUFW = hasProfile ? "; with ufw: ufw allow mesh-node; ufw allow out mesh-node" : ""

@@ -46,7 +46,9 @@ enum ProblemChecks {
       return !results.contains { $0.code == code && (foundHere.contains(code) || problem.message.hasSuffix($0.finding)) }
     }
     let isSkewed = lacking.contains { $0.code == Problem.Code.clockSkew.rawValue }
-    return results.filter { !isSkewed || $0.area != .clock || $0.outcome != .ok }
+    var kept = results
+    if isSkewed { kept.removeAll { $0.area == .clock && $0.outcome == .ok } }
+    return kept
       + lacking.map { CheckResult(area: .mesh, outcome: .warning, finding: $0.message, remedy: $0.remedy, code: $0.code) }
   }
 

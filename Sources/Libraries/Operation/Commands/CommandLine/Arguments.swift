@@ -75,7 +75,7 @@ public struct Arguments: Sendable {
     if let text = value("output"), !formats.isEmpty, !formats.contains(text) { _ = try format }
   }
 
-  /// A command that has always accepted other subcommands' options only warns, since scripts may rely on that.
+  /// Refuses options that belong to another subcommand. A command that has always accepted them only warns, for the sake of scripts.
   func reportOptionsOfOtherSubcommands(of command: Command) throws(UsageError) {
     guard let chosen = subcommand ?? command.subcommands.first(where: { $0.isDefault && operands.isEmpty }) else { return }
     for name in command.options.map(\.name) where !chosen.options.contains(name) && (flag(name) || value(name) != nil) {

@@ -41,7 +41,9 @@ extension Command {
     let gateway = try arguments.port("gateway")
     let from = try arguments.value("from").map(arguments.qualified)
     let caller = arguments.value("as")
-    guard (from == nil && caller == nil) != (gateway == nil) else {
+    let namesCaller: Bool = from != nil || caller != nil
+    let namesGateway: Bool = gateway != nil
+    guard namesCaller != namesGateway else {
       throw UsageError("specify the sender: --from WORKLOAD, --as WHO, or --gateway PORT")
     }
     var request = ExplainRequest(

@@ -46,8 +46,10 @@ extension HardeningReport {
   }
 
   private var conclusion: [String] {
-    let keys = findings.contains { $0.effect == .stops && $0.remedy?.hasPrefix("\"") == true }
-    let advice = keys ? ["Keys go into the cluster file of every node; a node reads them at: mesh-node node reload"] : []
+    // A remedy that begins with a quotation mark is a key of the cluster file.
+    let needsFileKeys = findings.contains { $0.effect == .stops && $0.remedy?.hasPrefix("\"") == true }
+    let advice =
+      needsFileKeys ? ["Keys go into the cluster file of every node; a node reads them at: mesh-node node reload"] : []
     if hardened {
       return advice + ["The cluster is hardened." + (stopsAnything ? " To open it again: mesh-node cluster harden --undo" : "")]
     }

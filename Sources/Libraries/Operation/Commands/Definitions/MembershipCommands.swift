@@ -46,7 +46,8 @@ extension Command {
     switch (arguments.operands.first, arguments.operands.count) {
     case ("create", 1):
       let allow = arguments.allValues("allow")
-      guard arguments.flag("worker") != allow.isEmpty else {
+      let hasGrant = !allow.isEmpty
+      guard arguments.flag("worker") == hasGrant else {
         throw UsageError("--worker and --allow go together: token create --worker --allow NAMESPACE[/ACCOUNT]")
       }
       let request = TokenRequest(
@@ -107,7 +108,7 @@ extension Command {
       """,
     examples: ["mesh-node node drain", "mesh-node node drain n2"]
   ) { arguments in
-    try about(arguments, AdminAPI.drain)
+    try callForNode(arguments, AdminAPI.drain)
   }
 
   static let undrain = Command(
@@ -115,7 +116,7 @@ extension Command {
     discussion: "Without NODE, it applies to this host's node.",
     examples: ["mesh-node node undrain", "mesh-node node undrain n2"]
   ) { arguments in
-    try about(arguments, AdminAPI.undrain)
+    try callForNode(arguments, AdminAPI.undrain)
   }
 
   static let forget = Command(
@@ -168,7 +169,9 @@ extension Command {
     return try report(AdminClient(arguments).call(AdminAPI.transferRole, request, timeout: .seconds(30)), arguments)
   }
 
-  private static func about(_ arguments: Arguments, _ route: AdminRoute<NameRequest, AdminAPI.Reply>) throws -> ExitStatus {
+  /// Calls the route for the node that the operand names, or else for this host's node, and prints the reply.
+  private static func callForNode(_ arguments: Arguments, _ route: AdminRoute<NameRequest, AdminAPI.Reply>) throws -> ExitStatus
+  {
     guard arguments.operands.count <= 1 else { throw UsageError("specify one node") }
     var client = try AdminClient(arguments)
     let name = arguments.operands.first ?? client.node

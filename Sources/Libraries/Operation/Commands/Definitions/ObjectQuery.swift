@@ -27,7 +27,7 @@ struct ObjectQuery {
     }
   }
 
-  /// nil where several kinds are asked for.
+  /// The one kind that is asked for; nil if there are several.
   private let onlyKind: ObjectKind?
 
   init(_ arguments: Arguments) throws {
@@ -207,7 +207,7 @@ extension ObjectKind {
 }
 
 extension StoredObjectInfo {
-  /// nil for a kind of a later version.
+  /// The object's kind; nil if only a later version knows it.
   var objectKind: ObjectKind? {
     let parts = apiVersion.split(separator: "/")
     return ObjectKind(group: parts.count == 2 ? String(parts[0]) : "", documentKind: kind)

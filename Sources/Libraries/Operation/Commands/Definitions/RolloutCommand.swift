@@ -155,7 +155,7 @@ private struct RolloutCommand {
       }
       request.successRate = rate
     }
-    return try await conclude(told(client.call(AdminAPI.startRelease, request, timeout: .seconds(60))))
+    return try await conclude(releaseAfterWarnings(client.call(AdminAPI.startRelease, request, timeout: .seconds(60))))
   }
 
   func end(_ name: String, _ verb: String) throws -> ExitStatus {
@@ -167,7 +167,7 @@ private struct RolloutCommand {
     if let version = request.to { _ = try release(name, of: version) }
     let reply = try client.call(
       verb == "promote" ? AdminAPI.promoteRelease : AdminAPI.abortRelease, request, timeout: .seconds(60))
-    try show(told(reply), as: format, table: \.lines)
+    try show(releaseAfterWarnings(reply), as: format, table: \.lines)
     return .done
   }
 
@@ -186,7 +186,7 @@ private struct RolloutCommand {
     return last.isFailed || last.phase == "Initializing" ? .failed : .done
   }
 
-  /// Progress goes to standard error, so that `-o json` prints one document.
+  /// Polls the release until it ends or `--timeout` is over. Progress goes to standard error, so that `-o json` prints one document.
   private func follow(_ first: ReleaseInfo) async throws -> ReleaseInfo {
     let started = ContinuousClock.now
     var last = first
@@ -194,7 +194,10 @@ private struct RolloutCommand {
     var shown = ""
     if first.isUnderWay { for line in first.noteLines { Terminal.errorLine(line) } }
     while last.isUnderWay, timeout == .zero || started.duration(to: .now) < timeout {
-      if exchange(&shown, with: last.headline) != shown { Terminal.errorLine(Terminal.clean(shown)) }
+      if last.headline != shown {
+        shown = last.headline
+        Terminal.errorLine(Terminal.clean(shown))
+      }
       try await Task.sleep(for: .seconds(1))
       do {
         last = try release(first.service)
@@ -209,7 +212,7 @@ private struct RolloutCommand {
     return last
   }
 
-  private func told(_ reply: ReleaseReply) -> ReleaseInfo {
+  private func releaseAfterWarnings(_ reply: ReleaseReply) -> ReleaseInfo {
     for warning in reply.warnings { Terminal.errorLine("warning: \(Terminal.clean(warning))") }
     return reply.release
   }

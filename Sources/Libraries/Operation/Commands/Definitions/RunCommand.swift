@@ -232,14 +232,14 @@ extension Arguments {
     return labels
   }
 
-  /// Such a label is not refused, since 0.4.0 took it and an attachment may still have it.
+  /// Warns of malformed labels for private ports. They are not refused, since 0.4.0 took them and an attachment may still have one.
   func warnOfMistypedLabels() throws(UsageError) {
     for problem in try labels().compactMap(PrivatePortLabel.problem).sorted() { Terminal.warn(Terminal.clean(problem)) }
   }
 }
 
 extension WorkloadRequest {
-  /// `9090` or `grpc=9090`
+  /// Parses a `--port` such as `9090` or `grpc=9090`.
   fileprivate static func port(_ text: String) throws(UsageError) -> (name: String?, number: UInt16) {
     let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
     guard let number = parseDecimal((parts.last ?? "").utf8, max: 65_535), number > 0, parts.first?.isEmpty == false else {
@@ -264,7 +264,7 @@ extension WorkloadRequest {
     return named
   }
 
-  /// `3306=mysqldb:3306`
+  /// Parses a `--forward` such as `3306=mysqldb:3306`.
   fileprivate static func forward(_ text: String) throws(UsageError) -> Forward {
     let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
     guard parts.count == 2, let colon = parts[1].lastIndex(of: ":"), colon != parts[1].startIndex,

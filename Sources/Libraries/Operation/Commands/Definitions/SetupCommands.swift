@@ -153,7 +153,8 @@ extension Command {
 }
 
 extension JoinTokenText {
-  /// Two clusters have the same name when `bootstrap` was run on two hosts.
+  /// Throws unless the token lists one of these nodes. The cluster's name is not enough: `bootstrap` on two hosts makes two clusters
+  /// of the same name.
   func requireKnownContact(among nodes: [String]) throws(CommandFailure) {
     guard !contactHosts.contains(where: { nodes.contains($0.name) }) else { return }
     throw CommandFailure(

@@ -120,7 +120,7 @@ private struct SystemdUnit {
 }
 
 extension SystemdUnit {
-  /// nil for a process that is merely in some service's control group, such as one started from a shell of sshd.
+  /// Finds the service whose main process this is. Nil for a process that is merely in a service's control group, as under sshd.
   fileprivate init?(withMainProcess process: pid_t) {
     let groups = (HostFile.text("/proc/\(process)/cgroup") ?? "").split { $0 == "/" || $0 == "\n" }
     guard let unit = groups.last(where: { $0.hasSuffix(".service") }) else { return nil }

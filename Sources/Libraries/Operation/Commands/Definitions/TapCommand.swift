@@ -23,7 +23,7 @@ extension Command {
     ]
   ) { arguments in
     let format = try arguments.format
-    let most = try arguments.number("count", in: 1...UInt64.max) ?? .max
+    let countMax = try arguments.number("count", in: 1...UInt64.max) ?? .max
     let query = ["service", "caller", "method", "path", "status"].compactMap { name in
       arguments.value(name).map { "\(name)=\(queryEscaped($0))" }
     }
@@ -38,7 +38,7 @@ extension Command {
       guard let request = event.request else { return true }
       Terminal.line(format == .table ? request.row(&width) : try request.text(as: format))
       shown += 1
-      return shown < most
+      return shown < countMax
     }
     return .done
   }
@@ -69,7 +69,7 @@ extension RequestLine {
 
   private static func short(_ name: String) -> String { name.hasPrefix("default/") ? String(name.dropFirst(8)) : name }
 
-  /// - Parameter width: of the callers and services so far: nobody knows how wide the next ones are.
+  /// - Parameter width: the width of the `caller → service` column. It grows with the rows, since later ones are not known yet.
   fileprivate func row(_ width: inout Int) -> String {
     let hasFailed = status >= 500 || (grpcStatus ?? 0) != 0 || flags != "-"
     let outcome = outcome.rightAligned(to: 6)

@@ -35,7 +35,7 @@ extension XDSLauncher.Options {
     return .envoySidecar(meshPort: mesh, outboundPort: outbound)
   }
 
-  /// - Parameter wanted: 0 for any.
+  /// Returns the wanted port, or any free one if `wanted` is 0. Throws if the port is in use.
   private static func freePort(_ wanted: UInt16, on address: IPAddress) throws -> UInt16 {
     let listener = try Listener(on: .ip(address, port: wanted))
     return listener.address.port ?? wanted

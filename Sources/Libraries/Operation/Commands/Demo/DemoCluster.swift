@@ -159,7 +159,7 @@ final class DemoCluster {
     children.first { $0.name == name }.map { $0.processID != nil } ?? (client(name)?.isListening == true)
   }
 
-  /// kill -9.
+  /// Sends SIGKILL to the process with this name.
   func killNow(_ name: String) {
     for child in children where child.name == name { send(SIGKILL, to: child) }
   }

@@ -40,7 +40,7 @@ struct DemoData {
     }
   }
 
-  /// The directories that exist. Refuses one that is not a node's.
+  /// Returns the data directories that exist. Throws if one of them does not look like a node's.
   func removableDirectories() throws -> [String] {
     try plan.nodes.map(plan.file.dataDirectory).filter(fileExists).map { directory in
       let names = try? FileManager.default.contentsOfDirectory(atPath: directory)

@@ -54,7 +54,7 @@ enum DemoFiles {
     } catch { throw CommandFailure("the demo writes its files here, and cannot: \(error)") }
   }
 
-  /// Files that are there already stay as they are.
+  /// Writes Bookinfo's configuration files. Files that are there already stay as they are.
   static func writeConfiguration(in directory: String) throws(FileError) {
     let base = "\(directory)/\(folder)"
     // Make the folders accessible to the user who ran the demo with sudo.

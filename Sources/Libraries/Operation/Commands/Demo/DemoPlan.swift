@@ -26,7 +26,7 @@ struct DemoPlan: Sendable {
   /// The product page's port as written in the configuration files.
   let writtenPort: UInt16
 
-  /// - Parameter on: positions of nodes in the file.
+  /// One version of a service and where it runs. `on` has the indexes of its nodes in the cluster file.
   typealias Placement = (service: String, version: String, port: UInt16, on: [Int])
 
   /// Every service has instances on two nodes, so that any one node may die.

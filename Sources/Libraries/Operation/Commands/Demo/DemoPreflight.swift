@@ -12,7 +12,7 @@ enum DemoPreflight {
     var isGateway: Bool = false
   }
 
-  /// - Parameter isFresh: deletes the nodes' data.
+  /// - Parameter isFresh: whether to delete the nodes' data after the checks.
   static func prepare(_ plans: [DemoPlan], isFresh: Bool) throws {
     let data = try plans.map(DemoData.init(locking:))
     try checkAreFree(plans.flatMap(ports))

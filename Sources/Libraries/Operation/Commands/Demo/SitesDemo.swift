@@ -31,7 +31,7 @@ struct SitesDemo {
     self.west = try DemoCluster(plan: west, options: options)
   }
 
-  /// Files that are there already stay as they are.
+  /// Writes a site's cluster file and configuration, and returns the cluster file. Files that are there already stay as they are.
   private static func files(of site: String, node: String, exports: [String]) throws -> ClusterFile {
     let cluster: String = """
       {
@@ -98,7 +98,7 @@ struct SitesDemo {
     return .done
   }
 
-  /// False when the user has ended the demo.
+  /// Waits a moment, and restarts the processes that are due. Returns false when the user has ended the demo.
   private func supervise() throws -> Bool {
     Signals.wait(on: [], timeout: .milliseconds(200))
     if Signals.pending().contains(where: DemoSession.isEnd) { return false }
@@ -108,7 +108,7 @@ struct SitesDemo {
     return true
   }
 
-  /// True once all workloads are healthy, and each site knows the other's.
+  /// Connects the two sites once their workloads are healthy. Returns true once each site sees the other's services as healthy.
   private func join() throws -> Bool {
     guard let inviting = east.anyClient(), let joining = west.anyClient(),
       try [inviting, joining].allSatisfy({

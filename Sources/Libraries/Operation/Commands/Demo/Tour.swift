@@ -140,7 +140,7 @@ final class Tour {
     return cookie
   }
 
-  /// Waits for the end of the process, or `restoreAll` could take it for running.
+  /// Kills a process and waits until it has ended. Otherwise `restoreAll` could mistake it for a running one.
   func kill(_ name: String) throws {
     demo.killNow(name)
     _ = try eventually(within: .seconds(30), "\(name) ends", { demo.isRunning(name) ? nil : true })

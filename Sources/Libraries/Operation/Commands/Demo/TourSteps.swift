@@ -191,7 +191,7 @@ extension Tour {
     saw("the next certificate: \(asker) called \(function) of the actor \(role.role)@\(holder), which signed it")
   }
 
-  /// Waits until the killed node's roles have moved to other nodes with a higher epoch, and returns all roles.
+  /// Returns all roles if the killed node's roles have moved to other nodes with a higher epoch, and nil otherwise.
   private func movedRoles(from before: [RoleInfo], victim: String) throws -> [RoleInfo]? {
     let after = try client(avoiding: victim).call(AdminAPI.roles, timeout: .seconds(1))
     let moved = before.filter { $0.holder == victim }.allSatisfy { old in

@@ -53,23 +53,26 @@ struct CertificateOrders {
 
   /// Chooses the issuer; nil if the user supplies the hosts' certificates.
   ///
-  /// - Parameter areExposed: such hosts keep theirs, also when the cluster has got an issuer since.
+  /// - Parameter areExposed: whether all hosts are exposed already. They then keep the user's certificates, even if the cluster has
+  ///   got an issuer since.
   func issuerUnlessSupplied(areExposed: Bool) throws -> ObjectKey? {
     let all = try issuers()
     let named = arguments.value("issuer")
-    let isAsked = named == "none" && !all.contains { $0.name == named }
-    let isImplied = named == nil && (all.isEmpty || areExposed)
-    guard isAsked || isImplied else { return try issuer(among: all) }
+    let asksForNoIssuer = named == "none" && !all.contains { $0.name == named }
+    let impliesNoIssuer = named == nil && (all.isEmpty || areExposed)
+    guard asksForNoIssuer || impliesNoIssuer else { return try issuer(among: all) }
     guard try reports().isEmpty else {
-      if isAsked { throw CommandFailure("the cluster orders these certificates; delete their Certificate objects first") }
+      if asksForNoIssuer {
+        throw CommandFailure("the cluster orders these certificates; delete their Certificate objects first")
+      }
       return try issuer(among: all)
     }
     let secrets = Set(try client.objects("kind=secret&form=row&consistent=true").map { "\($0.namespace)/\($0.name)" })
     guard let lacking = names.first(where: { !secrets.contains("\(place(of: $0))/\($0)-tls") }) else { return nil }
     let own =
       "store your own certificate: mesh-node secret create tls \(lacking)-tls -n \(place(of: lacking)) --cert FILE --key FILE"
-    if !isAsked, !all.isEmpty { return try issuer(among: all) }
-    throw CommandFailure(isAsked ? own : "\(Self.firstIssuer)\nfor a private name, \(own)")
+    if !asksForNoIssuer, !all.isEmpty { return try issuer(among: all) }
+    throw CommandFailure(asksForNoIssuer ? own : "\(Self.firstIssuer)\nfor a private name, \(own)")
   }
 
   private static let firstIssuer: String =

@@ -73,9 +73,9 @@ private struct ExposeCommand {
       throw UsageError("specify a service and its host name: mesh-node expose web shop.example")
     }
     let served = Set(try arguments.operands.dropFirst().map { try ExposeOperands.host($0) }).sorted()
-    let second = Set(try arguments.allValues("redirect-from").map { try ExposeOperands.host($0) }).sorted()
-    let hasRedirectTarget = served.count == 1 && !second.contains(served[0]) && !served[0].hasPrefix("*")
-    guard second.isEmpty || hasRedirectTarget else {
+    let redirected = Set(try arguments.allValues("redirect-from").map { try ExposeOperands.host($0) }).sorted()
+    let hasRedirectTarget = served.count == 1 && !redirected.contains(served[0]) && !served[0].hasPrefix("*")
+    guard redirected.isEmpty || hasRedirectTarget else {
       throw UsageError("--redirect-from needs one other host name to redirect to, and no wildcard")
     }
     try CertificateOrders.validate(arguments)
@@ -85,11 +85,13 @@ private struct ExposeCommand {
     let written = (plain: try arguments.port("http-port"), secure: try arguments.port("https-port"))
     self.arguments = arguments
     format = try arguments.format
-    hosts = served + second
+    hosts = served + redirected
     client = try AdminClient(arguments)
 
     let objects = try ExposureState(asking: client).objects
-    let present = ExposedHost.all(among: objects).filter { $0.namespace == namespace && (served + second).contains($0.host) }
+    let present = ExposedHost.all(among: objects).filter {
+      $0.namespace == namespace && (served + redirected).contains($0.host)
+    }
     let ports = (
       plain: try written.plain ?? Self.common(present.compactMap(\.httpPort)) ?? 80,
       secure: try written.secure ?? Self.common(present.compactMap(\.httpsPort)) ?? 443
@@ -98,9 +100,9 @@ private struct ExposeCommand {
     let places = Dictionary(present.map { ($0.gateway.name, $0.certificateNamespace) }) { first, _ in first }
     orders = CertificateOrders(
       arguments: arguments, client: client, namespace: namespace, names: hosts.map(Exposure.name), places: places)
-    let new = try orders.newIssuer()
+    let newIssuer = try orders.newIssuer()
     let target = try ExposeOperands.target(service, in: namespace, arguments, client)
-    let issuerKey = try new?.key ?? orders.issuerUnlessSupplied(areExposed: present.count == hosts.count)
+    let issuerKey = try newIssuer?.key ?? orders.issuerUnlessSupplied(areExposed: present.count == hosts.count)
     var exposure = Exposure(namespace: namespace, service: target.name, port: target.port, issuer: issuerKey)
     (exposure.plainPort, exposure.securePort) = ports
     exposure.kind = target.kind
@@ -113,7 +115,7 @@ private struct ExposeCommand {
       if own.addresses.isEmpty, !present.contains(where: { $0.host == host && !$0.isClosed }) {
         own.addresses = ExposedHost.gatewayVIPs(in: ExposureCheck.addresses(of: host), among: objects)
       }
-      if second.contains(host) {
+      if redirected.contains(host) {
         own.service = served[0]
         own.kind = .redirect
         own.path = nil
@@ -125,7 +127,7 @@ private struct ExposeCommand {
     self.exposure = exposure
     self.variants = variants
     targetExists = target.exists
-    issuer = new?.document
+    issuer = newIssuer?.document
     attempts = arguments.flag("no-wait") ? [:] : try orders.attempts()
   }
 

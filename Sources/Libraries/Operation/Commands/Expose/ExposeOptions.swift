@@ -154,7 +154,8 @@ enum ExposeOperands {
   static func target(_ written: String, in namespace: String, _ arguments: Arguments, _ client: AdminClient) throws -> Target {
     let (name, attached): (String, UInt16?) = try split(written)
     let option: UInt16? = try arguments.port("port")
-    guard (attached ?? option) == (option ?? attached) else { throw UsageError("'\(written)' and --port name different ports") }
+    let portsAgree: Bool = attached == nil || option == nil || attached == option
+    guard portsAgree else { throw UsageError("'\(written)' and --port name different ports") }
     let wanted: UInt16? = attached ?? option
     let all = try client.call(AdminAPI.services, query: "from=\(GatewayDefinition.defaultNamespace)")
     let own = try client.call(AdminAPI.services).filter { $0.namespace == namespace }

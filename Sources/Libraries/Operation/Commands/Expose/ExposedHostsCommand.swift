@@ -73,7 +73,7 @@ struct ExposedHostsCommand {
 }
 
 extension AdminClient {
-  /// Skips objects that do not exist.
+  /// Deletes the objects in one change, and skips those that do not exist.
   func delete(_ keys: [ObjectKey], at revision: UInt64?, dryRun: Bool = false) throws -> ApplyReport {
     let sources = try keys.flatMap { key in
       try objects("kind=\(queryEscaped(key.kind.rawValue))&namespace=\(key.namespace)&name=\(key.name)&form=json").map {

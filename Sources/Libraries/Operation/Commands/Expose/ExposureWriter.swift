@@ -40,7 +40,7 @@ struct ExposureWriter {
     return change
   }
 
-  /// The node refuses the writes if the configuration has changed since the dry run.
+  /// Applies the change. The node refuses the writes if the configuration has changed since the dry run.
   func carryOut(_ change: ExposureChange, at revision: UInt64, isDryRun: Bool = false) throws -> ApplyReport {
     var reports: [ApplyReport] = []
     var present = revision

@@ -87,13 +87,15 @@ private struct KeepCertificateCommand {
 
   /// Orders the Certificate. An existing one keeps its edits, unless it has failed or its issuer changes.
   private func order() throws {
-    let new = try orders.newIssuer()
-    let attempt = try orders.attempts().values.first
-    let issuer = try new?.key ?? orders.issuer()
-    guard try orders.reports().first?.issuer != issuer || attempt != nil else { return }
-    let certificate = Exposure.certificate(name, in: orders.namespace, for: hosts, by: issuer, retrying: attempt)
-    let isKnown = try orders.client.objects("kind=clusterissuer&form=row").contains { $0.name == new?.key.name }
-    let documents = (isKnown ? [] : [new?.document].compactMap(\.self)) + [certificate]
+    let newIssuer = try orders.newIssuer()
+    let failedAttempt = try orders.attempts().values.first
+    let issuer = try newIssuer?.key ?? orders.issuer()
+    let isOrderedFromIssuer = try orders.reports().first?.issuer == issuer
+    if isOrderedFromIssuer, failedAttempt == nil { return }
+    let certificate = Exposure.certificate(name, in: orders.namespace, for: hosts, by: issuer, retrying: failedAttempt)
+    let issuerExists = try orders.client.objects("kind=clusterissuer&form=row").contains { $0.name == newIssuer?.key.name }
+    let issuerDocuments = issuerExists ? [] : [newIssuer?.document].compactMap(\.self)
+    let documents = issuerDocuments + [certificate]
     let sources = documents.map { ConfigSource(name: "keep-certificate", text: $0) }
     let report = try orders.client.apply(sources, in: orders.namespace, waits: false, within: .seconds(30))
     for line in reportLines(report, dryRun: false, waited: false) { Terminal.line(line) }
@@ -104,7 +106,8 @@ private struct KeepCertificateCommand {
       .first?.resourceVersion
   }
 
-  /// A marker exists from before the files change until the command succeeds, so that a crash cannot skip the command.
+  /// Writes the files if they differ, and then runs the `--run` command. A marker file exists from before the files change until
+  /// the command succeeds, so that a crash cannot skip the command.
   private func update() async throws {
     let files = try orders.client.call(AdminAPI.certificateFiles, NameRequest(name: "\(orders.namespace)/\(name)"))
     let mark = "\(directory)/.changed"

@@ -24,7 +24,7 @@ final class BackgroundThread: Sendable {
     thread = Mutex(code == 0 ? created : nil)
   }
 
-  /// Its stack is freed when the body returns.
+  /// Lets the thread run on without `join`. Its stack is freed when the body returns.
   func detach() {
     if let running = thread.withLock({ $0.take() }) { pthread_detach(running) }
   }

@@ -10,7 +10,7 @@ struct ChildProcess: Sendable {
   ///
   /// - Parameters:
   ///   - diesWithParent: the kernel kills it when the starting *thread* ends; start it from a thread that stays.
-  ///   - user: whose rights it has; nil: those of this process.
+  ///   - user: the user that the child runs as; nil for the user of this process.
   ///   - inForeground: it stays in this process's group instead, and so keeps the terminal; it also inherits open descriptors.
   init(
     _ arguments: [String], environment: [String: String], output: Int32 = -1,

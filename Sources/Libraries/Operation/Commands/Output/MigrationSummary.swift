@@ -34,6 +34,7 @@ struct MigrationSummary {
       }
     }
     guard !places.isEmpty else { return [] }
+    // The most frequent cause comes first, and equally frequent ones are sorted by their message.
     let sorted = places.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
     let shown = sorted.prefix(Self.causesMax).flatMap { message, places in
       let more = places.count > 1 ? " and \(places.count - 1) more" : ""

@@ -39,7 +39,7 @@ struct Table {
 
   /// The lines for standard output. In a narrow window, these columns are left out in turn until the others fit.
   ///
-  /// - Parameter optional: heads to the right of the columns that show a state.
+  /// - Parameter optional: the heads of the columns that may go. They must lie to the right of all columns that show a state.
   func lines(droppingInTurn optional: [String]) -> [String] {
     guard let window = Terminal.width, width > window else { return lines }
     var table = self

@@ -59,7 +59,7 @@ public enum Terminal {
   /// A failure on standard output does not interrupt a change that is under way, but the command then ends with an error.
   static func write(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
     let isOutput = descriptor == STDOUT_FILENO
-    // If the disk had room again, later text would hide the gap.
+    // Write nothing after a failure: if a full disk had room again, later text would hide that some is missing.
     if isOutput, hasOutputEnded { return }
     var bytes = Array(text.utf8)[...]
     if hasColour { bytes.replace(styleMark.utf8, with: [0x1B]) }

@@ -3,9 +3,9 @@ struct WordWrap {
   let width: Int
   var separator: String = " "
 
-  /// A word that is longer than a line stays whole.
+  /// Joins the words into lines. A word that is longer than a line stays whole.
   ///
-  /// - Parameter ending: of every line but the last.
+  /// - Parameter ending: the text to append to every line but the last.
   func callAsFunction(_ words: [Substring], after start: String = "", indent: Int = 0, ending: String = "") -> [String] {
     guard let first = words.first else { return [] }
     var lines = [start + first]

@@ -20,7 +20,7 @@ struct DepartedNode {
 
   /// Renames the files that are in the way of a new cluster file. Nothing is deleted, since it may be the last copy of a cluster.
   ///
-  /// - Parameter isSameNode: the data stays, because the cluster knows the node by its keys until it is forgotten.
+  /// - Parameter isSameNode: whether the same node rejoins the same cluster. Its data then stays, since the cluster knows its keys.
   func retire(isSameNode: Bool) throws {
     let suffix = ".left-\(time(nil))"
     let data = isSameNode ? [] : [file.dataDirectory(of: file.nodeOfThisHost), file.joinSecretPath]

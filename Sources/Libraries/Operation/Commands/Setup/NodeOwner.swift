@@ -16,7 +16,7 @@ extension ClusterFile {
     return stat(path, &status) == 0 ? status.st_uid : nil
   }
 
-  /// The service could not use the files that root's node writes.
+  /// The package's user, if a node that root starts should run as that user. The service could not use files that root has written.
   ///
   /// The node goes on as root if its data belongs to root already, or if the user could not read the cluster file or write the log.
   public func userInsteadOfRoot(of node: Node, logFile: String?) -> HostUser? {
@@ -93,7 +93,7 @@ extension ClusterFile {
 }
 
 extension HostUser {
-  /// Those of the package's unit, as far as root has them itself. In a container it often lacks some.
+  /// The capabilities of the package's unit, as far as root has them itself. In a container, root often lacks some.
   private static var nodeCapabilities: String {
     let line = HostFile.lines("/proc/self/status")?.first { $0.hasPrefix("CapPrm:") }
     let permitted: UInt64 = line?.split(separator: "\t").last.flatMap { UInt64($0, radix: 16) } ?? .max

@@ -11,7 +11,7 @@ final class ForegroundCommand {
   private let connection: RegistrationConnection
   private var spareNames: [String]
 
-  /// - Parameter spareNames: for when another command registers the same name at the same time.
+  /// - Parameter spareNames: the workload names to try next if another command has registered the same name.
   init(connection: RegistrationConnection, spareNames: [String]) {
     self.connection = connection
     self.spareNames = spareNames

@@ -30,7 +30,7 @@ final class WorkloadSupervisor {
   /// The captured container, if any. The registration ends when it does.
   private let container: CapturedContainer?
 
-  /// - Parameter network: the application's own.
+  /// - Parameter network: the application's private network, if it has one.
   init(
     client: AdminClient, request: WorkloadRequest, command: [String], user: HostUser?, stopTimeout: Duration,
     workloadSocket: String, network: ApplicationNetwork? = nil, container: CapturedContainer? = nil
@@ -124,16 +124,16 @@ final class WorkloadSupervisor {
     Terminal.errorLine("\(event.workload) on \(event.node): \(event.event)\(event.detail.isEmpty ? "" : ", \(event.detail)")")
     listenerSearch = event.isCheckFailing == true && request.port != 0 ? ListenerSearch() : nil
     guard event.event == "registered" else { return }
-    let told = outboundProxy
+    let formerProxy = outboundProxy
     outboundProxy = Self.outboundProxy(event)
     if child == nil {
       if xds != nil { return }
       if !command.isEmpty { return try startCommand(event) }
       container?.registered()
       if event.isCaptured == true { ServiceManager.notify("READY=1") }
-      if let told, told != outboundProxy { tellOfNewProxy(told, "set http_proxy anew where it runs") }
-    } else if let told, told != outboundProxy, !isRestarting {
-      tellOfNewProxy(told, "\(command[0]) is started again with the new one")
+      if let formerProxy, formerProxy != outboundProxy { tellOfNewProxy(formerProxy, "set http_proxy anew where it runs") }
+    } else if let formerProxy, formerProxy != outboundProxy, !isRestarting {
+      tellOfNewProxy(formerProxy, "\(command[0]) is started again with the new one")
       isRestarting = true
       child?.signal(SIGTERM)
       stopDeadline = .now + stopTimeout

@@ -70,7 +70,7 @@ extension ClusterFile {
 
   /// Creates a join token for this cluster. `contacts` are the seed nodes.
   ///
-  /// - Parameter decided: the settings of the log.
+  /// - Parameter decided: the settings in the Raft log, which override those of this file.
   public func newToken(contacts: [Seed], decided: ClusterSettings = ClusterSettings()) -> JoinTokenText {
     let settings = settings.changed(by: decided)
     let lifetimes = [ClusterSettings.Key.workloadSeconds, .nodeSeconds, .authoritySeconds].compactMap { key in

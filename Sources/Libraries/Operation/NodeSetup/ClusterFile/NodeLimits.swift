@@ -11,7 +11,7 @@ public struct NodeLimits: Sendable, Hashable {
   public var connectionsPerSource: Int?
   /// The timeout for receiving a request's headers (default: 15).
   public var headerSeconds: Int?
-  /// For a TLS handshake, or the first bytes of a connection (default: 10).
+  /// The timeout for a TLS handshake, or the first bytes of a connection (default: 10).
   public var handshakeSeconds: Int?
   /// The idle timeout between two requests of a client (default: 3600).
   public var idleSeconds: Int?

@@ -26,7 +26,7 @@ public enum SeedConfiguration {
 
   /// The path itself, or the configuration files directly in it, sorted by name.
   ///
-  /// - Parameter isRecursive: those of folders within, too.
+  /// - Parameter isRecursive: whether to include the files of subfolders.
   public static func files(at path: String, isRecursive: Bool = false) throws(FileError) -> [String] {
     let names = try files(at: path, depth: isRecursive ? FileLimits.foldersDepthMax : 0)
     guard !names.isEmpty else { throw FileError("\(path): no *.yaml, *.yml or *.json file in this folder") }

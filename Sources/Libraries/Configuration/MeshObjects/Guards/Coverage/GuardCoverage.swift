@@ -23,7 +23,7 @@ public final class GuardCoverage {
 
   init(_ targets: PolicyTargets) { self.targets = targets }
 
-  /// - Parameter objects: at least those of `kinds`.
+  /// - Parameter objects: must include all objects whose kind is in `kinds`.
   public convenience init(_ objects: [StoredObject], settings: ReferenceRules.Settings) {
     self.init(PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings))
   }

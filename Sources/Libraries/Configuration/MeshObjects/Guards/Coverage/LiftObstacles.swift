@@ -18,22 +18,22 @@ public struct LiftObstacles: Codable, Hashable, Sendable {
   public init(_ objects: [StoredObject], settings: ReferenceRules.Settings) {
     let targets = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
     let ports = GuardedPorts(targets)
-    var closedWithoutThem: Set<GuardedPort> = []
-    var wide: [(key: ObjectKey, policy: AuthorizationPolicy, doors: [GuardedPort])] = []
+    var portsClosedByStayingPolicies: Set<GuardedPort> = []
+    var workloadPolicies: [(key: ObjectKey, policy: AuthorizationPolicy, gatewayPorts: [GuardedPort])] = []
     for stored in targets.all(.authorizationPolicy).sorted(by: { $0.key < $1.key }) {
       guard case .authorizationPolicy(let policy) = stored.object.spec else { continue }
-      let doors = ports.selected(by: policy.target, in: stored.key.namespace).filter(\.isOfGateway)
+      let gatewayPorts = ports.selected(by: policy.target, in: stored.key.namespace).filter(\.isOfGateway)
       let decides = policy.action != .audit && !PolicyRules.isDryRun(stored.object.meta)
       if !Self.selectsWorkload(policy.target, in: stored.key.namespace, targets) {
-        staying.append(Self.policy(stored.key, at: doors))
-        if decides, policy.action == .allow { closedWithoutThem.formUnion(doors) }
+        staying.append(Self.policy(stored.key, at: gatewayPorts))
+        if decides, policy.action == .allow { portsClosedByStayingPolicies.formUnion(gatewayPorts) }
       } else if decides {
-        wide.append((stored.key, policy, doors))
+        workloadPolicies.append((stored.key, policy, gatewayPorts))
       }
     }
-    shared = wide.compactMap { key, policy, doors in
+    shared = workloadPolicies.compactMap { key, policy, gatewayPorts in
       let isDefaultDeny = policy.action == .allow && policy.rules.isEmpty
-      let changed = doors.filter { !isDefaultDeny || !closedWithoutThem.contains($0) }
+      let changed = gatewayPorts.filter { !isDefaultDeny || !portsClosedByStayingPolicies.contains($0) }
       return changed.isEmpty ? nil : Self.policy(key, at: changed)
     }
   }
@@ -43,7 +43,7 @@ public struct LiftObstacles: Codable, Hashable, Sendable {
       || targets.workloads(seenFrom: namespace).contains { target.selects($0.labels) }
   }
 
-  private static func policy(_ key: ObjectKey, at doors: [GuardedPort]) -> Policy {
-    Policy(namespace: key.namespace, name: key.name, gateways: Set(doors.map(\.owner)).sorted())
+  private static func policy(_ key: ObjectKey, at gatewayPorts: [GuardedPort]) -> Policy {
+    Policy(namespace: key.namespace, name: key.name, gateways: Set(gatewayPorts.map(\.owner)).sorted())
   }
 }

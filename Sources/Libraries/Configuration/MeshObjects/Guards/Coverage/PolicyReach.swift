@@ -33,7 +33,7 @@ struct PolicyReach {
     case .peerAuthentication(let policy):
       if namespace == targets.rootNamespace, policy.target.matchLabels?.isEmpty == false {
         let reason = "a PeerAuthentication with a selector is ignored in the root namespace, as in Istio"
-        return [nothing(selector, reason, hint: "write it in the namespace of the workloads")]
+        return [selectsNothing(selector, reason, hint: "write it in the namespace of the workloads")]
       }
       return shadowing(of: policy).map { [$0] } ?? gaps(of: policy.target, at: selector, reachesGateways: false)
     case .sidecar(let sidecar):
@@ -55,7 +55,7 @@ struct PolicyReach {
       return labels.isEmpty ? target.matchLabels?.isEmpty ?? true : target.singlesOut(labels)
     }
     return older.min(by: StoredObject.isOlder).map {
-      nothing(.spec, "the older \($0.key) applies to its workloads instead", hint: "merge the two")
+      selectsNothing(.spec, "the older \($0.key) applies to its workloads instead", hint: "merge the two")
     }
   }
 
@@ -86,9 +86,9 @@ struct PolicyReach {
     let place = labels.isEmpty ? FieldPath.spec : path
     // Users apply policies before starting their workloads, so that these are never unprotected.
     if !targets.services(expecting: labels, in: namespace).isEmpty {
-      return [nothing(place, reason + " yet", hint: "it holds for those that start later", severity: .info)]
+      return [selectsNothing(place, reason + " yet", hint: "it holds for those that start later", severity: .info)]
     }
-    return [nothing(place, reason, hint: hint(for: target, workloads))]
+    return [selectsNothing(place, reason, hint: hint(for: target, workloads))]
   }
 
   private func hint(for target: PolicyTarget, _ workloads: Set<PolicyTargets.Workload>) -> String {
@@ -112,30 +112,30 @@ struct PolicyReach {
     switch reference.kind {
     case "GatewayClass":
       guard namespace == targets.rootNamespace else {
-        return nothing(
+        return selectsNothing(
           path, "only policies of the root namespace can target a GatewayClass", hint: "write it in \(targets.rootNamespace)")
       }
       let isUsed: Bool =
         reference.name == "istio-waypoint"
         || targets.placements.contains { targets[$0.gateway]?.classKey?.name == reference.name }
-      return isUsed ? nil : nothing(path, "the mesh serves no Gateway of the class \(reference.name)", hint: nil)
+      return isUsed ? nil : selectsNothing(path, "the mesh serves no Gateway of the class \(reference.name)", hint: nil)
     case "Gateway":
       guard let gateway = targets[named(.kubernetesGateway)] else {
         let hint = "the one of this name is Istio's: select its workloads by their labels"
-        return nothing(path, "there is no Gateway \(name)", hint: targets[named(.gateway)] == nil ? nil : hint)
+        return selectsNothing(path, "there is no Gateway \(name)", hint: targets[named(.gateway)] == nil ? nil : hint)
       }
       if isUsedAsWaypoint(gateway.key) { return nil }
       guard !gateway.isWaypoint else {
-        return nothing(path, "no service uses the waypoint \(name)", hint: "target the Service instead")
+        return selectsNothing(path, "no service uses the waypoint \(name)", hint: "target the Service instead")
       }
-      return refusal(of: gateway).map { nothing(path, $0, hint: nil) }
+      return refusal(of: gateway).map { selectsNothing(path, $0, hint: nil) }
     case "ServiceEntry":
-      return targets[named(.serviceEntry)] != nil ? nil : nothing(path, "there is no ServiceEntry \(name)", hint: nil)
+      return targets[named(.serviceEntry)] != nil ? nil : selectsNothing(path, "there is no ServiceEntry \(name)", hint: nil)
     default:
       let isKnown =
         targets[named(.service)] != nil
         || targets.settings.registeredHosts.contains("\(reference.name).\(namespace).svc.\(targets.settings.domain)")
-      return isKnown ? nil : nothing(path, "there is no Service \(name)", hint: nil)
+      return isKnown ? nil : selectsNothing(path, "there is no Service \(name)", hint: nil)
     }
   }
 
@@ -175,7 +175,8 @@ struct PolicyReach {
   /// Reports if another route may serve this route's requests, bypassing its ExternalAuth filters.
   func gaps(ofRoute route: GatewayAPI.RouteParents) -> [GuardGap] {
     let reason: String? = route.parents.isEmpty ? "the \(key) has no parent" : refusal(ofRoute: key, route)
-    return reason.map { [nothing(.spec / "parentRefs", "\($0), so its authorizer is not asked", hint: Self.statusHint)] } ?? []
+    return reason.map { [selectsNothing(.spec / "parentRefs", "\($0), so its authorizer is not asked", hint: Self.statusHint)] }
+      ?? []
   }
 
   private static let statusHint: String = "mesh-node get -o yaml shows the status"
@@ -192,7 +193,9 @@ struct PolicyReach {
     return "no Gateway serves the \(route): \(cause ?? "its parents are missing or not accepted")"
   }
 
-  private func nothing(_ path: FieldPath, _ reason: String, hint: String?, severity: Finding.Severity = .warning) -> GuardGap {
+  private func selectsNothing(_ path: FieldPath, _ reason: String, hint: String?, severity: Finding.Severity = .warning)
+    -> GuardGap
+  {
     GuardGap(
       .unattached, of: key, code: Code.noMatchingWorkloads, at: path, "it selects nothing: \(reason)",
       hint: hint, severity: severity)

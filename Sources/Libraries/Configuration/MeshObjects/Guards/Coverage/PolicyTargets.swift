@@ -23,7 +23,7 @@ final class PolicyTargets {
     return placement
   }
 
-  /// - Parameter isWhole: nil: where the settings know the workloads.
+  /// - Parameter isWhole: whether `objects` is the complete configuration. If nil, it is assumed to be when `settings` lists the workloads.
   init(_ objects: [ObjectKey: StoredObject], _ settings: ReferenceRules.Settings, isWhole: Bool? = nil) {
     self.objects = objects
     self.settings = settings

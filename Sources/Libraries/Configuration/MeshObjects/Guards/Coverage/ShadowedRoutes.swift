@@ -20,9 +20,11 @@ final class ShadowedRoutes {
 
   init(_ targets: PolicyTargets) { self.targets = targets }
 
+  /// Returns a gap in the access control `owner` if an older route takes requests from the route `key`.
+  ///
   /// - Parameters:
-  ///   - rule: the name of the guarded one; nil for all.
-  ///   - guarded: routes that have the same guard.
+  ///   - rule: the name of the protected rule, or nil if all rules are protected.
+  ///   - guarded: the routes that the same access control protects. They do not count as shadowing.
   func gap(of owner: ObjectKey, on key: ObjectKey, rule: String? = nil, guarded: Set<ObjectKey>, code: String) -> GuardGap? {
     guard let own = targets.stored(key) else { return nil }
     func rivals(_ all: [StoredObject]?) -> [StoredObject] {
@@ -85,7 +87,7 @@ final class ShadowedRoutes {
 
   private func hostnames(of stored: StoredObject) -> [String] { GatewayAPI.Topology.route(stored)?.common.hostnames ?? [] }
 
-  // MARK: Istio, where the older VirtualService comes first, but for its matches of everything
+  // MARK: Istio, where the older VirtualService's routes come first, except its catch-all routes
 
   private func hosts(of stored: StoredObject) -> [String] {
     guard case .virtualService(let service) = stored.object.spec else { return [] }

@@ -10,7 +10,7 @@ extension Canary: FieldDecodable {
     isSuspended = fields.bool("suspend") ?? false
     fields.object("service") { Self.checkService(&$0) }
     for name in ["autoscalerRef", "ingressRef", "routeRef", "upstreamRef", "metricsServer", "revertOnDeletion"] {
-      fields.keep(name, "the mesh splits the Service's traffic itself, and analyzes its own counts")
+      fields.reportIfSet(name, "the mesh splits the Service's traffic itself, and analyzes its own counts")
     }
   }
 
@@ -31,7 +31,8 @@ extension Canary: FieldDecodable {
   private static func checkService(_ fields: inout Fields) {
     _ = fields.port("port")
     for name in fields.unread {
-      fields.keep(name, "the mesh writes no Service and no route for a Canary; write a VirtualService or a DestinationRule")
+      fields.reportIfSet(
+        name, "the mesh writes no Service and no route for a Canary; write a VirtualService or a DestinationRule")
     }
     fields.ignoreOthers()
   }
@@ -49,11 +50,11 @@ extension Canary.Analysis: FieldDecodable {
       successRate = metric.successRate ?? successRate
       duration = metric.duration ?? duration
     }
-    fields.keep("threshold", "the analysis compares the error rates of all requests, and counts no failed checks")
-    fields.keep("alerts", "the mesh sends no messages; alert on the metric mesh_release_phase")
-    fields.keep("sessionAffinity", "use consistentHash in a DestinationRule, which keeps a client on its side")
+    fields.reportIfSet("threshold", "the analysis compares the error rates of all requests, and counts no failed checks")
+    fields.reportIfSet("alerts", "the mesh sends no messages; alert on the metric mesh_release_phase")
+    fields.reportIfSet("sessionAffinity", "use consistentHash in a DestinationRule, which keeps a client on its side")
     for name in ["stepWeightPromotion", "primaryReadyThreshold", "canaryReadyThreshold"] {
-      fields.keep(name, "the mesh replaces no workloads")
+      fields.reportIfSet(name, "the mesh replaces no workloads")
     }
     fields.refuseGate("webhooks", "no webhook is called", hint: "run the check before the release, or end it by rollout abort")
     fields.refuseGate("match", "the canary gets a share of all requests", hint: "route testers to a subset by a VirtualService")
@@ -68,7 +69,7 @@ extension Canary.Analysis: FieldDecodable {
     let listed = fields.ints("stepWeights", in: 1...100)
     if !listed.isEmpty {
       if step != nil { fields.error("stepWeights", "write either this or stepWeight") }
-      fields.keep("maxWeight", "the last of stepWeights is the highest weight, as in Flagger")
+      fields.reportIfSet("maxWeight", "the last of stepWeights is the highest weight, as in Flagger")
       if !zip(listed, listed.dropFirst()).allSatisfy(<) { fields.error("stepWeights", "the weights have to rise") }
       weights = listed
     } else if step != nil || most != nil {
@@ -93,7 +94,7 @@ extension Canary.Analysis: FieldDecodable {
       let values: ClosedRange<Double> = 0...3_600_000
       let range = fields.object("thresholdRange") { (min: $0.number("min", in: values), max: $0.number("max", in: values)) }
       let threshold = fields.number("threshold", in: values)
-      fields.keep("interval", "all requests of a release are analyzed")
+      fields.reportIfSet("interval", "all requests of a release are analyzed")
       for gate in ["query", "templateRef", "templateVariables"] {
         fields.refuseGate(gate, "no query is run", hint: Self.advice)
       }
@@ -128,7 +129,7 @@ extension Fields {
     }
   }
 
-  fileprivate mutating func keep(_ name: String, _ consequence: String) {
+  fileprivate mutating func reportIfSet(_ name: String, _ consequence: String) {
     if isSet(name) { report.notEnforced(path / name, consequence) }
   }
 

@@ -31,8 +31,8 @@ extension DestinationRule.TrafficPolicy: FieldDecodable {
     proxyProtocol = fields.object("proxyProtocol") { $0.name("version") ?? ProxyProtocolVersion.v1 }
     if hasTunnel && proxyProtocol != nil { fields.error("tunnel", "tunnel and proxyProtocol exclude each other") }
     if hasTunnel { fields.report.notEnforced(fields.path / "tunnel", "connections are not tunnelled") }
-    let others = portLevelSettings.isEmpty && retryBudget == nil && !hasTunnel && proxyProtocol == nil
-    if blocks.isEmpty && others && !fields.report.hasErrors {
+    let hasNothingElse = portLevelSettings.isEmpty && retryBudget == nil && !hasTunnel && proxyProtocol == nil
+    if blocks.isEmpty && hasNothingElse && !fields.report.hasErrors {
       fields.error("", "the traffic policy is empty", hint: "leave it out")
     }
   }

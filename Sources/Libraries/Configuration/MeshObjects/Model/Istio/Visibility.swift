@@ -28,7 +28,7 @@ public enum Visibility {
     exportTo.contains("*") || exportTo.contains(namespace)
   }
 
-  /// The `exportTo` of a Service.
+  /// The `exportTo` that a Service's annotation sets.
   package static func written(in annotations: [String: String]) -> [String] {
     (annotations[annotation] ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
   }

@@ -16,7 +16,7 @@ package struct SecretUses: Sendable {
   private let topology: GatewayAPI.Topology
   private let logins: [LoginAttachments.Policy]
 
-  /// - Parameter written: of `kinds`, oldest first.
+  /// - Parameter written: the stored objects of the kinds in `kinds`, oldest first.
   package init(_ written: [StoredObject]) {
     let all = CompileBudget.fitting(written, domain: "")
     let ofIngresses = IngressRules(all, domain: "", rootNamespace: "", adopted: AdoptedClasses(among: all)).objects

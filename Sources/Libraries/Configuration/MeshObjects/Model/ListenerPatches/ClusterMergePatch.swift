@@ -125,7 +125,7 @@ extension PatchTranslation {
   static let clusterMerge = PatchTranslation(
     .value(of: [.cluster]) { patch, value in
       guard patch.operation.merges else { return nil }
-      let written = value.unread.count
+      let unreadBefore = value.unread.count
       let read = ClusterMergePatch(&value)
       if patch.match.context == .inbound, !read.settings.allSatisfy(\.bearsOnApplications) {
         value.report.notEnforced(
@@ -140,7 +140,7 @@ extension PatchTranslation {
       let spelling = read.keyFormat.map {
         $0 == .preserved ? ListenerSetting.preservesCase : .capitalisesRequests(to: patch.match)
       }
-      return value.unread.count < written ? ClusterPatch(read.settings, spelling: spelling) : nil
+      return value.unread.count < unreadBefore ? ClusterPatch(read.settings, spelling: spelling) : nil
     },
     rows: Row(
       purpose: "[connections to services](listeners.md#clusters)", patch: "`CLUSTER`, `MERGE`",

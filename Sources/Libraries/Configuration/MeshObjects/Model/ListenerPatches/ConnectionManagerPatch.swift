@@ -131,7 +131,7 @@ struct ConnectionManagerPatch {
     return settings.compactMap { $0 }
   }
 
-  /// Every listener passes upgrades on.
+  /// Reports an entry of `upgrade_configs` that asks for CONNECT or disables upgrades. Others need nothing: every listener passes upgrades.
   private static func upgrade(_ fields: inout Fields) -> Bool? {
     if fields.envoyString("upgrade_type")?.uppercased() == "CONNECT" {
       fields.report.notEnforced(
@@ -181,12 +181,12 @@ extension PatchTranslation {
       guard patch.operation.merges, ["http_connection_manager", "tcp_proxy"].contains(package) else { return nil }
       let before = value.report
       let read = value.typedConfig(value.has("config") ? "config" : "typed_config") { fields -> ListenerPatch? in
-        let written = fields.unread.count
+        let unreadBefore = fields.unread.count
         let settings =
           package == "tcp_proxy"
           ? fields.envoyDuration("idle_timeout").map { [ListenerSetting.tcpIdleTimeout($0)] } ?? []
           : ConnectionManagerPatch(&fields).settings
-        return fields.unread.count < written ? ListenerPatch(settings) : nil
+        return fields.unread.count < unreadBefore ? ListenerPatch(settings) : nil
       }
       // If nothing was translated, drop the per-field findings: the patch is reported as a whole.
       if read == nil, !value.report.hasErrors { value.report = before }

@@ -6,7 +6,7 @@ private enum ListenerFilterPatch {
   private static let builtIn = ["tls_inspector", "http_inspector"]
 
   static func listener(_ patch: EnvoyFilter.Patch, _ value: inout Fields) -> ListenerPatch? {
-    let written = value.unread.count
+    let unreadBefore = value.unread.count
     var settings = value.messages("listener_filters") { filter -> [ListenerSetting]? in
       let settings = Self.filter(patch, &filter)
       if settings == nil { filter.report.notEnforced(filter.path, "this listener filter is not translated") }
@@ -16,7 +16,7 @@ private enum ListenerFilterPatch {
     if let probes = keepAlive(&value), isForGateways(patch, "socket_options", &value) { settings.append(.keepAlive(probes)) }
     // Exact balancing is built in: each connection goes to the worker thread with the fewest connections.
     _ = value.message("connection_balance_config") { $0.has($0.spelling("exact_balance")) }
-    return value.unread.count < written ? ListenerPatch(settings) : nil
+    return value.unread.count < unreadBefore ? ListenerPatch(settings) : nil
   }
 
   static func filter(_ patch: EnvoyFilter.Patch, _ value: inout Fields) -> [ListenerSetting]? {
@@ -39,6 +39,7 @@ private enum ListenerFilterPatch {
     _ = value.messages("socket_options") { option -> Bool? in
       option.ignore("description", "state")
       let number = option.envoyInt("int_value") ?? 0
+      // Level 1 is SOL_SOCKET, with SO_KEEPALIVE (9). Level 6 is TCP, with TCP_KEEPIDLE (4), TCP_KEEPINTVL (5) and TCP_KEEPCNT (6).
       switch (option.envoyInt("level"), option.envoyInt("name")) {
       case (1, 9): isOn = number != 0
       case (6, 4): probes.time = .seconds(number)

@@ -115,7 +115,8 @@ extension Fields {
 }
 
 extension ExternalAuthorizer.HTTPForm {
-  /// With a query, as in `/auth?group=admins&rd=`, the request's path becomes the value of the last parameter.
+  /// Whether the text is a valid path prefix. It may have a query, as in `/auth?group=admins&rd=`, so that the request's path becomes
+  /// the value of the last parameter.
   static func isPathPrefix(_ text: String) -> Bool {
     text.utf8.first == ASCII.slash && !text.utf8.contains { $0 <= ASCII.space || $0 == ASCII.hash || $0 >= ASCII.delete }
   }

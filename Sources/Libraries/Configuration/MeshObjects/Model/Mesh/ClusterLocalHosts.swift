@@ -19,9 +19,10 @@ public struct ClusterLocalHosts: Hashable, Sendable {
     }
   }
 
-  /// The most specific pattern decides.
+  /// Whether calls to the host may go to other sites. The most specific pattern decides.
   package func spansSites(_ host: String) -> Bool {
-    (isLocal[host] ?? isLocal.filter { HostName.covers($0.key, host) }.max { $0.key.utf8.count < $1.key.utf8.count }?.value)
-      == false
+    if let isHostLocal = isLocal[host] { return !isHostLocal }
+    let longestPattern = isLocal.filter { HostName.covers($0.key, host) }.max { $0.key.utf8.count < $1.key.utf8.count }
+    return longestPattern?.value == false
   }
 }

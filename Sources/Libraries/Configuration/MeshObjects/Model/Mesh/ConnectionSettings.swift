@@ -61,7 +61,7 @@ struct ConnectionSettings {
     }
     var settings: [ListenerSetting] = merges ?? isEdge ? [.mergesSlashes] : []
     let action: ListenerSetting.EscapedSlashes? = written ?? (isEdge ? .redirect : nil)
-    // Keeping is the default, so it says something only where it replaces the mesh's action.
+    // `keep` is the default, so it needs a setting only at a Gateway, where it overrides the mesh's action.
     if let action, action != .keep || isOfGateway { settings.append(.escapedSlashes(action)) }
     return settings
   }

@@ -40,7 +40,9 @@ public struct FloatingAddresses: Hashable, Sendable {
   /// The ranges in the text format that is stored under `dataKey`.
   public var text: String { ranges.map { (["\($0.block)"] + $0.workerNodes).joined(separator: " ") + "\n" }.joined() }
 
-  /// - Parameter workerNode: the name of the holder, where that is a worker node.
+  /// Whether a node may hold this floating address.
+  ///
+  /// - Parameter workerNode: the node's name if it is a worker node; nil for a control node.
   public func allows(_ address: String, onWorkerNode workerNode: String?) -> Bool {
     guard let bytes = AddressBlock(address)?.address else { return false }
     return ranges.contains { $0.block.contains(bytes) && workerNode.map($0.workerNodes.contains) != false }

@@ -153,8 +153,8 @@ extension MeshConfiguration: FieldDecodable {
     case never = "DO_NOT_UPGRADE"
     case upgrade = "UPGRADE"
   }
-  /// Between workloads there is TLS 1.3 only, whose cipher suites are not configured (Envoy, `cipher_suites`): that is at
-  /// least what any `minProtocolVersion` asks for.
+  /// `meshMTLS`, of which only the curves are used. Workloads always use TLS 1.3, which satisfies any `minProtocolVersion` and has no
+  /// configurable cipher suites (Envoy, `cipher_suites`).
   private struct MeshTLS: FieldDecodable {
     let curves: [String]
     init(_ fields: inout Fields) {

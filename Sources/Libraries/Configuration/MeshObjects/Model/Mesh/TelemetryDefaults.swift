@@ -33,7 +33,7 @@ public struct TelemetryDefaults: Hashable, Sendable {
 
   public init() {}
 
-  /// - Parameter lines: of the mesh's own log, and with it of the provider `envoy`, which every mesh has.
+  /// - Parameter lines: the format of the mesh-wide access log. The built-in provider `envoy` uses it too.
   init(_ written: [ExtensionProvider], _ defaults: DefaultProviders, lines: AccessLogFormat) {
     providers["envoy"] = .log(RequestLog(.file("/dev/stdout"), format: lines))
     for provider in written { providers[provider.name.lowercased()] = provider.telemetry }
@@ -42,7 +42,7 @@ public struct TelemetryDefaults: Hashable, Sendable {
     accessLogging = defaults.accessLogging
   }
 
-  /// Istio makes `proxyMetadata` the environment of every sidecar.
+  /// Lets tracers detect their resource attributes in `proxyMetadata`, which Istio makes the environment of every sidecar.
   mutating func use(proxyMetadata: [String: String]) {
     for case (let name, .tracer(var policy)) in providers {
       policy.receiver?.detectResource(in: proxyMetadata)

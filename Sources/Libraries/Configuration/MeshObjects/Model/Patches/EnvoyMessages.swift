@@ -140,7 +140,7 @@ extension CalledService {
     self.init(named: host, port: port)
   }
 
-  /// The compiler completes `name.namespace`, as a Pod's search domains would.
+  /// Drops a trailing dot or `.svc` from the host. The compiler later completes `name.namespace`, as a Pod's search domains would.
   init(named host: Substring, port: UInt16) {
     let stem = if host.hasSuffix(".") { host.dropLast() } else if host.hasSuffix(".svc") { host.dropLast(4) } else { host }
     self.init(host: stem.lowercased(), port: port)

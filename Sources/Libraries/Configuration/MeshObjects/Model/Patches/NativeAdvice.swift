@@ -31,7 +31,7 @@ enum NativeAdvice {
     (["filter_chains", "FILTER_CHAIN"], "a server of a Gateway"),
   ]
 
-  /// - Parameter words: the most telling first.
+  /// Appends to `consequence` the advice for the first of `words` that has an entry in `table`.
   static func sentence(_ consequence: String, _ words: [String]) -> String {
     for word in words {
       var inSnakeCase: String { word.map { $0.isUppercase ? "_\($0.lowercased())" : "\($0)" }.joined() }

@@ -11,7 +11,7 @@ package struct PatchDefinitions {
     let namespace: String
     let scope: PatchScope
 
-    /// - Parameter scope: all traffic, where no workload is known.
+    /// - Parameter scope: the traffic that the patch applies to. The default, all traffic, is for when no workload is known.
     package init(_ patch: EnvoyFilter.Patch, of namespace: String, in scope: PatchScope = PatchScope()) {
       self.patch = patch
       self.namespace = namespace
@@ -23,7 +23,7 @@ package struct PatchDefinitions {
   private let rootNamespace: String
   private let gateways: Set<String>?
 
-  /// - Parameter gateways: all that the workload serves; nil unless it is a gateway.
+  /// - Parameter gateways: all Gateways that the workload serves; nil unless it is a gateway.
   package init(_ patches: [Placed], rootNamespace: String, gateways: Set<String>? = nil) {
     self.rootNamespace = rootNamespace
     self.gateways = gateways

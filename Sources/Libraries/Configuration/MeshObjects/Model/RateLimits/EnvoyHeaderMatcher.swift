@@ -37,10 +37,10 @@ struct EnvoyHeaderMatcher: FieldDecodable {
       case exact, prefix, suffix, contains
 
       func match(_ value: String, ignoringCase: Bool) -> StringMatch? {
-        let any = self == .suffix || self == .contains ? ".*" : ""
-        let rest = self == .prefix || self == .contains ? ".*" : ""
-        if !ignoringCase && any.isEmpty { return self == .exact ? .exact(Array(value.utf8)) : .prefix(Array(value.utf8)) }
-        let expression = "(?s\(ignoringCase ? "i" : ""))\(any)\(Pattern.quoted(value))\(rest)"
+        let leading = self == .suffix || self == .contains ? ".*" : ""
+        let trailing = self == .prefix || self == .contains ? ".*" : ""
+        if !ignoringCase && leading.isEmpty { return self == .exact ? .exact(Array(value.utf8)) : .prefix(Array(value.utf8)) }
+        let expression = "(?s\(ignoringCase ? "i" : ""))\(leading)\(Pattern.quoted(value))\(trailing)"
         return (try? Pattern(expression)).map { .regex($0) }
       }
     }

@@ -76,7 +76,7 @@ final class LoginCookies {
 
   /// The values of `Set-Cookie`; nil for a session that does not fit.
   ///
-  /// - Parameter sent: parts among them that are no longer needed are cleared.
+  /// - Parameter sent: the request's cookies. Session parts among them that the new session does not need are cleared.
   func headers(for session: LoginSession, host: String, replacing sent: RequestCookies, at now: UInt64) -> [String]? {
     let content: [UInt8] = session.bytes
     let value: [UInt8] = Array(seal(content, as: .session, host: host).utf8)
@@ -103,7 +103,7 @@ final class LoginCookies {
 
   /// The `Set-Cookie` value for a login attempt. The cookie is sent only to the callback, even cross-site.
   ///
-  /// - Parameter verifier: nil clears it.
+  /// - Parameter verifier: the PKCE code verifier; nil clears the cookie.
   func attemptHeader(challenge: String, verifier: String?) -> String {
     let seconds = verifier == nil ? 0 : oidc.attemptSeconds
     let sameSite = oidc.sameSite == .strict ? .lax : oidc.sameSite

@@ -21,7 +21,7 @@ struct OpenIDFlow {
   private var now: UInt64 { wallClockMilliseconds() / 1000 }
   private var origin: String { "\(scheme)://\(authority)" }
 
-  /// Nil while the node lacks the key of the cookies.
+  /// Nil while the node lacks the key that encrypts the login's cookies.
   init?(_ login: Login, for head: RequestHead, with cookies: RequestCookies, _ caches: WorkerLogins) {
     guard let oidc = login.oidc, let sealer = caches.cookies(of: login, oidc) else { return nil }
     self.login = login
@@ -48,9 +48,9 @@ struct OpenIDFlow {
 
   // MARK: Requests to the application
 
-  /// On success, stores the session in `admitted`.
-  func admit(_ head: RequestHead, _ passage: LoginProgress, _ admitted: inout WorkerLogins.OpenedSession?) -> StepResult {
-    if let refreshed = passage.refreshed {
+  /// Checks the request's session, and refreshes it or starts a login if necessary. On success, stores the session in `admitted`.
+  func admit(_ head: RequestHead, _ progress: LoginProgress, _ admitted: inout WorkerLogins.OpenedSession?) -> StepResult {
+    if let refreshed = progress.refreshed {
       admitted = refreshed
       return .passed
     }
@@ -64,20 +64,20 @@ struct OpenIDFlow {
       return .passed
     }
     guard oidc.refreshes, !opened.session.refreshToken.isEmpty else { return begin(head, clearing: []) }
-    if case .refused? = passage.refreshFailure { return begin(head, clearing: sealer.clearing(of: sent)) }
-    if passage.refreshFailure != nil { return begin(head, clearing: []) }
+    if case .refused? = progress.refreshFailure { return begin(head, clearing: sealer.clearing(of: sent)) }
+    if progress.refreshFailure != nil { return begin(head, clearing: []) }
     let mayBeRedirected: Bool = head.mayBeRedirected(by: oidc)
     return ask(.refresh(opened.session)) { answer in
       var changes = CheckResponse.Changes()
       if case .failed(let failure) = answer, failure.leadsToNewLogin(mayBeRedirected: mayBeRedirected) {
-        passage.refreshFailure = failure
+        progress.refreshFailure = failure
         return .goesOn(changes)
       }
       guard case .session(let session, _) = answer, let refreshed = WorkerLogins.OpenedSession(session) else {
         return .refused(replies.refusal(for: answer))
       }
       guard let cookies = sealer.headers(for: session, host: host, replacing: sent, at: now) else { return .refused(tooLarge) }
-      passage.refreshed = refreshed
+      progress.refreshed = refreshed
       caches.count(.refreshed, of: login)
       changes.responseFields = cookies.map {
         CheckResponse.Field(name: Array("set-cookie".utf8), value: Array($0.utf8), action: .append)
@@ -185,7 +185,7 @@ struct OpenIDFlow {
     }
   }
 
-  /// Leads to the page that began the login. Its host is this one, or was checked to lie within `cookieDomain`.
+  /// The response that sends the browser back to the page that began the login. That page is on this host or within `cookieDomain`.
   private func arrival(from attempt: LoginAttempt, _ event: WorkerLogins.Event, cookies: [String]) -> Admission.Refusal {
     let origin: String = oidc.callbackAuthority == nil || oidc.cookieDomain == nil ? "" : attempt.origin
     let place: String = origin + sealer.target(of: attempt, in: sent, host: host)
@@ -225,7 +225,7 @@ struct OpenIDFlow {
 }
 
 extension LoginFailure {
-  /// Whether a failed refresh starts a new login. That would fail too only while the provider is unavailable.
+  /// Whether a failed refresh starts a new login. It does not while the provider is unavailable, because a login would fail too.
   fileprivate func leadsToNewLogin(mayBeRedirected: Bool) -> Bool {
     switch self {
     case .refused: true

@@ -23,7 +23,7 @@ final class WorkerLogins {
     }
   }
 
-  private let desk: SharedLoginState
+  private let shared: SharedLoginState
   private var copy: (version: Int, facts: SharedLoginState.Facts)
   /// The `ServingState.policyNumber` that the caches hold for.
   private var policyNumber: UInt64 = 0
@@ -35,14 +35,14 @@ final class WorkerLogins {
   var passwords = PasswordCache()
   private var counts: [String: [Event: UInt64]] = [:]
 
-  init(_ desk: SharedLoginState) {
-    self.desk = desk
-    copy = (desk.version, desk.facts)
+  init(_ shared: SharedLoginState) {
+    self.shared = shared
+    copy = (shared.version, shared.facts)
   }
 
   var facts: SharedLoginState.Facts {
-    let version: Int = desk.version
-    if version != copy.version { copy = (version, desk.facts) }
+    let version: Int = shared.version
+    if version != copy.version { copy = (version, shared.facts) }
     return copy.facts
   }
 
@@ -96,8 +96,8 @@ final class WorkerLogins {
   }
 
   func count(_ event: Event, of login: Login) {
-    let isKnown: Bool = counts.count < LoginLimits.countedPoliciesMax || counts[login.policy] != nil
-    counts[isKnown ? login.policy : "other", default: [:]][event, default: 0] += 1
+    let hasOwnSeries: Bool = counts.count < LoginLimits.countedPoliciesMax || counts[login.policy] != nil
+    counts[hasOwnSeries ? login.policy : "other", default: [:]][event, default: 0] += 1
   }
 
   var metrics: [MetricFamily] {

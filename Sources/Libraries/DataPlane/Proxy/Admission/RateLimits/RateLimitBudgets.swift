@@ -8,7 +8,7 @@ import Traffic
 public protocol RateLimitLender: Sendable {
   /// Among how many nodes budgets are divided.
   var nodes: Int { get }
-  /// - Parameter then: hears of the loan on any thread; nil when nobody who keeps the budget answers.
+  /// - Parameter then: gets the loan on any thread, or nil if no owner of the budget answers.
   func lend(_ ask: QuotaRequest, then: @escaping @Sendable (RateLimitLoan?) -> Void)
 }
 
@@ -85,7 +85,9 @@ final class RateLimitBudget: Sendable {
   /// Registers the worker to be woken when the next quota response arrives.
   func wake(_ worker: LoopBound<Worker>) { waiting.withLock { $0.append(worker) } }
 
-  /// - Parameter denies: without an answer nothing more passes.
+  /// Asks the budget's owner for more quota, and then wakes the waiting workers.
+  ///
+  /// - Parameter denies: whether requests are denied if the owner does not answer.
   func borrow(for count: Int, denies: Bool, at now: Instant) {
     lender.lend(allowance.ask(at: now, waiting: count)) { [self] loan in
       let now = EventLoop.monotonicNow()

@@ -12,10 +12,10 @@ struct RateLimitCounts {
   }
   private var domains: [String: Count] = [:]
 
-  /// - Parameter response: nil when nobody could say.
+  /// Counts a decision. A nil `response` means that none was available, and counts as an error.
   mutating func count(_ response: RateLimitResponse?, of filter: RateLimitFilter) {
-    let isKnown = domains.count < ProxyLimits.rateLimitDomains || domains[filter.domain] != nil
-    let domain = isKnown ? filter.domain : "other"
+    let hasOwnSeries = domains.count < ProxyLimits.rateLimitDomains || domains[filter.domain] != nil
+    let domain = hasOwnSeries ? filter.domain : "other"
     switch response?.isOverLimit {
     case false?: domains[domain, default: Count()].ok += 1
     case true?: domains[domain, default: Count()].overLimit += 1

@@ -10,7 +10,7 @@ final class RateLimitWait: TimerHandler {
   private var timer = TimerToken.none
   private var then: ((RateLimitResponse?) -> Void)?
 
-  /// - Parameter then: hears in a later turn of the loop; nil when nobody could say in time.
+  /// - Parameter then: gets the decision in a later turn of the loop, or nil if none was available in time.
   init(_ question: RateLimitQuestion, _ worker: Worker, then: @escaping (RateLimitResponse?) -> Void) {
     self.worker = worker
     self.question = question
@@ -86,7 +86,7 @@ final class RateLimiter {
 
   /// The verdict where this node can give it at once; nil: a service or another node has to be asked.
   ///
-  /// - Parameter local: the workload whose limits they are, an index into the local workloads of `state`.
+  /// - Parameter local: the workload whose limits apply, as an index into the local workloads of `state`.
   func verdict(on question: RateLimitQuestion, for local: Int, in state: ServingState) -> AuthorizerVerdict? {
     // The fast path cannot add rate limit response headers, which need a `PendingCheck`.
     if question.filter.addsRateLimitHeaders || hasInstances(of: question.service, for: local, in: state) { return nil }
@@ -94,7 +94,7 @@ final class RateLimiter {
     return verdict(of: question.filter, on: response)
   }
 
-  /// - Parameter response: nil when nobody could say.
+  /// Counts a decision and converts it to the filter's verdict. `response` is nil if no decision was available.
   func verdict(of filter: RateLimitFilter, on response: RateLimitResponse?) -> AuthorizerVerdict {
     counts.count(response, of: filter)
     return filter.verdict(on: response)
@@ -134,12 +134,12 @@ final class RateLimiter {
     var taken: [RateLimitAllowance] = []
     for match in limits {
       guard let budget = budget(for: match, at: now) else { return .decided(nil) }
-      var (outcome, asks) = budget.allowance.take(at: now)
+      var (outcome, needsLoan) = budget.allowance.take(at: now)
       if isLate && outcome == .waits {
         budget.allowance.goOnAlone(at: now, denies: filter.deniesOnFailure)
         (outcome, _) = budget.allowance.take(at: now)
       }
-      if asks { budget.borrow(for: outcome == .waits ? 1 : 0, denies: filter.deniesOnFailure, at: now) }
+      if needsLoan { budget.borrow(for: outcome == .waits ? 1 : 0, denies: filter.deniesOnFailure, at: now) }
       if filter.addsRateLimitHeaders {
         response.statuses.append(RateLimitResponse.DescriptorStatus(match.limit, budget.allowance, at: now))
       }

@@ -11,29 +11,29 @@ enum LoginFieldsStep {
       let logins = exchange.snapshot.gateways[gateway].access.logins
     else { return .passed }
     let cookies: RequestCookies? = RequestCookies.take(beginningWith: RequestCookies.loginPrefix.utf8, from: &exchange.head)
-    let sent: [GatewayLogins.ReservedHeader] = logins.reservedHeaders.filter {
+    let sentHeaders: [GatewayLogins.ReservedHeader] = logins.reservedHeaders.filter {
       exchange.head.headers.containsSpelling(of: $0.name)
     }
-    if cookies == nil, sent.isEmpty { return .passed }
-    let passage = LoginProgress()
-    passage.cookies = cookies ?? RequestCookies()
-    passage.reservedHeaders = sent
-    pipeline.findings.login = passage
+    if cookies == nil, sentHeaders.isEmpty { return .passed }
+    let progress = LoginProgress()
+    progress.cookies = cookies ?? RequestCookies()
+    progress.reservedHeaders = sentHeaders
+    pipeline.findings.login = progress
     // Route again without the login cookies, or a route matching on `cookie` could guess them piece by piece.
     return cookies == nil ? .passed : StepResult(GatewayRouting.routeAgain(exchange, pipeline))
   }
 
   /// Runs the rest of the step once the route is final.
-  static func finish(_ exchange: Exchange, _ passage: LoginProgress, _ logins: GatewayLogins) {
+  static func finish(_ exchange: Exchange, _ progress: LoginProgress, _ logins: GatewayLogins) {
     guard case .forward(let cluster, _) = exchange.routing.plan.outcome else { return }
-    for header in passage.reservedHeaders {
+    for header in progress.reservedHeaders {
       let namespace: String = exchange.route?.origin?.namespace ?? ""
       guard header.namespaces.contains(namespace) || header.services.contains(exchange.snapshot.clusters[cluster].host) else {
         continue
       }
       exchange.head.headers.removeSpellings(of: header.name)
     }
-    if !passage.cookies.isEmpty { handOn(passage.cookies, to: cluster, of: exchange, logins) }
+    if !progress.cookies.isEmpty { handOn(progress.cookies, to: cluster, of: exchange, logins) }
   }
 
   /// Forwards login cookies to an upstream gateway that may enforce the login. A team's gateway gets only its own.

@@ -4,14 +4,14 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// Enforces the SecurityPolicy of a gateway's route. It changes the request only when all methods have passed, as it begins anew after
-/// each pause.
+/// Enforces the SecurityPolicy of a gateway's route. The step restarts after each pause, so it changes the request only once all
+/// authentication methods have passed.
 struct LoginStep {
   private let exchange: Exchange
   private let pipeline: AdmissionPipeline
   private let logins: GatewayLogins
   private let gateway: Int
-  private let passage: LoginProgress
+  private let progress: LoginProgress
   private let caches: WorkerLogins
 
   private init?(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) {
@@ -22,8 +22,8 @@ struct LoginStep {
     self.pipeline = pipeline
     self.logins = logins
     self.gateway = gateway
-    passage = pipeline.findings.login ?? LoginProgress()
-    pipeline.findings.login = passage
+    progress = pipeline.findings.login ?? LoginProgress()
+    pipeline.findings.login = progress
     caches = exchange.worker.loginCaches
     caches.adopt(exchange.state)
   }
@@ -41,7 +41,7 @@ struct LoginStep {
     // At a listener without logins, only a request that carries login cookies or headers has a `LoginProgress`.
     guard pipeline.findings.login != nil, let step = LoginStep(request, pipeline) else { return .passed }
     let result: StepResult = step.logins.guardsRoutes ? step.enforceForFinalRoute() : .passed
-    if case .passed = result { LoginFieldsStep.finish(step.exchange, step.passage, step.logins) }
+    if case .passed = result { LoginFieldsStep.finish(step.exchange, step.progress, step.logins) }
     return result
   }
 
@@ -75,7 +75,7 @@ struct LoginStep {
     guard !isExempt(selection), exchange.routing.plan.route != nil, let index = selection.required else { return .passed }
     if selection.isAmbiguous { return .refused(.ambiguousPath) }
     let login: Login = logins[index]
-    guard login.policy == passage.policy else {
+    guard login.policy == progress.policy else {
       let replies = LoginReplies(login: login, caches: caches)
       return .refused(
         replies.reply(.refused, 403, "the request was routed again, to a route with another login", "login_denied"))
@@ -99,7 +99,7 @@ struct LoginStep {
     if let passwords = login.passwords {
       if let result = checkPassword(passwords, replies) { return result }
       subject = exchange.head.basicCredentials?.user
-      passage.user = subject.map { ($0, passwords.hashes[$0]) }
+      progress.user = subject.map { ($0, passwords.hashes[$0]) }
       headers.append((passwords.userHeader, subject ?? ""))
     }
     if let apiKeys = login.apiKeys {
@@ -107,7 +107,7 @@ struct LoginStep {
         return .refused(replies.denial("the API key is missing or unknown"))
       }
       subject = subject ?? client
-      passage.client = (client, apiKeys.keys[client])
+      progress.client = (client, apiKeys.keys[client])
       headers.append((apiKeys.clientHeader, client))
     }
     var claims: VerifiedClaims? = subject.map { VerifiedClaims(.object(["iss": .string(login.policy), "sub": .string($0)])) }
@@ -115,15 +115,15 @@ struct LoginStep {
     if let oidc = login.oidc, let verified = pipeline.findings.claims, oidc.passes(tokenOf: verified.issuer) {
       claims = verified
     } else if let oidc = login.oidc {
-      guard let flow = OpenIDFlow(login, for: exchange.head, with: passage.cookies, caches) else {
+      guard let flow = OpenIDFlow(login, for: exchange.head, with: progress.cookies, caches) else {
         return waitForKey(of: login)
       }
       var admitted: WorkerLogins.OpenedSession?
-      let result: StepResult = flow.admit(exchange.head, passage, &admitted)
+      let result: StepResult = flow.admit(exchange.head, progress, &admitted)
       guard let admitted else { return result }
       claims = admitted.claims
       session = admitted.claims
-      passage.logoutPath = oidc.logoutPath
+      progress.logoutPath = oidc.logoutPath
       if oidc.forwardsAccessToken { headers.append(("authorization", "Bearer \(admitted.session.accessToken)")) }
       headers.append((oidc.idTokenHeader, (oidc.idTokenHeader == "authorization" ? "Bearer " : "") + admitted.session.idToken))
     }
@@ -138,8 +138,8 @@ struct LoginStep {
     }
     // Prefer the claims of a verified JWT to the mere user or client name from a password or API key.
     if !isGuest, login.oidc != nil || pipeline.findings.claims == nil { pipeline.findings.claims = claims }
-    passage.policy = login.policy
-    passage.issuer = login.oidc?.issuer
+    progress.policy = login.policy
+    progress.issuer = login.oidc?.issuer
     caches.count(.admitted, of: login)
     return .passed
   }
@@ -148,12 +148,12 @@ struct LoginStep {
   private func removeWhatOnlyLoginsSay(with own: [String] = []) {
     let names: [[UInt8]] = own.map { Array($0.utf8) } + logins.reservedHeaders.filter(\.isEverywhere).map(\.name)
     for name in names { exchange.head.headers.removeSpellings(of: name) }
-    passage.reservedHeaders.removeAll { !exchange.head.headers.containsSpelling(of: $0.name) }
+    progress.reservedHeaders.removeAll { !exchange.head.headers.containsSpelling(of: $0.name) }
   }
 
   /// Returns nil if the password is correct.
   private func checkPassword(_ passwords: PasswordLogin, _ replies: LoginReplies) -> StepResult? {
-    if passage.isPasswordRight { return nil }
+    if progress.isPasswordRight { return nil }
     let text: String = "the user or the password is missing or wrong"
     func headers() -> [(String, String)] {
       [("www-authenticate", "Basic realm=\"\(replies.login.policy)\", charset=\"UTF-8\"")]
@@ -163,19 +163,19 @@ struct LoginStep {
       return .refused(replies.challenge(text, headers: headers()))
     }
     // Checking an unknown user takes as long as checking a known one, so timing does not reveal user names.
-    let isKnown: Bool = passwords.hashes[user] != nil
+    let userExists: Bool = passwords.hashes[user] != nil
     let hash: String = passwords.hashes[user] ?? passwords.hashes.first?.value ?? ""
     if hash.hasPrefix("{SHA}") {
-      return constantTimeEqual(Base64.encode(SHA1.hash(password)).utf8, hash.utf8.dropFirst(5)) && isKnown
+      return constantTimeEqual(Base64.encode(SHA1.hash(password)).utf8, hash.utf8.dropFirst(5)) && userExists
         ? nil : .refused(denial())
     }
     let now: Instant = exchange.worker.loop.now
-    if isKnown, caches.passwords.contains(password, for: hash, at: now) { return nil }
+    if userExists, caches.passwords.contains(password, for: hash, at: now) { return nil }
     let wait = LoginWait(login: replies.login, question: .password(password, hash: hash)) {
-      [passage, caches] answer in
+      [progress, caches] answer in
       switch answer {
-      case .done where isKnown:
-        passage.isPasswordRight = true
+      case .done where userExists:
+        progress.isPasswordRight = true
         caches.passwords.insert(password, for: hash, at: now)
         return .goesOn(CheckResponse.Changes())
       case .done, .failed(.refused): return .refused(denial())
@@ -187,8 +187,8 @@ struct LoginStep {
 
   /// The cookie key is created or fetched shortly after its policy takes effect.
   private func waitForKey(of login: Login) -> StepResult {
-    if passage.hasWaitedForKey { return .refused(LoginReplies(login: login, caches: caches).unusable) }
-    passage.hasWaitedForKey = true
+    if progress.hasWaitedForKey { return .refused(LoginReplies(login: login, caches: caches).unusable) }
+    progress.hasWaitedForKey = true
     return .asks(.login(LoginWait(login: login, question: .key) { _ in .goesOn(CheckResponse.Changes()) }))
   }
 
@@ -197,10 +197,10 @@ struct LoginStep {
   /// Serves a callback or logout path. If several logins share it, `state` or the cookie selects the login.
   private func serve(_ path: [UInt8], of owners: [Login]) -> StepResult {
     let head: RequestHead = exchange.head
-    passage.isCallback = true
+    progress.isCallback = true
     var flows: [(flow: OpenIDFlow, isCallback: Bool)] = []
     for login in owners where login.problem == nil {
-      guard let flow = OpenIDFlow(login, for: head, with: passage.cookies, caches) else { return waitForKey(of: login) }
+      guard let flow = OpenIDFlow(login, for: head, with: progress.cookies, caches) else { return waitForKey(of: login) }
       flows.append((flow, login.oidc?.callbackPath.utf8.elementsEqual(path) ?? false))
     }
     guard
@@ -239,7 +239,7 @@ struct LoginStep {
       logins, routing: head, at: new.snapshot.gateways[gateway], isHTTPS: head.isHTTPS, findings?.claims)
     guard let index = selection.required else { return nil }
     let login: Login = logins[index]
-    if let passage = findings?.login, passage.policy == login.policy, login.problem == nil, passage.holds(for: login) {
+    if let progress = findings?.login, progress.policy == login.policy, login.problem == nil, progress.holds(for: login) {
       return nil
     }
     let refusal: Admission.Refusal = LoginReplies(login: login, caches: stream.worker.loginCaches).denial("log in again")

@@ -10,7 +10,7 @@ import Traffic
 protocol BuiltinFilter: AnyObject {
   /// Changes the next part of the request's body. The last part may be empty.
   func decode(_ body: inout [UInt8], isLast: Bool) throws(MessageError)
-  /// Changes the head of the response, also of the proxy's own.
+  /// Changes the head of the response, which may be a local reply.
   func encode(_ head: inout ResponseHead)
   /// Changes the next part of the response's body.
   func encode(_ body: inout [UInt8])
@@ -31,7 +31,7 @@ struct SelectedRoute {
 
   init(of exchange: Exchange) { self.exchange = exchange }
 
-  /// A setting of the gateway's listener; nil for a request that passes none. A copy of the listener would retain all of its parts.
+  /// A setting of the gateway's listener; nil outside a gateway. The closure avoids a copy of the listener, which would retain its members.
   @inline(__always) func listener<Value>(_ setting: (borrowing GatewayListener) -> Value) -> Value? {
     guard exchange.isGateway, let index = exchange.caller.gateway(in: exchange.state) else { return nil }
     return setting(exchange.snapshot.gateways[index])

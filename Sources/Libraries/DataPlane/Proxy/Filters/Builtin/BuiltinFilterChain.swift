@@ -1,6 +1,6 @@
 import HTTPCodec
 
-/// The built-in filters of one request. Its body passes them in their order, the response in the opposite one.
+/// The built-in filters of one request. The request's body passes them in order, and the response in reverse order.
 final class BuiltinFilterChain {
   /// Nil where no filter applies.
   @inline(__always) static func select(for head: inout RequestHead, on route: SelectedRoute) -> BuiltinFilterChain? {

@@ -82,7 +82,7 @@ struct ServedRoutes {
     }
   }
 
-  /// A route of the request's gateway or caller; nil where no patch concerns those.
+  /// A route of the request's gateway or caller; nil if no patch applies to that gateway or caller.
   mutating func route(of exchange: Exchange, on reference: RouteReference?) -> ServedRoute? {
     let state = exchange.state
     guard let local = exchange.peers.sourceLocal, state.filters?.isPatched[local].asClient == true else { return nil }

@@ -39,7 +39,7 @@ struct CapturedOutbound {
     let request = found.request
     if let declared = found.declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = DownstreamConnectionInfo.Destination(host: request.host, port: request.port)
-      // Filters of connections have to know the protocol before they see a byte.
+      // Skip protocol detection only if no network filter applies, because those must know the protocol before they see a byte.
       if worker.state.filters == nil || SelectedFilters(forHTTPOf: caller, in: worker.state) == nil {
         caller.mayBeOpaque = true
         return worker.serveHTTP(ByteStream(socket), from: caller, isFiltered: true)
@@ -66,10 +66,11 @@ struct CapturedOutbound {
     }
   }
 
+  /// Whether to connect to the server while the client's SYN is held.
   private func callsServerFirst(_ caller: DownstreamConnectionInfo, _ found: CapturedDestination) -> Bool {
     guard let routes = names(of: caller)?.routes else { return false }
     let isVirtual = caller.localAddress.ip?.isVirtual == true
-    // No health check has said whether an undeclared port is open.
+    // An undeclared port has no health check, so only connecting shows whether it is open.
     let isUndeclared = routes.port(for: found.request)?.port == OtherPorts.number
     guard !isVirtual || isUndeclared || isDown(found.request, in: routes) else { return false }
     let isInDoubt = found.isInDoubt || isVirtual || isUndeclared
@@ -103,8 +104,8 @@ struct CapturedOutbound {
     else { return then(found) }
     let owners = worker.shared.portOwners
     let place = SocketAddress.ip(ip, port: port)
-    let isOwn = worker.state.snapshot.localWorkloads.first.map { worker.state.snapshot.workloads[$0.workload].node } == node
-    if let owner = isOwn ? worker.state.otherPorts.owner(at: place) : owners.known(at: place, of: node, now: worker.loop.now) {
+    let isHere = worker.state.snapshot.localWorkloads.first.map { worker.state.snapshot.workloads[$0.workload].node } == node
+    if let owner = isHere ? worker.state.otherPorts.owner(at: place) : owners.known(at: place, of: node, now: worker.loop.now) {
       return then(identify(ip, port, owner: owner, for: caller))
     }
     let bound = LoopBound({ (owner: PortOwner) in then(identify(ip, port, owner: owner, for: caller)) }, on: worker.loop)
@@ -126,7 +127,8 @@ struct CapturedOutbound {
     return found
   }
 
-  /// The source address to preserve. A virtual address has a different route, so only an explicit bind counts there.
+  /// The client's source address, if the upstream connection should keep it. Towards a virtual address, the kernel's default source
+  /// is not kept, because the real endpoint has a different route.
   private func ownAddress(of caller: DownstreamConnectionInfo, calling address: IPAddress) -> IPAddress? {
     guard let own = caller.address.ip?.unmapped, !own.isLoopback else { return nil }
     if let network = caller.port.network { return PrivateNetworks.at(network)?.container == nil ? nil : own }

@@ -38,7 +38,7 @@ final class DeferredAccept: TCPEnd, TCPEndObserver, TimerHandler {
     syn.decide(.accept)
   }
 
-  /// Lets the client connect by itself, so that it keeps its address, its socket options and its connection when the node stops.
+  /// Lets the client connect directly. It then keeps its address and socket options, and its connection survives a stop of the node.
   func letPass() -> Bool {
     guard phase == .held, mayGoDirect else { return false }
     phase = .closed

@@ -64,7 +64,7 @@ struct OtherPortListeners: Sendable {
     return !bound.isEmpty && !bound.contains(where: sockets.owns)
   }
 
-  /// Where the application takes connections to this port; nil where it does not. No call may reach another program of the host.
+  /// The address at which the workload listens on this port; nil if there is none, so that no call reaches another program.
   func address(ofPort port: UInt16, of workload: LocalWorkload, at index: Int) -> String? {
     if let network = workload.containerNetwork { return network.application.isLoopback ? nil : workload.address }
     guard let unit = units[index], let open = ListenerTable.ofThisHost.entries(port: port) else { return nil }
@@ -75,7 +75,7 @@ struct OtherPortListeners: Sendable {
     return own?.description
   }
 
-  /// The kernel prefers a socket that is bound to the address.
+  /// The sockets that would get a connection to `address`. As in the kernel, one that is bound to the address wins over a wildcard.
   private static func listeners(at address: IPAddress, among open: [ListenerTable.Entry]) -> [ListenerTable.Entry] {
     let accepting = open.filter { $0.accepts(at: address) }
     let bound = accepting.filter { !$0.address.isUnspecified }

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Asks another node who listens at an undeclared port of its host, so that a call to one of its workloads gets mutual TLS.
 ///
-/// No list that gossip spreads could do that: Galera's donor connects the moment that the joiner has opened its port.
+/// Gossip would be too slow for this. In Galera, for example, one database connects as soon as another has opened its port.
 public final class RemotePortOwners: Sendable {
   /// Calls back once, on any thread, and with nil where the node has not answered in time.
   public typealias Ask =
@@ -34,6 +34,7 @@ public final class RemotePortOwners: Sendable {
     ask(node, address, ProxyLimits.portOwnerTimeout) { then(self.note($0, at: address, of: node)) }
   }
 
+  /// Caches a node's answer, or the fact that it gave none, and returns the owner to assume.
   private func note(_ given: PortOwner?, at address: SocketAddress, of node: NodeName) -> PortOwner {
     var answer = given
     // Trust a node's response only if it names one of that node's own workloads.

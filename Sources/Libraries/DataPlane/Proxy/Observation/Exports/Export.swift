@@ -9,7 +9,7 @@ final class Export: TimerHandler {
     var receiver: TelemetryReceiver
     /// `WorkloadFacts.key`
     var workload: String
-    /// How log records are written; nil of spans.
+    /// How log records are written; nil for an export of spans.
     var format: AccessLogFormat?
   }
 

@@ -51,7 +51,7 @@ extension ServiceCall.Request {
 }
 
 extension ExportVerdict {
-  /// - Parameter answer: nil: there was none in time.
+  /// - Parameter answer: nil if none came in time.
   init(_ answer: ServiceCall.Answer?, isGRPC: Bool) {
     guard let answer else {
       self = .later(after: nil)

@@ -72,22 +72,22 @@ final class AccessLogs {
     _ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, _ attributes: some CallAttributes, by logs: ScopedLogs,
     of ends: LoggedEnds, in state: ServingState
   ) {
-    var isMeshs = ends.client == nil && ends.server == nil
-    var done: UInt64 = 0
+    var needsMeshLog = ends.client == nil && ends.server == nil
+    var writtenOutputs: UInt64 = 0
     for (local, isClient) in [(ends.client, true), (ends.server, false)] {
       guard let local, logs.sides.indices.contains(local) else { continue }
       guard let own = isClient ? logs.sides[local].client : logs.sides[local].server else {
-        isMeshs = true
+        needsMeshLog = true
         continue
       }
       for log in own {
         let bit: UInt64 = log.output < 64 ? 1 << UInt64(log.output) : 0
-        guard done & bit == 0, log.filter?.holds(for: attributes, isServer: !isClient) ?? true else { continue }
-        done |= bit
+        guard writtenOutputs & bit == 0, log.filter?.holds(for: attributes, isServer: !isClient) ?? true else { continue }
+        writtenOutputs |= bit
         write(record, texts, to: log.output, of: logs, for: local, in: state)
       }
     }
-    if isMeshs, state.options.accessLog != nil { self.log(record, texts) }
+    if needsMeshLog, state.options.accessLog != nil { self.log(record, texts) }
   }
 
   func write(

@@ -35,10 +35,10 @@ struct KeptRequests {
   /// Why a request is kept; nil: it is not.
   ///
   /// - Parameters:
-  ///   - took: nanoseconds.
-  ///   - isTraced: by the decision that all nodes on its way share.
-  ///   - cluster: where it went, or another number for an application of this node.
-  ///   - workers: share the node's limits.
+  ///   - took: the request's duration in nanoseconds.
+  ///   - isTraced: whether the request is sampled for tracing. All nodes on its way share that decision.
+  ///   - cluster: the index of the request's cluster, or a negative number for an application of this node.
+  ///   - workers: the number of workers among which the node's limits are divided.
   mutating func interest(
     isFailed: Bool, took: UInt64, isTraced: Bool, cluster: Int, at now: Instant, workers: Int
   ) -> PastRequest.Interest? {
@@ -97,7 +97,7 @@ struct KeptRequests {
 
   /// Delivers a request to the taps that match it.
   ///
-  /// - Parameter request: made only where somebody does.
+  /// - Parameter request: builds the record. It is called at most once, and only if a tap takes the request.
   mutating func pass(
     at now: Instant, workers: Int, isWanted: (TapFilter) -> Bool, _ request: () -> PastRequest
   ) {

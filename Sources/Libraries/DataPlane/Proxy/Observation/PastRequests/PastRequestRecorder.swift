@@ -21,7 +21,7 @@ struct PastRequestRecorder {
 
   /// Decides whether to keep the finished request. For most requests, this check is the only cost.
   ///
-  /// - Parameter isTraced: as all nodes on its way have decided, which so keep the whole of it.
+  /// - Parameter isTraced: whether the request is sampled for tracing. All nodes on its way share that decision, so they keep all its hops.
   @inline(__always) func tailSample(isTraced: Bool) {
     guard
       (isTraced && now >= worker.kept.nextTraced) || mayHaveFailed || now >= worker.kept.nextOrdinary || isSlow || hasGRPCError

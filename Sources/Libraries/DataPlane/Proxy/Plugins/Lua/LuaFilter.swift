@@ -92,7 +92,9 @@ final class LuaFilter: StreamFilter {
     }
   }
 
-  /// - Parameter direction: nil: the script does not wait, and the call may outlive the request.
+  /// Starts an `httpCall`. Returns false if it cannot be made.
+  ///
+  /// - Parameter direction: the handler that waits for the response. If it is nil, none waits, and the call may outlive the request.
   private func call(_ arguments: inout LuaArguments, resuming direction: FilterDirection?) -> Bool {
     let cluster = arguments.text()
     let milliseconds = arguments.number()

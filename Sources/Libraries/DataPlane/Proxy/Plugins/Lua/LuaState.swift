@@ -26,7 +26,7 @@ package final class LuaState {
   /// The host's last results, which Lua copies.
   private var results: CStrings?
 
-  /// - Parameter mayGoOn: asked after each slice of a call.
+  /// - Parameter mayGoOn: is called after each time slice of a call. If it returns false, the script is stopped.
   init(mayGoOn: @escaping () -> Bool, host: @escaping (Strings) -> Strings) throws(LuaError) {
     self.mayGoOn = mayGoOn
     self.host = host

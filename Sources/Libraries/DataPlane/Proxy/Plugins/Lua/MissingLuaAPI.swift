@@ -30,7 +30,7 @@ package struct MissingLuaAPI: Equatable {
       || [systemFunctions, libraries, functions].joined().contains { error.contains("'\($0)' (a nil value)") }
   }
 
-  /// - Parameter known: as `LuaState.methods` returns them.
+  /// - Parameter known: the names of the methods that exist, from `LuaState.methods`.
   package init(in source: String, known: Set<String>) {
     isGuard = Self.isGuard(source)
     let tokens = LuaToken.all(of: source)

@@ -46,7 +46,7 @@ struct ScriptStreamInfo {
     return []
   }
 
-  /// - Parameter namespace: nil: a table of all.
+  /// The dynamic metadata of one namespace, or a table of all namespaces if `namespace` is nil.
   private func metadata(in namespace: String?) -> LuaState.Strings {
     var all = chain.properties.metadata.namespaces(of: workload).filter { namespace == nil || namespace == $0.key }
       .mapValues { $0.mapValues(\.luaEncoded) }

@@ -56,7 +56,7 @@ extension HostCall {
     let type = try choice(WasmBufferType.self)
     let start = Int(number())
     let count = Int(number())
-    let new = try bytes(upTo: .max)
+    let replacement = try bytes(upTo: .max)
     let stream = try found(stream)
     let direction = try found(type.direction)
     // Bytes must not come before a message's head, or after its end.
@@ -65,8 +65,8 @@ extension HostCall {
     }
     let length = stream[direction].held.body.count
     let range = min(start, length)..<min(start + count, length)
-    try require(found(stream.chain).mayWrite(length - range.count + new.count, direction))
-    stream[direction].held.body.replaceSubrange(range, with: new)
+    try require(found(stream.chain).mayWrite(length - range.count + replacement.count, direction))
+    stream[direction].held.body.replaceSubrange(range, with: replacement)
   }
 
   mutating func sendLocalResponse() throws {

@@ -16,7 +16,7 @@ public final class PeerTable: Sendable {
     var incarnation: UInt64?
     var restartedAt: Instant?
 
-    /// An incarnation begins at the start of its process in milliseconds, and a refutation raises it by only one.
+    /// Detects a restart by a jump in the incarnation. A process begins with its start time in milliseconds, and a refutation adds only one.
     mutating func note(incarnation new: UInt64?, at now: Instant) {
       guard let new, let old = exchange(&incarnation, with: new) else { return }
       if new > old + ReachLimits.refutationsMax { restartedAt = now }

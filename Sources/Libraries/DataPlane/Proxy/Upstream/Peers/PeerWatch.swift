@@ -33,11 +33,11 @@ struct PeerWatch {
 
   /// Returns whether the peer's state has changed.
   mutating func follow(on worker: Worker) -> Bool {
-    let new = hosts.lazy.compactMap { worker.state.unreachedPeers[$0] }.first ?? .reached
-    guard new != reach else { return false }
+    let newReach = hosts.lazy.compactMap { worker.state.unreachedPeers[$0] }.first ?? .reached
+    guard newReach != reach else { return false }
     if reach == .reached { silentSince = worker.loop.now }
     let isNewProcess = hosts.contains { worker.shared.peerTable.hasRestarted($0, since: silentSince) }
-    connection.follow(new, isNewProcess: isNewProcess, at: worker.loop.now)
+    connection.follow(newReach, isNewProcess: isNewProcess, at: worker.loop.now)
     return true
   }
 

@@ -61,8 +61,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private var answeredMessages = GRPCMessageCounter()
 
   /// - Parameters:
-  ///   - cluster: of the worker's present state.
-  ///   - requestMessages: of a gRPC call.
+  ///   - cluster: an index into the clusters of the worker's present state.
+  ///   - requestMessages: the number of gRPC messages in `body`, for metrics.
   /// - Returns: nil when the cluster is gone.
   init?(
     _ request: RequestHead, body: [UInt8], requestMessages: UInt64, to cluster: ClusterIndex, from source: Source,

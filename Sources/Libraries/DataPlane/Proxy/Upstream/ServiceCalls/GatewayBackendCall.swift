@@ -34,7 +34,7 @@ public struct GatewayBackendCall: Sendable {
   private let id: String
   private let timeout: Duration
 
-  /// - Parameter id: by which the request can be looked up afterwards.
+  /// - Parameter id: the `x-request-id`, by which the request can be looked up afterwards.
   public init(
     _ url: HTTPURL, id: String, within timeout: Duration, at isListener: @escaping @Sendable (GatewayListener) -> Bool
   ) {

@@ -22,7 +22,7 @@ final class ServiceCall: ClusterCallObserver {
     ///
     /// - Parameters:
     ///   - method: `/package.Service/Method`
-    ///   - service: whose host is the call's authority.
+    ///   - service: the called service. Its host becomes the call's authority.
     init?(_ method: String, of service: CalledService, _ message: [UInt8], timeout: Duration) {
       // At most eight digits (gRPC over HTTP/2, "Timeout").
       let milliseconds = min(99_999_999, max(1, timeout.nanosecondsClamped / 1_000_000))
@@ -132,7 +132,7 @@ struct ServiceCalls {
   /// Calls a service of the mesh. The response comes in a later event loop iteration, and is nil on a timeout.
   ///
   /// - Parameters:
-  ///   - route: the cluster that a route of `state` names; nil: the mesh's settings name the service.
+  ///   - route: the service's cluster if a route of `state` names it; nil if the mesh's settings name the service.
   ///   - local: the workload that asks, an index into the local workloads of `state`.
   /// - Returns: nil when the mesh has no such service.
   func call(
@@ -162,7 +162,7 @@ struct ServiceCalls {
 
   /// Sends a request to a receiver in the name of a workload of this node, by `WorkloadFacts.key`.
   ///
-  /// - Returns: false, and nobody hears anything, when the mesh has no such service now.
+  /// - Returns: false if the mesh has no such service now. In that case `then` is never called.
   func call(
     _ receiver: TelemetryReceiver, _ request: ServiceCall.Request?, for workload: String,
     then: @escaping (ExportVerdict) -> Void

@@ -11,7 +11,7 @@ final class ServiceStream: ClusterCallObserver {
   private var changed: ((Bool) -> Void)?
   private(set) var isOpen = false
 
-  /// - Parameter changed: hears in a later turn that the stream is open, and that it has ended, unless `end` was called.
+  /// - Parameter changed: is called in a later turn, with true when the stream opens and with false when it ends. It is not called after `end`.
   fileprivate init(_ worker: Worker, changed: @escaping (Bool) -> Void) {
     self.worker = worker
     self.changed = changed

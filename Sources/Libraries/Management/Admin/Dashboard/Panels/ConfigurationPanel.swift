@@ -64,18 +64,19 @@ struct ConfigurationPanel {
   /// The time of each revision in milliseconds since 1970, as nodes observed it or from the objects that it wrote.
   private func times(in control: ControlState) async -> [UInt64: UInt64] {
     var times = await RecentPanel(node: node).revisionTimes()
-    var left: [RecordKey: ObjectRecord?] = [:]
+    // The loop goes back in time. This holds the changed objects as they were right after the revision at hand.
+    var earlierRecords: [RecordKey: ObjectRecord?] = [:]
     for revision in control.revisions.all.reversed() {
       if times[revision.number.number] == nil {
         let written = revision.changes.lazy.prefix(8).compactMap { change -> Int64? in
-          guard let record = left[change.key] ?? control.objects[change.key], record.version == revision.number else {
+          guard let record = earlierRecords[change.key] ?? control.objects[change.key], record.version == revision.number else {
             return nil
           }
           return ShownObject(canonical: record.bytes)?.changed
         }
         times[revision.number.number] = written.first.map { UInt64(max(0, $0)) * 1000 }
       }
-      for change in revision.changes { left.updateValue(change.before, forKey: change.key) }
+      for change in revision.changes { earlierRecords.updateValue(change.before, forKey: change.key) }
     }
     return times
   }

@@ -52,11 +52,13 @@ struct RecentPanel {
     async let histories = node.meshTraffic.history(of: "")
     let events = await node.state.overview.overview().traffic.events
     let history: CallHistory = await histories
-    let sums = history.series
-    let hasGateways = sums[0].contains { $0.requests > 0 }
+    let gatewayCalls = history.series[0]
+    let allCalls = history.series[1]
+    let hasGateways = gatewayCalls.contains { $0.requests > 0 }
     return MeshRecent(
       series: RecentSeries(
-        hasGateways ? sums[0] : sums[1], failuresOf: sums[1], wholeSince: history.wholeSince, at: node.clock.milliseconds()),
+        hasGateways ? gatewayCalls : allCalls, failuresOf: allCalls, wholeSince: history.wholeSince,
+        at: node.clock.milliseconds()),
       changes: events.reversed().filter { $0.revision != nil }, events: events.filter { $0.state != nil })
   }
 

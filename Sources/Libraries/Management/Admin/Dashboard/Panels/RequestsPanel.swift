@@ -12,10 +12,9 @@ struct RequestsPanel {
     return DashboardRequest(requestTree, id: id, missing: missing.map { "\($0.name): \($0.problem)" })
   }
 
-  /// The latest requests to a service that have failed or that the mesh has refused, then the latest that were slow, each the newest
-  /// first.
+  /// Lists a service's latest failed or refused requests, followed by its latest slow ones. Each group has the newest first.
   ///
-  /// - Parameter service: as `namespace/name`; a gateway by its workload.
+  /// - Parameter service: the `namespace/name` of a service, or of a gateway's workload.
   func failures(of service: String) async -> [DashboardFailure] {
     // A client's own error is not a failure of the service.
     async let failed = latest(PastRequestQuestion(service: service, isFailed: true, limit: 4 * Self.failuresShown)) {

@@ -77,7 +77,9 @@ struct ServiceView: Encodable {
 struct ServicePanel {
   let node: NodeServices
 
-  /// - Parameter id: `namespace/name`; nil when there is no such service.
+  /// Returns nil if there is no such service.
+  ///
+  /// - Parameter id: the service's `namespace/name`.
   func service(named id: String) async -> ServiceView? {
     let overview = await node.state.overview.overview()
     guard let index = overview.graph.index(of: id) else { return nil }
@@ -92,9 +94,8 @@ struct ServicePanel {
     let snapshot = node.proxy.snapshot
     let known = snapshot?.service(withID: id).flatMap { snapshot?.services[$0] }
     let history: CallHistory = await histories
-    let sums = history.series
-    // A gateway has no callers inside the mesh.
-    let numbers = service.callers.isEmpty ? sums[1] : sums[0]
+    // The first series has the calls to the service, the second its own calls. A gateway has no callers inside the mesh.
+    let numbers = service.callers.isEmpty ? history.series[1] : history.series[0]
     let shares = overview.graph.shares(of: index)
     let received = await receivedRequests
     let breakdown = await calls

@@ -16,7 +16,8 @@ extension AttachedContainers {
     var found: [(engine: ContainerEngine, containers: [EngineContainer])] = []
     var failure: (any Error)?
     for engine in [ContainerEngine.docker, .podman] {
-      if !(found.first?.containers.isEmpty ?? true), !engine.hasSocket { continue }
+      let hasFoundContainers: Bool = found.first?.containers.isEmpty == false
+      if hasFoundContainers, !engine.hasSocket { continue }
       if let unit = engine.socketUnit, Systemctl.isRunning, try Systemctl.property("LoadState", of: unit) == "loaded" {
         try Systemctl.run("start", unit)
       }
@@ -35,7 +36,7 @@ extension AttachedContainers {
 
   /// Attaches the containers to the mesh, and returns the lines to print.
   ///
-  /// - Parameter joins: a project may share its services with workloads that its namespace has already.
+  /// - Parameter joins: whether a Compose project may share its services with workloads that already run in its namespace.
   func attach(_ plan: ContainerPlan, containers all: [EngineContainer], joins: Bool) async throws -> [String] {
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; keep this command running with --foreground")

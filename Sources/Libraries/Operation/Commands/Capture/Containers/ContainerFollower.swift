@@ -192,7 +192,7 @@ final class ContainerFollower {
     if .now >= nodeLastSeen + Self.nodeGracePeriod { for child in waiting { child.signal(SIGTERM) } }
   }
 
-  /// Returns why a running container stays outside the mesh.
+  /// Updates a container's `attach --pid` child, or starts it. Returns the reason if the container stays outside the mesh.
   private func reconcile(_ process: pid_t) -> String? {
     guard var one = followed[process] else { return nil }
     defer { followed[process] = one }
@@ -200,7 +200,8 @@ final class ContainerFollower {
     if one.link?.hasEnded == true { one.link = nil }
     let isStopping = one.isStopping
     if one.report.isRegistered || isStopping { one.lastCaptured = .now }
-    if (isStopping ? one.report.isWithdrawn : one.report.isRegistered) || one.waiting?.hasEnded == true { one.waiting = nil }
+    let runtimeMayProceed: Bool = isStopping ? one.report.isWithdrawn : one.report.isRegistered
+    if runtimeMayProceed || one.waiting?.hasEnded == true { one.waiting = nil }
     var order = plan.order(for: one.container, wasHealthy: one.wasHealthy, isStopping: isStopping)
     order.formerAddresses = predecessors.formerAddresses(for: one.container)
     order.neighbours = neighbours

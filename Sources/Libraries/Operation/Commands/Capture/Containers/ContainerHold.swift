@@ -23,7 +23,7 @@ struct ContainerHold {
 
   /// - Parameters:
   ///   - bundle: the folder that containerd has made for runc.
-  ///   - signal: nil before its start.
+  ///   - signal: the signal that the container is about to get; nil if it is about to start.
   func holdInDocker(bundle: String, signal: Int32?) throws {
     guard !followers.isEmpty else { return }
     guard let process = HostFile.text("\(bundle)/init.pid").flatMap({ pid_t($0) }) else {

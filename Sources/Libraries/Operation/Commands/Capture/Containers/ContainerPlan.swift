@@ -29,7 +29,7 @@ struct ContainerPlan {
   private let ignoresEngineHealth: Bool
   private let guardsAllPorts: Bool = GuardedPorts.inEnvironment != .declared
 
-  /// - Parameter containers: those that exist; none where the arguments are complete.
+  /// - Parameter containers: the existing containers, from which defaults are derived. It may be empty if `given` is complete.
   init(_ selector: ContainerSelector, _ given: Arguments, engine: ContainerEngine, containers: [EngineContainer]) throws {
     self.selector = selector
     self.engine = engine
@@ -202,7 +202,9 @@ extension ContainerSelector {
     .value("container-label", "KEY=VALUE", "all containers with this label; repeatable"),
   ]
 
-  /// - Parameter areLabelsOne: several labels select together, rather than each its own attachment.
+  /// The selectors that the arguments name.
+  ///
+  /// - Parameter areLabelsOne: whether several labels form the given joint selector. If not, each label is a selector of its own.
   static func all(in arguments: Arguments, areLabelsOne: (ContainerSelector) -> Bool = { _ in true }) throws
     -> [ContainerSelector]
   {

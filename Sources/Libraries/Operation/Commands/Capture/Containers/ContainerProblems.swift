@@ -23,11 +23,17 @@ struct ContainerProblems {
       remedy: "let it accept all packets of lo\(wayOut)")
   }
 
-  /// - Parameter isUnheld: the follower has seen it start without being asked.
+  /// Reports the containers that are captured only after their start, because the mesh's hook or runtime does not pause them.
+  ///
+  /// - Parameter isUnheld: whether `ContainerFollower` saw a podman container start although the hook had not announced it.
   func late(_ containers: [EngineContainer], isUnheld: (EngineContainer) -> Bool = { _ in false }) -> Problem? {
     let isPodman = plan.engine.isPodman
     let hasHook = PodmanHook.isInstalled
-    let names = containers.filter { isPodman ? !hasHook || isUnheld($0) : $0.runtime != DockerDaemonFile.runtime }.map(\.name)
+    func isCapturedLate(_ container: EngineContainer) -> Bool {
+      guard isPodman else { return container.runtime != DockerDaemonFile.runtime }
+      return !hasHook || isUnheld(container)
+    }
+    let names = containers.filter(isCapturedLate).map(\.name)
     guard !names.isEmpty else { return nil }
     let remedy =
       if !isPodman {

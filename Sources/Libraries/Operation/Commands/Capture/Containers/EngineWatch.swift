@@ -60,14 +60,14 @@ final class EngineWatch: @unchecked Sendable {
 
   private func run() {
     while true {
-      if hasEvents() || restoreGate() || interfaces != NetworkNamespace.ownInterfaces || .now >= nextLook { look() }
+      if readEvents() || restoreGate() || interfaces != NetworkNamespace.ownInterfaces || .now >= nextLook { look() }
       var entry = pollfd(fd: events?.descriptor ?? -1, events: Int16(POLLIN), revents: 0)
       _ = poll(&entry, 1, Int32(Self.tick.inMilliseconds))
     }
   }
 
-  /// The container list is authoritative. Events add only that a container has been told to stop.
-  private func hasEvents() -> Bool {
+  /// Reads the engine's events, and returns whether any arrived. Only stop signals are kept, since the container list has the rest.
+  private func readEvents() -> Bool {
     guard let descriptor = events?.descriptor else { return false }
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)
     let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))

@@ -24,7 +24,9 @@ final class LabelExposure: Sendable {
 
   private let states: Mutex<[Wish: State]> = Mutex([:])
 
-  /// - Parameter containers: those that are captured.
+  /// Starts `expose` for each service that still needs it, and returns the failures of earlier runs.
+  ///
+  /// - Parameter containers: the captured containers.
   func reconcile(_ containers: [EngineContainer], _ plan: ContainerPlan) -> [Problem] {
     let wishes = Set(containers.compactMap { Self.wish(of: $0, plan) })
     let known = states.withLock { states in

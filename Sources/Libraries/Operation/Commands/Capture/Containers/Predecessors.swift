@@ -27,8 +27,11 @@ struct Predecessors {
   var children: [ChildProcess] { lingering.map(\.child) }
 
   mutating func note(_ container: EngineContainer, isStopping: Bool) {
-    guard isStopping else { return container.process.map { replacements.cancel($0) } ?? () }
-    note(container, hasEnded: false)
+    if isStopping {
+      note(container, hasEnded: false)
+    } else if let process = container.process {
+      replacements.cancel(process)
+    }
   }
 
   mutating func note(_ container: EngineContainer, hasEnded: Bool) {
@@ -51,7 +54,8 @@ struct Predecessors {
     replacements.formerAddresses(of: plan.service(of: container), used: addressesInUse)
   }
 
-  /// A pod's network outlives its containers, and can have only one `attach --pid`. Returns whether it is free.
+  /// Stops any lingering `attach --pid` in this network, and returns whether there was none. A pod's network outlives its
+  /// containers, and can have only one such process.
   func release(_ network: NetworkNamespace?) -> Bool {
     let holders = lingering.filter { $0.network == network }
     for one in holders { one.child.signal(SIGTERM) }

@@ -18,7 +18,7 @@ struct ProjectAddresses {
 
   /// See `FollowerSocket.Order.neighbours`.
   ///
-  /// - Parameter registered: how many of them are workloads. A service gets its address soon after its first.
+  /// - Parameter registered: how many of the containers are registered. A service gets its address soon after its first registration.
   mutating func neighbours(among containers: [EngineContainer], registered: Int, _ plan: ContainerPlan) -> [String: [String]]? {
     guard plan.isOfProject else { return nil }
     let services = Dictionary(grouping: containers.filter { !ComposeProject.isOneOff($0) }, by: plan.service)

@@ -4,7 +4,7 @@ enum CompressionLimits {
   static let encoderBytes = 64 << 20
   /// The output buffer size for one call to a compression library.
   static let stepBytes = 16 << 10
-  /// zstd's window and tables, as powers of two. The library's own take 30 MiB from level 9 on.
+  /// zstd's window and tables, as powers of two. The library's defaults take 30 MiB from level 9 on.
   static let zstdWindowBits: Int32 = 17
   static let zstdChainBits: Int32 = 16
 }

@@ -28,7 +28,7 @@ extension Compressor.Library {
 
   /// Nil where the library is not installed, or has no memory.
   ///
-  /// - Parameter length: of the whole body, where it is known: a short one needs smaller tables.
+  /// - Parameter length: the length of the whole body, if known. The encoder uses smaller tables for a short body.
   func makeEncoder(length: UInt64?) -> (any StreamEncoder)? {
     switch self {
     case .gzip(let level, let windowBits, let memoryLevel, let strategy):
