@@ -59,13 +59,13 @@ struct InboundAdmission {
   ///
   /// - Parameter cluster: the cluster that a caller on this node was routed to; nil for any other caller.
   @inline(__always) func speaksHTTP2(
-    to head: borrowing RequestHead, isGRPC: Bool, from cluster: ClusterIndex?, in state: ServingState
+    authorityPort: UInt16?, isGRPC: Bool, from cluster: ClusterIndex?, in state: @autoclosure () -> ServingState
   ) -> Bool {
-    if isGRPC, keepsGRPCOnHTTP2(from: cluster, in: state.snapshot) { return true }
+    if isGRPC, keepsGRPCOnHTTP2(from: cluster, in: state().snapshot) { return true }
     guard target.hasSeveralVersions else { return target.protocol.isHTTP2 }
     // Another node does not tell the called port, so the one in the request's authority stands for it.
-    let called = cluster.map { state.snapshot.clusters[$0].port } ?? head.port ?? 80
-    return state.speaksHTTP2(at: target, calledAt: called)
+    let called = cluster.map { state().snapshot.clusters[$0].port } ?? authorityPort ?? 80
+    return state().speaksHTTP2(at: target, calledAt: called)
   }
 
   /// Whether a gRPC call uses HTTP/2, which it needs. It does unless every declaration says HTTP/1.1 and no setting asks for an upgrade.

@@ -703,7 +703,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Prepares a local caller's request as if it had arrived from another node. Returns false if the request is refused.
   private func arrive(at target: InboundTarget) -> Bool {
     let own = target.isNew ? worker.state : state
-    original.clientCertificate = head.headers.joined(.forwardedClientCert)
+    original.clientCertificate = lend(&head.headers) { $0.joined(.forwardedClientCert) }
     markAttempt()
     if own.changesRequests(to: target) || routing.plan.mirrors != 0 { original.head = KeptHead(head) }
     guard let refusal = head.arrive(at: target, in: own, on: worker) else { return true }
@@ -834,7 +834,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   private var applicationSpeaksHTTP2: Bool {
     let cluster = clusterOfLocalCall
-    return lend(ifSet: &inboundAdmission) { $0.speaksHTTP2(to: head, isGRPC: isGRPC, from: cluster, in: state) } ?? false
+    let port = head.port
+    return lend(ifSet: &inboundAdmission) { $0.speaksHTTP2(authorityPort: port, isGRPC: isGRPC, from: cluster, in: state) }
+      ?? false
   }
 
   /// Connects to an application that terminates the caller's TLS itself.

@@ -13,7 +13,13 @@ extension ServingState {
   }
 
   /// Whether the workload's steps may change a request on its way to the application.
-  func changesRequests(to target: InboundTarget) -> Bool { filters != nil || policies(at: target)?.changesRequests == true }
+  func changesRequests(to target: InboundTarget) -> Bool {
+    if filters != nil { return true }
+    return policies.lend(at: target.localWorkload) { all in
+      guard let all else { return false }
+      return all.areForAll ? all.changesRequests : policies(at: target)?.changesRequests == true
+    }
+  }
 
   /// The applications that have gained, lost or changed their limits, as `InboundTarget.endpoint` names them.
   func applications(withOtherLimitsThanIn old: ServingState) -> Set<UInt64> {

@@ -222,7 +222,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     if let endpoint, admission.addressed?.isUsual == false {
       return EndpointAddress(endpoint, in: cluster, source: source.local, state)
     }
-    let http2 = admission.speaksHTTP2(to: head, isGRPC: terms.isGRPC, from: cluster, in: state)
+    let http2 = admission.speaksHTTP2(authorityPort: head.port, isGRPC: terms.isGRPC, from: cluster, in: state)
     var place = EndpointAddress(admission, in: state, http2: http2)
     place.originateTLS(ifAskedBy: cluster, source: source.local, at: admission.target, state)
     return place
