@@ -102,10 +102,10 @@ class MeasuredMesh(Mesh):
     def cpu_milliseconds(self):
         return cpu_seconds(self.processes["n1"].pid) * 1000
 
-    def is_idle(self):
+    def is_idle(self, milliseconds=20):
         before = self.cpu_milliseconds()
         time.sleep(0.5)
-        return self.cpu_milliseconds() - before < 20
+        return self.cpu_milliseconds() - before < milliseconds
 
     def fill(self, services):
         self.run("client", 9000, ["sleep", "infinity"], node="n1")

@@ -81,7 +81,8 @@ def measure(program, dimension):
         rows = []
         for numbers in (range(dimension.usual), range(dimension.usual, FACTOR * dimension.usual)):
             dimension.grow(mesh, numbers)
-            eventually(mesh.is_idle, "the node is idle", 60)
+            # The health checks of 500 workloads go on, and take up to a tenth of a core.
+            eventually(lambda: mesh.is_idle(milliseconds=50), "the node is idle", 60)
             rows.append({
                 "related": mesh.cost(lambda turn: dimension.change(mesh, turn)),
                 "unrelated": mesh.cost(lambda turn: mesh.change("apply", unrelated_route(turn))),
