@@ -22,8 +22,10 @@ extension HTTP2Session {
 
   /// Appends frames to `output` until no more can be sent or `output` holds `limit` bytes.
   ///
-  /// Headers and control frames ignore the limit, and body data exceeds it by at most one frame. If long frames are enabled,
-  /// body data also stops once a paused writer's buffer has drained, so that the writer's next chunk gets a write of its own.
+  /// Headers and control frames ignore the limit, and body data exceeds it by at most one frame.
+  ///
+  /// If `limits.longFrameBytes` exceeds the usual frame size, body data also stops once a stream that was waiting for
+  /// `canWrite` has sent all its buffered bytes. Its next chunk then starts a new write, instead of being split over two.
   ///
   /// - Returns: true if more frames are waiting to be sent.
   @discardableResult

@@ -71,6 +71,7 @@ extension SnapshotCompiler {
       pool.use(credentials: ClientCredentials(objects.oldestFirst(.secret).map(\.stored)))
       invalidation.add(hosts: pool.catalog.hosts(coveredBy: pool.destinationRules.hostsWithCredentials))
     }
+    // `invalidation.hosts` is nil if all hosts are invalid.
     let areNamedHostsChanged = invalidation.hosts.map { gatewayAPI?.namedHosts.isDisjoint(with: $0) == false } ?? true
     let areServicesConcerned = haveDefinitionsChanged || (changed.contains(.catalog) && areNamedHostsChanged)
     let areObjectsConcerned = !changedRoutes.isEmpty || !changed.isDisjoint(with: [.gateways, .secrets, .gatewayAPI])
@@ -129,6 +130,7 @@ extension SnapshotCompiler {
       backendTLS: GatewayAPI.BackendTLSTable(
         gatewayAPI?.policies ?? [], gatewayAPI?.backendCertificates ?? [:], domain: settings.domain))
     invalidation.gateways = true
+    // Changed routes are in `changedRoutes`, not in `changed`.
     let areRoutesAlone = changed.subtracting([.policies, .telemetry]).isEmpty
     if !areRoutesAlone { invalidation.routeRules = true }
     invalidation.add(hosts: pool.catalog.withAliases(pool.backendTLS.hosts(differingFrom: former.backendTLS)))
@@ -145,6 +147,7 @@ extension SnapshotCompiler {
   mutating func updateOwningGateways() -> Bool {
     var found: Set<ObjectKey> = []
     for (key, placement) in gatewayAPI?.placements ?? [:] {
+      // The gateway's workloads are down: nothing defines their host now, but the address table still has it, with a gateway's mark.
       let isRemembered = placement.ownHosts(domain: settings.domain).contains {
         definitions.allocated[$0] != nil && definitions.allocated[MeshNames.gatewayMark + $0] != nil
           && !pool.catalog.isDefined($0)

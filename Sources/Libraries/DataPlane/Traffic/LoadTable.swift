@@ -28,8 +28,8 @@ public struct LoadTable: Sendable {
   /// Shared by the tables of all snapshots in which the cluster is the same.
   private final class Cell: Sendable {
     let entry = AtomicLazyReference<Entry>()
-    /// The original cell of a cluster that changed before it was ever used. A worker on an older table may still use it, so all
-    /// versions keep their counts there.
+    /// Set if the cluster changed before its first call: the cell that it had at first. A worker on an older table may still
+    /// make that call, so this cell and all its successors share the `CircuitBreakers` in `origin.load`.
     let origin: Cell?
     private let load: AtomicLazyReference<CircuitBreakers> = AtomicLazyReference()
 

@@ -70,7 +70,8 @@ public final class AttachedUnits: Sendable {
     _ = forgetDetached()
   }
 
-  /// Notes the units that run, and returns the others.
+  /// Saves a record of each running unit that captures inbound calls. Forgets the running units that do not, and those for
+  /// which `detached` is true. Returns the remaining records whose units are not running.
   func stopped(besides running: [(facts: WorkloadFacts, settings: HostCaptureSettings)], detached: (AttachedRecord) -> Bool)
     -> [AttachedRecord]
   {
@@ -92,6 +93,7 @@ public final class AttachedUnits: Sendable {
 
   /// The stopped units, and the services that have no process although their registration persists.
   public func withoutProcesses(besides stopped: [StoppedUnit]) -> [StoppedUnit] {
+    // `controlGroup` is the unit's slice, which stays. The service's own cgroup below it exists only while the service runs.
     let idle = records.withLock { $0.values }.filter { record in
       record.unit.hasSuffix(".service") && !record.unit.hasSuffix("@.service") && !stopped.contains { $0.unit == record.unit }
         && (try? ControlGroup("\(record.controlGroup)/\(record.unit)"))?.id == nil

@@ -5,8 +5,9 @@ import Primitives
 /// Nearly all of a page consists of labels that repeat those of the previous line. The caller knows where they repeat, so this
 /// type emits back-references directly, without writing the labels out or searching for matches as zlib would.
 ///
-/// A page of 2,000 series (112 MB) takes 22 ms this way and compresses to 3.3 MB. Writing the page out takes 41 ms, and zlib
-/// 1.2.13 at level 1 takes another 183 ms to compress it to 2.0 MB (CPU time, AMD EPYC).
+/// A page for 2,000 label sets, each with all its counters and histogram buckets, is 112 MB of text. This type produces 3.3 MB
+/// in 22 ms. Writing the text takes 41 ms, and zlib 1.2.13 at level 1 takes another 183 ms to compress it to 2.0 MB
+/// (CPU time, AMD EPYC).
 struct GzipWriter {
   var out: [UInt8] = []
   private var hasBegun = false

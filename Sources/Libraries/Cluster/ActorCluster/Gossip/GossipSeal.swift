@@ -6,7 +6,8 @@ import Primitives
 /// replays are rejected.
 ///
 /// A datagram is `format u8 · key id u8 · nonce 12 · ciphertext · tag 16`. The tag also covers the format, the key id and the
-/// cluster name. The plaintext is `life u64 · number u64 · message`.
+/// cluster name. The plaintext is `life u64 · number u64 · message`. `life` rises with every start of the sender's process,
+/// and `number` with every datagram; the receiver's `ReplayWindow` uses both to reject replays.
 ///
 /// Key 1 is derived from the join secret, and later keys come from the Raft log. The two newest keys are accepted. A new key is
 /// used for sending only after it has had time to spread. A node that still lacks the key is reached over its TCP link.

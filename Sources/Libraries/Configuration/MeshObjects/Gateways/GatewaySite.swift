@@ -56,8 +56,10 @@ public struct GatewaySite: Hashable, Sendable, Codable {
     return targetPorts[number] ?? number
   }
 
-  /// Whether Istio Gateways in namespace `other` may select this workload. A team controls its own gateway's labels, and must not
-  /// use them to attract others' Gateways or the Secrets of Ingresses.
+  /// Whether Istio Gateways in namespace `other` may select this workload. Those of its own namespace always may.
+  ///
+  /// Across namespaces, a team's Gateways select nothing. Nor can a team's own gateway be selected: the team controls its labels,
+  /// and could attract others' Gateways or the Secrets of Ingresses.
   package func mayBeConfigured(from other: String, teams: Set<String>) -> Bool {
     let hasLabelsOfTeam = teams.contains(namespace) && labels[GatewayLabels.gatewayName] != nil
     return other == namespace || (!teams.contains(other) && !hasLabelsOfTeam)

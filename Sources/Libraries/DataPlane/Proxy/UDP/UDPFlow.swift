@@ -117,6 +117,7 @@ final class UDPFlow: TimerHandler {
     guard phase == .open, let reason = UDPTally.Drop(endOf: ended) else { return close() }
     // Count at least one drop: for a relayed flow, only the datagram that hit the closed port is known to be lost.
     tally.drop(reason, max(1, client?.discard() ?? 0))
+    // A gateway remembers a flow that was denied or never opened, and drops its client's datagrams for a while. All others close.
     guard isAtGateway, !ended.wasOpened || reason == .denied else { return close() }
     phase = .refused
     refusal = reason

@@ -5,8 +5,9 @@ import Proxy
 import SnapshotModel
 
 extension ServedSnapshot {
-  /// The reachable ports of this host's workloads.
+  /// The ports of this host's workloads that require mutual TLS, but that other hosts can reach directly, bypassing the proxy.
   func reachablePorts(_ sockets: @autoclosure () -> ListeningSockets) -> [ReachablePort] {
+    // The default requirement is strict on no port.
     let strict = snapshot.localWorkloads.filter { !$0.isGateway && $0.access.mutualTLS != MutualTLSRequirement() }
     guard !strict.isEmpty else { return [] }
     let open = sockets()

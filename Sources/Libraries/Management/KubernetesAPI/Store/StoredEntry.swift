@@ -93,8 +93,10 @@ extension ControlState {
   /// Oldest first, and equal on all nodes; nil when the history does not reach back to `start`.
   func changes(of resource: Resource, after start: LogIndex) -> [StoredChange]? {
     if resource.storage == .view || start >= storeRevision { return [] }
+    // The index after which the history of configuration objects is complete. Resources without such objects do not need it.
     let reach = resource.configurationKind == nil && !resource.isCanaries ? .zero : revisions.all.first?.previous ?? revision
     guard max(reach, auxiliary.compacted) <= start else { return nil }
+    // The histories hold only former values. So start from the present entries, and undo the writes, newest first.
     var undoing: [LogIndex: [RecordKey: [(inout StoredEntry) -> Void]]] = [:]
     for revision in revisions.all.reversed().prefix(while: { $0.number > start }) {
       for change in revision.changes where resource.owns(change.key) {

@@ -7,7 +7,7 @@ import Synchronization
 
 /// Asks the engine about the selected containers whenever something has changed, and keeps the rules of `--fail-closed`.
 ///
-/// It has a thread of its own: the engine does not answer for a container that is starting, and that start may wait for the follower.
+/// It has a thread of its own: the engine does not answer for a container that is starting, and that start may wait for `ContainerFollower`.
 final class EngineWatch: @unchecked Sendable {
   struct News {
     /// Nil if the containers have not changed.
@@ -92,8 +92,8 @@ final class EngineWatch: @unchecked Sendable {
   }
 
   private func look() {
-    // Read the interfaces before querying the engine. It locks a container while starting it, so its reply then has the process
-    // of every selected container with one of these interfaces.
+    // Read the interfaces before querying the engine. The engine locks a container while starting it, so its later reply
+    // includes every selected container that has one of these interfaces. No such container is then taken for an unselected one.
     interfaces = NetworkNamespace.ownInterfaces
     nextLook = .now + Self.tick
     do {
