@@ -56,6 +56,7 @@
 - {pair: envoy, part: response (set-cookie|s|x-session|mesh-session-.*)$, field: sessionPersistence, reason: Envoy is not given sessions.}
 - {pair: envoy, part: received (x-mesh-s|version), call: listed\.test|alias, reason: Envoy does not tell the endpoints or services of one port apart.}
 - {pair: envoy, part: status, values: 'open \| closed|closed \| 403', field: port.number=8083|=CUSTOM|hosts=carried, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
+- {pair: envoy, part: status, values: 'closed \| 200', call: '^POST grpc://carried', field: ^AuthorizationPolicy, reason: The same. Envoy refuses a gRPC call with 200 and a grpc-status.}
 - {pair: envoy, part: reached, call: ' ws://', field: '[mM]irror', reason: Only Envoy mirrors an upgrade.}
 - {pair: envoy, call: alias|listed, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
 - {pair: envoy, part: x-envoy-original-path, values: token=, reason: Envoy removes a token only from the path.}
