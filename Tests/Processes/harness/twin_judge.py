@@ -38,6 +38,8 @@ class Difference:
     call: Call | None = None
     ways: tuple[Way, ...] = ()
     status: object = None
+    # The applications that the call has reached in each of the two ways.
+    reached: str = ""
 
     @property
     def kind(self) -> tuple[str, str]:
@@ -91,14 +93,19 @@ def unequal(one: dict[str, object], other: dict[str, object]) -> list[tuple[str,
 
 
 def compare(pair: str, call: Call, ways: tuple[Way, Way], one: dict, other: dict) -> list[Difference]:
-    return [Difference(pair, *found, call, ways, one["status"]) for found in unequal(parts(one), parts(other))]
+    these, those = parts(one), parts(other)
+    return [Difference(pair, *found, call, ways, one["status"], f"{these['reached']} | {those['reached']}") for found in unequal(these, those)]
 
 
 def compare_release(call: Call, ways: list[Way], present: dict, last: dict) -> Iterator[Difference]:
     """Where the last release had several outcomes for a call, one of them is right and the others are corrected."""
     earlier = [parts(last[call, way]) for way in ways]
+    # A way that the last release wrongly refused cannot show what the application would have received there.
+    has_hidden_way = any(present[call, way]["received"] and not last[call, way]["received"] for way in ways)
     for way in ways:
         for found in compare(RELEASE, call, (way, way), present[call, way], last[call, way]):
+            if has_hidden_way and found.part.startswith("received "):
+                continue
             if all(own.get(found.part) != found.one for own in earlier):
                 yield found
 
@@ -166,6 +173,7 @@ def is_allowed(difference: Difference, case: Case) -> bool:
     call = difference.call
     subjects = {
         "pair": [difference.pair], "part": [difference.part], "values": [f"{difference.one} | {difference.other}"],
+        "reached": [difference.reached],
         "call": [f"{call} {difference.ways[0]} got {difference.status}" if call else ""],
         "field": [f"{name}={value}" for name, value in fields(case.objects)]}
 

@@ -1,8 +1,8 @@
 # The differences that the twins may find. docs/reference/differences.md and xds.md state those that users meet.
 #
 # Each key but `reason` is a regular expression, and all have to match: `pair`, the `part` that differs, the `values` of both ways, the
-# `call` with its way and status, and one `field` of the configuration. ` and ` joins two expressions. A rule with only a pair and a field
-# leaves that pair out for such configurations.
+# applications that they have `reached`, the `call` with its way and status, and one `field` of the configuration. ` and ` joins two
+# expressions. A rule with only a pair and a field leaves that pair out for such configurations.
 
 - {pair: capture, call: 'www\.test', reason: 'A captured call to an outside address leaves as it would without the mesh, and `apply` says so.'}
 - {pair: capture|age, values: unknown name, reason: A captured client resolves names itself.}
@@ -56,7 +56,13 @@
 - {pair: envoy, part: response (set-cookie|s|x-session|mesh-session-.*)$, field: sessionPersistence, reason: Envoy is not given sessions.}
 - {pair: envoy, part: received (x-mesh-s|version), call: listed\.test|alias, reason: Envoy does not tell the endpoints or services of one port apart.}
 - {pair: envoy, part: status, values: 'open \| closed|closed \| 403', field: port.number=8083|=CUSTOM|hosts=carried, reason: 'Envoy needs an opaque port declared as TCP, and asks no authorizer about it.'}
-- {pair: envoy, part: status, values: 'closed \| 200', call: '^POST grpc://carried', field: ^AuthorizationPolicy, reason: The same. Envoy refuses a gRPC call with 200 and a grpc-status.}
+- pair: envoy
+  part: status
+  values: 'closed \| 200'
+  reached: '\| \[\]$'
+  call: ^POST grpc://carried
+  field: ^AuthorizationPolicy
+  reason: The same. Envoy refuses a gRPC call with 200 and a grpc-status.
 - {pair: envoy, part: reached, call: ' ws://', field: '[mM]irror', reason: Only Envoy mirrors an upgrade.}
 - {pair: envoy, call: alias|listed, field: 'targetRefs?.kind=Service', reason: Envoy applies the policies of all services in front of a port.}
 - {pair: envoy, part: x-envoy-original-path, values: token=, reason: Envoy removes a token only from the path.}
@@ -100,6 +106,11 @@
 - {pair: release, part: status, values: '\| 400', field: fault.abort, reason: Fault injection closed the paths beside its route.}
 - {pair: release, part: reached, values: '^\[''guard''\] \| \[\]', field: '[mM]irror and ^(Authorization|RequestAuth|PeerAuth)', reason: Within a node a refused request was not mirrored.}
 - {pair: release, part: guard's, field: fault.delay, reason: A mirror got the request of before its rewrite.}
-- {pair: release, part: reached, values: '^\[\] \| \[''guard''\]', field: 'fault.delay and [mM]irror', reason: Only after a delay was a request without a destination mirrored.}
+- pair: release
+  part: reached
+  values: '^\[\] \| \[''guard''\]'
+  call: got 503|^POST grpc
+  field: 'fault.delay and [mM]irror and destination.subset'
+  reason: Only after a delay was a request without a destination mirrored.
 - {pair: release, part: host$, field: authority=Other, reason: Within a node a rewritten authority kept its spelling.}
 - {pair: release, part: (x-forwarded-proto|x-request-id)$, field: remove=x-(forwarded-proto|request-id), reason: It was put back only between nodes.}
