@@ -215,35 +215,37 @@ extension NodeParts {
   }
 
   func logins(
-    _ served: ServedLogins, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher,
+    _ served: ServedLogins, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ access: ConnectedCluster,
+    _ snapshots: SnapshotPublisher,
     _ allowlist: EgressAllowlist, for proxy: ProxyRuntime
   ) -> LoginsFeature {
     LoginsFeature(
-      served, cluster: cluster, system: system, snapshots: snapshots, desk: proxy.logins,
+      served, cluster: cluster, access: access, system: system, snapshots: snapshots, desk: proxy.logins,
       client: Self.client(resolvingBy: proxy, on: cluster.links.loop), allowlist: allowlist,
-      allowedHosts: Set(file.keySetHosts),
-      clock: clock, directory: "\(directory)/logouts", warn: { [log] in log.warning($0) })
+      allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts", warn: { [log] in log.warning($0) })
   }
 
   func acme(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ secrets: SecretFetcher,
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ access: ConnectedCluster, _ snapshots: SnapshotPublisher,
+    _ secrets: SecretFetcher,
     _ allowlist: EgressAllowlist, resolvingBy proxy: ProxyRuntime
   ) -> ACMEFeature {
     let loop = cluster.links.loop
     let ordering = OrderingNode(
-      cluster: ConnectedCluster(cluster, system: system, clock: clock), loop: loop, lookUp: { proxy.lookUp($0, $1) },
+      cluster: access, loop: loop, lookUp: { proxy.lookUp($0, $1) },
       http: Self.client(resolvingBy: proxy, on: loop), allowlist: allowlist, hooks: file.dnsHooks.programs,
       tell: { [log] in log.note($0) })
     return ACMEFeature(on: ordering, cluster: cluster, system: system, snapshots: snapshots, secrets: secrets)
   }
 
   func sites(
-    _ served: LocalSites, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher,
+    _ served: LocalSites, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ access: ConnectedCluster,
+    _ snapshots: SnapshotPublisher,
     _ identities: CertificateManager, resolvingBy proxy: ProxyRuntime
   ) -> SitesFeature {
     SitesFeature(
-      served, as: node.border, cluster: cluster, system: system, snapshots: snapshots, identities: identities, storage: storage,
-      clock: clock, directory: directory, clusterFilePath: file.path, lookUp: { proxy.lookUp($0, $1) },
+      served, as: node.border, cluster: cluster, access: access, system: system, snapshots: snapshots, identities: identities,
+      storage: storage, directory: directory, clusterFilePath: file.path, lookUp: { proxy.lookUp($0, $1) },
       tell: { [log] in log.note($0) })
   }
 

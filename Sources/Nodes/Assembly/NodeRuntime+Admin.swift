@@ -15,7 +15,7 @@ extension NodeRuntime: NodeControl {
       isolatesTenants: file.configuration.isolatesTenants, clusterFilePath: file.path, joinSecretPath: file.joinSecretPath,
       users: parts.users, version: .current, startedAt: parts.startedAt)
     return NodeServices(
-      settings: settings, cluster: cluster, system: system, links: links, proxy: proxy, snapshots: snapshots,
+      settings: settings, cluster: cluster, access: access, system: system, links: links, proxy: proxy, snapshots: snapshots,
       workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, features: features, xds: xds,
       ownTraffic: ownTraffic, authority: parts.authority, secretFiles: parts.secretFiles, catchingUp: catchingUp,
       clock: parts.clock,

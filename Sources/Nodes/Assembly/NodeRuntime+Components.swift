@@ -19,7 +19,6 @@ extension SecretFetcher: NodeComponent {}
 extension TrafficRecorder: NodeComponent {}
 
 extension NodeRuntime {
-  nonisolated var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: parts.clock) }
   nonisolated var reachability: Reachability {
     Reachability(cluster: cluster, system: system, log: log, peers: proxy.peers) { await self.isStopping }
   }

@@ -23,6 +23,7 @@ actor NodeRuntime {
   nonisolated let parts: NodeParts
   nonisolated let cluster: ClusterRuntime
   nonisolated let system: SocketActorSystem
+  nonisolated let access: ConnectedCluster
   nonisolated let proxy: ProxyRuntime
   nonisolated let snapshots: SnapshotPublisher
   nonisolated let features: ServedFeatures
@@ -79,6 +80,7 @@ actor NodeRuntime {
       links = try parts.links(on: loop) { linkEventSink.yield($0) }
       cluster = try parts.cluster(over: links, seed: seeds.next())
       system = parts.actorSystem(of: cluster)
+      access = ConnectedCluster(cluster, system: system, clock: clock)
       let layout = try parts.proxyLayout()
       proxy = try parts.proxy(layout, seed: seeds.next())
       features = parts.features(layout.settings, localSites, for: proxy, cluster)
@@ -114,7 +116,7 @@ actor NodeRuntime {
       parts: parts, cluster: cluster, configuration: configuration, snapshots: snapshots,
       gatewayVIPs: features.gatewayVIPs, catchingUp: catchingUp)
     discovery = DiscoveryRole(
-      parts: parts, access: ConnectedCluster(cluster, system: system, clock: clock),
+      parts: parts, access: access,
       discovery: DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system), discoveryWakeup: discoveryWakeup)
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     let bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
@@ -123,9 +125,9 @@ actor NodeRuntime {
     )
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
     nodeFeatures = NodeFeatures(
-      logins: parts.logins(servedLogins, system, cluster, snapshots, allowlist, for: proxy),
-      acme: parts.acme(system, cluster, snapshots, secretFetcher, allowlist, resolvingBy: proxy),
-      sites: parts.sites(localSites, system, cluster, snapshots, identities, resolvingBy: proxy))
+      logins: parts.logins(servedLogins, system, cluster, access, snapshots, allowlist, for: proxy),
+      acme: parts.acme(system, cluster, access, snapshots, secretFetcher, allowlist, resolvingBy: proxy),
+      sites: parts.sites(localSites, system, cluster, access, snapshots, identities, resolvingBy: proxy))
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }

@@ -16,12 +16,13 @@ package struct LoginsFeature: NodeFeature {
   ///   - allowedHosts: providers that may be at any address.
   ///   - directory: where logouts are kept for the next start.
   package init(
-    _ served: ServedLogins, cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher,
-    desk: SharedLoginState, client: HTTPClient, allowlist: EgressAllowlist, allowedHosts: Set<String>, clock: WallClock,
-    directory: String, warn: @escaping @Sendable (String) -> Void
+    _ served: ServedLogins, cluster: ClusterRuntime, access: ConnectedCluster, system: SocketActorSystem,
+    snapshots: SnapshotPublisher,
+    desk: SharedLoginState, client: HTTPClient, allowlist: EgressAllowlist, allowedHosts: Set<String>, directory: String,
+    warn: @escaping @Sendable (String) -> Void
   ) {
     controller = LoginController(
-      cluster: ConnectedCluster(cluster, system: system, clock: clock), served: served, desk: desk, client: client,
+      cluster: access, served: served, desk: desk, client: client,
       allowlist: allowlist, allowedHosts: allowedHosts, directory: directory, warn: warn)
     loginActor = LoginActor(sessions: controller, served: served, cluster: cluster, snapshots: snapshots, actorSystem: system)
   }

@@ -27,19 +27,20 @@ package struct SitesFeature: NodeFeature {
 
   /// - Parameter border: nil unless the cluster file makes this node a border.
   package init(
-    _ sites: LocalSites, as border: BorderSettings?, cluster: ClusterRuntime, system: SocketActorSystem,
-    snapshots: SnapshotPublisher, identities: CertificateManager, storage: NodeStorage, clock: WallClock, directory: String,
+    _ sites: LocalSites, as border: BorderSettings?, cluster: ClusterRuntime, access: ConnectedCluster,
+    system: SocketActorSystem,
+    snapshots: SnapshotPublisher, identities: CertificateManager, storage: NodeStorage, directory: String,
     clusterFilePath: String, lookUp: @escaping HTTPClient.LookUp, tell: @escaping @Sendable (Notice) -> Void
   ) {
     let surroundings = SiteController.Surroundings(
       cluster: cluster, snapshots: snapshots, identities: identities, lookUp: lookUp, storage: storage, tell: tell)
     controller = SiteController(
-      as: border, cluster: ConnectedCluster(cluster, system: system, clock: clock), sites: sites, directory: directory,
+      as: border, cluster: access, sites: sites, directory: directory,
       in: surroundings)
     let configuration = ConfigurationClient(cluster: cluster, system: system)
     let log = RecordLog(about: "site", cluster: cluster, configuration: configuration, snapshots: snapshots)
     pairing = SitePairing(
-      cluster: cluster, snapshots: snapshots, sites: sites, log: log, clock: clock, clusterFilePath: clusterFilePath)
+      cluster: cluster, snapshots: snapshots, sites: sites, log: log, clock: access.clock, clusterFilePath: clusterFilePath)
   }
 
   package var component: any NodeComponent { controller }

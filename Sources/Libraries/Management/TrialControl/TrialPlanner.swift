@@ -15,12 +15,10 @@ public struct TrialPlanner: Sendable {
   private let cluster: ConnectedCluster
   private let snapshots: SnapshotPublisher
 
-  package init(
-    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, confinement: Confinement, clock: WallClock
-  ) {
+  package init(cluster: ConnectedCluster, snapshots: SnapshotPublisher, confinement: Confinement) {
     self.confinement = confinement
     self.snapshots = snapshots
-    self.cluster = ConnectedCluster(cluster, system: system, clock: clock)
+    self.cluster = cluster
   }
 
   /// - Parameter changed: the objects that differ from those of `control`.

@@ -13,6 +13,7 @@ import Transport
 public final class NodeServices: Sendable {
   let settings: NodeSettings
   let cluster: ClusterRuntime
+  let access: ConnectedCluster
   let system: SocketActorSystem
   let links: LinkNetwork
   let proxy: ProxyRuntime
@@ -34,7 +35,8 @@ public final class NodeServices: Sendable {
   let control: any NodeControl
 
   package init(
-    settings: NodeSettings, cluster: ClusterRuntime, system: SocketActorSystem, links: LinkNetwork, proxy: ProxyRuntime,
+    settings: NodeSettings, cluster: ClusterRuntime, access: ConnectedCluster, system: SocketActorSystem, links: LinkNetwork,
+    proxy: ProxyRuntime,
     snapshots: SnapshotPublisher, workloads: LocalWorkloads, gateways: LocalGateways, configuration: ConfigurationClient,
     serving: RevisionPropagation, features: ServedFeatures,
     xds: XDSServer, ownTraffic: TrafficRecorder, authority: NodeCA,
@@ -44,6 +46,7 @@ public final class NodeServices: Sendable {
   ) {
     self.settings = settings
     self.cluster = cluster
+    self.access = access
     self.system = system
     self.links = links
     self.proxy = proxy
@@ -67,7 +70,6 @@ public final class NodeServices: Sendable {
 
   var name: NodeName { settings.name }
   var meshTraffic: TrafficCollection { state.meshTraffic }
-  var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: clock) }
 
   /// Audits a refusal, and returns it as the client gets it.
   func refuse(_ denial: DeniedAction) -> AdminFailure {

@@ -43,9 +43,7 @@ struct TrialHandlers {
       }
       return node
     }
-    let planner = TrialPlanner(
-      cluster: node.cluster, system: node.system, snapshots: node.snapshots, confinement: node.features.confinement,
-      clock: node.clock)
+    let planner = TrialPlanner(cluster: node.access, snapshots: node.snapshots, confinement: node.features.confinement)
     let timeout: Duration = .milliseconds(max(1, min(request.change.timeoutMilliseconds, 600_000)))
     try await node.configuration.reachDecided(deadline: .now + timeout, includingAuxiliary: true)
     // Read the state before validation, so that the entry is refused if one of the objects changes in between.
