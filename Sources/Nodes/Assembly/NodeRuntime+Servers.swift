@@ -70,14 +70,14 @@ extension NodeRuntime {
   }
 
   nonisolated func dashboardBehindLogin(_ request: HTTPRequest) async -> HTTPResponse {
-    await DashboardServer(node: services).answerBehindLogin(request)
+    await services.dashboardServer.answerBehindLogin(request)
   }
 
   /// A failure is not fatal, since the mesh does not depend on the dashboard.
   private func serveDashboard() {
     do {
       try servers.serve(adminState.dashboard.listen(nodeAddress: node.address), bodyBytesMax: DashboardLimits.bodyBytesMax) {
-        [server = DashboardServer(node: services)] request, exchange in
+        [server = services.dashboardServer] request, exchange in
         exchange.respond(await server.answer(request))
       }
     } catch { log.warning("no dashboard: \(error)") }

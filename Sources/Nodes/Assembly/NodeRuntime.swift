@@ -153,10 +153,10 @@ actor NodeRuntime {
   func start() async throws {
     let diagnosis = DiagnosisActor(actorSystem: system) { [weak self] part in
       guard let self else { throw MeshError(.unavailable, "the node ends") }
-      return try await NodeReport(node: services).files(ofPart: part)
+      return try await services.nodeReport.files(ofPart: part)
     } inspection: { [weak self] subject, question in
       guard let self else { throw MeshError(.unavailable, "the node ends") }
-      return try await NodeInspection(node: services).answer(subject, question)
+      return try await services.inspectionAnswers.answer(subject, question)
     }
     actors.append(diagnosis)
     components.use(makeComponents())

@@ -10,48 +10,55 @@ import SnapshotModel
 
 /// Gives `analyze` the stored objects, the registered workloads and the state of the credentials.
 struct AnalysisSource {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let features: ServedFeatures
+  let clock: WallClock
+  let configurationReader: ConfigurationReader
+  let nodeInspection: NodeInspection
+  let teamNamespaces: TeamNamespaces
 
   /// - Parameter query: with `hosts=all`, the result also lists the reachable ports of the other nodes.
   func live(_ query: QueryParameters) async throws -> LiveConfiguration {
-    let objects = node.cluster.view.control.sortedObjects.compactMap { _, stored in
+    let objects = cluster.view.control.sortedObjects.compactMap { _, stored in
       (try? MeshObject.decode(canonical: stored.bytes))?.yaml
     }
-    let reachable = await NodeInspection(node: node).reachablePorts(ofAllNodes: query["hosts"] == "all")
+    let reachable = await nodeInspection.reachablePorts(ofAllNodes: query["hosts"] == "all")
     var live = await facts()
     live.objects = objects.joined(separator: "---\n")
     live.reachablePorts = reachable.ports
     live.missing = reachable.missing
-    live.sharedAccounts = await node.sharedAccounts()
+    live.sharedAccounts = await snapshots.sharedAccounts()
     return live
   }
 
   /// Returns the facts about the objects that only a running node knows.
   func facts() async -> LiveConfiguration {
     // Analyzers find the conflicts among Istio's Gateways by themselves.
-    let here: [Finding] = await node.snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts } ?? []
-    let anywhere: [Finding] = await ConfigurationReader(node: node).gatewayStatus()?.displacements ?? []
-    let closed = node.features.confinement.feed.findings + (here + anywhere).removingRepeats()
+    let here: [Finding] = await snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts } ?? []
+    let anywhere: [Finding] = await configurationReader.gatewayStatus()?.displacements ?? []
+    let closed = features.confinement.feed.findings + (here + anywhere).removingRepeats()
     // Only the node has the Secrets that decide whether a login can work.
-    let guards: GuardSurvey = node.features.guards
+    let guards: GuardSurvey = features.guards
     let told: [Finding] = guards.gaps.map(\.finding)
-    let served: [Finding] = await node.snapshots.serving?.findings ?? []
+    let served: [Finding] = await snapshots.serving?.findings ?? []
     let logins: [Finding] = served.filter { $0.code == Finding.Code.login && !told.contains($0) }
     let selectors: [Finding] =
-      await node.snapshots.serving.map { ServiceSelector.findings(in: $0.snapshot, node.cluster.view.control) } ?? []
+      await snapshots.serving.map { ServiceSelector.findings(in: $0.snapshot, cluster.view.control) } ?? []
     return LiveConfiguration(
       objects: "", registry: await registeredObjects(),
-      isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,
+      isolatesTenants: cluster.view.control.settings.isolatesTenants ?? settings.isolatesTenants,
       credentialProblems: credentialProblems(),
-      teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames) + closed + logins
+      teamFindings: teamNamespaces.findings(in: cluster.view.control.rights.teamNames) + closed + logins
         + selectors,
-      guardFacts: guards.facts(in: node.cluster.view.control), compilerFindings: await node.compilerWarnings,
-      domain: await node.snapshots.serving?.snapshot.settings.domain)
+      guardFacts: guards.facts(in: cluster.view.control), compilerFindings: await snapshots.compilerWarnings,
+      domain: await snapshots.serving?.snapshot.settings.domain)
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.
   private func registeredObjects() async -> String {
-    guard let snapshot = await node.snapshots.serving?.snapshot else { return "" }
+    guard let snapshot = await snapshots.serving?.snapshot else { return "" }
     var imported: [String: Set<String>] = [:]
     for workload in snapshot.workloads where workload.site != nil {
       imported[ExportedService.host(workload.service ?? "", in: workload.namespace), default: []].insert(
@@ -67,11 +74,11 @@ struct AnalysisSource {
 
   private func credentialProblems() -> [String: String] {
     var problems: [String: String] = [:]
-    for (key, stored) in node.cluster.view.control.objects where key.kind == ObjectKind.secret.rawValue {
-      guard let object = try? MeshObject.decode(canonical: stored.bytes, opening: node.cluster.secrets.open),
+    for (key, stored) in cluster.view.control.objects where key.kind == ObjectKind.secret.rawValue {
+      guard let object = try? MeshObject.decode(canonical: stored.bytes, opening: cluster.secrets.open),
         case .secret(let secret) = object.spec, let chain = secret.certificateChain
       else { continue }
-      problems["\(key.namespace)/\(key.name)"] = Certificate.problem(ofChain: chain, now: node.clock.seconds)
+      problems["\(key.namespace)/\(key.name)"] = Certificate.problem(ofChain: chain, now: clock.seconds)
     }
     return problems
   }
@@ -98,7 +105,7 @@ struct AnalysisSource {
     }
     let isImport: Bool = service.origin == .serviceImport && service.host.hasSuffix(ExportedService.suffix)
     let status: String =
-      "status: {site: '\(node.cluster.siteName)', workloads: [\(imported.sorted().joined(separator: ", "))]}\n"
+      "status: {site: '\(cluster.siteName)', workloads: [\(imported.sorted().joined(separator: ", "))]}\n"
     let apiVersion = isImport ? "multicluster.x-k8s.io/v1beta1" : "v1"
     let kind = isImport ? "ServiceImport" : "Service"
     return """

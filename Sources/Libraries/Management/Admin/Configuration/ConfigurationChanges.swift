@@ -9,7 +9,12 @@ import Transport
 
 /// Applies, deletes and rolls back objects, and waits until the nodes serve the result.
 struct ConfigurationChanges {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let snapshots: SnapshotPublisher
+  let configurationClient: ConfigurationClient
+  let propagation: RevisionPropagation
+  let audit: (any AuditSink)?
+  let policyAdvisor: PolicyAdvisor
   /// Named as the author of a change, and in the audit log.
   let client: AuditedClient?
 
@@ -44,7 +49,7 @@ struct ConfigurationChanges {
       wait: request.wait && !request.dryRun, milliseconds: request.timeoutMilliseconds)
   }
 
-  var author: String { "\(client.map { "\($0.person) at " } ?? "")node \(node.name)" }
+  var author: String { "\(client.map { "\($0.person) at " } ?? "")node \(cluster.local.name)" }
 
   /// Submits the change and, with `wait`, waits until the nodes serve it.
   ///
@@ -52,9 +57,9 @@ struct ConfigurationChanges {
   func change(_ change: ConfigChange, wait: Bool, milliseconds: Int, auditsDenial: Bool = false) async throws -> ApplyReport {
     let started = ContinuousClock.now
     let deadline = started + .milliseconds(max(1, min(milliseconds, 600_000)))
-    let access = await AccessChange.of(change, on: node)
+    let access = await AccessChange.of(change, in: snapshots)
     let reply: ConfigReply
-    do { reply = try await node.configuration.submit(change, deadline: deadline) } catch let error as MeshError {
+    do { reply = try await configurationClient.submit(change, deadline: deadline) } catch let error as MeshError {
       guard error.code == .tooLarge else { throw error }
       let remedy: String =
         if case .rollBack = change.operation {
@@ -66,7 +71,7 @@ struct ConfigurationChanges {
     }
     guard reply.isAccepted else {
       if !change.isDryRun || auditsDenial, let client, let denied = reply.denial(of: .user(uid: client.credentials.user)) {
-        node.cluster.denied(denied)
+        cluster.denied(denied)
       }
       let isStrict = if case .apply(_, isStrict: true) = change.operation { true } else { false }
       let counts = [Finding.Severity.error, .warning].compactMap { level -> String? in
@@ -80,16 +85,16 @@ struct ConfigurationChanges {
         code: isConflict ? .conflict : .invalid, message: "refused: \(counts.joined(separator: ", ")); nothing was changed",
         findings: reply.findings.map(FindingInfo.init))
     }
-    if !change.isDryRun { node.audit?.note(change, reply) { [client] in client?.add(to: &$0) } }
+    if !change.isDryRun { audit?.note(change, reply) { [client] in client?.add(to: &$0) } }
     var report = ApplyReport(
       revision: reply.revision,
       changes: reply.changes,
       findings: reply.findings.map(FindingInfo.init), serving: [], lagging: [], elapsedMilliseconds: 0)
-    async let forecast = access?.forecast(on: node)
+    async let forecast = access?.forecast(with: policyAdvisor)
     if wait {
-      report.take(await node.serving.wait(for: reply.revision, deadline: deadline))
+      report.take(await propagation.wait(for: reply.revision, deadline: deadline))
       let written = Set(reply.changes.map { "\($0.kind) \($0.namespace)/\($0.name)" })
-      let dropped = await node.compilerWarnings.filter { written.contains($0.object) || written.contains($0.label) }
+      let dropped = await snapshots.compilerWarnings.filter { written.contains($0.object) || written.contains($0.label) }
       report.findings += dropped.beyond(reply.findings).map(FindingInfo.init)
     }
     report.elapsedMilliseconds = started.duration(to: .now).inMilliseconds

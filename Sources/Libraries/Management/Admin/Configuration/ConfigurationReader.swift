@@ -11,7 +11,13 @@ import SnapshotModel
 
 /// Reads the stored objects and their history as this node has applied them.
 struct ConfigurationReader {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let features: ServedFeatures
+  let configurationClient: ConfigurationClient
+  let gatewayConditions: GatewayConditions
+  let clock: WallClock
 
   private typealias Stored = (key: RecordKey, object: ObjectRecord)
 
@@ -22,7 +28,7 @@ struct ConfigurationReader {
   /// Every object as YAML that can be applied again. There may be tens of thousands: each core writes a part of them.
   func export(_ query: QueryParameters) async throws -> HTTPResponse {
     let hasSecrets = query["secrets"] != "false"
-    let all = Self.asked(try ObjectFilter(query), in: node.cluster.view.control)
+    let all = Self.asked(try ObjectFilter(query), in: cluster.view.control)
     let parts = stride(from: 0, to: all.count, by: AdminLimits.exportedAtOnce).map {
       all[$0..<min($0 + AdminLimits.exportedAtOnce, all.count)]
     }
@@ -49,8 +55,8 @@ struct ConfigurationReader {
 
   func objects(_ query: QueryParameters) async throws -> [StoredObjectInfo] {
     let filter = try ObjectFilter(query)
-    if query["consistent"] == "true" { try await node.configuration.reachDecided(deadline: .now + .seconds(10)) }
-    let control = node.cluster.view.control
+    if query["consistent"] == "true" { try await configurationClient.reachDecided(deadline: .now + .seconds(10)) }
+    let control = cluster.view.control
     let asked = Self.asked(filter, in: control)
     let form = query["form"].flatMap(ObjectForm.init)
     let listening: [String] = [ObjectKind.kubernetesGateway, .listenerSet].map(\.rawValue)
@@ -59,7 +65,7 @@ struct ConfigurationReader {
     }
     var status = ObjectStatus(gateways: hasStatus ? await gatewayStatus() : nil, control: control)
     if form != .row, asked.contains(where: { $0.key.group == CertManager.group }) {
-      status.certificates = node.certificateReports
+      status.certificates = CertificateReports(cluster.view, at: clock.seconds)
     }
     if asked.contains(where: { ObjectKind(rawValue: $0.key.kind).map(GuardCoverage.guardKinds.contains) == true }) {
       status.guardsWithGaps = guardsWithGaps
@@ -70,35 +76,36 @@ struct ConfigurationReader {
   /// The status that the mesh adds to written objects.
   func objectStatus() async -> ObjectStatus {
     ObjectStatus(
-      gateways: await gatewayStatus(), control: node.cluster.view.control, certificates: node.certificateReports,
+      gateways: await gatewayStatus(), control: cluster.view.control,
+      certificates: CertificateReports(cluster.view, at: clock.seconds),
       guardsWithGaps: guardsWithGaps)
   }
 
-  private var guardsWithGaps: Set<ObjectKey> { Set(node.features.guards.gaps.map(\.key)) }
+  private var guardsWithGaps: Set<ObjectKey> { Set(features.guards.gaps.map(\.key)) }
 
   /// The status of Gateway API objects; nil where there are none.
   func gatewayStatus() async -> GatewayAPI.Status? {
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     guard GatewayAPI.Status.groups.contains(where: control.objects.hasAny) else { return nil }
     let objects = control.sortedObjects.compactMap { key, stored in
-      (try? MeshObject(key, stored, openedBy: node.cluster.secrets)).map {
+      (try? MeshObject(key, stored, openedBy: cluster.secrets)).map {
         StoredObject($0, created: stored.created.number)
       }
     }
-    let snapshot = await node.snapshots.serving?.snapshot
-    return node.state.gatewayConditions.follow { times in
+    let snapshot = await snapshots.serving?.snapshot
+    return gatewayConditions.follow { times in
       GatewayAPI.Status(
-        objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: node.settings.domain,
-        address: node.settings.address, secondAddress: node.settings.secondAddress,
-        fleet: node.cluster.view.fleet(seenFrom: node.name, snapshot, node.features.gatewayVIPs),
+        objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: settings.domain,
+        address: settings.address, secondAddress: settings.secondAddress,
+        fleet: cluster.view.fleet(seenFrom: settings.name, snapshot, features.gatewayVIPs),
         teams: control.rights.teamNames,
-        after: times, at: node.clock.seconds)
+        after: times, at: clock.seconds)
     }
   }
 
   /// Newest first.
   func history() -> [RevisionInfo] {
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     var exists = Set(control.objects.keys)
     return control.revisions.all.reversed().map { revision in
       let changes = revision.changes.map { change in

@@ -8,7 +8,9 @@ import Primitives
 
 /// Streams objects as they are added, changed and deleted.
 struct ObjectWatch {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let catchingUp: StartupCatchUp
+  let configurationReader: ConfigurationReader
 
   /// Sends every object that is asked for as added, then each change as soon as this node has it.
   func watch(_ query: QueryParameters, on exchange: HTTPExchange) throws {
@@ -17,12 +19,12 @@ struct ObjectWatch {
   }
 
   private func send(_ filter: ObjectFilter, to exchange: HTTPExchange) async {
-    _ = await node.catchingUp.isDone()
+    _ = await catchingUp.isDone()
     var told = ToldObjects()
-    for await _ in node.cluster.changes() {
-      let control = node.cluster.view.control
+    for await _ in cluster.changes() {
+      let control = cluster.view.control
       guard told.isBehind(control) else { continue }
-      for event in told.catchUp(with: control, filter, await ConfigurationReader(node: node).objectStatus()) {
+      for event in told.catchUp(with: control, filter, await configurationReader.objectStatus()) {
         exchange.send(json: event)
       }
     }

@@ -1,31 +1,36 @@
 import AdminProtocol
+import Cluster
 import FeatureSupport
 import HTTPCodec
+import ReleaseControl
 
 /// Hands each request of the dashboard's page, `api/NAME`, to the panel that answers it.
 struct DashboardRoutes {
   let node: NodeServices
   let viewer: DashboardViewer
-  private var changes: ChangesPanel {
+  /// Throws for a viewer who may only read.
+  private var writer: AuditedClient {
     get throws {
-      guard viewer.isReadOnly else { return ChangesPanel(node: node, client: viewer.client) }
-      throw node.refuse(AdminPermission.administer.denial(of: "make changes on the dashboard", to: viewer.client.credentials))
+      guard viewer.isReadOnly else { return viewer.client }
+      throw node.cluster.refuse(
+        AdminPermission.administer.denial(of: "make changes on the dashboard", to: viewer.client.credentials))
     }
   }
-  private var releases: Releases { get throws { Releases(node: node, client: try changes.client) } }
-  private var configuration: ConfigurationPanel { ConfigurationPanel(node: node) }
+  private var changes: ChangesPanel { get throws { node.changesPanel(for: try writer) } }
+  private var releases: Releases { get throws { node.releases(for: try writer) } }
+  private var configuration: ConfigurationPanel { node.configurationPanel }
 
   func respond(to request: HTTPRequest) async throws -> HTTPResponse {
     let query = QueryParameters(request.query)
     return switch (request.method, request.path.dropFirst("/api/".count)) {
-    case ("GET", "now"): try HTTPResponse(json: await MapPanel(node: node).now(isReadOnly: viewer.isReadOnly))
-    case ("GET", "shape"): await MapPanel(node: node).shape()
-    case ("GET", "numbers"): await MapPanel(node: node).numbers()
-    case ("GET", "recent"): try HTTPResponse(json: await RecentPanel(node: node).recent())
-    case ("GET", "service"): try HTTPResponse(json: await ServicePanel(node: node).service(named: query["name"] ?? ""))
-    case ("GET", "gateways"): try HTTPResponse(json: await GatewaysPanel(node: node).gateways())
-    case ("GET", "nodes"): try HTTPResponse(json: await NodesPanel(node: node).hosts())
-    case ("GET", "request"): try HTTPResponse(json: await RequestsPanel(node: node).request(id: query["id"] ?? ""))
+    case ("GET", "now"): try HTTPResponse(json: await node.mapPanel.now(isReadOnly: viewer.isReadOnly))
+    case ("GET", "shape"): await node.mapPanel.shape()
+    case ("GET", "numbers"): await node.mapPanel.numbers()
+    case ("GET", "recent"): try HTTPResponse(json: await node.recentPanel.recent())
+    case ("GET", "service"): try HTTPResponse(json: await node.servicePanel.service(named: query["name"] ?? ""))
+    case ("GET", "gateways"): try HTTPResponse(json: await node.gatewaysPanel.gateways())
+    case ("GET", "nodes"): try HTTPResponse(json: await node.nodesPanel.hosts())
+    case ("GET", "request"): try HTTPResponse(json: await node.requestsPanel.request(id: query["id"] ?? ""))
     case ("GET", "config"): try HTTPResponse(json: await configuration.configuration())
     case ("GET", "object"): try HTTPResponse(json: await configuration.object(query["id"] ?? ""))
     case ("GET", "change"): try HTTPResponse(json: await configuration.change(of: UInt64(query["revision"] ?? "") ?? 0))
@@ -33,7 +38,7 @@ struct DashboardRoutes {
     case ("POST", "rollback"): try HTTPResponse(json: await changes.goBack(request.decodedJSON()))
     case ("POST", "promote"): try HTTPResponse(json: await releases.end(request.decodedJSON(), isPromoted: true))
     case ("POST", "abort"): try HTTPResponse(json: await releases.end(request.decodedJSON(), isPromoted: false))
-    case ("POST", "explain"): try HTTPResponse(json: await ExplainPanel(node: node).explain(request.decodedJSON()))
+    case ("POST", "explain"): try HTTPResponse(json: await node.explainPanel.explain(request.decodedJSON()))
     default: throw AdminFailure(code: .notFound, message: "the page asks for something that this version does not know")
     }
   }

@@ -7,9 +7,9 @@ import Primitives
 
 /// The dashboard's HTTP server. Static files are public, while data requires a session.
 public struct DashboardServer: Sendable {
-  let node: NodeServices
-
-  public init(node: NodeServices) { self.node = node }
+  let settings: NodeSettings
+  let dashboard: Dashboard
+  let dashboardRoutes: @Sendable (DashboardViewer) -> DashboardRoutes
 
   public func answer(_ request: HTTPRequest) async -> HTTPResponse {
     var response = await unguarded(request)
@@ -28,7 +28,7 @@ public struct DashboardServer: Sendable {
       response = HTTPResponse(status: 403, text: "{\"message\":\"this page is read-only\"}\n", type: "application/json")
     } else {
       let nobody = AuditedClient(PeerCredentials(process: 0, user: .max, group: .max), login: nil)
-      let routes = DashboardRoutes(node: node, viewer: DashboardViewer(client: nobody, isReadOnly: true))
+      let routes = dashboardRoutes(DashboardViewer(client: nobody, isReadOnly: true))
       do { response = try await routes.respond(to: request) } catch { response = AdminFailure(error).response }
       response.headers.append(HTTPField("cache-control", "no-store"))
     }
@@ -39,11 +39,11 @@ public struct DashboardServer: Sendable {
   /// Creates a dashboard login URL. Changes made in that session are attributed to `client`.
   func access(for client: AuditedClient?, isReadOnly: Bool) throws -> DashboardAccess {
     guard let client else { throw AdminFailure.invalid("the page is opened through the admin socket only") }
-    guard case .ip(let address, let port)? = node.state.dashboard.address else {
+    guard case .ip(let address, let port)? = dashboard.address else {
       throw AdminFailure(
-        code: .unavailable, message: "node \(node.name) could not open a port for the page; its log says why")
+        code: .unavailable, message: "node \(settings.name) could not open a port for the page; its log says why")
     }
-    let code = node.state.dashboard.code(for: DashboardViewer(client: client, isReadOnly: isReadOnly))
+    let code = dashboard.code(for: DashboardViewer(client: client, isReadOnly: isReadOnly))
     return DashboardAccess(
       url: "http://\(SocketAddress.ip(address, port: port))/#code=\(code)", address: "\(address)", port: port,
       validSeconds: Int(DashboardLimits.codeLifetime.inSeconds))
@@ -51,7 +51,7 @@ public struct DashboardServer: Sendable {
 
   private func unguarded(_ request: HTTPRequest) async -> HTTPResponse {
     guard Self.isOfThisHost(request.authority) else {
-      let place = node.state.dashboard.address.map { "http://\($0)/" } ?? "its own address"
+      let place = dashboard.address.map { "http://\($0)/" } ?? "its own address"
       return HTTPResponse(
         status: 421,
         text: "the dashboard answers at \(place) only; from another machine use ssh -L (docs/tasks/dashboard.md)\n")
@@ -114,7 +114,7 @@ public struct DashboardServer: Sendable {
 
   /// Each node needs its own cookie name, because browsers share cookies among all ports of a host.
   private var cookieName: String {
-    "mesh-\(node.settings.cluster)-\(node.state.dashboard.isShared ? "demo" : node.name.string)"
+    "mesh-\(settings.cluster)-\(dashboard.isShared ? "demo" : settings.name.string)"
   }
 
   private func data(_ request: HTTPRequest) async -> HTTPResponse {
@@ -123,13 +123,13 @@ public struct DashboardServer: Sendable {
       guard let viewer = viewer(of: request) else {
         return HTTPResponse(status: 401, text: "{\"command\":\"mesh-node dashboard\"}\n", type: "application/json")
       }
-      return try await DashboardRoutes(node: node, viewer: viewer).respond(to: request)
+      return try await dashboardRoutes(viewer).respond(to: request)
     } catch { return AdminFailure(error).response }
   }
 
   private func openSession(_ request: HTTPRequest) throws -> HTTPResponse {
     let code: String = try request.decodedJSON()
-    guard let session = node.state.dashboard.open(code) else {
+    guard let session = dashboard.open(code) else {
       return HTTPResponse(status: 401, text: "{\"command\":\"mesh-node dashboard\"}\n", type: "application/json")
     }
     var response = try HTTPResponse(json: ["key": session.key])
@@ -142,6 +142,6 @@ public struct DashboardServer: Sendable {
     let cookies = request.headers.filter { $0.name == "cookie" }.flatMap { $0.value.split(separator: ";") }
     let own = cookies.lazy.map { $0.drop { $0 == " " } }.first { $0.hasPrefix("\(cookieName)=") }
     guard let own, let key = request.header("x-mesh-session") else { return nil }
-    return node.state.dashboard.viewer(cookie: String(own.dropFirst(cookieName.count + 1)), key: key)
+    return dashboard.viewer(cookie: String(own.dropFirst(cookieName.count + 1)), key: key)
   }
 }

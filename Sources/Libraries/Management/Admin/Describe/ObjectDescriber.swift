@@ -9,11 +9,16 @@ import SnapshotModel
 
 /// Answers `describe`: the configuration that applies to one service or workload, in words.
 struct ObjectDescriber {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let snapshots: SnapshotPublisher
+  let overviewCache: OverviewCache
+  let healthFailures: HealthFailures
+  let policyDescriber: PolicyDescriber
+  let serviceDirectory: ServiceDirectory
 
   func describe(_ query: QueryParameters) async throws -> DescriptionInfo {
-    guard let serving = await node.snapshots.serving else {
-      throw AdminFailure(code: .unavailable, message: "the proxy of node \(node.name) has no snapshot yet")
+    guard let serving = await snapshots.serving else {
+      throw AdminFailure(code: .unavailable, message: "the proxy of node \(cluster.local.name) has no snapshot yet")
     }
     let snapshot = serving.snapshot
     let reachable = serving.reachablePorts(.ofThisHost)
@@ -27,9 +32,9 @@ struct ObjectDescriber {
       guard let found else {
         throw AdminFailure(code: .notFound, message: "there is no service '\(name)' in namespace \(namespace)")
       }
-      let problems = await ServiceProblems(of: "\(found.namespace)/\(found.name)", in: node.state.overview.overview().health)
+      let problems = await ServiceProblems(of: "\(found.namespace)/\(found.name)", in: overviewCache.overview().health)
       var description = describe(found, snapshot, problems)
-      let notes = await node.notes(about: found.host)
+      let notes = await snapshots.notes(about: found.host)
       if !notes.isEmpty { description.sections.append(DescriptionInfo.Section("Not in force", notes)) }
       let behind = snapshot.localWorkloads.filter { local in
         local.services.contains { $0.map { snapshot.services[$0].host == found.host } ?? false }
@@ -46,10 +51,10 @@ struct ObjectDescriber {
         throw AdminFailure(code: .notFound, message: "there is no workload '\(name)' in namespace \(namespace)")
       }
       var description = DescriptionInfo(sections: found.flatMap { describe($0, snapshot) })
-      description.note(reachable, of: found.filter { $0.node == node.name })
+      description.note(reachable, of: found.filter { $0.node == cluster.local.name })
       description.sections += await failedChecks(of: Array(found))
       return description
-    case "authorizationpolicy": return try await PolicyDescriber(node: node).describe(namespace: namespace, name)
+    case "authorizationpolicy": return try await policyDescriber.describe(namespace: namespace, name)
     default:
       throw AdminFailure.invalid("say what to describe: service NAME, workload NAME or authorizationpolicy NAME")
     }
@@ -57,11 +62,11 @@ struct ObjectDescriber {
 
   private func failedChecks(of workloads: [WorkloadFacts], in service: String? = nil) async -> [DescriptionInfo.Section] {
     let wanted = Set(workloads.map { [$0.namespace, $0.name, $0.node.string] })
-    let listed = ServiceDirectory(node: node).workloads().filter { wanted.contains([$0.namespace, $0.name, $0.node]) }
+    let listed = serviceDirectory.workloads().filter { wanted.contains([$0.namespace, $0.name, $0.node]) }
     let checked = service.flatMap { name in
       workloads.contains { FailoverLabels.results(in: $0.labels)[name] == false } ? name : nil
     }
-    let lines = await HealthFailures(node: node).addingReasons(to: listed, in: checked).compactMap { workload in
+    let lines = await healthFailures.addingReasons(to: listed, in: checked).compactMap { workload in
       workload.reason.map { "\(workload.name) on \(workload.node): \($0)" }
     }
     return lines.isEmpty ? [] : [DescriptionInfo.Section("Not healthy", Array(lines.prefix(AdminLimits.endpointsShownMax)))]
@@ -87,7 +92,7 @@ struct ObjectDescriber {
             + service.ports.map { "\($0.number) \($0.name) (\(service.declaration(of: $0).rawValue))" }.joined(separator: ", "),
         ] + (service.addresses.isEmpty ? [] : ["addresses: \(service.addresses.joined(separator: ", "))"]))
     ]
-    if let selector = ServiceSelector(of: service, in: node.cluster.view.control) {
+    if let selector = ServiceSelector(of: service, in: cluster.view.control) {
       sections[0].lines.append("selector: \(selector)")
     }
     let told = problems.causes.map(ProblemInfo.init).map { "\($0.level): \($0.message)" + ($0.remedy.map { "; \($0)" } ?? "") }

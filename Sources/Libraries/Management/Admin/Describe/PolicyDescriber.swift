@@ -5,15 +5,17 @@ import MeshActors
 import MeshObjects
 import Primitives
 import Proxy
+import Transport
 
 /// Answers `describe authorizationpolicy`, with the counts of a dry run.
 struct PolicyDescriber {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
 
   func describe(namespace: String, _ name: String) async throws -> DescriptionInfo {
     let key = RecordKey(ObjectKey(kind: .authorizationPolicy, namespace: namespace, name: name))
-    guard let stored = node.cluster.view.control.objects[key],
-      let object = try? MeshObject.decode(canonical: stored.bytes, opening: node.cluster.secrets.open),
+    guard let stored = cluster.view.control.objects[key],
+      let object = try? MeshObject.decode(canonical: stored.bytes, opening: cluster.secrets.open),
       case .authorizationPolicy(let policy) = object.spec
     else { throw AdminFailure(code: .notFound, message: "there is no AuthorizationPolicy '\(name)' in namespace \(namespace)") }
     var lines = ["action: \(policy.action.rawValue)", "rules: \(policy.rules.count)"]
@@ -23,7 +25,7 @@ struct PolicyDescriber {
     guard PolicyRules.isDryRun(object.meta) else { return DescriptionInfo(sections: [DescriptionInfo.Section(title, lines)]) }
     lines.append("dry run: it is asked, and decides nothing")
     let action = policy.action == .deny ? "deny" : "allow"
-    let outcome = await ProxyFanOut(cluster: node.cluster, system: node.system).ask(within: .seconds(5)) { proxy in
+    let outcome = await ProxyFanOut(cluster: cluster, system: system).ask(within: .seconds(5)) { proxy in
       try await proxy.dryRunCounts().first { $0.namespace == namespace && $0.name == name && $0.action == action }
         ?? DryRunCount(namespace: namespace, name: name, action: action)
     }

@@ -9,16 +9,17 @@ import SnapshotModel
 
 /// Answers `config`: the listeners, routes, clusters and endpoints of the proxy's snapshot.
 struct ProxyConfigDump {
-  let node: NodeServices
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
 
   func listenerConfig() async throws -> [ListenerConfigInfo] {
-    guard let serving = await node.snapshots.serving else { return [] }
-    let own = node.settings.hosts.all.flatMap { host in
+    guard let serving = await snapshots.serving else { return [] }
+    let own = settings.hosts.all.flatMap { host in
       [
         ListenerConfigInfo(
-          address: host, port: node.settings.ports.link, kind: "cluster", detail: "links (TCP) and gossip (UDP)"),
-        ListenerConfigInfo(address: host, port: node.settings.ports.metrics, kind: "metrics", detail: "/metrics"),
-        ListenerConfigInfo(address: host, port: node.settings.ports.health, kind: "health", detail: "/healthz/ready"),
+          address: host, port: settings.ports.link, kind: "cluster", detail: "links (TCP) and gossip (UDP)"),
+        ListenerConfigInfo(address: host, port: settings.ports.metrics, kind: "metrics", detail: "/metrics"),
+        ListenerConfigInfo(address: host, port: settings.ports.health, kind: "health", detail: "/healthz/ready"),
       ]
     }
     let traffic = serving.listeners.map { status in
@@ -33,7 +34,7 @@ struct ProxyConfigDump {
 
   /// - Parameter showsValues: whether to show the values of the headers and query parameters that routes match.
   func routeConfig(showsValues: Bool = true) async throws -> [RouteConfigInfo] {
-    let snapshot = try await node.snapshot()
+    let snapshot = try await snapshots.servedSnapshot(on: settings.name)
     var list: [RouteConfigInfo] = []
     for local in snapshot.localWorkloads where !local.isGateway {
       // A route table keeps its virtual hosts in insertion order.
@@ -59,7 +60,7 @@ struct ProxyConfigDump {
   }
 
   func clusterConfig() async throws -> [ClusterConfigInfo] {
-    let clusters = try await node.snapshot().clusters
+    let clusters = try await snapshots.servedSnapshot(on: settings.name).clusters
     return clusters.indices.map { index in
       let cluster = clusters.peek(index)
       let host = cluster.host.isEmpty ? cluster.name : cluster.host
@@ -73,7 +74,7 @@ struct ProxyConfigDump {
   }
 
   func endpointConfig() async throws -> [EndpointConfigInfo] {
-    let snapshot = try await node.snapshot()
+    let snapshot = try await snapshots.servedSnapshot(on: settings.name)
     return snapshot.clusters.flatMap { cluster in
       cluster.endpoints.map { endpoint in
         let via =

@@ -26,8 +26,6 @@ public struct NodeReport {
 
   let node: NodeServices
 
-  public init(node: NodeServices) { self.node = node }
-
   /// - Parameter name: the raw value of a `Part`. A newer node may ask for a part that this version does not have.
   public func files(ofPart name: String) async throws -> [DiagnosisPart.File] {
     guard let part = Part(rawValue: name) else {
@@ -35,15 +33,15 @@ public struct NodeReport {
     }
     switch part {
     case .state:
-      let cluster = ClusterStatus(node: node)
+      let cluster = node.clusterStatus
       return [
         file("status.yaml", await cluster.status()), file("members.yaml", await cluster.members()),
-        file("roles.yaml", await RoleDirectory(node: node).roles(withMoves: false)),
-        file("actors.yaml", await ActorDirectory(node: node).own()), file("certificates.yaml", await cluster.certificates()),
-        file("services.yaml", await ServiceDirectory(node: node).services()), text("host.txt", Self.host),
+        file("roles.yaml", await node.roleDirectory.roles(withMoves: false)),
+        file("actors.yaml", await node.actorDirectory.own()), file("certificates.yaml", await cluster.certificates()),
+        file("services.yaml", await node.serviceDirectory.services()), text("host.txt", Self.host),
       ]
     case .proxy:
-      let dump = ProxyConfigDump(node: node)
+      let dump = node.proxyConfigDump
       return [
         file("listeners.yaml", try await dump.listenerConfig()),
         file("routes.yaml", try await dump.routeConfig(showsValues: false)),
@@ -57,7 +55,7 @@ public struct NodeReport {
     case .configuration:
       return [
         DiagnosisPart.File(name: "objects.yaml", text: objects),
-        file("history.yaml", ConfigurationReader(node: node).history()),
+        file("history.yaml", node.configurationReader.history()),
         text("cluster.json", Self.contents(of: node.settings.clusterFilePath)),
       ]
     }

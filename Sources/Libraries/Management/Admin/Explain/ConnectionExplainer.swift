@@ -1,5 +1,6 @@
 import AdminProtocol
 import Membership
+import MeshActors
 import Networking
 import Primitives
 import SnapshotModel
@@ -7,7 +8,11 @@ import Traffic
 
 /// Answers `explain` for an opaque connection: `tcp://db:5432`, and TLS that an application speaks itself.
 struct ConnectionExplainer {
-  let node: NodeServices
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let outboundExplainer: @Sendable (LocalWorkload, MeshSnapshot) -> OutboundExplainer
+  let callerPrincipals: CallerPrincipals
+  let requestExplainer: RequestExplainer
 
   func explain(_ request: ExplainRequest, _ target: ExplainTarget, _ snapshot: MeshSnapshot) async throws -> ExplainAnswer {
     guard request.headers.isEmpty, request.token == nil else {
@@ -29,25 +34,24 @@ struct ConnectionExplainer {
       let call = target.call(from: nil, to: "", port: port)
       explanation.add([Explanation.Place("the gateway", gateway.access, TokenKeys(), call, at: 0)], isBeforeRoutes: true)
     } else {
-      caller = try await ExplainCaller(request, snapshot, on: node)
-      explanation = try await OutboundExplainer(node: node, sender: caller.sender, snapshot: snapshot).route(request, &target)
+      caller = try await ExplainCaller(request, snapshot, on: settings, principals: callerPrincipals)
+      explanation = try await outboundExplainer(caller.sender, snapshot).route(request, &target)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
-    let explainer = RequestExplainer(node: node)
-    var found = await explainer.answer(request, target, explanation, from: caller, snapshot)
-    if let entered { await explainer.addState(of: entered, to: &found) }
+    var found = await requestExplainer.answer(request, target, explanation, from: caller, snapshot)
+    if let entered { await requestExplainer.addState(of: entered, to: &found) }
     return found
   }
 
   private func server(at port: UInt16, of address: String?, isUDP: Bool, _ snapshot: MeshSnapshot) async throws -> (
     GatewayListener, [TCPRoute]
   ) {
-    for gateway in snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all, isUDP: isUDP) {
+    for gateway in snapshot.gateways(on: port, at: address, hosts: settings.hosts.all, isUDP: isUDP) {
       if case .udp(let routes) = gateway.role { return (gateway, routes) }
       if case .tcp(let routes) = gateway.role { return (gateway, routes) }
     }
-    throw await node.gatewayFailure(
-      "node \(node.name) opens no gateway port \(port) of protocol \(isUDP ? "UDP" : "TCP"); "
+    throw await snapshots.gatewayFailure(
+      "node \(settings.name) opens no gateway port \(port) of protocol \(isUDP ? "UDP" : "TCP"); "
         + "try --node, or see: mesh-node config listeners",
       at: port)
   }

@@ -19,13 +19,15 @@ struct ExplainCaller {
   }
 
   /// Uses the named workload. Given only an identity, it uses a workload with that identity, or else a close match.
-  init(_ request: ExplainRequest, _ snapshot: MeshSnapshot, on node: NodeServices) async throws {
+  init(_ request: ExplainRequest, _ snapshot: MeshSnapshot, on settings: NodeSettings, principals: CallerPrincipals)
+    async throws
+  {
     guard let text = request.caller else {
       self.init(try Self.sender(request, snapshot))
       return
     }
     let identity = try await Self.identity(
-      node.principal(of: text, in: request.namespace), in: request.namespace, snapshot, node.settings.trustDomain)
+      principals.principal(of: text, in: request.namespace), in: request.namespace, snapshot, settings.trustDomain)
     if request.from != nil {
       self.init(try Self.sender(request, snapshot), as: identity)
       return
@@ -37,7 +39,7 @@ struct ExplainCaller {
     guard let near else {
       throw AdminFailure(
         code: .notFound,
-        message: "no workload runs on node \(node.name), whose routes the request could take: ask another with --node")
+        message: "no workload runs on node \(settings.name), whose routes the request could take: ask another with --node")
     }
     self.init(near, as: identity)
   }

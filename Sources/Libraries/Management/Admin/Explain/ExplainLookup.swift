@@ -11,11 +11,11 @@ struct ExplainLookup {
   /// Hosts files with ad-blocking lists reach several megabytes.
   private static let hostsFileBytesMax: Int = 16 << 20
 
-  let node: NodeServices
+  let proxy: ProxyRuntime
 
   /// Resolves an external name as the proxy would. Returns nil on timeout.
   func addresses(ofOutside name: String) async -> [IPAddress]? {
-    await lookUpAddresses(of: name, by: { [proxy = node.proxy] in proxy.lookUp($0, $1) }, within: Self.answerTime)?.map(
+    await lookUpAddresses(of: name, by: { proxy.lookUp($0, $1) }, within: Self.answerTime)?.map(
       \.unmapped)
   }
 

@@ -9,17 +9,18 @@ import Traffic
 /// Explains the route of a workload's call. A captured workload resolves the host itself and is routed by the address; any other
 /// names the host to its proxy.
 struct OutboundExplainer {
-  let node: NodeServices
+  let nodeName: NodeName
+  let snapshots: SnapshotPublisher
+  let explainLookup: ExplainLookup
   let sender: LocalWorkload
   let snapshot: MeshSnapshot
 
   private var table: TCPRouteTable { snapshot.tcp[sender.outbound] }
   private var zone: MeshZone { MeshZone(table: sender.outbound, in: snapshot) }
-  private var lookup: ExplainLookup { ExplainLookup(node: node) }
 
   /// - Parameter target: its `isOpaque` and `passedTo` are updated to match the route.
   func route(_ request: ExplainRequest, _ target: inout ExplainTarget) async throws -> Explanation {
-    let listeners = await node.snapshots.serving?.listeners.map(\.listener) ?? []
+    let listeners = await snapshots.serving?.listeners.map(\.listener) ?? []
     let isCaptured = listeners.contains { $0.kind == .captured(workload: snapshot.workloads[sender.workload].key) }
     var explanation: Explanation
     if isCaptured {
@@ -32,7 +33,7 @@ struct OutboundExplainer {
     }
     if explanation.verdict.kind == .passthrough, let ip = target.passedTo?.ip, let port = target.passedTo?.port,
       let index = WorkloadAddresses(snapshot).workload(at: ip.description, port: port),
-      case let facts = snapshot.workloads[index], facts.node != node.name
+      case let facts = snapshot.workloads[index], facts.node != nodeName
     {
       explanation.add(
         address: "\(facts.namespace)/\(facts.name) on \(facts.node) listens at \(ip) and gets the call in plaintext; "
@@ -44,7 +45,8 @@ struct OutboundExplainer {
   private func route(_ target: inout ExplainTarget, capturedAt called: TCPRequest) async -> Explanation {
     let host = String(decoding: called.host, as: UTF8.self)
     let workloads = WorkloadAddresses.onThisHost(snapshot)
-    let addresses = await lookup.addresses(of: sender.service(aliased: host, in: snapshot, workloads) ?? host, inZone: zone)
+    let addresses = await explainLookup.addresses(
+      of: sender.service(aliased: host, in: snapshot, workloads) ?? host, inZone: zone)
     guard let address = addresses?.first, !address.isLoopback else {
       var explanation = explain(target, to: called)
       if let address = addresses?.first {
@@ -66,7 +68,7 @@ struct OutboundExplainer {
     var owner = PortOwner.nobody
     if let other = workloads.nodeToAsk(about: address.description, port: called.port) {
       owner = await withCheckedContinuation { done in
-        node.snapshots.portOwners.ask(about: .ip(address, port: called.port), of: other) { done.resume(returning: $0) }
+        snapshots.portOwners.ask(about: .ip(address, port: called.port), of: other) { done.resume(returning: $0) }
       }
     }
     let all = (addresses ?? []).map {
@@ -104,7 +106,7 @@ struct OutboundExplainer {
     }
     let host = String(decoding: called.host, as: UTF8.self)
     if EntryLookup.needsAddresses(called, in: table) {
-      let addresses = await lookup.addresses(ofOutside: host) ?? []
+      let addresses = await explainLookup.addresses(ofOutside: host) ?? []
       let requests = addresses.map { TCPRequest(to: $0, port: called.port) }
       if let listed = requests.first(where: { EntryLookup.isListed($0, in: table) }) {
         called.host = listed.host
@@ -119,7 +121,7 @@ struct OutboundExplainer {
     }
     // Skip the DNS lookup if its result cannot lead to a workload.
     if explanation.verdict.kind == .passthrough, mayBeOfWorkload(port: called.port),
-      let address = await lookup.addresses(ofOutside: zone.externalName(of: host) ?? host)?.first
+      let address = await explainLookup.addresses(ofOutside: zone.externalName(of: host) ?? host)?.first
     {
       target.passedTo = .ip(address, port: called.port)
     }

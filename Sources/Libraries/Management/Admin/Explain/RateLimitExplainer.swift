@@ -1,3 +1,4 @@
+import Cluster
 import HTTPCodec
 import MeshActors
 import Networking
@@ -8,7 +9,9 @@ import Traffic
 
 /// Finds the global rate limits that an explained request would count against.
 struct RateLimitExplainer {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let proxy: ProxyRuntime
+  let snapshots: SnapshotPublisher
 
   /// The limits of a gateway, for a request that takes a route there.
   func rateLimits(
@@ -34,7 +37,7 @@ struct RateLimitExplainer {
   func rateLimits(
     of workload: String, on node: String, _ call: InboundCall<RequestHead>, _ snapshot: MeshSnapshot
   ) async -> [Explanation.RateLimitView] {
-    guard let patches = await self.node.snapshots.patches(ofWorkload: "\(workload)@\(node)"), let head = call.request else {
+    guard let patches = await snapshots.patches(ofWorkload: "\(workload)@\(node)"), let head = call.request else {
       return []
     }
     let port = call.facts.destinationPort
@@ -57,7 +60,7 @@ struct RateLimitExplainer {
   }
 
   private func budgetStatus(of budget: [UInt8]) -> (remaining: Int?, resetSeconds: Int?, keeper: String?) {
-    let known = node.proxy.budgets.status(of: budget)
-    return (known?.remaining, known?.resetSeconds, node.cluster.owner(ofRateLimit: budget)?.string)
+    let known = proxy.budgets.status(of: budget)
+    return (known?.remaining, known?.resetSeconds, cluster.owner(ofRateLimit: budget)?.string)
   }
 }

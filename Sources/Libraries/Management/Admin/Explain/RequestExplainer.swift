@@ -9,31 +9,32 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Traffic
+import TrialControl
 
 /// Answers `explain`: the route, endpoints and policies that a request would meet.
 struct RequestExplainer {
   let node: NodeServices
-  private var limits: RateLimitExplainer { RateLimitExplainer(node: node) }
+  private var limits: RateLimitExplainer { node.rateLimitExplainer }
 
   /// Only the sender's node has its routes.
   func explain(_ request: ExplainRequest) async throws -> ExplainAnswer {
-    let senders = try await node.snapshot().workloads.ofThisSite.filter { facts in
+    let senders = try await node.snapshots.servedSnapshot(on: node.name).workloads.ofThisSite.filter { facts in
       facts.namespace == request.namespace && (facts.name == request.from || facts.app == request.from)
     }.map(\.node).sorted()
     guard !senders.contains(node.name), let first = senders.first else { return try await explainHere(request) }
     let live = senders.first { node.cluster.view.member($0)?.state.isLive == true }
-    return try await NodeInspection(node: node).explain(request, on: live ?? first)
+    return try await node.nodeInspection.explain(request, on: live ?? first)
   }
 
   func explainHere(_ request: ExplainRequest) async throws -> ExplainAnswer {
-    let snapshot = try await node.snapshot()
+    let snapshot = try await node.snapshots.servedSnapshot(on: node.name)
     let underscores = request.gatewayPort == nil ? .allow : snapshot.settings.proxy.underscores
     let options = RequestParser.Options(paths: snapshot.settings.pathNormalization, underscores: underscores)
     var target = try ExplainTarget(request, options: options) { ServicePorts(of: $0, in: request.namespace, snapshot) }
     guard request.caller == nil || request.gatewayPort == nil else {
       throw AdminFailure.invalid("clients of a gateway have no identity of the mesh: ask without a caller")
     }
-    if target.isOpaque { return try await ConnectionExplainer(node: node).explain(request, target, snapshot) }
+    if target.isOpaque { return try await node.connectionExplainer.explain(request, target, snapshot) }
     var explanation: Explanation
     let caller: ExplainCaller
     var entered: GatewayListener?
@@ -66,8 +67,8 @@ struct RequestExplainer {
       }
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
-      caller = try await ExplainCaller(request, snapshot, on: node)
-      explanation = try await OutboundExplainer(node: node, sender: caller.sender, snapshot: snapshot).route(request, &target)
+      caller = try await ExplainCaller(request, snapshot, on: node.settings, principals: node.callerPrincipals)
+      explanation = try await node.outboundExplainer(from: caller.sender, in: snapshot).route(request, &target)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
     var found = await answer(request, target, explanation, from: caller, snapshot)
@@ -84,7 +85,7 @@ struct RequestExplainer {
       answer.movingAddress =
         node.features.gatewayVIPs.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
     }
-    for conflict in await node.gatewayConflicts(at: listener.port) where !answer.notes.contains(conflict) {
+    for conflict in await node.snapshots.gatewayConflicts(at: listener.port) where !answer.notes.contains(conflict) {
       answer.notes.append(conflict)
     }
     for status in await node.snapshots.serving?.listeners ?? [] where status.listener.gatewayPlace == listener.place {
@@ -100,7 +101,7 @@ struct RequestExplainer {
     var explanation = routed
     var caller = caller
     caller.isForeign = await node.snapshots.trustedDomains?.isForeign(caller.identity.trustDomain) == true
-    if caller.isForeign, let cluster = SiteExplainer(node: node).cluster(of: target, in: request.namespace, snapshot) {
+    if caller.isForeign, let cluster = node.siteExplainer.cluster(of: target, in: request.namespace, snapshot) {
       explanation.arrive(at: cluster, snapshot)
       explanation.add(caller: "\(caller.identity)")
     }
@@ -118,9 +119,9 @@ struct RequestExplainer {
     explanation.add(places.map(\.place), mayGoElsewhere: mayLeaveSite || places.count < receivers.count)
     if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
-    let trial = await TrialHandlers(node: node).note()
-    let sites: [String] = SiteExplainer(node: node).ways(of: explanation, from: caller.identity)
-    var notes: [String] = await node.notes(about: host)
+    let trial = await node.trialNotes.note()
+    let sites: [String] = node.siteExplainer.ways(of: explanation, from: caller.identity)
+    var notes: [String] = await node.snapshots.notes(about: host)
     if request.gatewayPort != nil { notes += node.certificateReports.notes(about: target.host) }
     let identity: String? = request.caller == nil ? nil : "\(caller.identity)"
     return ExplainAnswer(
@@ -153,13 +154,13 @@ struct RequestExplainer {
         let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: receiver.service)
         let lacking = borrowed.lacking(for: access.tokens, self.node.features.keyServers)
         if !lacking.isEmpty, lenders.insert(node).inserted,
-          let keys = try? await NodeInspection(node: self.node).keySets(lacking, on: NodeName(node))
+          let keys = try? await self.node.nodeInspection.keySets(lacking, on: NodeName(node))
         {
           borrowed.add(keys)
         }
         var found: Explanation.Place = await place(workload, access, call, borrowed)
         found.declared = receiver.declared
-        found.foreignRefusal = await SiteExplainer(node: self.node).refusal(
+        found.foreignRefusal = await self.node.siteExplainer.refusal(
           of: caller, at: "\(workload)@\(node)", port: receiver.port, access)
         places.append((found, await limits.rateLimits(of: workload, on: node, call, snapshot)))
       } else if let service = receiver.service, let access = receiver.leaving(snapshot) {
@@ -176,7 +177,7 @@ struct RequestExplainer {
     let all = snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all)
     func failure(_ message: String) async -> AdminFailure {
       let orders: [String] = target.isHTTPS ? node.certificateReports.notes(about: target.host) : []
-      return await node.gatewayFailure(message, at: port, notes: orders)
+      return await node.snapshots.gatewayFailure(message, at: port, notes: orders)
     }
     guard !all.isEmpty else {
       let open = Set(snapshot.gateways.map(\.place.name)).sorted().joined(separator: ", ")

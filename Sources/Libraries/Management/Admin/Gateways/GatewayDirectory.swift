@@ -9,10 +9,14 @@ import SnapshotModel
 
 /// Lists the gateways of the cluster, and changes those of this node.
 struct GatewayDirectory {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let localWorkloads: LocalWorkloads
+  let localGateways: LocalGateways
 
   func list() -> [GatewayInfo] {
-    node.cluster.view.gateways.map { record in
+    cluster.view.gateways.map { record in
       let site = GatewaySite(record, hosts: record.isNodeGateway ? record.nodeAddresses : [record.address])
       return GatewayInfo(
         name: record.name, namespace: record.namespace, node: record.node.string, serviceAccount: record.serviceAccount,
@@ -29,19 +33,20 @@ struct GatewayDirectory {
     do throws(GatewayDefinition.Problem) { try gateway.validate() } catch {
       throw AdminFailure.invalid("\(error.field): \(error.reason)")
     }
-    guard await !node.workloads.needs.outboundPorts.keys.contains(where: { $0.description == request.key }) else {
-      throw AdminFailure(code: .conflict, message: "\(node.name) has a workload \(gateway.key); give the gateway another name")
+    guard await !localWorkloads.needs.outboundPorts.keys.contains(where: { $0.description == request.key }) else {
+      throw AdminFailure(
+        code: .conflict, message: "\(settings.name) has a workload \(gateway.key); give the gateway another name")
     }
-    let before = await node.snapshots.serving?.unopened ?? []
-    try await node.gateways.add(gateway)
-    var reply = GatewayReply(message: "gateway \(gateway.key) runs on \(node.name)", open: [], problems: [])
-    guard let serving = await node.snapshots.serving else { return reply }
+    let before = await snapshots.serving?.unopened ?? []
+    try await localGateways.add(gateway)
+    var reply = GatewayReply(message: "gateway \(gateway.key) runs on \(settings.name)", open: [], problems: [])
+    guard let serving = await snapshots.serving else { return reply }
     let snapshot = serving.snapshot
-    let key = "\(gateway.key)@\(node.name)"
+    let key = "\(gateway.key)@\(settings.name)"
     let own = snapshot.gateways.filter { snapshot.workloads[snapshot.localWorkloads[$0.localWorkload].workload].key == key }
     let wanted = Set(
       own.flatMap { listener in
-        (listener.bind.map { [$0] } ?? node.settings.hosts.all).map {
+        (listener.bind.map { [$0] } ?? settings.hosts.all).map {
           GatewayBinding(port: listener.port, bind: $0, isUDP: listener.role.isUDP).name
         }
       })
@@ -53,7 +58,9 @@ struct GatewayDirectory {
 
   /// - Parameter request: its name is `namespace/name`.
   func remove(_ request: NameRequest) async throws -> AdminAPI.Reply {
-    let isInFile = try await node.gateways.remove(request.name)
-    return ["message": "gateway \(request.name) " + (isInFile ? "is as in the cluster file again" : "has left \(node.name)")]
+    let isInFile = try await localGateways.remove(request.name)
+    return [
+      "message": "gateway \(request.name) " + (isInFile ? "is as in the cluster file again" : "has left \(settings.name)")
+    ]
   }
 }

@@ -10,22 +10,24 @@ import SnapshotModel
 
 /// Says who would reach some hosts after a change, without making it.
 struct GatewayPreview {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let snapshots: SnapshotPublisher
+  let gatewayProbe: GatewayProbe
 
   func answer(_ request: GatewayPreviewRequest) async throws -> GatewayPreviewAnswer {
-    let view = node.cluster.view
+    let view = cluster.view
     let changeSet = ChangeSet(request.sources)
     if changeSet.hasErrors {
       throw AdminFailure(
         code: .invalid, message: "refused; nothing was changed", findings: changeSet.findings.map(FindingInfo.init))
     }
     let applications = Set(changeSet.objects.map(\.key.namespace)).flatMap(view.workloadRecords).filter { !$0.isGateway }
-    guard let run = node.snapshots.gatewayDryRun(in: view, applications: applications) else {
+    guard let run = snapshots.gatewayDryRun(in: view, applications: applications) else {
       throw AdminFailure.invalid(
         "this node cannot compile the whole configuration now; see mesh-node status, or use another node")
     }
-    var decoded = await node.snapshots.decoded
-    let objects = decoded.objects(of: view.control, secrets: node.cluster.secrets)
+    var decoded = await snapshots.decoded
+    let objects = decoded.objects(of: view.control, secrets: cluster.secrets)
     let versions = run.versions(of: objects, writing: changeSet.objects, deleting: request.deleted)
     let teams = view.control.rights.teamNames.subtracting([request.namespace])
     let comparer = ReachComparer(versions, hosts: request.hosts, ignoring: teams)
@@ -34,7 +36,7 @@ struct GatewayPreview {
     let listeners = versions.flatMap(\.after.gateways)
     let ports = Set(listeners.filter { !created.isDisjoint(with: $0.keys) }.map(\.port))
     if listeners.contains(where: { $0.hasIstioGateways && ports.contains($0.port) }) {
-      let results = await GatewayProbe(node: node).everywhere(GatewayProbeRequest(gateway: "", url: nil)).results
+      let results = await gatewayProbe.everywhere(GatewayProbeRequest(gateway: "", url: nil)).results
       answer.olderNodes = results.filter { $0.sharesPorts == nil }.map(\.node)
     }
     return answer

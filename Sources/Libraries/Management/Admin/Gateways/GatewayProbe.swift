@@ -41,8 +41,10 @@ struct GatewayProbe {
   func everywhere(_ request: GatewayProbeRequest) async -> GatewayProbeAnswer {
     let view: ClusterView = node.cluster.view
     let nodes: [NodeName] = Set(view.gateways.map(\.node)).filter { view.member($0)?.state.isLive == true }.sorted()
-    let inspection = NodeInspection(node: node)
-    let (results, missing) = await inspection.gather(from: nodes) { try await inspection.probe(request, on: $0) }
+    let inspection = node.nodeInspection
+    let (results, missing) = await inspection.gather(from: nodes) { name in
+      name == node.name ? await here(request) : try await inspection.probe(request, on: name)
+    }
     return GatewayProbeAnswer(results: nodes.compactMap { results[$0] }, missing: RequestSearch.list(missing))
   }
 
@@ -69,7 +71,7 @@ struct GatewayProbe {
       let way = try Way(to: url, at: listener, serving.snapshot)
       try way.checkGatewayPolicies()
       let status: Int? = try await askBackend(for: url, at: isListener)
-      if status == 403 { try await way.checkTargetPolicies(on: node) }
+      if status == 403 { try await way.checkTargetPolicies(with: node.requestExplainer) }
       // The direct call to the backend skips the route's path rewrite, so its status may differ.
       if let status, status >= 400, status == response?.status || !way.rewritesPath { result.status = status }
       if let response, response.status >= 500 {
@@ -119,7 +121,7 @@ struct GatewayProbe {
     case .failure(let reason): throw Failure(.backend, reason)
     case .status(let status):
       guard status >= 500 else { return status }
-      let cause: RequestCause? = RequestCause(of: await RequestSearch(node: node).requestTree(of: id).0)
+      let cause: RequestCause? = RequestCause(of: await node.requestSearch.requestTree(of: id).0)
       throw Failure(.backend, cause.map { "\($0.sentence) \($0.next)" } ?? "it answers \(status)")
     }
   }
@@ -161,9 +163,9 @@ struct GatewayProbe {
     }
 
     /// Throws if the backend's policies deny the gateway's request.
-    func checkTargetPolicies(on node: NodeServices) async throws(Failure) {
+    func checkTargetPolicies(with explainer: RequestExplainer) async throws(Failure) {
       let gateway: LocalWorkload = snapshot.localWorkloads[listener.localWorkload]
-      let answer = await RequestExplainer(node: node).answer(request, target, routed, from: ExplainCaller(gateway), snapshot)
+      let answer = await explainer.answer(request, target, routed, from: ExplainCaller(gateway), snapshot)
       guard let denial = answer.explanation.access?.first(where: { !$0.isAllowed }) else { return }
       let facts: WorkloadFacts = snapshot.workloads[gateway.workload]
       throw Failure(

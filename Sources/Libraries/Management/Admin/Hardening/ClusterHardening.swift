@@ -8,29 +8,30 @@ import Primitives
 
 /// Turns hardening on or off for `mesh-node harden`, and collects the findings of all nodes.
 struct ClusterHardening {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let nodeFindings: NodeFindings
+  let nodeInspection: NodeInspection
 
-  private var liveNodes: [NodeName] { node.cluster.view.members.filter(\.state.isLive).map(\.name).sorted() }
+  private var liveNodes: [NodeName] { cluster.view.members.filter(\.state.isLive).map(\.name).sorted() }
 
   /// `scope=node` asks no other node.
   func report(_ query: QueryParameters) async -> HardeningReport {
     guard query["scope"] == "node" else { return await report() }
     return HardeningReport(
-      hardened: node.cluster.view.control.rights.isHardened,
-      findings: Self.joined([node.name: await NodeFindings(node: node).all()]),
+      hardened: cluster.view.control.rights.isHardened,
+      findings: Self.joined([cluster.local.name: await nodeFindings.all()]),
       missing: [], blockedBy: [])
   }
 
   private func report() async -> HardeningReport {
-    let view = node.cluster.view
+    let view = cluster.view
     let live = Set(liveNodes)
     var missing: [NodeName: String] = [:]
     for name in view.control.trust.nodes.union(view.control.configuration.members).subtracting(live) {
       missing[name] = "is not running; start it, or: mesh-node node forget \(name)"
     }
-    let inspection = NodeInspection(node: node)
-    let (found, silent) = await inspection.gather(from: live.sorted()) {
-      Array(try await inspection.hardeningFindings(on: $0).prefix(HardeningLimits.findingsMax + 1))
+    let (found, silent) = await nodeInspection.gather(from: live.sorted()) {
+      Array(try await findings(on: $0).prefix(HardeningLimits.findingsMax + 1))
     }
     for (name, reason) in silent { missing[name] = "did not answer: \(reason)" }
     // An unresponsive worker node must not prevent hardening.
@@ -38,6 +39,10 @@ struct ClusterHardening {
     return HardeningReport(
       hardened: view.control.rights.isHardened, findings: Self.joined(found), missing: RequestSearch.list(missing),
       blockedBy: blocking.map(\.string))
+  }
+
+  private func findings(on name: NodeName) async throws -> [HardeningFinding] {
+    name == cluster.local.name ? await nodeFindings.all() : try await nodeInspection.hardeningFindings(on: name)
   }
 
   /// Merges identical findings, and puts first those where hardening would break something.
@@ -59,14 +64,14 @@ struct ClusterHardening {
 
   /// Returns once all live nodes have applied the new setting.
   func set(hardened: Bool) async throws -> HardeningReport {
-    if hardened, !node.cluster.view.control.rights.isHardened {
+    if hardened, !cluster.view.control.rights.isHardened {
       let before = await report()
       let reasons = before.missing.filter { before.blockedBy.contains($0.name) }.map { "\($0.name) \($0.problem)" }
       guard reasons.isEmpty else {
         throw AdminFailure(code: .conflict, message: "nothing was changed:\n" + reasons.joined(separator: "\n"))
       }
     }
-    try await ControlLog(cluster: node.cluster).commit(.changeRights(.harden(hardened)))
+    try await ControlLog(cluster: cluster).commit(.changeRights(.harden(hardened)))
     try await awaitNodes(hardened: hardened)
     return await report()
   }
@@ -75,7 +80,7 @@ struct ClusterHardening {
     let deadline = ContinuousClock.now + ControlLog.timeout
     var waiting = liveNodes
     while true {
-      let replies = await askAll(waiting) { [node] in try? await NodeInspection(node: node).servesHardened(on: $0) }
+      let replies = await askAll(waiting) { try? await nodeInspection.servesHardened(on: $0) }
       waiting = replies.filter { $0.value != hardened }.map(\.key).filter(Set(liveNodes).contains)
       if waiting.isEmpty { return }
       guard ContinuousClock.now < deadline else {

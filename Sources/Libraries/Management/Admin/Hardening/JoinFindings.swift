@@ -5,11 +5,12 @@ import Membership
 
 /// Finds the ways in which somebody who can read a node's disk could join the cluster.
 struct JoinFindings {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let clock: WallClock
 
   var all: [HardeningFinding] {
-    let view = node.cluster.view
-    let now = node.clock.milliseconds()
+    let view = cluster.view
+    let now = clock.milliseconds()
     var findings = view.control.unsignedTokens.filter { $0.refusal(at: now) == nil }.map {
       HardeningFinding(
         .stops, subject: "join token \($0.id)", reason: "its key stands on the disk of every node, so hardening revokes it",
@@ -18,7 +19,7 @@ struct JoinFindings {
     if !view.control.rights.demandsSignatures {
       findings.append(HardeningFinding(.closes, subject: "join tokens", reason: "the disk of every node holds their keys"))
     }
-    let listed = node.cluster.local.listed.map(\.name)
+    let listed = cluster.local.listed.map(\.name)
     if !listed.isEmpty {
       findings.append(HardeningFinding(.closes, subject: "the join secret", reason: "it brings a forgotten node back"))
     }

@@ -8,19 +8,24 @@ import MeshObjects
 ///
 /// In a hardened cluster a feature reports what is refused now as `stops`; findings that say `closes` are dropped here.
 struct NodeFindings {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let features: ServedFeatures
+  let joinFindings: JoinFindings
+  let kubeconfigs: Kubeconfigs
+  let objectFindings: ObjectFindings
+  let userFindings: UserFindings
 
   func all() async -> [HardeningFinding] {
     var findings: [HardeningFinding] = []
-    findings += JoinFindings(node: node).all
-    findings += await Kubeconfigs(node: node).findings()
-    findings += ReadableKeyFindings.all(in: node.cluster.view.control)
-    findings += await UserFindings(node: node).all()
-    findings += await ObjectFindings(node: node).all()
-    findings += node.features.guards.pathEvasions.filter(\.evasion.isClosedByNormalization).map { key, evasion in
+    findings += joinFindings.all
+    findings += await kubeconfigs.findings()
+    findings += ReadableKeyFindings.all(in: cluster.view.control)
+    findings += await userFindings.all()
+    findings += await objectFindings.all()
+    findings += features.guards.pathEvasions.filter(\.evasion.isClosedByNormalization).map { key, evasion in
       HardeningFinding(.remains, subject: key.description, reason: evasion.reason, remedy: evasion.remedy)
     }
-    let isHardened = node.cluster.view.control.rights.isHardened
+    let isHardened = cluster.view.control.rights.isHardened
     findings.removeAll { isHardened && $0.effect == .closes }
     guard findings.count > HardeningLimits.findingsMax else { return findings }
     let kept = (findings.filter { $0.effect == .stops } + findings.filter { $0.effect != .stops }).prefix(

@@ -8,12 +8,14 @@ import SnapshotModel
 
 /// Evaluates the stored objects as if hardening were on, using this node's cluster file, files and name servers.
 struct ObjectFindings {
-  let node: NodeServices
+  let settings: NodeSettings
+  let proxy: ProxyRuntime
+  let confinement: Confinement
 
   private typealias Use = (object: ObjectKey, use: HostUse)
 
   func all() async -> [HardeningFinding] {
-    let feed = node.features.confinement.feed
+    let feed = confinement.feed
     var rules = feed.rules
     rules.isHardened = true
     var findings = Self.general(rules.grants)
@@ -61,7 +63,7 @@ struct ObjectFindings {
   /// Checks the endpoints that only this host can recognise as local.
   private func local(among endpoints: [Use]) async -> [HardeningFinding] {
     // Skip mesh service names: they map to the services' endpoints, and DNS servers cannot resolve them.
-    let targets = Set(endpoints.map(\.use.target)).filter { !$0.hasSuffix(".svc.\(node.settings.domain)") }
+    let targets = Set(endpoints.map(\.use.target)).filter { !$0.hasSuffix(".svc.\(settings.domain)") }
     let names = targets.filter { IPAddress($0) == nil }.sorted()
     let resolved = await resolve(Array(names.prefix(HardeningLimits.namesMax)))
     var kinds: [String: String] = [:]
@@ -81,7 +83,6 @@ struct ObjectFindings {
   }
 
   private func resolve(_ names: [String]) async -> [String: [IPAddress]] {
-    let proxy = node.proxy
     let answers = await askAll(names) { name in
       await lookUpAddresses(of: name, by: { proxy.lookUp($0, $1) }, within: HardeningLimits.resolvingTime)
     }

@@ -7,12 +7,15 @@ import Primitives
 
 /// Lists and revokes the recorded kubeconfigs.
 struct Kubeconfigs {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let configurationClient: ConfigurationClient
+  let clock: WallClock
+  let nodeControl: any NodeControl
 
-  private var rights: Rights { node.cluster.view.control.rights }
+  private var rights: Rights { cluster.view.control.rights }
 
   func list() -> KubeconfigList {
-    let now = node.clock.milliseconds()
+    let now = clock.milliseconds()
     let records = rights.kubeconfigs.map { record in
       let state = if record.isRevoked { "revoked" } else if record.hasExpired(at: now) { "expired" } else { "valid" }
       return KubeconfigInfo(
@@ -25,7 +28,7 @@ struct Kubeconfigs {
   }
 
   func revoke(_ request: NameRequest) async throws -> AdminAPI.Reply {
-    try await node.configuration.reachDecided(deadline: .now + ControlLog.timeout, includingAuxiliary: true)
+    try await configurationClient.reachDecided(deadline: .now + ControlLog.timeout, includingAuxiliary: true)
     guard let record = rights.kubeconfig(request.name) else {
       throw AdminFailure(
         code: .notFound, message: "there is no kubeconfig '\(request.name)'; see: mesh-node cluster kubeconfig list")
@@ -45,7 +48,7 @@ struct Kubeconfigs {
 
   /// Returns when this node has applied the change.
   func commit(_ change: RightsChange, isApplied: (Rights) -> Bool) async throws {
-    let log = ControlLog(cluster: node.cluster)
+    let log = ControlLog(cluster: cluster)
     try await log.commit(.changeRights(change))
     try await log.eventually("the change to reach this node") { isApplied($0.control.rights) }
   }
@@ -53,10 +56,10 @@ struct Kubeconfigs {
   func findings() async -> [HardeningFinding] {
     guard !rights.isHardened else { return [] }
     let remedy = "mesh-node cluster kubeconfig --record"
-    var found = await node.control.unrecordedKubernetesUsers.map {
+    var found = await nodeControl.unrecordedKubernetesUsers.map {
       HardeningFinding(.stops, subject: "kubeconfig of \($0)", reason: "it is in use and is not recorded", remedy: remedy)
     }
-    if (try? await node.control.kubernetesAddress(opening: false)) != nil {
+    if (try? await nodeControl.kubernetesAddress(opening: false)) != nil {
       found.append(
         HardeningFinding(
           .closes, subject: "Kubernetes API",

@@ -10,18 +10,25 @@ import Telemetry
 
 /// Answers `kubeconfig`: opens the Kubernetes API and issues client certificates for it.
 struct KubernetesCredentials {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let nodeCA: NodeCA
+  let clock: WallClock
+  let audit: (any AuditSink)?
+  let nodeControl: any NodeControl
+  let kubeconfigs: Kubeconfigs
+  let teamNamespaces: TeamNamespaces
   let client: AuditedClient?
 
-  private var rights: Rights { node.cluster.view.control.rights }
+  private var rights: Rights { cluster.view.control.rights }
 
   func grant(_ request: KubernetesAccessRequest) async throws -> KubernetesAccess {
     guard let client else {
       throw AdminFailure.invalid("certificates are issued through the admin socket only")
     }
-    guard !rights.isWorker(node.name) else {
+    guard !rights.isWorker(settings.name) else {
       throw denial(
-        "make a kubeconfig on the worker node \(node.name)", needs: "a control node", "run the command there", client)
+        "make a kubeconfig on the worker node \(settings.name)", needs: "a control node", "run the command there", client)
     }
     let renewed = try request.id.map { try renewable($0, client) }
     let user = try user(for: request, renewing: renewed, of: client)
@@ -32,21 +39,21 @@ struct KubernetesCredentials {
     guard let key = Base64.decode(request.publicKey).flatMap({ try? PublicKey(der: $0) }) else {
       throw AdminFailure.invalid("publicKey is no public key in DER and base64")
     }
-    let namespaces = try await TeamNamespaces(node: node).admit(request, asWriter: user.role != .viewer)
-    guard let address = try await node.control.kubernetesAddress(opening: request.opensPort) else {
+    let namespaces = try await teamNamespaces.admit(request, asWriter: user.role != .viewer)
+    guard let address = try await nodeControl.kubernetesAddress(opening: request.opensPort) else {
       throw AdminFailure(
-        code: .unavailable, message: "the Kubernetes API of \(node.name) is off; run: mesh-node cluster kubeconfig")
+        code: .unavailable, message: "the Kubernetes API of \(settings.name) is off; run: mesh-node cluster kubeconfig")
     }
     var record = renewed
     var warning = String?.none
     if renewed == nil { (record, warning) = try await self.record(user, in: namespaces, request, client) }
     let credential = record.map { APICredential.recorded(id: $0.id) } ?? .unrecorded(user)
-    let chain = try node.authority.issue(
-      to: key, subject: .client(urn: credential.urn), now: node.clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
+    let chain = try nodeCA.issue(
+      to: key, subject: .client(urn: credential.urn), now: clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
     let expires = UTCTime.text(milliseconds: UInt64(chain[0].notAfter) * 1000)
     let id = record?.id
     let names = record?.namespaces.map(\.string) ?? []
-    node.audit?.note("membership") { line in
+    audit?.note("membership") { line in
       line.add("action", "issue-user-certificate")
       line.add("name", user.name)
       line.add("role", user.role.rawValue + (user.readsSecrets ? ",secrets" : ""))
@@ -57,14 +64,14 @@ struct KubernetesCredentials {
     }
     func pem(_ certificates: [Certificate]) -> String { String(decoding: certificates.flatMap(\.pem), as: UTF8.self) }
     return KubernetesAccess(
-      cluster: node.settings.cluster.string, server: "https://\(address)", serverName: KubernetesAccess.tlsServerName,
-      user: user.name, authorities: pem(node.control.nodeAuthorities), certificate: pem(chain), expires: expires, id: id,
+      cluster: settings.cluster.string, server: "https://\(address)", serverName: KubernetesAccess.tlsServerName,
+      user: user.name, authorities: pem(nodeControl.nodeAuthorities), certificate: pem(chain), expires: expires, id: id,
       namespaces: names, warning: warning)
   }
 
   func closeAPI() async throws -> [String: String] {
-    try await node.control.closeKubernetesAPI()
-    return ["node": node.name.string]
+    try await nodeControl.closeKubernetesAPI()
+    return ["node": settings.name.string]
   }
 
   /// Earlier releases issued kubeconfigs without a quorum, which stays possible until the cluster is hardened. The first record
@@ -78,15 +85,15 @@ struct KubernetesCredentials {
       guard isRequired else { return (nil, nil) }
       throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node cluster kubeconfig", client)
     }
-    let now = node.clock.milliseconds()
+    let now = clock.milliseconds()
     let record = KubeconfigRecord(
       id: hexString(secureRandom(count: 8)), user: user.name, role: user.role.rawValue, readsSecrets: user.readsSecrets,
-      namespaces: namespaces, node: node.name, createdAt: now,
+      namespaces: namespaces, node: settings.name, createdAt: now,
       expiresAt: isEmbedded ? now + UInt64(request.lifetimeSeconds) * 1000 : nil)
     // Records without an embedded certificate never expire, so reuse an identical one.
     if !isEmbedded, let known = rights.kubeconfigs.first(where: record.isAlike) { return (known, nil) }
     do {
-      try await Kubeconfigs(node: node).commit(.recordKubeconfig(record, confining: user.role != .viewer)) {
+      try await kubeconfigs.commit(.recordKubeconfig(record, confining: user.role != .viewer)) {
         $0.kubeconfig(record.id) != nil
       }
       return (record, nil)
@@ -125,7 +132,7 @@ struct KubernetesCredentials {
   private func denial(_ act: String, needs right: String, _ remedy: String, _ client: AuditedClient) -> AdminFailure {
     let denied = DeniedAction(
       .user(uid: client.credentials.user), mayNot: act, needs: right, remedy: remedy, process: client.credentials.process)
-    return node.refuse(denied)
+    return cluster.refuse(denied)
   }
 }
 

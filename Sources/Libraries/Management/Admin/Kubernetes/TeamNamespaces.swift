@@ -9,7 +9,9 @@ import SnapshotModel
 
 /// Decides which namespaces can be given to a team, and finds their objects that exceed a team's rights.
 struct TeamNamespaces {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let confinement: Confinement
 
   /// The maximum number of objects that a refusal lists.
   private static let shownMax = 10
@@ -22,7 +24,7 @@ struct TeamNamespaces {
     guard names.count <= KubeconfigRecord.namespacesMax else {
       throw AdminFailure(code: .tooLarge, message: "a kubeconfig has at most \(KubeconfigRecord.namespacesMax) namespaces")
     }
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     let closed = control.meshNamespaces
     var labels: [DNSLabel] = []
     for name in names {
@@ -47,7 +49,7 @@ struct TeamNamespaces {
 
   /// Finds uses of host resources that are allowed now, but would be forbidden to a team.
   private func hostUses(in teams: Set<String>) async -> [Finding] {
-    let feed = node.features.confinement.feed
+    let feed = confinement.feed
     var confining = feed.rules
     confining.teams.formUnion(teams)
     return feed.objects.sorted { $0.key < $1.key }.compactMap { key, stored in
@@ -62,8 +64,8 @@ struct TeamNamespaces {
   /// The findings that the stored objects would have if these namespaces belonged to teams.
   func findings(in teams: Set<String>) -> [Finding] {
     guard !teams.isEmpty else { return [] }
-    let view = node.cluster.view
-    var settings = ReferenceRules.Settings(domain: node.settings.domain)
+    let view = cluster.view
+    var settings = ReferenceRules.Settings(domain: self.settings.domain)
     settings.teams = teams
     settings.gateways = view.gateways.map { .init(namespace: $0.namespace, labels: $0.labels) }
     settings.gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }

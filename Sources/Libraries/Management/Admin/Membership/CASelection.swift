@@ -9,20 +9,19 @@ import Primitives
 
 /// Shows and changes the CA that signs for nodes and workloads: the nodes' own, or an operator's.
 struct CASelection {
-  let node: NodeServices
-  /// Named as the author of a change, and in the audit log.
-  let client: AuditedClient?
+  let cluster: ClusterRuntime
+  let nodeCA: NodeCA
+  let clock: WallClock
+  let changes: ConfigurationChanges
 
   private static let timeout: Duration = .seconds(60)
-  private var cluster: ClusterRuntime { node.cluster }
-  private var changes: ConfigurationChanges { ConfigurationChanges(node: node, client: client) }
 
   func authority() -> AuthorityInfo {
-    let operators = node.authority.operatorAuthority
+    let operators = nodeCA.operatorAuthority
     let behind = cluster.view.nodesWithout(operators?.id ?? 0)
     return AuthorityInfo(
       source: operators == nil ? "built-in" : "operator",
-      subject: (operators?.certificate ?? node.authority.certificate).subject,
+      subject: (operators?.certificate ?? nodeCA.certificate).subject,
       notAfter: operators?.above.map(\.notAfter).min().map { UTCTime.text(seconds: $0) },
       roots: operators?.roots.map(\.subject) ?? [], changing: behind.map(\.string))
   }
@@ -32,7 +31,7 @@ struct CASelection {
     guard let files = request.files else { return try await useBuiltIn() }
     let new: OperatorCA
     do throws(FileError) {
-      new = try OperatorCA(files: files.mapValues { Array($0) }, now: node.clock.seconds)
+      new = try OperatorCA(files: files.mapValues { Array($0) }, now: clock.seconds)
     } catch { throw AdminFailure.invalid("the authority cannot be used: \(error)") }
     let key = OperatorCA.secret
     let data = files.sorted { $0.key < $1.key }.map { "  \($0.key): \(Base64.encode(Array($0.value)))\n" }.joined()

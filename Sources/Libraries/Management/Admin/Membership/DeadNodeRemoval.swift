@@ -8,24 +8,22 @@ import Telemetry
 
 /// Runs on the Raft leader and removes nodes dead for `forgetDeadNodesSeconds`, as `mesh-node forget` does.
 package struct DeadNodeRemoval: NodeComponent {
-  private let node: NodeServices
+  let cluster: ClusterRuntime
+  let access: ConnectedCluster
+  let audit: (any AuditSink)?
+  let gossipKeys: GossipKeys
+  let nodeMembership: NodeMembership
   /// The settings in this node's cluster file, used if the Raft log has no such setting.
-  private let fileSettings: ClusterSettings
-  private let report: @Sendable (String) -> Void
+  let fileSettings: ClusterSettings
+  let report: @Sendable (String) -> Void
   package var startPhase: StartPhase { .established }
 
-  package init(node: NodeServices, fileSettings: ClusterSettings, report: @escaping @Sendable (String) -> Void) {
-    self.node = node
-    self.fileSettings = fileSettings
-    self.report = report
-  }
-
   package func run() async {
-    var term = node.cluster.view.raft.term
+    var term = cluster.view.raft.term
     var watch = DeadNodeWatch()
-    await Reconciler(node.access, on: [.raft, .trust]).run {
+    await Reconciler(access, on: [.raft, .trust]).run {
       if period(in: term) == nil {
-        term = node.cluster.view.raft.term
+        term = cluster.view.raft.term
         watch = DeadNodeWatch()
       }
       guard period(in: term) != nil else { return .never }
@@ -36,14 +34,14 @@ package struct DeadNodeRemoval: NodeComponent {
 
   /// Nil unless the setting is on and this node leads in that term.
   private func period(in term: Term) -> Duration? {
-    let view: ClusterView = node.cluster.view
-    guard view.raft.leader == node.name, view.raft.term == term else { return nil }
+    let view: ClusterView = cluster.view
+    guard view.raft.leader == cluster.local.name, view.raft.term == term else { return nil }
     return fileSettings.changed(by: view.control.settings).deadNodePeriod
   }
 
   private func due(by watch: inout DeadNodeWatch, in term: Term) -> [NodeName] {
     guard let period = period(in: term) else { return [] }
-    let view: ClusterView = node.cluster.view
+    let view: ClusterView = cluster.view
     let lost: [(NodeName, Instant)] = view.members.filter { !$0.state.isLive }.map { ($0.name, $0.since) }
     return watch.due(
       after: period, in: view.control, live: Set(view.members.filter(\.state.isLive).map(\.name)),
@@ -57,17 +55,17 @@ package struct DeadNodeRemoval: NodeComponent {
     do {
       // Re-evaluate after each node: forgetting one takes time, during which the next may come back.
       while let name = due(by: &watch, in: term).first {
-        _ = try await NodeMembership(node: node).remove(name)
+        _ = try await nodeMembership.remove(name)
         hasForgotten = true
         report("\(name) is forgotten: it was away for longer than forgetDeadNodesSeconds")
-        node.audit?.note("membership") { line in
+        audit?.note("membership") { line in
           line.add("action", "forget-dead")
           line.add("name", name.string)
         }
       }
     } catch { if !Task.isCancelled { report("forgetting a dead node: \(error)") } }
     guard hasForgotten else { return }
-    do { try await GossipKeys(node: node).rotateAll() } catch {
+    do { try await gossipKeys.rotateAll() } catch {
       report("forgotten nodes still know the gossip key (\(error)); run twice: mesh-node cluster rotate-gossip-key")
     }
   }

@@ -7,33 +7,36 @@ import Primitives
 
 /// Takes this node out of the cluster for good, or fails and keeps it in service.
 struct Departure {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let nodeControl: any NodeControl
+  let voteHandover: @Sendable (NodeName) -> VoteHandover
+  let nodeMembership: NodeMembership
 
-  private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(cluster: node.cluster) }
+  private var log: ControlLog { ControlLog(cluster: cluster) }
 
   /// After a success, the caller has to stop the node.
   func run() async throws -> [String: String] {
-    let rejoining = "it stays out until: mesh-node start --rejoin --node \(node.name)"
+    let rejoining = "it stays out until: mesh-node start --rejoin --node \(cluster.local.name)"
     if cluster.view.exclusion != nil {
-      try await node.control.recordDeparture()
+      try await nodeControl.recordDeparture()
       let words = """
-        node \(node.name) stops; the cluster refuses it, and was not told
-        if the members still list it, run on one of them: mesh-node node forget \(node.name)
+        node \(cluster.local.name) stops; the cluster refuses it, and was not told
+        if the members still list it, run on one of them: mesh-node node forget \(cluster.local.name)
         """
       return ["message": "\(words)\n\(rejoining)"]
     }
-    let handover = VoteHandover(node: node, name: node.name)
+    let handover = voteHandover(cluster.local.name)
     let margin = await handover.confirmedMargin()
     if let obstacle = margin.flatMap(obstacle) {
-      throw AdminFailure(code: .conflict, message: "\(obstacle)\nnothing was changed: node \(node.name) stays in the cluster")
+      throw AdminFailure(
+        code: .conflict, message: "\(obstacle)\nnothing was changed: node \(cluster.local.name) stays in the cluster")
     }
-    let wasDraining = cluster.view.control.desiredState(of: node.name) == .draining
+    let wasDraining = cluster.view.control.desiredState(of: cluster.local.name) == .draining
     await cluster.setDeparting(true)
     do {
-      try await log.commit(.setDesiredState(node.name, .leaving))
+      try await log.commit(.setDesiredState(cluster.local.name, .leaving))
       try await handover.complete(as: .leaving, hadVote: margin != nil) { others(in: $0).isEmpty }
-      try await node.control.recordDeparture()
+      try await nodeControl.recordDeparture()
     } catch {
       var failure = AdminFailure(error)
       // The fault of a voter, such as a full disk, may show only once something is written.
@@ -42,15 +45,15 @@ struct Departure {
       }
       throw await stay(as: wasDraining ? .draining : .active, after: failure)
     }
-    let warning = NodeMembership(node: node).warningOfOneVoter(without: node.name)
-    return ["message": "node \(node.name) withdraws its workloads, tells the others and stops\n\(rejoining)\(warning)"]
+    let warning = nodeMembership.warningOfOneVoter(without: cluster.local.name)
+    return ["message": "node \(cluster.local.name) withdraws its workloads, tells the others and stops\n\(rejoining)\(warning)"]
   }
 
   /// The other nodes that stay in the cluster. That includes a node that has just rejoined and is still marked as leaving.
   private func others(in view: ClusterView) -> [NodeName] {
     view.control.trust.nodes.filter { other in
       let hasRejoined = view.control.desiredState(of: other) == .leaving && view.member(other)?.state == .alive
-      return other != node.name && (hasRejoined || !view.isDeparting(other))
+      return other != cluster.local.name && (hasRejoined || !view.isDeparting(other))
     }.sorted()
   }
 
@@ -59,17 +62,20 @@ struct Departure {
     if margin.count < 0 { return "the mesh has no quorum: \(margin.statesOfDown); bring those voters back first" }
     guard margin.spares.isEmpty else { return nil }
     if margin.voters.count == 1, let other = others(in: cluster.view).first {
-      return "\(node.name) is the only voter, and no other node can take its vote; start or undrain a control node, "
+      return "\(cluster.local.name) is the only voter, and no other node can take its vote; start or undrain a control node, "
         + "or remove the other nodes first, such as: mesh-node node forget \(other)"
     }
-    guard let missing = margin.down.first?.name, let loss = margin.lossOfQuorum(without: node.name.string) else { return nil }
+    guard let missing = margin.down.first?.name, let loss = margin.lossOfQuorum(without: cluster.local.name.string) else {
+      return nil
+    }
     return "\(loss); bring \(missing) back, or if it is gone for good: mesh-node node forget \(missing)"
   }
 
   private func stay(as state: DesiredNodeState, after failure: AdminFailure) async -> AdminFailure {
-    let isUndone = (try? await log.commit(.setDesiredState(node.name, state))) != nil
+    let isUndone = (try? await log.commit(.setDesiredState(cluster.local.name, state))) != nil
     await cluster.setDeparting(false)
     let rest = isUndone ? "" : "; if members shows it as leaving, that ends once the cluster has a quorum"
-    return AdminFailure(code: failure.code, message: "\(failure.message)\nnode \(node.name) stays in the cluster\(rest)")
+    return AdminFailure(
+      code: failure.code, message: "\(failure.message)\nnode \(cluster.local.name) stays in the cluster\(rest)")
   }
 }

@@ -6,10 +6,9 @@ import Networking
 
 /// Rotates the gossip encryption keys.
 struct GossipKeys {
-  let node: NodeServices
+  let cluster: ClusterRuntime
 
-  private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(cluster: node.cluster) }
+  private var log: ControlLog { ControlLog(cluster: cluster) }
 
   @discardableResult
   func rotate() async throws -> [String: String] {

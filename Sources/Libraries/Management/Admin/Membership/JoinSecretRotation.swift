@@ -9,10 +9,13 @@ import Transport
 
 /// Gives a running cluster a new join secret.
 struct JoinSecretRotation {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
+  let settings: NodeSettings
+  let secretFiles: JoinSecretFiles
+  let gossipKeys: GossipKeys
 
   private static let timeout: Duration = .seconds(15)
-  private var cluster: ClusterRuntime { node.cluster }
 
   /// Every live node saves the new secret to disk before the Raft log activates it, so that none is left without it.
   func rotate() async throws -> [String: String] {
@@ -21,27 +24,27 @@ struct JoinSecretRotation {
     let name = cluster.local.cluster
     let change =
       present.map { SecretSeal.change(from: $0, to: next, cluster: name) } ?? cluster.secrets.change(to: next, cluster: name)
-    try node.secretFiles.prepare(next)
+    try secretFiles.prepare(next)
     _ = cluster.joinSecrets.take(next)
     try await hand(next, knowing: present)
-    switch try await ControlLog(cluster: node.cluster).propose(.changeSecret(change)) {
+    switch try await ControlLog(cluster: cluster).propose(.changeSecret(change)) {
     case .applied: break
     case .conflict: throw AdminFailure(code: .conflict, message: "another node changes the join secret at the same time")
     case let outcome: throw AdminFailure.invalid("the new join secret was refused: \(outcome.words)")
     }
-    let problem = node.secretFiles.keep(next, isNew: true)
+    let problem = secretFiles.keep(next, isNew: true)
     let late = await nodesWithout(change.check)
-    let count = try await ControlLog(cluster: node.cluster).continuing(
+    let count = try await ControlLog(cluster: cluster).continuing(
       after: "the cluster has a new join secret, but the former one may still open Secrets and gossip; repeat this command"
     ) {
       let count = try await sealSecretsAnew()
       // Rotate all gossip keys: the first was derived from the old secret, and one rotation would leave it accepted.
-      try await GossipKeys(node: node).rotateAll()
+      try await gossipKeys.rotateAll()
       return count
     }
     var lines = [
       "the cluster has a new join secret; each running node writes it to its joinSecretFile, or says in its log why it cannot",
-      "keep a copy of \(node.settings.joinSecretPath) with the backups that you make from now on",
+      "keep a copy of \(settings.joinSecretPath) with the backups that you make from now on",
     ]
     if count > 0 { lines.append("\(count) Secrets were sealed anew") }
     if let problem { lines.append(problem) }
@@ -62,7 +65,7 @@ struct JoinSecretRotation {
     if view.control.identity == nil, view.quorum.isReachable, view.nodesWithAnotherSecret(than: cluster.secrets.check).isEmpty,
       view.control.configuration.members.allSatisfy(view.aliveNodes.contains)
     {
-      try await ControlLog(cluster: node.cluster).eventually("the nodes to agree on the join secret") {
+      try await ControlLog(cluster: cluster).eventually("the nodes to agree on the join secret") {
         $0.control.identity != nil
       }
       view = cluster.view
@@ -75,17 +78,16 @@ struct JoinSecretRotation {
     }
     guard cluster.secrets.isShared else {
       throw AdminFailure(
-        code: .conflict, message: "\(node.name) has not been given the present join secret yet; try again")
+        code: .conflict, message: "\(settings.name) has not been given the present join secret yet; try again")
     }
     return cluster.joinSecrets.joinSecret
   }
 
   private func hand(_ next: JoinSecret, knowing present: JoinSecret?) async throws {
     let sealed = present.map { SecretSeal.pack(next, for: $0, cluster: cluster.local.cluster) }
-    let system = node.system
     let view = cluster.view
     try await withThrowingTaskGroup(of: Void.self) { group in
-      for peer in view.aliveNodes where peer != node.name && view.isControlNode(peer) {
+      for peer in view.aliveNodes where peer != settings.name && view.isControlNode(peer) {
         group.addTask {
           _ = try await RemoteCall.with(timeout: .seconds(5)) {
             let actor = try JoinSecretActor.on(peer, using: system)
@@ -100,7 +102,7 @@ struct JoinSecretRotation {
 
   /// The live nodes that did not confirm in time that they have the secret with this check value.
   private func nodesWithout(_ check: [UInt8]) async -> [NodeName] {
-    try? await ControlLog(cluster: node.cluster).eventually("the new join secret") {
+    try? await ControlLog(cluster: cluster).eventually("the new join secret") {
       $0.nodesWithAnotherSecret(than: check).isEmpty
     }
     return cluster.view.nodesWithAnotherSecret(than: check)
@@ -114,7 +116,7 @@ struct JoinSecretRotation {
           throw MeshError(.notHolder, "nobody holds the configuration role")
         }
         return try await RemoteCall.with(timeout: Self.timeout) {
-          try await JoinSecretActor.on(holder, using: node.system).sealAnew()
+          try await JoinSecretActor.on(holder, using: system).sealAnew()
         }
       } catch let error as MeshError where ContinuousClock.now < deadline && error.code != .invalid {
         try await Task.sleep(for: .milliseconds(100))

@@ -8,10 +8,13 @@ import Primitives
 
 /// Creates, lists and revokes join tokens.
 struct JoinTokens {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let clock: WallClock
+  let nodeControl: any NodeControl
+  let gossipKeys: GossipKeys
+  let workerNodes: WorkerNodes
 
-  private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(cluster: node.cluster) }
+  private var log: ControlLog { ControlLog(cluster: cluster) }
 
   func createWorkerToken(_ request: TokenRequest) async throws -> TokenReply {
     var request = request
@@ -24,23 +27,23 @@ struct JoinTokens {
     guard range.contains(request.ttlSeconds), (1...ControlLimits.tokenUsesMax).contains(request.uses) else {
       throw AdminFailure.invalid("a token lives 1 second to 30 days and lets in 1 to \(ControlLimits.tokenUsesMax) nodes")
     }
-    let workers = WorkerNodes(node: node)
+    let workers = workerNodes
     let grant = try request.allow.map(WorkerNodes.grant)
     let name = try request.node.map { try workers.freeName($0, uses: request.uses, hasGrant: grant != nil) }
     let revoked = grant == nil ? [] : try await workers.prepare()
     let view = cluster.view
-    var token = node.control.newToken(contacts: contacts(view), decided: view.control.settings)
+    var token = nodeControl.newToken(contacts: contacts(view), decided: view.control.settings)
     var terms: TokenTerms?
     if view.control.rights.demandsSignatures {
       try await log.eventually("the key of the Secrets") { _ in cluster.secrets.isShared }
       terms = token.sign(sealingWith: cluster.secrets, grant: grant, node: name)
     }
     // A node that joins with a token has no join secret, from which the first gossip key is derived.
-    if view.control.gossipKeys.isEmpty { try await GossipKeys(node: node).rotate() }
-    let now = node.clock.milliseconds()
+    if view.control.gossipKeys.isEmpty { try await gossipKeys.rotate() }
+    let now = clock.milliseconds()
     let kept = JoinToken(
       id: token.id, verifier: terms == nil ? token.key : secureRandom(count: JoinToken.verifierBytes), createdAt: now,
-      expiresAt: now + request.ttlSeconds * 1000, uses: request.uses, author: node.name.string)
+      expiresAt: now + request.ttlSeconds * 1000, uses: request.uses, author: cluster.local.name.string)
     try await log.commit(terms.map { .changeRights(.createToken(kept, $0)) } ?? .createToken(kept))
     return TokenReply(
       id: "\(token.id)", token: token.text, expires: UTCTime.text(milliseconds: kept.expiresAt),
@@ -50,14 +53,14 @@ struct JoinTokens {
   private func contacts(_ view: ClusterView) -> [Seed] {
     let live = view.members.filter { $0.state.isLive && !view.control.rights.isWorker($0.name) }
     // List this node first, since the others may come and go.
-    let local = live.filter { $0.name == node.name }
+    let local = live.filter { $0.name == cluster.local.name }
     // Then nodes with one address family: a node that lacks that family is refused before it joins.
-    let others = live.filter { $0.name != node.name }.sorted { $0.hosts.all.count < $1.hosts.all.count }
+    let others = live.filter { $0.name != cluster.local.name }.sorted { $0.hosts.all.count < $1.hosts.all.count }
     return (local + others).map { Seed(name: $0.name, address: $0.address, secondHost: $0.hosts.second) }
   }
 
   func tokens() -> [TokenInfo] {
-    let now = node.clock.milliseconds()
+    let now = clock.milliseconds()
     let control = cluster.view.control
     return control.tokens.map { token in
       let terms = control.rights.admissions.terms[token.id]

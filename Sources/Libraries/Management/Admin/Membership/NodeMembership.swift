@@ -9,10 +9,16 @@ import Transport
 
 /// Drains, removes and forgets nodes, and moves roles between them.
 struct NodeMembership {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let otherSites: any OtherSites
+  let gatewayVIPs: GatewayVIPs
+  let voteHandover: @Sendable (NodeName) -> VoteHandover
+  let gossipKeys: GossipKeys
+  let joinSecretRotation: JoinSecretRotation
+  let joinTokens: JoinTokens
+  let serviceDirectory: ServiceDirectory
 
-  private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(cluster: node.cluster) }
+  private var log: ControlLog { ControlLog(cluster: cluster) }
 
   private func member(_ text: String, or isFormerVoter: (NodeName) -> Bool = { _ in false }) throws -> NodeName {
     let control = cluster.view.control
@@ -25,9 +31,9 @@ struct NodeMembership {
 
   func drain(_ request: NameRequest, isDraining: Bool) async throws -> [String: String] {
     let name = try member(request.name)
-    if name != node.name { try WorkerNodeRefusal.check("drain another node", on: node) }
-    let lost = isDraining ? await ServiceDirectory(node: node).servicesLost(without: name) : []
-    let handover = VoteHandover(node: node, name: name)
+    if name != cluster.local.name { try WorkerNodeRefusal.check("drain another node", in: cluster) }
+    let lost = isDraining ? await serviceDirectory.servicesLost(without: name) : []
+    let handover = voteHandover(name)
     let margin = isDraining ? await handover.confirmedMargin() : nil
     try await store(isDraining: isDraining, of: name)
     let isWorker = cluster.view.control.rights.isWorker(name)
@@ -67,9 +73,9 @@ struct NodeMembership {
 
   /// Gateway VIPs need no quorum, so a node hands over its VIPs even if the drain cannot be stored.
   private func store(isDraining: Bool, of name: NodeName) async throws {
-    let addresses = node.features.gatewayVIPs
+    let addresses = gatewayVIPs
     do { try await log.commit(.setDesiredState(name, isDraining ? .draining : .active)) } catch {
-      guard name == node.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
+      guard name == cluster.local.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
       addresses.drainsWithoutQuorum = isDraining
       let failure = AdminFailure(error)
       let effect = isDraining ? "hands its gateway VIPs to a node that is ready" : "can take gateway VIPs again"
@@ -84,7 +90,7 @@ struct NodeMembership {
   func forget(_ request: ForgetRequest) async throws -> [String: String] {
     // Accept a former voter that is already removed: quorum recovery forgets those itself, and scripts do so too.
     let name = try member(request.name) { !QuorumRecovery.formerAuthorities(of: $0, in: cluster.view.control).isEmpty }
-    guard name != node.name else {
+    guard name != cluster.local.name else {
       throw AdminFailure.invalid("\(name) is this node; end it with: mesh-node node leave --node \(name)")
     }
     if let state = cluster.view.member(name)?.state, state.isLive,
@@ -111,7 +117,7 @@ struct NodeMembership {
     guard request.force == true else {
       try await log.continuing(
         after: "\(name) is forgotten, but still knows the gossip key; run twice: mesh-node cluster rotate-gossip-key"
-      ) { try await GossipKeys(node: node).rotateAll() }
+      ) { try await gossipKeys.rotateAll() }
       return ["message": forgotten]
     }
     let revoked = try await log.continuing(
@@ -155,7 +161,7 @@ struct NodeMembership {
 
   private func evict(_ name: NodeName) async throws -> [String: String] {
     // Revoke its tokens first, so that it cannot rejoin under another name, and again later for any it creates meanwhile.
-    let tokens = try await JoinTokens(node: node).revokeTokens(knownTo: name)
+    let tokens = try await joinTokens.revokeTokens(knownTo: name)
     _ = await renewal(within: AdminLimits.renewalBeforeEviction)
     var revoked: String
     // An in-flight proposal from the evicted node could restore its CA after the node was denied.
@@ -182,20 +188,20 @@ struct NodeMembership {
   ///
   /// - Parameter earlier: tokens that were revoked already.
   private func revokeKnowledge(of name: NodeName, tokens earlier: [JoinToken] = []) async throws -> String {
-    let tokens = try await earlier + JoinTokens(node: node).revokeTokens(knownTo: name)
+    let tokens = try await earlier + joinTokens.revokeTokens(knownTo: name)
     if cluster.view.control.rights.isWorker(name) {
-      try await GossipKeys(node: node).rotateAll()
+      try await gossipKeys.rotateAll()
       return (tokens.isEmpty ? "" : "the token that it joined with is revoked\n")
         + "it could read the Secrets that its workloads use: replace their values if it is in the wrong hands"
     }
     var lines: [String] = []
-    do { lines.append(try await JoinSecretRotation(node: node).rotate()["message"] ?? "") } catch {
-      try await GossipKeys(node: node).rotateAll()
+    do { lines.append(try await joinSecretRotation.rotate()["message"] ?? "") } catch {
+      try await gossipKeys.rotateAll()
       let reason = AdminFailure(error).message
       lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node cluster rotate-join-secret")
     }
     if !tokens.isEmpty { lines.append("all join tokens are revoked, as \(name) knew their keys") }
-    if case let sites = node.features.sites.names(in: cluster.view.control).map(\.string), !sites.isEmpty {
+    if case let sites = otherSites.names(in: cluster.view.control).map(\.string), !sites.isEmpty {
       lines.append(
         "warning: \(name) knew the keys for the sites \(sites.joined(separator: ", ")); on both sides: mesh-node site remove NAME, then join again"
       )

@@ -8,7 +8,9 @@ import Transport
 
 /// Follows a node that drains or leaves while it gives up its vote and its roles.
 struct VoteHandover {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
+  let clusterStatus: ClusterStatus
   let name: NodeName
 
   /// Longer than an election timeout, after which the leader no longer counts on a silent voter either.
@@ -21,11 +23,11 @@ struct VoteHandover {
   /// moment, the remaining voters may have no live majority, and the change cannot be undone. So call this method before
   /// changing the node's desired state.
   func confirmedMargin() async -> VoterMargin? {
-    guard node.cluster.view.raft.configuration.isVoter(name) else { return nil }
-    let fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)
+    guard cluster.view.raft.configuration.isVoter(name) else { return nil }
+    let fanOut = ProxyFanOut(cluster: cluster, system: system)
     let outcome = await fanOut.ask(within: Self.answerTimeout) { try await $0.servedRevision() }
     let answering = Set(outcome.answers.keys.map(\.string))
-    let members = await ClusterStatus(node: node).members(MemberPage(includesUnseen: true))
+    let members = await clusterStatus.members(MemberPage(includesUnseen: true))
     return VoterMargin(members) { $0.isLocal || answering.contains($0.name) }
   }
 
@@ -35,12 +37,12 @@ struct VoteHandover {
   /// - Returns: whether it has given up its vote.
   @discardableResult
   func complete(as state: DesiredNodeState, hadVote: Bool, mayKeepVote: (ClusterView) -> Bool) async throws -> Bool {
-    let log = ControlLog(cluster: node.cluster)
+    let log = ControlLog(cluster: cluster)
     try await log.eventually("\(name) to give up its roles and its vote") { view in
       let isFree = !view.raft.configuration.isVoter(name) && view.control.roles.roles(heldBy: name).isEmpty
       return isFree || (view.raft.configuration.voters == [name] && mayKeepVote(view))
     }
-    if node.cluster.view.raft.configuration.isVoter(name) { return false }
+    if cluster.view.raft.configuration.isVoter(name) { return false }
     guard hadVote else { return true }
     // A change of the voters shows before it is committed, so commit something after it.
     try await log.continuing(after: "\(name) has given up its vote") { try await log.commit(.setDesiredState(name, state)) }

@@ -8,11 +8,11 @@ import Primitives
 
 /// Prepares a cluster for worker nodes, and changes their grants.
 struct WorkerNodes {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let clock: WallClock
 
-  private var cluster: ClusterRuntime { node.cluster }
-  private var log: ControlLog { ControlLog(cluster: node.cluster) }
-  private var listed: [NodeName] { cluster.local.listed.map(\.name) + [node.name] }
+  private var log: ControlLog { ControlLog(cluster: cluster) }
+  private var listed: [NodeName] { cluster.local.listed.map(\.name) + [cluster.local.name] }
 
   static func grant(_ texts: [String]) throws -> WorkerGrant {
     guard (1...WorkerGrant.entriesMax).contains(texts.count) else {
@@ -55,7 +55,7 @@ struct WorkerNodes {
         message: "all nodes have to know worker nodes; first start or forget \(behind.joined(separator: ", "))")
     }
     try await log.eventually("the nodes to agree on the join secret") { $0.control.identity != nil && cluster.secrets.isShared }
-    let now = node.clock.milliseconds()
+    let now = clock.milliseconds()
     let usable = cluster.view.control.unsignedTokens.filter { $0.refusal(at: now) == nil }.map(\.id)
     let key = cluster.secrets.controlKeys.first?.publicKey.der ?? []
     try await log.commit(.changeRights(.expectWorkers(controlKey: key, listed: listed)))

@@ -18,7 +18,7 @@ struct AccessChange: Sendable {
   private static let kinds: Set<ObjectKind> = [.authorizationPolicy, .peerAuthentication, .requestAuthentication]
 
   /// Nil for a change that touches no policy. Has to be called before the change is submitted.
-  static func of(_ change: ConfigChange, on node: NodeServices) async -> AccessChange? {
+  static func of(_ change: ConfigChange, in snapshots: SnapshotPublisher) async -> AccessChange? {
     func objects(_ sources: [ConfigSource]) -> [MeshObject] {
       sources.contains(where: mayHavePolicies) ? ChangeSet(sources, defaultNamespace: change.namespace).objects : []
     }
@@ -37,8 +37,8 @@ struct AccessChange: Sendable {
     let timeout = change.isDryRun ? timeouts.dryRun : timeouts.change
     let (results, sink) = AsyncStream.makeStream(of: AccessChange?.self)
     Task { [added, removed] in
-      let before = await node.snapshots.accessPreview(with: [])
-      let after = await node.snapshots.accessPreview(with: added, without: removed)
+      let before = await snapshots.accessPreview(with: [])
+      let after = await snapshots.accessPreview(with: added, without: removed)
       sink.yield(AccessChange(before: before, after: after, timeout: timeout))
     }
     let timer = Task { if (try? await Task.sleep(for: timeout)) != nil { sink.yield(nil) } }
@@ -53,8 +53,7 @@ struct AccessChange: Sendable {
   }
 
   /// The recorded calls that pass now and would not afterwards.
-  func forecast(on node: NodeServices) async -> PolicyCheckAnswer {
-    let advisor = PolicyAdvisor(node: node)
+  func forecast(with advisor: PolicyAdvisor) async -> PolicyCheckAnswer {
     let (outcome, nodes) = await advisor.recordedCalls(within: timeout)
     let calls = outcome.calls
     let earlier = advisor.earlierCalls(among: calls)

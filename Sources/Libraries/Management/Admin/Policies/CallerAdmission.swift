@@ -12,8 +12,12 @@ import Telemetry
 
 /// Answers `allow`: adds callers to an application's AuthorizationPolicy, or takes them out.
 struct CallerAdmission {
-  let node: NodeServices
-  let client: AuditedClient?
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let callerPrincipals: CallerPrincipals
+  let policyAdvisor: PolicyAdvisor
+  let changes: ConfigurationChanges
 
   /// A stored object is far smaller.
   private static let policyLimits = JSONValue.Limits(bytes: 4 << 20, depth: 64, values: 1 << 20)
@@ -33,9 +37,9 @@ struct CallerAdmission {
   }
 
   private func attempt(_ request: AllowRequest) async throws -> AllowAnswer {
-    let snapshot = try await node.snapshot()
+    let snapshot = try await snapshots.servedSnapshot(on: settings.name)
     let target = try AllowTarget(request.target, in: request.namespace, snapshot)
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     var policy = try stored(for: target, in: control)
     let identities = try await identities(request, snapshot, besides: policy.principals)
     let principals = Set(identities.map { $0.replacing("spiffe://", with: "") })
@@ -43,7 +47,7 @@ struct CallerAdmission {
     if !request.remove {
       policy.admit(principals, at: ports)
     } else if !policy.remove(principals, at: ports) {
-      let access = await node.snapshots.accessPreview(with: [])
+      let access = await snapshots.accessPreview(with: [])
       let others = identities.sorted().compactMap { Self.admission(of: $0, request, target, by: access) }
       throw AdminFailure(
         code: .notFound,
@@ -51,14 +55,14 @@ struct CallerAdmission {
           + (ports.isEmpty ? "" : " with just these ports; without --port the caller leaves every rule")
           + others.map { "; \($0)" }.joined())
     }
-    let changes = ConfigurationChanges(node: node, client: client)
     let change = ConfigChange(
       .apply([ConfigSource(name: "", bytes: policy.json)], isStrict: false), isDryRun: request.dryRun,
       namespace: target.namespace, author: changes.author, expectedRevision: control.revision.number)
-    let access = await AccessChange.of(change, on: node)
+    let access = await AccessChange.of(change, in: snapshots)
     let report = try await changes.change(change, wait: !request.dryRun, milliseconds: request.timeoutMilliseconds)
     var notes = access.map { Self.notes(on: $0, request, target, identities) } ?? []
-    notes += await Self.notes(on: policy, request, target, node.sharedAccounts().filter { identities.contains($0.principal) })
+    notes += await Self.notes(
+      on: policy, request, target, snapshots.sharedAccounts().filter { identities.contains($0.principal) })
     return AllowAnswer(policy: try MeshObject.decode(canonical: policy.json).yaml, notes: notes, report: report)
   }
 
@@ -82,11 +86,11 @@ struct CallerAdmission {
   private func identities(_ request: AllowRequest, _ snapshot: MeshSnapshot, besides admitted: Set<String>) async throws
     -> Set<String>
   {
-    let callers = AllowedCallers(snapshot: snapshot, namespace: request.namespace, trustDomain: node.settings.trustDomain)
+    let callers = AllowedCallers(snapshot: snapshot, namespace: request.namespace, trustDomain: settings.trustDomain)
     var identities: Set<String> = []
     for text in request.callers {
-      let found = try await callers.identities(of: node.principal(of: text, in: request.namespace)) {
-        let seen = await PolicyAdvisor(node: node).recordedCalls().0.calls.map(\.caller)
+      let found = try await callers.identities(of: callerPrincipals.principal(of: text, in: request.namespace)) {
+        let seen = await policyAdvisor.recordedCalls().0.calls.map(\.caller)
         return Set(seen + admitted.map { "spiffe://\($0)" })
       }
       identities.formUnion(found)

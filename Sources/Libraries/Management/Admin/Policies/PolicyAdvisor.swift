@@ -9,14 +9,18 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 import Telemetry
+import Transport
 
 /// Answers `policy`: suggests policies from the recorded calls, and checks policies against them.
 struct PolicyAdvisor {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
 
   /// - Parameter query: `namespace` selects the workloads, `detail` is a `CallDetail`, and `dryRun=true` marks the policies as dry runs.
   func suggestion(_ query: QueryParameters) async throws -> SuggestionAnswer {
-    let snapshot = try await node.snapshot()
+    let snapshot = try await snapshots.servedSnapshot(on: settings.name)
     guard let detail = CallDetail(rawValue: query["detail"] ?? CallDetail.path.rawValue) else {
       throw AdminFailure.invalid("detail is path, method or caller, not '\(query["detail"] ?? "")'")
     }
@@ -35,7 +39,7 @@ struct PolicyAdvisor {
     let labels = Dictionary(snapshot.workloads.ofThisSite.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first
     }
     let members = Self.members(in: snapshot)
-    let entries = node.cluster.view.registry.workloads(live: []).map(\.entry).filter { entry in
+    let entries = cluster.view.registry.workloads(live: []).map(\.entry).filter { entry in
       entry.labels.contains { $0.key == OtherPorts.label }
     }
     let declared = Dictionary(entries.map { ("\($0.namespace)/\($0.name)", $0.ports.map(\.port)) }, uniquingKeysWith: +)
@@ -46,7 +50,7 @@ struct PolicyAdvisor {
       members["\(call.namespace)/\(call.workload)"] == call.caller
     }
     let admitted = Set(suggestion.policies.flatMap(\.rules).flatMap(\.principals).map { "spiffe://\($0)" })
-    let shared = await node.sharedAccounts().filter { admitted.contains($0.principal) }
+    let shared = await snapshots.sharedAccounts().filter { admitted.contains($0.principal) }
     let plain = calls.filter { $0.caller.isEmpty && !$0.isGateway && $0.count > $0.refused }.map {
       PolicyCheckAnswer.Line($0, "")
     }
@@ -75,8 +79,9 @@ struct PolicyAdvisor {
     remarks += shared.map { "\($0.reason); \(SharedAccount.hint)." }
     for node in nodes {
       remarks.append(
-        node.problem.map { "\(node.name) is missing: \($0)." } ?? "\(node.name) has recorded calls since \(node.since ?? "").")
-      if node.missed > 0 { remarks.append("\(node.name) had no room for \(node.missed) calls, which may be refused.") }
+        node.problem.map { "\(settings.name) is missing: \($0)." }
+          ?? "\(settings.name) has recorded calls since \(node.since ?? "").")
+      if node.missed > 0 { remarks.append("\(settings.name) had no room for \(node.missed) calls, which may be refused.") }
     }
     for (workload, calls) in suggestion.unselectable.sorted(by: { $0.key < $1.key }) {
       remarks.append("\(workload) has no label to select it by, such as app: it stays open (\(calls) calls).")
@@ -114,7 +119,7 @@ struct PolicyAdvisor {
       throw AdminFailure(
         code: .invalid, message: "these objects cannot be applied", findings: changes.findings.map(FindingInfo.init))
     }
-    let preview = await node.snapshots.accessPreview(with: changes.objects.map { StoredObject($0, created: .max) })
+    let preview = await snapshots.accessPreview(with: changes.objects.map { StoredObject($0, created: .max) })
     let (outcome, nodes) = await recordedCalls()
     var answer = PolicyCheckAnswer(nodes: nodes)
     var admitted: Set<String> = []
@@ -132,17 +137,17 @@ struct PolicyAdvisor {
       case .open(let reason): answer.open.append(PolicyCheckAnswer.Line(call, reason))
       }
     }
-    answer.sharedAccounts = await node.sharedAccounts().filter { admitted.contains($0.principal) }
+    answer.sharedAccounts = await snapshots.sharedAccounts().filter { admitted.contains($0.principal) }
     return answer
   }
 
   func earlierCalls(among calls: [RecordedCall]) -> EarlierCalls {
-    let view = node.cluster.view
+    let view = cluster.view
     let entries = view.registry.workloads(live: []).filter {
       !$0.entry.isGateway && $0.entry.service.string != WorkloadFacts.commandService
     }
     let hosts = Dictionary(view.members.map { ($0.name, $0.hosts.all) }) { first, _ in first }
-    let domain = node.settings.trustDomain
+    let domain = settings.trustDomain
     let attachments = entries.map { placed in
       EarlierCalls.Attachment(
         workload: "\(placed.entry.namespace)/\(placed.entry.name)",
@@ -153,7 +158,7 @@ struct PolicyAdvisor {
   }
 
   func recordedCalls(within timeout: Duration = .seconds(5)) async -> (CallCollection.Outcome, [RecordingNode]) {
-    let outcome = await CallCollection(cluster: node.cluster, system: node.system).collect(within: timeout)
+    let outcome = await CallCollection(cluster: cluster, system: system).collect(within: timeout)
     var nodes = outcome.missing.map { RecordingNode(name: $0.string, since: nil, problem: $1, missed: 0) }
     for (name, report) in outcome.reports {
       let since: String? = report.isOff ? nil : UTCTime.text(milliseconds: report.since)

@@ -13,29 +13,48 @@ import SnapshotModel
 import Telemetry
 
 /// Shows, starts and ends releases.
-struct Releases {
+package struct Releases: Sendable {
+  /// Submits a change as `apply --wait` does.
+  package typealias Apply = @Sendable (ConfigChange, _ milliseconds: Int) async throws -> ApplyReport
+
   /// The end of the scale on which the API shows the evidence against a canary.
   private static let doubtMax: Double = 7
 
-  let node: NodeServices
-  let client: AuditedClient?
+  private let cluster: ConnectedCluster
+  private let proxy: ProxyRuntime
+  private let audit: (any AuditSink)?
+  private let client: AuditedClient?
+  private let author: String
+  private let errors: @Sendable () async -> [ActiveError]
+  private let apply: Apply
 
-  private var changes: ConfigurationChanges { ConfigurationChanges(node: node, client: client) }
+  package init(
+    cluster: ConnectedCluster, proxy: ProxyRuntime, audit: (any AuditSink)?, client: AuditedClient?, author: String,
+    errors: @escaping @Sendable () async -> [ActiveError], apply: @escaping Apply
+  ) {
+    self.cluster = cluster
+    self.proxy = proxy
+    self.audit = audit
+    self.client = client
+    self.author = author
+    self.errors = errors
+    self.apply = apply
+  }
 
   // MARK: Showing
 
   /// - Parameter query: may filter by `namespace`, and by the `name` of a Service or its Canary.
-  func list(_ query: QueryParameters) async -> [ReleaseInfo] {
+  package func list(_ query: QueryParameters) async -> [ReleaseInfo] {
     // Catch up first: a script may have just run `apply` on another node. Without a leader, show the local state.
-    try? await node.configuration.reachDecided(deadline: .now + .seconds(1), includingAuxiliary: true)
-    let view = node.cluster.view
+    try? await cluster.catchUp(deadline: .now + .seconds(1))
+    let view = cluster.view
     let records = Self.records(named: query["name"], in: query["namespace"], view.control)
     return await askAll(records) { await self.info($0, view) }.map(\.value)
   }
 
   /// - Parameter id: `namespace/name` of a Service.
-  func info(of id: String) async -> ReleaseInfo? {
-    let view = node.cluster.view
+  package func info(of id: String) async -> ReleaseInfo? {
+    let view = cluster.view
     guard let record = ReleaseRecord.all(in: view.control).first(where: { $0.id == id }) else { return nil }
     return await info(record, view)
   }
@@ -50,12 +69,12 @@ struct Releases {
   /// Combines the phase and weight from the Raft log with the current counts.
   private func current(_ record: ReleaseRecord, _ view: ClusterView) async -> Release {
     guard let plan = record.plan(in: view.control) else { return record.release }
-    let observer = ReleaseObserver(node.access) { [state = node.state] in await state.activeErrors() }
+    let observer = ReleaseObserver(cluster) { await errors() }
     let decided = await observer.decide(record, plan, in: view).release
     // A new selector starts a release, even if the leader has not recorded that yet.
     guard decided.began == record.release.began else { return decided }
     // A worker node may not ask the others for their counts.
-    return node.cluster.isWorker && record.release.phase.isUnderWay ? record.release : record.release.counted(as: decided)
+    return cluster.isWorker && record.release.phase.isUnderWay ? record.release : record.release.counted(as: decided)
   }
 
   private func info(_ record: ReleaseRecord, _ view: ClusterView) async -> ReleaseInfo {
@@ -108,10 +127,10 @@ struct Releases {
 
   // MARK: Changing
 
-  func start(_ request: ReleaseRequest) async throws -> ReleaseReply {
+  package func start(_ request: ReleaseRequest) async throws -> ReleaseReply {
     var warnings: [String] = []
     var reply = try await write(ObjectKey(kind: .service, namespace: request.namespace, name: request.service)) { view in
-      let snapshot = node.proxy.snapshot
+      let snapshot = proxy.snapshot
       let index = snapshot?.firstService {
         $0.origin == .registration && $0.name == request.service && $0.namespace == request.namespace
       }
@@ -119,24 +138,24 @@ struct Releases {
         request: request, control: view.control, workloads: view.workloadRecords(in: request.namespace),
         compiled: index.flatMap { snapshot?.services[$0] })
       warnings = start.warnings
-      return try start.change(author: changes.author, at: node.clock.milliseconds())
+      return try start.change(author: author, at: cluster.clock.milliseconds())
     }
     reply.warnings += warnings
     return reply
   }
 
-  func end(_ name: ReleaseName, isPromoted: Bool) async throws -> ReleaseReply {
-    try await node.configuration.reachDecided(deadline: .now + AdminLimits.releaseChangeTime, includingAuxiliary: true)
+  package func end(_ name: ReleaseName, isPromoted: Bool) async throws -> ReleaseReply {
+    try await cluster.catchUp(deadline: .now + AdminLimits.releaseChangeTime)
     let missing = AdminFailure(
       code: .notFound, message: "\(name.namespace)/\(name.name) has no Canary; see: mesh-node rollout status -A")
-    guard let service = Self.records(named: name.name, in: name.namespace, node.cluster.view.control).first?.service else {
+    guard let service = Self.records(named: name.name, in: name.namespace, cluster.view.control).first?.service else {
       throw missing
     }
     return try await write(service) { view in
       guard let record = ReleaseRecord(of: service, in: view.control) else { throw missing }
       let step = ReleaseEnd(
         request: name, record: ReleaseRecord(service: service, release: await current(record, view)), view: view)
-      return try step.change(isPromoted: isPromoted, author: changes.author, at: node.clock.milliseconds())
+      return try step.change(isPromoted: isPromoted, author: author, at: cluster.clock.milliseconds())
     }
   }
 
@@ -144,10 +163,10 @@ struct Releases {
   private func write(_ service: ObjectKey, _ plan: (ClusterView) async throws -> ConfigChange) async throws -> ReleaseReply {
     let deadline = ContinuousClock.now + AdminLimits.releaseChangeTime
     while true {
-      try await node.configuration.reachDecided(deadline: deadline, includingAuxiliary: true)
+      try await cluster.catchUp(deadline: deadline)
       do {
         let milliseconds = Int(AdminLimits.releaseChangeTime.inMilliseconds)
-        let report = try await changes.change(try await plan(node.cluster.view), wait: true, milliseconds: milliseconds)
+        let report = try await apply(try await plan(cluster.view), milliseconds)
         return try await reply(service, report)
       } catch let failure as AdminFailure where failure.code == .conflict && ContinuousClock.now < deadline {
         continue
@@ -156,12 +175,12 @@ struct Releases {
   }
 
   private func reply(_ service: ObjectKey, _ report: ApplyReport) async throws -> ReleaseReply {
-    try await node.configuration.reachDecided(deadline: .now + AdminLimits.releaseChangeTime, includingAuxiliary: true)
-    let view = node.cluster.view
+    try await cluster.catchUp(deadline: .now + AdminLimits.releaseChangeTime)
+    let view = cluster.view
     guard let record = ReleaseRecord(of: service, in: view.control) else {
       throw AdminFailure(code: .notFound, message: "the Canary of \(service) was deleted meanwhile")
     }
-    node.audit?.note(record, revision: report.revision) { [client] in client?.add(to: &$0) }
+    audit?.note(record, revision: report.revision) { [client] in client?.add(to: &$0) }
     let lagging = report.lagging.isEmpty ? [] : ["not yet served by \(report.lagging.joined(separator: ", "))"]
     return ReleaseReply(
       release: await info(record, view),
@@ -171,7 +190,7 @@ struct Releases {
 
 extension AuditSink {
   /// - Parameter tellClient: adds the client that asked for the change. It adds nothing for an automatic decision.
-  public func note(_ record: ReleaseRecord, revision: UInt64?, _ tellClient: @escaping @Sendable (inout AuditLine) -> Void) {
+  package func note(_ record: ReleaseRecord, revision: UInt64?, _ tellClient: @escaping @Sendable (inout AuditLine) -> Void) {
     note("release") { line in
       line.add("service", record.id)
       line.add("version", record.release.names.candidate)

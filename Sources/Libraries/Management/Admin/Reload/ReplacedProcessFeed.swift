@@ -9,15 +9,18 @@ import Primitives
 
 /// The current process's end of the channel over which the processes it has replaced get updates.
 struct ReplacedProcessFeed {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let replaced: ReplacedProcesses
+  let ownTraffic: TrafficRecorder
+  let nodeControl: any NodeControl
 
   /// The longest time that a reply is held back; short, so that `status` has fresh numbers.
   private static let holdTime: Duration = .seconds(1)
   private static let pollInterval: Duration = .milliseconds(50)
   /// After a crash, workloads register again within a second, and nobody knows how many to expect.
   private static let registrationTime: Duration = .seconds(5)
-
-  private var replaced: ReplacedProcesses { node.features.replaced }
 
   var processes: [ReplacedProcessInfo] {
     let now = EventLoop.monotonicNow()
@@ -34,15 +37,15 @@ struct ReplacedProcessFeed {
       throw AdminFailure(code: .forbidden, message: "only the node's own earlier processes use this route")
     }
     replaced.note(report.status, counting: report.counters.map(\.family), of: peer.process, at: EventLoop.monotonicNow())
-    await node.ownTraffic.count(replaced: report.calls)
+    await ownTraffic.count(replaced: report.calls)
     let deadline = ContinuousClock.now + Self.holdTime
     while !report.isLast {
       var update = ReplacedUpdate()
       update.drainSeconds = replaced.drainEnd(of: report.status).map { max(0, ($0 - EventLoop.monotonicNow()).inSeconds) }
-      let isSettled = await !node.control.isResuming && node.settings.startedAt.duration(to: .now) >= Self.registrationTime
-      if let serving = await node.snapshots.serving, let state = serving.followed {
+      let isSettled = await !nodeControl.isResuming && settings.startedAt.duration(to: .now) >= Self.registrationTime
+      if let serving = await snapshots.serving, let state = serving.followed {
         update.mark = ReplacedUpdate.Mark(
-          configuration: [node.cluster.local.incarnation, replaced.number(ofConfigurationIn: state)], endings: state.endings,
+          configuration: [cluster.local.incarnation, replaced.number(ofConfigurationIn: state)], endings: state.endings,
           workloads: isSettled ? state.workloads : nil)
         if update.mark?.configuration != report.mark?.configuration {
           update.configuration = ReplacedUpdate.Configuration(
@@ -56,7 +59,7 @@ struct ReplacedProcessFeed {
       if isNews || ContinuousClock.now >= deadline {
         // A process that has just started does not know all members yet.
         guard isSettled, report.followsGossip == true else { return update }
-        update.gossip = GossipNews(in: node.cluster.view, ofProcess: node.cluster.local.incarnation, since: report.gossipMark)
+        update.gossip = GossipNews(in: cluster.view, ofProcess: cluster.local.incarnation, since: report.gossipMark)
         return update
       }
       try await Task.sleep(for: Self.pollInterval)

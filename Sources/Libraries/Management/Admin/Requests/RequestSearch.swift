@@ -9,13 +9,8 @@ import Traffic
 
 /// Queries all nodes for past requests.
 struct RequestSearch {
-  private let fanOut: ProxyFanOut
-  private let clock: WallClock
-
-  init(node: NodeServices) {
-    fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)
-    clock = node.clock
-  }
+  let fanOut: ProxyFanOut
+  let clock: WallClock
 
   /// - Parameter query: `id` of the request, or of its trace.
   func pastRequest(_ query: QueryParameters) async throws -> PastRequestAnswer {

@@ -1,13 +1,16 @@
 import AdminProtocol
+import Cluster
 import FeatureSupport
 import HTTPServer
 import MeshActors
 import Primitives
 import Traffic
+import Transport
 
 /// Answers `tap`: streams the requests of all nodes as they pass.
 struct RequestTap {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
 
   /// Sends requests of all nodes as they pass, until the client leaves.
   func tap(_ query: QueryParameters, on exchange: HTTPExchange) throws {
@@ -16,7 +19,7 @@ struct RequestTap {
   }
 
   private func send(_ question: TapQuestion, to exchange: HTTPExchange) async {
-    let fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)
+    let fanOut = ProxyFanOut(cluster: cluster, system: system)
     var known: [MissingNode] = []
     while !Task.isCancelled {
       let outcome = await fanOut.ask(within: .seconds(1)) {

@@ -5,138 +5,142 @@ import HTTPCodec
 import HTTPServer
 import MeshActors
 import Networking
+import ReleaseControl
+import TrialControl
 
 extension AdminHandler where Node == NodeServices {
   /// One handler for each route of `AdminAPI`, except those that a `NodeFeature` answers.
   static let all: [AdminHandler] = [status, configuration, requests, workloads, membership, process].flatMap(\.self)
 
   private static let status: [AdminHandler] = [
-    AdminHandler(AdminAPI.status) { await ClusterStatus(node: $0.node).status() },
-    AdminHandler(AdminAPI.members) { try await ClusterStatus(node: $0.node).members(MemberPage($0.query)) },
-    AdminHandler(AdminAPI.roles) { await RoleDirectory(node: $0.node).roles(withMoves: $0.query["moves"] == "true") },
-    AdminHandler(AdminAPI.actors) { try await ActorDirectory(node: $0.node).actors(of: $0.query["node"]) },
-    AdminHandler(AdminAPI.certificates) { await ClusterStatus(node: $0.node).certificates() },
+    AdminHandler(AdminAPI.status) { await $0.node.clusterStatus.status() },
+    AdminHandler(AdminAPI.members) { try await $0.node.clusterStatus.members(MemberPage($0.query)) },
+    AdminHandler(AdminAPI.roles) { await $0.node.roleDirectory.roles(withMoves: $0.query["moves"] == "true") },
+    AdminHandler(AdminAPI.actors) { try await $0.node.actorDirectory.actors(of: $0.query["node"]) },
+    AdminHandler(AdminAPI.certificates) { await $0.node.clusterStatus.certificates() },
     AdminHandler(AdminAPI.orderedCertificates) { $0.node.certificateReports.all }.afterCatchUp(),
-    AdminHandler(AdminAPI.certificateFiles) { try CertificateFiles(of: $1.name, at: $0.node) }.audited(
-      as: "export-certificate"),
-    AdminHandler(AdminAPI.traffic) { await TrafficSummary(node: $0.node).traffic() },
-    AdminHandler(raw: AdminAPI.evidence) { try await EvidenceReader(node: $0.node).evidence() },
+    AdminHandler(AdminAPI.certificateFiles) { try CertificateFiles(of: $1.name, in: $0.node.cluster) }
+      .audited(as: "export-certificate"),
+    AdminHandler(AdminAPI.traffic) { await $0.node.trafficSummary.traffic() },
+    AdminHandler(raw: AdminAPI.evidence) { try await $0.node.evidenceReader.evidence() },
     AdminHandler(AdminAPI.reachability) { await $0.node.control.surveyReachability() },
-    AdminHandler(AdminAPI.portSurvey) { try await PortSurvey.all(of: $0.query["ports"] ?? "", at: $0.node) },
-    AdminHandler(AdminAPI.diagnosis) { try await NodeReport(node: $0.node).diagnosis($0.query) },
+    AdminHandler(AdminAPI.portSurvey) {
+      try await PortSurvey.all(of: $0.query["ports"] ?? "", in: $0.node.cluster, using: $0.node.system)
+    },
+    AdminHandler(AdminAPI.diagnosis) { try await $0.node.nodeReport.diagnosis($0.query) },
   ]
 
   private static let configuration: [AdminHandler] = [
     AdminHandler(raw: AdminAPI.objects) { call in
-      let body = StoredObjectInfo.json(try await ConfigurationReader(node: call.node).objects(call.query))
+      let body = StoredObjectInfo.json(try await call.node.configurationReader.objects(call.query))
       return HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/json")], body: body)
     }.afterCatchUp(),
-    AdminHandler(raw: AdminAPI.export) { try await ConfigurationReader(node: $0.node).export($0.query) }.afterCatchUp(),
-    AdminHandler(streaming: AdminAPI.watch) { try ObjectWatch(node: $0.node).watch($0.query, on: $0.exchange) },
-    AdminHandler(AdminAPI.history) { await TimedHistory(node: $0.node).revisions() }.afterCatchUp(),
-    AdminHandler(AdminAPI.live) { try await AnalysisSource(node: $0.node).live($0.query) }.afterCatchUp(),
-    AdminHandler(raw: AdminAPI.backup) { try await BackupReader(node: $0.node).backup($0.query, for: $0.client) },
-    AdminHandler(AdminAPI.apply) { try await ConfigurationChanges(node: $0.node, client: $0.client).apply($1) }
+    AdminHandler(raw: AdminAPI.export) { try await $0.node.configurationReader.export($0.query) }.afterCatchUp(),
+    AdminHandler(streaming: AdminAPI.watch) { try $0.node.objectWatch.watch($0.query, on: $0.exchange) },
+    AdminHandler(AdminAPI.history) { await $0.node.timedHistory.revisions() }.afterCatchUp(),
+    AdminHandler(AdminAPI.live) { try await $0.node.analysisSource.live($0.query) }.afterCatchUp(),
+    AdminHandler(raw: AdminAPI.backup) { try await $0.node.backupReader.backup($0.query, for: $0.client) },
+    AdminHandler(AdminAPI.apply) { try await $0.node.configurationChanges(for: $0.client).apply($1) }
       .onlyControlNodes(may: "change the configuration"),
-    AdminHandler(AdminAPI.delete) { try await ConfigurationChanges(node: $0.node, client: $0.client).delete($1) }
+    AdminHandler(AdminAPI.delete) { try await $0.node.configurationChanges(for: $0.client).delete($1) }
       .onlyControlNodes(may: "change the configuration"),
-    AdminHandler(AdminAPI.rollback) { try await ConfigurationChanges(node: $0.node, client: $0.client).rollback($1) }
+    AdminHandler(AdminAPI.rollback) { try await $0.node.configurationChanges(for: $0.client).rollback($1) }
       .onlyControlNodes(may: "change the configuration"),
-    AdminHandler(AdminAPI.trials) { await TrialHandlers(node: $0.node).list($0.query) },
-    AdminHandler(AdminAPI.beginTrial) { try await TrialHandlers(node: $0.node, client: $0.client).begin($1) }
+    AdminHandler(AdminAPI.trials) { await $0.node.trialHandlers(for: nil).list($0.query) },
+    AdminHandler(AdminAPI.beginTrial) { try await $0.node.trialHandlers(for: $0.client).begin($1) }
       .onlyControlNodes(may: "change the configuration"),
-    AdminHandler(AdminAPI.abortTrial) { try await TrialHandlers(node: $0.node, client: $0.client).abort() }
+    AdminHandler(AdminAPI.abortTrial) { try await $0.node.trialHandlers(for: $0.client).abort() }
       .onlyControlNodes(may: "abort a trial"),
-    AdminHandler(AdminAPI.releases) { await Releases(node: $0.node, client: nil).list($0.query) }.afterCatchUp(),
-    AdminHandler(AdminAPI.startRelease) { try await Releases(node: $0.node, client: $0.client).start($1) },
-    AdminHandler(AdminAPI.promoteRelease) { try await Releases(node: $0.node, client: $0.client).end($1, isPromoted: true) },
-    AdminHandler(AdminAPI.abortRelease) { try await Releases(node: $0.node, client: $0.client).end($1, isPromoted: false) },
+    AdminHandler(AdminAPI.releases) { await $0.node.releases(for: nil).list($0.query) }.afterCatchUp(),
+    AdminHandler(AdminAPI.startRelease) { try await $0.node.releases(for: $0.client).start($1) },
+    AdminHandler(AdminAPI.promoteRelease) { try await $0.node.releases(for: $0.client).end($1, isPromoted: true) },
+    AdminHandler(AdminAPI.abortRelease) { try await $0.node.releases(for: $0.client).end($1, isPromoted: false) },
   ]
 
   private static let requests: [AdminHandler] = [
-    AdminHandler(AdminAPI.listenerConfig) { try await ProxyConfigDump(node: $0.node).listenerConfig() },
-    AdminHandler(AdminAPI.routeConfig) { try await ProxyConfigDump(node: $0.node).routeConfig() },
-    AdminHandler(AdminAPI.clusterConfig) { try await ProxyConfigDump(node: $0.node).clusterConfig() },
-    AdminHandler(AdminAPI.endpointConfig) { try await ProxyConfigDump(node: $0.node).endpointConfig() },
-    AdminHandler(AdminAPI.describe) { try await ObjectDescriber(node: $0.node).describe($0.query) }.afterCatchUp(),
-    AdminHandler(AdminAPI.explain) { try await RequestExplainer(node: $0.node).explain($1) },
-    AdminHandler(AdminAPI.pastRequest) { try await RequestSearch(node: $0.node).pastRequest($0.query) },
-    AdminHandler(AdminAPI.latestRequests) { try await RequestSearch(node: $0.node).latestRequests($0.query) },
-    AdminHandler(streaming: AdminAPI.tap) { try RequestTap(node: $0.node).tap($0.query, on: $0.exchange) },
+    AdminHandler(AdminAPI.listenerConfig) { try await $0.node.proxyConfigDump.listenerConfig() },
+    AdminHandler(AdminAPI.routeConfig) { try await $0.node.proxyConfigDump.routeConfig() },
+    AdminHandler(AdminAPI.clusterConfig) { try await $0.node.proxyConfigDump.clusterConfig() },
+    AdminHandler(AdminAPI.endpointConfig) { try await $0.node.proxyConfigDump.endpointConfig() },
+    AdminHandler(AdminAPI.describe) { try await $0.node.objectDescriber.describe($0.query) }.afterCatchUp(),
+    AdminHandler(AdminAPI.explain) { try await $0.node.requestExplainer.explain($1) },
+    AdminHandler(AdminAPI.pastRequest) { try await $0.node.requestSearch.pastRequest($0.query) },
+    AdminHandler(AdminAPI.latestRequests) { try await $0.node.requestSearch.latestRequests($0.query) },
+    AdminHandler(streaming: AdminAPI.tap) { try $0.node.requestTap.tap($0.query, on: $0.exchange) },
     AdminHandler(AdminAPI.liftObstacles) { $0.node.features.guards.liftObstacles }.afterCatchUp(),
-    AdminHandler(AdminAPI.suggestPolicies) { try await PolicyAdvisor(node: $0.node).suggestion($0.query) },
-    AdminHandler(AdminAPI.checkPolicies) { try await PolicyAdvisor(node: $0.node).checkPolicies($1) },
-    AdminHandler(AdminAPI.allow) { try await CallerAdmission(node: $0.node, client: $0.client).allow($1) }.afterCatchUp()
+    AdminHandler(AdminAPI.suggestPolicies) { try await $0.node.policyAdvisor.suggestion($0.query) },
+    AdminHandler(AdminAPI.checkPolicies) { try await $0.node.policyAdvisor.checkPolicies($1) },
+    AdminHandler(AdminAPI.allow) { try await $0.node.callerAdmission(for: $0.client).allow($1) }.afterCatchUp()
       .onlyControlNodes(may: "change the configuration"),
   ]
 
   private static let workloads: [AdminHandler] = [
-    AdminHandler(AdminAPI.services) { await ServiceDirectory(node: $0.node).services(seenFrom: $0.query["from"]) },
+    AdminHandler(AdminAPI.services) { await $0.node.serviceDirectory.services(seenFrom: $0.query["from"]) },
     AdminHandler(AdminAPI.workloads) { call in
-      let workloads = ServiceDirectory(node: call.node).workloads()
-      return call.query["reasons"] == "true" ? await HealthFailures(node: call.node).addingReasons(to: workloads) : workloads
+      let workloads = call.node.serviceDirectory.workloads()
+      return call.query["reasons"] == "true" ? await call.node.healthFailures.addingReasons(to: workloads) : workloads
     },
-    AdminHandler(AdminAPI.absentServices) { try await AbsentServices(node: $0.node).list() },
-    AdminHandler(AdminAPI.forgetService) { try await AbsentServices(node: $0.node).forget($1) }.audited(as: "forget-service")
+    AdminHandler(AdminAPI.absentServices) { try await $0.node.absentServices.list() },
+    AdminHandler(AdminAPI.forgetService) { try await $0.node.absentServices.forget($1) }.audited(as: "forget-service")
       .onlyControlNodes(may: "forget a service"),
     AdminHandler(streaming: AdminAPI.register) {
-      try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).register($0.request, $0.exchange)
+      try await $0.node.workloadRegistrar(for: $0.grantee).register($0.request, $0.exchange)
     },
-    AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).withdraw($1) },
+    AdminHandler(AdminAPI.withdraw) { try await $0.node.workloadRegistrar(for: $0.grantee).withdraw($1) },
     AdminHandler(AdminAPI.updateWorkload) {
-      try await WorkloadRegistrar(node: $0.node, grantee: nil).update($1, from: $0.exchange.peer)
+      try await $0.node.workloadRegistrar(for: nil).update($1, from: $0.exchange.peer)
     },
     AdminHandler(AdminAPI.reportAttachment) { call, report in
       call.node.state.attachments.take(report, at: EventLoop.monotonicNow())
       return ["message": "noted"]
     },
-    AdminHandler(AdminAPI.detach) { try await WorkloadRegistrar(node: $0.node, grantee: nil).detach($1) },
-    AdminHandler(AdminAPI.probeGateway) { await GatewayProbe(node: $0.node).everywhere($1) },
-    AdminHandler(AdminAPI.previewGateways) { try await GatewayPreview(node: $0.node).answer($1) },
-    AdminHandler(AdminAPI.gateways) { GatewayDirectory(node: $0.node).list() },
-    AdminHandler(AdminAPI.addGateway) { try await GatewayDirectory(node: $0.node).add($1) }.audited(as: "add-gateway"),
-    AdminHandler(AdminAPI.removeGateway) { try await GatewayDirectory(node: $0.node).remove($1) }.audited(as: "remove-gateway"),
+    AdminHandler(AdminAPI.detach) { try await $0.node.workloadRegistrar(for: nil).detach($1) },
+    AdminHandler(AdminAPI.probeGateway) { await $0.node.gatewayProbe.everywhere($1) },
+    AdminHandler(AdminAPI.previewGateways) { try await $0.node.gatewayPreview.answer($1) },
+    AdminHandler(AdminAPI.gateways) { $0.node.gatewayDirectory.list() },
+    AdminHandler(AdminAPI.addGateway) { try await $0.node.gatewayDirectory.add($1) }.audited(as: "add-gateway"),
+    AdminHandler(AdminAPI.removeGateway) { try await $0.node.gatewayDirectory.remove($1) }.audited(as: "remove-gateway"),
     AdminHandler(AdminAPI.workloadCredentials) {
-      try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).credentials(for: $0.exchange.peer)
+      try await $0.node.workloadRegistrar(for: $0.grantee).credentials(for: $0.exchange.peer)
     },
   ]
 
   private static let membership: [AdminHandler] = [
-    AdminHandler(AdminAPI.renameDomain) { try await DomainRenaming(node: $0.node).rename($1) }.audited(as: "rename-domain")
+    AdminHandler(AdminAPI.renameDomain) { try await $0.node.domainRenaming.rename($1) }.audited(as: "rename-domain")
       .onlyControlNodes(may: "change the cluster's trust domain"),
-    AdminHandler(AdminAPI.tokens) { JoinTokens(node: $0.node).tokens() },
-    AdminHandler(AdminAPI.createToken) { try await JoinTokens(node: $0.node).createToken($1) }.audited(as: "create-token")
+    AdminHandler(AdminAPI.tokens) { $0.node.joinTokens.tokens() },
+    AdminHandler(AdminAPI.createToken) { try await $0.node.joinTokens.createToken($1) }.audited(as: "create-token")
       .onlyControlNodes(may: "make join tokens"),
-    AdminHandler(AdminAPI.createWorkerToken) { try await JoinTokens(node: $0.node).createWorkerToken($1) }
+    AdminHandler(AdminAPI.createWorkerToken) { try await $0.node.joinTokens.createWorkerToken($1) }
       .audited(as: "create-token")
       .onlyControlNodes(may: "make join tokens"),
-    AdminHandler(AdminAPI.grant) { try await WorkerNodes(node: $0.node).changeGrant($1) }.audited(as: "grant")
+    AdminHandler(AdminAPI.grant) { try await $0.node.workerNodes.changeGrant($1) }.audited(as: "grant")
       .onlyControlNodes(may: "change grants"),
-    AdminHandler(AdminAPI.revokeToken) { try await JoinTokens(node: $0.node).revokeToken($1) }.audited(as: "revoke-token")
+    AdminHandler(AdminAPI.revokeToken) { try await $0.node.joinTokens.revokeToken($1) }.audited(as: "revoke-token")
       .onlyControlNodes(may: "revoke join tokens"),
-    AdminHandler(AdminAPI.drain) { try await NodeMembership(node: $0.node).drain($1, isDraining: true) }.audited(as: "drain"),
-    AdminHandler(AdminAPI.undrain) { try await NodeMembership(node: $0.node).drain($1, isDraining: false) }
+    AdminHandler(AdminAPI.drain) { try await $0.node.nodeMembership.drain($1, isDraining: true) }.audited(as: "drain"),
+    AdminHandler(AdminAPI.undrain) { try await $0.node.nodeMembership.drain($1, isDraining: false) }
       .audited(as: "undrain")
       .onlyControlNodes(may: "end a drain"),
-    AdminHandler(AdminAPI.leave) { try await Departure(node: $0.node).run() }.audited(as: "leave")
+    AdminHandler(AdminAPI.leave) { try await $0.node.departure.run() }.audited(as: "leave")
       .followed { await $0.control.leaveForGood() },
-    AdminHandler(AdminAPI.forget) { try await NodeMembership(node: $0.node).forget($1) }.audited(as: "forget")
+    AdminHandler(AdminAPI.forget) { try await $0.node.nodeMembership.forget($1) }.audited(as: "forget")
       .onlyControlNodes(may: "forget nodes"),
-    AdminHandler(AdminAPI.transferRole) { try await NodeMembership(node: $0.node).transferRole($1) }
+    AdminHandler(AdminAPI.transferRole) { try await $0.node.nodeMembership.transferRole($1) }
       .audited(as: "transfer-role")
       .onlyControlNodes(may: "move roles"),
-    AdminHandler(AdminAPI.rotateGossipKey) { try await GossipKeys(node: $0.node).rotate() }.audited(as: "rotate-gossip-key")
+    AdminHandler(AdminAPI.rotateGossipKey) { try await $0.node.gossipKeys.rotate() }.audited(as: "rotate-gossip-key")
       .onlyControlNodes(may: "change the cluster's keys"),
-    AdminHandler(AdminAPI.rotateJoinSecret) { try await JoinSecretRotation(node: $0.node).rotate() }
+    AdminHandler(AdminAPI.rotateJoinSecret) { try await $0.node.joinSecretRotation.rotate() }
       .audited(as: "rotate-join-secret")
       .onlyControlNodes(may: "change the cluster's keys"),
-    AdminHandler(AdminAPI.authority) { CASelection(node: $0.node, client: nil).authority() },
-    AdminHandler(AdminAPI.useAuthority) { try await CASelection(node: $0.node, client: $0.client).useAuthority($1) }
+    AdminHandler(AdminAPI.authority) { $0.node.caSelection(for: nil).authority() },
+    AdminHandler(AdminAPI.useAuthority) { try await $0.node.caSelection(for: $0.client).useAuthority($1) }
       .audited(as: "change-authority")
       .onlyControlNodes(may: "change the cluster's CA"),
-    AdminHandler(AdminAPI.hardening) { await ClusterHardening(node: $0.node).report($0.query) }.afterCatchUp(),
-    AdminHandler(AdminAPI.harden) { try await ClusterHardening(node: $0.node).set(hardened: true) }.audited(as: "harden"),
-    AdminHandler(AdminAPI.undoHardening) { try await ClusterHardening(node: $0.node).set(hardened: false) }
+    AdminHandler(AdminAPI.hardening) { await $0.node.clusterHardening.report($0.query) }.afterCatchUp(),
+    AdminHandler(AdminAPI.harden) { try await $0.node.clusterHardening.set(hardened: true) }.audited(as: "harden"),
+    AdminHandler(AdminAPI.undoHardening) { try await $0.node.clusterHardening.set(hardened: false) }
       .audited(as: "undo-hardening"),
   ]
 
@@ -147,17 +151,17 @@ extension AdminHandler where Node == NodeServices {
       let successor = try await call.node.control.prepareReload(drainSeconds: request.drainSeconds)
       return ReloadReply(previousProcess: getpid(), process: successor, keepsConnections: true)
     }.followed { await $0.control.beginReload() },
-    AdminHandler(AdminAPI.followReload) { try await ReplacedProcessFeed(node: $0.node).answer($1, from: $0.exchange.peer) },
+    AdminHandler(AdminAPI.followReload) { try await $0.node.replacedProcessFeed.answer($1, from: $0.exchange.peer) },
     AdminHandler(AdminAPI.openDashboard) {
-      try DashboardServer(node: $0.node).access(for: $0.client, isReadOnly: !$0.permissions.contains(.administer))
+      try $0.node.dashboardServer.access(for: $0.client, isReadOnly: !$0.permissions.contains(.administer))
     },
-    AdminHandler(AdminAPI.kubernetesAccess) { try await KubernetesCredentials(node: $0.node, client: $0.client).grant($1) }
+    AdminHandler(AdminAPI.kubernetesAccess) { try await $0.node.kubernetesCredentials(for: $0.client).grant($1) }
       .onlyControlNodes(may: "give access to the Kubernetes API"),
-    AdminHandler(AdminAPI.kubeconfigs) { Kubeconfigs(node: $0.node).list() }.afterCatchUp(),
-    AdminHandler(AdminAPI.revokeKubeconfig) { try await Kubeconfigs(node: $0.node).revoke($1) }.audited(
-      as: "revoke-kubeconfig"),
-    AdminHandler(AdminAPI.releaseNamespace) { try await Kubeconfigs(node: $0.node).release($1) }.audited(
-      as: "release-namespace"),
-    AdminHandler(AdminAPI.closeKubernetes) { try await KubernetesCredentials(node: $0.node, client: nil).closeAPI() },
+    AdminHandler(AdminAPI.kubeconfigs) { $0.node.kubeconfigs.list() }.afterCatchUp(),
+    AdminHandler(AdminAPI.revokeKubeconfig) { try await $0.node.kubeconfigs.revoke($1) }
+      .audited(as: "revoke-kubeconfig"),
+    AdminHandler(AdminAPI.releaseNamespace) { try await $0.node.kubeconfigs.release($1) }
+      .audited(as: "release-namespace"),
+    AdminHandler(AdminAPI.closeKubernetes) { try await $0.node.kubernetesCredentials(for: nil).closeAPI() },
   ]
 }

@@ -14,11 +14,15 @@ public struct AdminServer: Sendable {
   /// Bounds of a request or response that names one node or token.
   private static let auditedJSON = JSONValue.Limits(bytes: 64 * 1024, depth: 4, values: 256)
 
-  private let node: NodeServices
+  private let cluster: ClusterRuntime
+  private let catchingUp: StartupCatchUp
+  private let auditLog: (any AuditSink)?
   let handlers: [AdminHandler<Void>]
 
   package init(node: NodeServices, features: [any NodeFeature]) {
-    self.node = node
+    cluster = node.cluster
+    catchingUp = node.catchingUp
+    auditLog = node.audit
     handlers = AdminHandler.all.map { AdminHandler<Void>($0, on: node) } + features.flatMap(\.handlers)
   }
 
@@ -29,7 +33,7 @@ public struct AdminServer: Sendable {
       let call = AdminCall(node: (), request: request, exchange: exchange, permissions: permissions)
       let asker = Asker(uid: exchange.peer?.user, process: exchange.peer?.process) { call.client?.person }
       if let act = handler.controlNodeAct {
-        try Asker.$current.withValue(asker) { try WorkerNodeRefusal.check(act, on: node) }
+        try Asker.$current.withValue(asker) { try WorkerNodeRefusal.check(act, in: cluster) }
       }
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
       let answered = try await Asker.$current.withValue(asker) { try await run(handler, call) }
@@ -49,7 +53,7 @@ public struct AdminServer: Sendable {
       throw AdminFailure(code: .notFound, message: "the admin socket has no \(request.method) \(request.path)")
     }
     guard permissions.contains(handler.permission) else {
-      if let peer { node.cluster.denied(handler.permission.denial(of: "ask for \(handler.method) \(handler.path)", to: peer)) }
+      if let peer { cluster.denied(handler.permission.denial(of: "ask for \(handler.method) \(handler.path)", to: peer)) }
       throw AdminFailure(code: .forbidden, message: handler.permission.refusal(of: peer))
     }
     return handler
@@ -57,8 +61,8 @@ public struct AdminServer: Sendable {
 
   /// Waits until this node shows at least the revision that it showed before its start. Returns a warning if it cannot know that.
   private func warningOfAge(_ query: QueryParameters) async -> String? {
-    guard query["consistent"] != "true", await !node.catchingUp.isDone(), node.catchingUp.hasEarlierData else { return nil }
-    return "\(node.name) has heard from no leader since it was started: this is what it remembers, "
+    guard query["consistent"] != "true", await !catchingUp.isDone(), catchingUp.hasEarlierData else { return nil }
+    return "\(cluster.local.name) has heard from no leader since it was started: this is what it remembers, "
       + "and may lack the last changes that it showed before; see: mesh-node status"
   }
 
@@ -76,12 +80,12 @@ public struct AdminServer: Sendable {
 
   /// - Parameter response: nil after a timeout. The action is still audited, since it may be in the log and take effect later.
   private func audit(_ action: String, _ call: AdminCall<Void>, _ response: HTTPResponse?) {
-    guard let audit = node.audit else { return }
+    guard let auditLog else { return }
     let asked = try? JSONValue(parsing: call.request.body, limits: Self.auditedJSON)
     let answer = try? JSONValue(parsing: response?.body ?? [], limits: Self.auditedJSON)
     let site: String? = asked?["token"]?.string.flatMap { try? SiteToken(parsing: $0).host.string }
     let client = call.client
-    audit.note("membership") { line in
+    auditLog.note("membership") { line in
       line.add("action", action)
       line.add("name", asked?["name"]?.string ?? asked?["node"]?.string ?? answer?["id"]?.string ?? site ?? "")
       if response == nil { line.add("outcome", "unconfirmed") }

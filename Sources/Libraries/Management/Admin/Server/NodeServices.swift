@@ -8,8 +8,7 @@ import Primitives
 import Proxy
 import Transport
 
-/// The parts of a running node that the admin API works with. It is a class because some sixty handlers contain it, and each
-/// would get its own code to copy all fields.
+/// The parts of a running node that the admin API works with. `NodeServices+Handlers` gives each handler those that it uses.
 public final class NodeServices: Sendable {
   let settings: NodeSettings
   let cluster: ClusterRuntime
@@ -69,13 +68,7 @@ public final class NodeServices: Sendable {
   }
 
   var name: NodeName { settings.name }
-  var meshTraffic: TrafficCollection { state.meshTraffic }
-
-  /// Audits a refusal, and returns it as the client gets it.
-  func refuse(_ denial: DeniedAction) -> AdminFailure {
-    cluster.denied(denial)
-    return AdminFailure(code: .forbidden, message: "\(denial)")
-  }
+  var certificateReports: CertificateReports { CertificateReports(cluster.view, at: clock.seconds) }
 }
 
 /// The caches and sessions that the admin API keeps between requests.

@@ -3,8 +3,9 @@ import Membership
 import MeshObjects
 import Primitives
 
-/// The facts about a node that hold as long as its process runs, most of them from its cluster file.
-public struct NodeSettings: Sendable {
+/// The facts about a node that hold as long as its process runs, most of them from its cluster file. It is a class because
+/// many handlers contain it, and each would get its own code to copy all fields.
+public final class NodeSettings: Sendable {
   let name: NodeName
   let cluster: DNSLabel
   let hosts: NodeHosts

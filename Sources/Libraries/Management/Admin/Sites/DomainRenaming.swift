@@ -16,9 +16,13 @@ struct DomainRenaming {
     let isShown: Bool
   }
 
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let snapshots: SnapshotPublisher
+  let otherSites: any OtherSites
+  let configurationClient: ConfigurationClient
+  let nodeInspection: NodeInspection
   private var log: RecordLog {
-    RecordLog(about: "site", cluster: node.cluster, configuration: node.configuration, snapshots: node.snapshots)
+    RecordLog(about: "site", cluster: cluster, configuration: configurationClient, snapshots: snapshots)
   }
 
   /// The CA signs a certificate for every account on every node.
@@ -27,14 +31,14 @@ struct DomainRenaming {
   func rename(_ request: NameRequest) async throws -> AdminAPI.Reply {
     let name: String = request.name
     do { try SPIFFEID.checkTrustDomain(name.utf8) } catch { throw AdminFailure.invalid(error.description) }
-    if name != node.cluster.workloadDomains.current {
+    if name != cluster.workloadDomains.current {
       try await check(name)
       try await write { $0.accept(name) }
       try await awaitNodes(Question(name: name, isShown: false), "do not accept it yet, so no certificate has changed")
       try await write { $0.issue(under: name) }
     }
     try await awaitNodes(Question(name: name, isShown: true), "still have certificates of the former domain")
-    let former: String = node.cluster.workloadDomains.others.sorted().joined(separator: ", ")
+    let former: String = cluster.workloadDomains.others.sorted().joined(separator: ", ")
     return [
       "message": "workloads have the trust domain \(name)"
         + (former.isEmpty ? "" : "; in policies, \(former) still means this site")
@@ -42,8 +46,9 @@ struct DomainRenaming {
   }
 
   private func check(_ name: String) async throws {
-    let domains: WorkloadDomains = node.cluster.workloadDomains
-    let foreign: Set<String> = Set(try await node.snapshot().settings.workloadTLS.authorities.flatMap(\.trustDomains))
+    let domains: WorkloadDomains = cluster.workloadDomains
+    let foreign: Set<String> = Set(
+      try await snapshots.servedSnapshot(on: cluster.local.name).settings.workloadTLS.authorities.flatMap(\.trustDomains))
     guard domains.all.contains(name) || DomainRule.allows(name, besides: foreign) else {
       throw AdminFailure.invalid(
         "\(name) is the default, has the form of a guest's domain, or is named in caCertificates; choose another")
@@ -53,7 +58,7 @@ struct DomainRenaming {
         code: .tooLarge,
         message: "a cluster has at most \(WorkloadDomains.namesMax) names in its life; take one of \(domains.all.sorted())")
     }
-    let issuers: [String] = await node.snapshots.serving?.tokenRules.compactMap(\.issuer) ?? []
+    let issuers: [String] = await snapshots.serving?.tokenRules.compactMap(\.issuer) ?? []
     guard !issuers.contains("spiffe://\(domains.current)") || issuers.contains("spiffe://\(name)") else {
       throw AdminFailure(
         code: .conflict,
@@ -65,11 +70,11 @@ struct DomainRenaming {
 
   private func write(_ edit: (inout WorkloadDomains) -> Void) async throws {
     try await log.write { control in
-      if let site = node.features.sites.names(in: control).first {
+      if let site = otherSites.names(in: control).first {
         throw AdminFailure(
           code: .conflict, message: "site \(site) knows this one by its trust domain; first: mesh-node site remove \(site)")
       }
-      var domains = WorkloadDomains(in: control, nodeDomain: node.cluster.local.trustDomain)
+      var domains = WorkloadDomains(in: control, nodeDomain: cluster.local.trustDomain)
       edit(&domains)
       var change = AuxiliaryChange()
       change.puts = [domains.put]
@@ -79,11 +84,10 @@ struct DomainRenaming {
   }
 
   private func awaitNodes(_ question: Question, _ state: String) async throws {
-    let inspection = NodeInspection(node: node)
     let deadline: ContinuousClock.Instant = .now + Self.timeout
     var pauses = Backoff(from: .milliseconds(50), upTo: .seconds(2))
     var done: Set<NodeName> = []
-    while case let open = node.cluster.view.members.filter({ $0.state.isLive && !done.contains($0.name) }).map(\.name),
+    while case let open = cluster.view.members.filter({ $0.state.isLive && !done.contains($0.name) }).map(\.name),
       !open.isEmpty
     {
       guard ContinuousClock.now < deadline else {
@@ -93,7 +97,7 @@ struct DomainRenaming {
       }
       try await Task.sleep(for: pauses.next())
       done.formUnion(
-        await askAll(open) { (try? await inspection.servesDomain(question, on: $0)) == true }.filter(\.value).map(\.key))
+        await askAll(open) { (try? await nodeInspection.servesDomain(question, on: $0)) == true }.filter(\.value).map(\.key))
     }
   }
 }

@@ -7,13 +7,15 @@ import Traffic
 
 /// What `explain` says about calls to and from other sites.
 struct SiteExplainer {
-  let node: NodeServices
+  let snapshots: SnapshotPublisher
+  let otherSites: any OtherSites
+  let clock: WallClock
 
   func ways(of explanation: Explanation, from caller: SPIFFEID) -> [String] {
     let names: Set<String> = Set(explanation.clusters.flatMap(\.endpoints).compactMap(\.site))
-    return node.features.sites.served.filter { names.contains($0.record.name.string) }.flatMap { site in
+    return otherSites.served.filter { names.contains($0.record.name.string) }.flatMap { site in
       let name: DNSLabel = site.record.name
-      guard site.status.isConnected else { return site.problems(atMilliseconds: node.clock.milliseconds()) }
+      guard site.status.isConnected else { return site.problems(atMilliseconds: clock.milliseconds()) }
       return [
         "site \(name) is reached through \(site.ways.map(\.string).sorted().joined(separator: ", ")) in \(site.status.roundTrip) ms, "
           + "and its own policies decide; there: mesh-node explain --as \(caller) …"
@@ -36,7 +38,7 @@ struct SiteExplainer {
   /// - Parameter key: `namespace/name@node`
   func refusal(of caller: ExplainCaller, at key: String, port: UInt16, _ access: AccessPolicies) async -> ForeignRefusal? {
     guard caller.isForeign else { return nil }
-    let isExported: Bool = await node.snapshots.exports.contains { service in
+    let isExported: Bool = await snapshots.exports.contains { service in
       service.workloads.contains { $0.ports.contains(port) && key == "\(service.namespace)/\($0.name)@\($0.node)" }
     }
     guard isExported else { return .notExported }

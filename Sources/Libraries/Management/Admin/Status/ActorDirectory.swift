@@ -8,27 +8,29 @@ import Transport
 
 /// Lists the actors of the nodes.
 struct ActorDirectory {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
+  let nodeInspection: NodeInspection
 
   private static let roleByActor: [String: Role] = [
     ConfigActor.name: .configuration, CertificateAuthorityActor.name: .certificateAuthority, DiscoveryActor.name: .discovery,
   ]
 
   func own() async -> [ActorInfo] {
-    let confirmed: [Role] = await node.cluster.confirmedRoles()
-    let served = Dictionary(grouping: node.system.servedCalls, by: \.actor)
-    return node.system.actorNames.map { actor in
+    let confirmed: [Role] = await cluster.confirmedRoles()
+    let served = Dictionary(grouping: system.servedCalls, by: \.actor)
+    return system.actorNames.map { actor in
       let rows: [ServedCalls] = served[actor] ?? []
       let role: Role? = Self.roleByActor[actor].flatMap { confirmed.contains($0) ? $0 : nil }
       return ActorInfo(
-        node: node.name.string, actor: actor, role: role.map { "\($0)" }, total: ActorCalls(rows),
+        node: cluster.local.name.string, actor: actor, role: role.map { "\($0)" }, total: ActorCalls(rows),
         functions: Dictionary(grouping: rows, by: \.function).mapValues(ActorCalls.init))
     }
   }
 
   /// - Parameter name: nil for all live nodes.
   func actors(of name: String?) async throws -> ActorsInfo {
-    let members: [Member] = node.cluster.view.members
+    let members: [Member] = cluster.view.members
     guard let name else { return await actors(of: members.filter(\.state.isLive).map(\.name), within: .seconds(2)) }
     guard let member = members.first(where: { $0.name.string == name }) else {
       throw AdminFailure(code: .notFound, message: "there is no node '\(name)'; see: mesh-node members")
@@ -37,8 +39,9 @@ struct ActorDirectory {
   }
 
   func actors(of nodes: [NodeName], within timeout: Duration) async -> ActorsInfo {
-    let inspection = NodeInspection(node: node)
-    let (answers, missing) = await inspection.gather(from: nodes) { try await inspection.actors(on: $0, within: timeout) }
+    let (answers, missing) = await nodeInspection.gather(from: nodes) { name in
+      name == cluster.local.name ? await own() : try await nodeInspection.actors(on: name, within: timeout)
+    }
     return ActorsInfo(actors: nodes.sorted().flatMap { answers[$0] ?? [] }, missing: RequestSearch.list(missing))
   }
 }

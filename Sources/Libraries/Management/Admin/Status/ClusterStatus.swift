@@ -101,7 +101,7 @@ struct ClusterStatus {
     let members: [Member] = view.shownMembers(at: now)
     let counts = MemberState.allCases.map { state in members.filter { $0.state == state }.count }
     let gaps: [GuardGap] = node.features.guards.gaps
-    let starting = await HealthFailures(node: node).notes().map { Problem(.loading, $0) }
+    let starting = await node.healthFailures.notes().map { Problem(.loading, $0) }
     let openGuards = await node.snapshots.openGuards(beside: view.control.auxiliary, gaps).map(\.text)
     let findings = Self.notes(of: serving, gaps)
     // Gateway faults are also among the node's problems; the notes keep the wording of their findings.
@@ -138,7 +138,7 @@ struct ClusterStatus {
       xdsClients: await node.xds.status,
       movingAddresses: node.features.gatewayVIPs.holdings(in: view),
       nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view),
-      hardened: view.control.rights.isHardened, replacedProcesses: ReplacedProcessFeed(node: node).processes,
+      hardened: view.control.rights.isHardened, replacedProcesses: node.replacedProcessFeed.processes,
       floatingAddresses: serving?.floatingHolders,
       stoppedUnits: node.features.attachedUnits.withoutProcesses(besides: serving?.stoppedUnits ?? []).map {
         StoppedUnitInfo(unit: $0.unit, ports: $0.ports, closedPorts: $0.closedPorts)

@@ -7,7 +7,8 @@ import Primitives
 
 /// The roles with their holders, and how they came to them.
 struct RoleDirectory {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let meshTraffic: TrafficCollection
 
   /// People ask for the roles during a failover, so a silent node must not delay the answer for long.
   private static let eventsTimeout: Duration = .milliseconds(300)
@@ -16,10 +17,10 @@ struct RoleDirectory {
 
   func roles(withMoves: Bool) async -> [RoleInfo] {
     // A worker node may not read other nodes' events.
-    let asksOthers = withMoves && !node.cluster.isWorker
-    let events: [ClusterEvent] = asksOthers ? await node.meshTraffic.events(within: Self.eventsTimeout) : []
-    let confirmedHere: [Role] = await node.cluster.confirmedRoles()
-    let view = node.cluster.view
+    let asksOthers = withMoves && !cluster.isWorker
+    let events: [ClusterEvent] = asksOthers ? await meshTraffic.events(within: Self.eventsTimeout) : []
+    let confirmedHere: [Role] = await cluster.confirmedRoles()
+    let view = cluster.view
     let timeline = ClusterEvent.merged([events, ClusterEvents.roles(view.control)])
     let hasLeader = view.raft.leader != nil && view.quorum.isReachable
     return Role.allCases.map { role in
@@ -29,7 +30,8 @@ struct RoleDirectory {
       let holderState: String = state.holder == nil ? "-" : (liveness.map { "\($0)" } ?? "unknown")
       let holderPosture: String? = posture == .active ? nil : "\(posture)"
       let assignedAt: String? = state.assignedAt == 0 ? nil : UTCTime.text(milliseconds: state.assignedAt)
-      let isConfirmed = state.holder == node.name ? confirmedHere.contains(role) : hasLeader && liveness?.isLive == true
+      let isConfirmed =
+        state.holder == cluster.local.name ? confirmedHere.contains(role) : hasLeader && liveness?.isLive == true
       return RoleInfo(
         role: "\(role)", holder: state.holder?.string, epoch: state.epoch.number,
         holderState: holderState, holderPosture: holderPosture, assignedAt: assignedAt, reason: state.reason,

@@ -7,20 +7,23 @@ import Primitives
 /// The history of the configuration with the time of each change. The log has no times, so they come from the events that the
 /// running nodes remember.
 struct TimedHistory {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let overviewCache: OverviewCache
+  let clock: WallClock
+  let configurationReader: ConfigurationReader
 
   /// How long a collection of the nodes' events is reused.
   private static let eventsAgeMax: Duration = .seconds(1)
 
   func revisions() async -> [RevisionInfo] {
-    var revisions = ConfigurationReader(node: node).history()
+    var revisions = configurationReader.history()
     // A worker node may not read other nodes' events.
-    guard let newest = revisions.first?.revision, !node.cluster.isWorker else { return revisions }
-    let began = node.clock.milliseconds()
-    var traffic = await node.state.overview.overview().traffic
+    guard let newest = revisions.first?.revision, !cluster.isWorker else { return revisions }
+    let began = clock.milliseconds()
+    var traffic = await overviewCache.overview().traffic
     if traffic.time < began, !traffic.events.contains(where: { $0.revision == newest }) {
       try? await Task.sleep(for: Self.eventsAgeMax)
-      traffic = await node.state.overview.overview().traffic
+      traffic = await overviewCache.overview().traffic
     }
     let times = Dictionary(traffic.events.compactMap { event in event.revision.map { ($0, event.time) } }) { min($0, $1) }
     for index in revisions.indices {

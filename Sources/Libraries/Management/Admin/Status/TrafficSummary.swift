@@ -9,25 +9,27 @@ import Telemetry
 
 /// Gives `top` and `edges` the numbers that the dashboard shows.
 struct TrafficSummary {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let overviewCache: OverviewCache
+  let configurationReviewer: ConfigurationReviewer
 
   /// The most objects to analyse. More would take too long, and too much of a small node's memory.
   private static let reviewedObjectsMax: Int = 2_000
 
   func traffic() async -> TrafficInfo {
     var info = await calls()
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     guard control.objects.count <= Self.reviewedObjectsMax else { return info }
-    let findings = await node.state.dashboard.review.findings(in: control, of: node, within: .seconds(2))
+    let findings = await configurationReviewer.findings(in: control, within: .seconds(2))
     info.findings = findings?.sorted { $0.key < $1.key }.compactMap(\.value.first).map(FindingInfo.init)
     return info
   }
 
   private func calls() async -> TrafficInfo {
-    let overview = await node.state.overview.overview()
+    let overview = await overviewCache.overview()
     let graph = overview.graph
     let health = overview.health
-    let hosts = MemberHosts(node.cluster.view)
+    let hosts = MemberHosts(cluster.view)
     let byPair = overview.traffic.breakdown.sums { [$0.caller, $0.called] }
     let minutes = graph.lines.map { line in
       MinuteCounts(line.flow, byPair[[graph.services[line.from].party, graph.services[line.to].party]])

@@ -13,11 +13,13 @@ import SnapshotModel
 ///
 /// It looks at the processes and connections of this moment, so a cluster that is not hardened pays nothing for it.
 struct UserFindings {
-  let node: NodeServices
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let localWorkloads: LocalWorkloads
 
   func all() async -> [HardeningFinding] {
-    let workloads = await node.workloads.registrations
-    let serving = await node.snapshots.serving
+    let workloads = await localWorkloads.registrations
+    let serving = await snapshots.serving
     let ingress = (serving?.snapshot.localWorkloads ?? []).flatMap(\.listeners).filter { $0.table == nil }
     let listeners = (serving?.listeners ?? []).map(\.listener).filter { listener in
       guard case .sidecar(_, let bind, let port) = listener.kind else { return true }
@@ -33,7 +35,7 @@ struct UserFindings {
     ]
     for workload in workloads {
       // A workload captured in the host's network has its ports protected by nftables rules.
-      let own = workload.hostCapture == nil ? ports["\(workload.key)@\(node.name)"] ?? [] : []
+      let own = workload.hostCapture == nil ? ports["\(workload.key)@\(settings.name)"] ?? [] : []
       var seen = Set(own.flatMap { clients[$0.address] ?? [] })
       // Captured processes act as the workload under any user. Otherwise check child processes, which may drop privileges.
       if workload.hostCapture == nil, workload.capture == nil {
@@ -78,7 +80,7 @@ struct UserFindings {
   private func administration(by workload: WorkloadRegistration, _ sockets: ListeningSockets) -> [HardeningFinding] {
     let user = workload.access.registrar
     guard !workload.access.isGranted, !LocalUsers.ownsNode(user) else { return [] }
-    let check = GrantCheck(of: PeerCredentials(process: 0, user: user, group: 0), on: node.settings)
+    let check = GrantCheck(of: PeerCredentials(process: 0, user: user, group: 0), on: settings)
     let grant = check.grant(
       for: workload, workload.capture != nil ? .ownNetwork : workload.hostCapture.map { _ in .host }, sockets)
     return [

@@ -6,12 +6,14 @@ import Primitives
 
 /// Says why workloads fail their health checks, and what to do.
 struct HealthFailures {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let localWorkloads: LocalWorkloads
+  let nodeInspection: NodeInspection
 
   /// Failure reasons of local workloads, keyed by `namespace/name`, or `namespace/name/service` for extra services.
   func own() async -> [String: String] {
     var texts = Dictionary(uniqueKeysWithValues: await explained().map { ("\($0.key)", $0.text) })
-    for (key, errors) in await node.workloads.failedServiceChecks {
+    for (key, errors) in await localWorkloads.failedServiceChecks {
       for (check, error) in errors {
         texts["\(key)/\(check.service)"] =
           "its check for \(check.service) (GET \(check.path) at port \(check.port)) fails: \(error)"
@@ -30,8 +32,10 @@ struct HealthFailures {
   /// - Parameter service: a service for which some of the workloads fail a separate check. Those failures are then reported too.
   func addingReasons(to workloads: [WorkloadInfo], in service: String? = nil) async -> [WorkloadInfo] {
     let failing = Set(workloads.filter { service != nil || $0.health == "starting" || $0.health == "unhealthy" }.map(\.node))
-    let asked = node.cluster.view.aliveNodes.filter { failing.contains($0.string) }
-    let replies = await askAll(asked) { [node] in try? await NodeInspection(node: node).healthFailures(on: $0) }
+    let asked = cluster.view.aliveNodes.filter { failing.contains($0.string) }
+    let replies = await askAll(asked) { name in
+      name == cluster.local.name ? await own() : try? await nodeInspection.healthFailures(on: name)
+    }
     var reasons: [String: [String: String]] = [:]
     for reply in replies { reasons[reply.key.string] = reply.value }
     return workloads.map { workload in
@@ -44,11 +48,11 @@ struct HealthFailures {
   }
 
   private func explained() async -> [(key: WorkloadKey, deservesNote: Bool, text: String)] {
-    let failed = await node.workloads.failedChecks
+    let failed = await localWorkloads.failedChecks
     guard !failed.isEmpty else { return [] }
     let listening = ListeningSockets.ofThisHost.addresses
     // A Compose worker may share the server's image, and so expose a port it never opens. `top` reports calls to it.
-    let ofProjects = await Set(node.workloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key))
+    let ofProjects = await Set(localWorkloads.registrations.filter(\.healthCheck.triesAllPorts).map(\.key))
     return failed.sorted { $0.key < $1.key }.map { key, check in
       let isOfProject = ofProjects.contains(key)
       return (key, check.isFirst && !isOfProject, check.words(listening: listening, isOfProject: isOfProject))

@@ -8,11 +8,12 @@ import SnapshotModel
 
 /// Lists the services of the mesh with their endpoints.
 struct ServiceDirectory {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let snapshots: SnapshotPublisher
 
   func services() async -> [ServiceInfo] {
-    guard let snapshot = await node.snapshots.serving?.snapshot else { return [] }
-    let addresses = node.cluster.view.control.addresses
+    guard let snapshot = await snapshots.serving?.snapshot else { return [] }
+    let addresses = cluster.view.control.addresses
     let clusters = Dictionary(grouping: snapshot.clusters) { $0.service }
     let crashed = Dictionary(grouping: crashed) { "\($0.service ?? "").\($0.namespace).svc.\(snapshot.settings.domain)" }
     return snapshot.servicesInOrder.filter { !snapshot.services[$0].isUnlisted }.map { index in
@@ -32,13 +33,13 @@ struct ServiceDirectory {
   /// - Parameter namespace: nil lists all.
   func services(seenFrom namespace: String?) async -> [ServiceInfo] {
     guard let namespace else { return await services() }
-    let visible = Set(await node.snapshots.services(seenFrom: namespace).map { [$0.namespace, $0.host] })
+    let visible = Set(await snapshots.services(seenFrom: namespace).map { [$0.namespace, $0.host] })
     return await services().filter { visible.contains([$0.namespace, $0.host]) }
   }
 
   /// Lists all workloads, including those that have no port and so belong to no service.
   func workloads() -> [WorkloadInfo] {
-    let view = node.cluster.view
+    let view = cluster.view
     let list = view.registry.workloads(live: view.callableNodes).filter { !$0.entry.isGateway }
       .map { placed in
         let record = WorkloadRecord(placed, meshAddress: "", outboundPort: nil)
@@ -51,7 +52,7 @@ struct ServiceDirectory {
   }
 
   private var crashed: [WorkloadInfo] {
-    node.cluster.view.registry.workloads(live: [], crashed: true).map {
+    cluster.view.registry.workloads(live: [], crashed: true).map {
       WorkloadInfo(
         name: $0.entry.name.string, namespace: $0.entry.namespace.string, node: $0.owner.string,
         service: $0.entry.service.string,

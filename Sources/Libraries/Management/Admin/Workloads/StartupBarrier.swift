@@ -16,25 +16,29 @@ struct StartupBarrier {
   /// Back off, since a thousand applications may wait at once, and polling every 10 ms starved the compiler.
   private static let pauses = Backoff(from: .milliseconds(10), upTo: .milliseconds(500))
 
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let snapshots: SnapshotPublisher
+  let catchingUp: StartupCatchUp
+  let nodeControl: any NodeControl
 
   func wait(for workload: WorkloadKey) async {
     // The workload's outbound port stays closed until the node has finished resuming after a reload.
-    await wait { await !node.control.isResuming }
-    let age = node.settings.startedAt.duration(to: .now)
+    await wait { await !nodeControl.isResuming }
+    let age = settings.startedAt.duration(to: .now)
     if age < (hasPeersEntries ? Self.absentPeersTimeout : Self.busyPeersTimeout) {
       await waitForPeersEntries()
-      _ = await node.catchingUp.isDone()
-      await node.snapshots.refresh()
+      _ = await catchingUp.isDone()
+      await snapshots.refresh()
     }
     await wait(until: .now + Self.entryTimeout) { await isServed(workload) }
   }
 
   private func waitForPeersEntries() async {
-    let start = node.settings.startedAt
+    let start = settings.startedAt
     await wait(until: start + Self.absentPeersTimeout) { hasPeersEntries }
     while !hasPeersEntries, !Task.isCancelled, ContinuousClock.now < start + Self.busyPeersTimeout,
-      await ReachabilityActor.anyPeerListens(node.cluster)
+      await ReachabilityActor.anyPeerListens(cluster)
     {
       await wait(until: .now + Self.probeInterval) { hasPeersEntries }
     }
@@ -42,13 +46,13 @@ struct StartupBarrier {
 
   /// Whether the peers' registry entries have arrived. The saved ones miss endpoints added or moved during the downtime.
   private var hasPeersEntries: Bool {
-    let registry = node.cluster.view.registry
-    return registry.hasSynchronised || registry.ownersWithEntries.allSatisfy { $0 == node.name }
+    let registry = cluster.view.registry
+    return registry.hasSynchronised || registry.ownersWithEntries.allSatisfy { $0 == settings.name }
   }
 
   private func isServed(_ workload: WorkloadKey) async -> Bool {
-    guard let snapshot = await node.snapshots.serving?.snapshot else { return false }
-    let key = "\(workload)@\(node.name)"
+    guard let snapshot = await snapshots.serving?.snapshot else { return false }
+    let key = "\(workload)@\(settings.name)"
     return snapshot.localWorkloads.contains { snapshot.workloads[$0.workload].key == key }
   }
 

@@ -56,7 +56,7 @@ struct WorkloadRegistrar {
         stream.send(WorkloadEventLine(event, registration.name.string, name, isCaptured: isCaptured ? true : nil))
       }
       // A workload that names its outbound port is running already.
-      if registration.outboundPort == nil { await StartupBarrier(node: node).wait(for: registration.key) }
+      if registration.outboundPort == nil { await node.startupBarrier.wait(for: registration.key) }
       try await waitForCapture(of: registration, token: token)
       exchange.openStream {
         Task {
@@ -76,7 +76,7 @@ struct WorkloadRegistrar {
     try body.checkTexts(isReturning: false)
     // Deny this first: a non-root node would otherwise reject the command as invalid, which is not audited.
     guard body.healthCommand == nil else {
-      throw node.refuse(
+      throw node.cluster.refuse(
         check.denial(
           "register a workload with a command that the node runs", needs: "the permission to administer",
           "ask by --health-path or --health-grpc"))
@@ -86,13 +86,13 @@ struct WorkloadRegistrar {
     if let port = asked.outboundPort, !check.keeps(outboundPort: port) { asked.outboundPort = nil }
     let capture: GrantCheck.CaptureMode? =
       if body.network != nil { .ownNetwork } else if body.hostCapture != nil { .host } else { nil }
-    if let denial = check.denial(of: asked, capture, ListeningSockets()) { throw node.refuse(denial) }
+    if let denial = check.denial(of: asked, capture, ListeningSockets()) { throw node.cluster.refuse(denial) }
     guard node.state.registrations.admits(check.peer.user, at: EventLoop.monotonicNow()) else {
       throw AdminFailure(
         code: .unavailable, message: "a user may register \(GrantLimits.registrationsPerSecond) workloads a second; try again")
     }
     // The kernel's socket list is long, so it is read only after the rate limit has passed.
-    if let denial = check.denial(of: asked, capture, .ofThisHostWithUDP) { throw node.refuse(denial) }
+    if let denial = check.denial(of: asked, capture, .ofThisHostWithUDP) { throw node.cluster.refuse(denial) }
     return asked
   }
 
@@ -141,7 +141,7 @@ struct WorkloadRegistrar {
   func withdraw(_ body: [String: String]) async throws -> [String: String] {
     let key = try Self.key(in: body, to: "withdraw")
     if let grantee, await node.workloads.users(of: key)?.registrar != grantee.user {
-      throw node.refuse(
+      throw node.cluster.refuse(
         DeniedAction(
           .user(uid: grantee.user), mayNot: "withdraw \(key)", needs: "the user who has registered it", remedy: "use sudo",
           process: grantee.process))

@@ -8,9 +8,8 @@ import Primitives
 
 /// Handles dashboard edits: previews a diff, then applies it only if the previewed revision is still current.
 struct ChangesPanel {
-  let node: NodeServices
-  let client: AuditedClient
-  private var changes: ConfigurationChanges { ConfigurationChanges(node: node, client: client) }
+  let cluster: ClusterRuntime
+  let changes: ConfigurationChanges
 
   struct WeightsRequest: Decodable {
     /// `NAMESPACE/NAME`
@@ -48,7 +47,7 @@ struct ChangesPanel {
   }
 
   func shift(_ request: WeightsRequest) async throws -> ChangeAnswer {
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     guard let wanted = request.weights else {
       guard let (object, rule) = try written(request.origin ?? "", in: control) else {
         return ChangeAnswer(revision: control.revision.number)
@@ -96,7 +95,7 @@ struct ChangesPanel {
       let rule = Int(origin[origin.index(after: bracket)...].dropLast()),
       let record = control.objects.first(where: { ShownDifference.id(of: $0.key) == origin[..<end] })
     else { return nil }
-    return (try MeshObject.decode(canonical: record.value.bytes, opening: node.cluster.secrets.open), rule)
+    return (try MeshObject.decode(canonical: record.value.bytes, opening: cluster.secrets.open), rule)
   }
 
   /// Generates the YAML that sets the traffic weights.

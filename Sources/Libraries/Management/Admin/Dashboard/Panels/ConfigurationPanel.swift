@@ -6,11 +6,14 @@ import MeshObjects
 
 /// Shows the configuration with its findings and its history.
 struct ConfigurationPanel {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let configurationReader: ConfigurationReader
+  let configurationReviewer: ConfigurationReviewer
+  let recentPanel: RecentPanel
 
   func configuration() async -> ConfigurationView {
-    let control = node.cluster.view.control
-    let findings = await node.state.dashboard.review.findings(in: control, of: node) ?? [:]
+    let control = cluster.view.control
+    let findings = await configurationReviewer.findings(in: control) ?? [:]
     let times = await times(in: control)
     return ConfigurationView(
       revision: control.revision.number,
@@ -18,7 +21,7 @@ struct ConfigurationPanel {
         let id = ShownDifference.id(of: key)
         return ObjectSummary(id: id, findings: (findings[id] ?? []).map(ShownFinding.init))
       },
-      history: ConfigurationReader(node: node).history().map { revision in
+      history: configurationReader.history().map { revision in
         RevisionSummary(
           revision: revision.revision, before: revision.previous, time: times[revision.revision], author: revision.author,
           changes: revision.changes.prefix(2).map { change in
@@ -29,9 +32,9 @@ struct ConfigurationPanel {
   }
 
   func object(_ id: String) async -> ObjectView? {
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     guard let (key, stored) = control.objects.first(where: { ShownDifference.id(of: $0.key) == id }) else { return nil }
-    let findings = await node.state.dashboard.review.findings(in: control, of: node)?[id] ?? []
+    let findings = await configurationReviewer.findings(in: control)?[id] ?? []
     let times = await times(in: control)
     let text = StoredDifference.text(key, stored.bytes)
     return ObjectView(
@@ -43,7 +46,7 @@ struct ConfigurationPanel {
 
   /// The changes made by a revision; nil if it is not in the history.
   func change(of wanted: UInt64) async -> RevisionView? {
-    let control = node.cluster.view.control
+    let control = cluster.view.control
     guard let index = control.revisions.all.firstIndex(where: { $0.number.number == wanted }) else { return nil }
     let revision = control.revisions.all[index]
     let later = control.revisions.all[(index + 1)...]
@@ -63,7 +66,7 @@ struct ConfigurationPanel {
 
   /// The time of each revision in milliseconds since 1970, as nodes observed it or from the objects that it wrote.
   private func times(in control: ControlState) async -> [UInt64: UInt64] {
-    var times = await RecentPanel(node: node).revisionTimes()
+    var times = await recentPanel.revisionTimes()
     // The loop goes back in time. This holds the changed objects as they were right after the revision at hand.
     var earlierRecords: [RecordKey: ObjectRecord?] = [:]
     for revision in control.revisions.all.reversed() {

@@ -1,9 +1,13 @@
 import AdminProtocol
+import MeshActors
+import Primitives
 import SnapshotModel
 
 /// Explains a request that the viewer describes.
 struct ExplainPanel {
-  let node: NodeServices
+  let nodeName: NodeName
+  let snapshots: SnapshotPublisher
+  let requestExplainer: RequestExplainer
 
   struct Question: Decodable {
     /// A workload or service of the mesh, perhaps as `NAMESPACE/NAME`, or a gateway; empty: any workload.
@@ -15,7 +19,7 @@ struct ExplainPanel {
   }
 
   func explain(_ question: Question) async throws -> ExplainAnswer {
-    let snapshot = try await node.snapshot()
+    let snapshot = try await snapshots.servedSnapshot(on: nodeName)
     let parts = question.from.split(separator: "/", maxSplits: 1).map(String.init)
     let (namespace, name) = parts.count == 2 ? (parts[0], parts[1]) : ("default", question.from)
     var request = ExplainRequest(
@@ -32,7 +36,7 @@ struct ExplainPanel {
       guard let any = local.first else {
         throw AdminFailure(
           code: .notFound,
-          message: "no workload runs on node \(node.name), whose routes the request could take; say who sends it")
+          message: "no workload runs on node \(nodeName), whose routes the request could take; say who sends it")
       }
       request.from = any.name
       request.namespace = any.namespace
@@ -42,6 +46,6 @@ struct ExplainPanel {
       // The caller runs on another node: the request takes the routes of a local workload, with the caller's identity.
       request.caller = name
     }
-    return try await RequestExplainer(node: node).explain(request)
+    return try await requestExplainer.explain(request)
   }
 }

@@ -58,19 +58,23 @@ struct GatewaysView: Encodable {
 
 /// Shows the gateways: listeners, routes, VIPs, ACME certificates, logins, UDP, error pages and compression.
 struct GatewaysPanel {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let proxy: ProxyRuntime
+  let snapshots: SnapshotPublisher
+  let gatewayVIPs: GatewayVIPs
+  let clock: WallClock
 
   func gateways() async -> GatewaysView {
-    let view = node.cluster.view
-    let serving = await node.snapshots.serving
-    let counts = Counts(families: Array(await node.proxy.featureMetrics().joined()))
+    let view = cluster.view
+    let serving = await snapshots.serving
+    let counts = Counts(families: Array(await proxy.featureMetrics().joined()))
     let listeners: [GatewayListener] = serving?.snapshot.gateways ?? []
     return GatewaysView(
       nodes: Set(view.gateways.map(\.node.string)).sorted(),
       listeners: listeners.filter { !$0.role.isUDP }.map {
         GatewayListenerView($0, failure: Self.failure(of: $0, serving?.listeners ?? []))
-      }, addresses: node.features.gatewayVIPs.holdings(in: view),
-      certificates: node.certificateReports.all, logins: logins(at: listeners, counts),
+      }, addresses: gatewayVIPs.holdings(in: view),
+      certificates: CertificateReports(cluster.view, at: clock.seconds).all, logins: logins(at: listeners, counts),
       udpPorts: listeners.compactMap { Self.udpPort($0, serving?.listeners ?? []) }, udpTraffic: Self.udpTraffic(counts),
       responses: Self.responses(ResponsePolicyReport(serving), ResponsePolicyReport.names(in: view.control), counts),
       compressed: counts.sums(of: "mesh_responses_compressed_total", by: "coding"),
@@ -78,7 +82,7 @@ struct GatewaysPanel {
   }
 
   private func logins(at listeners: [GatewayListener], _ counts: Counts) -> [GatewaysView.LoginRow] {
-    let problems: [String: String] = node.proxy.logins.facts.problems
+    let problems: [String: String] = proxy.logins.facts.problems
     var seen: Set<String> = []
     let used: [Login] = listeners.compactMap(\.access.logins).flatMap { logins in logins.used.map { logins.all[$0] } }
     return used.filter { seen.insert($0.policy).inserted }.sorted { $0.policy < $1.policy }.map { login in

@@ -7,6 +7,7 @@ import MeshActors
 import Primitives
 import Problems
 import Telemetry
+import TrialControl
 
 /// The state of the mesh, for the line on top of each view.
 struct MeshSummary: Encodable {
@@ -50,25 +51,28 @@ struct MeshSummary: Encodable {
 
 /// Shows the map of services and the traffic between them, all from one moment.
 struct MapPanel {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let settings: NodeSettings
+  let overviewCache: OverviewCache
+  let trialNotes: TrialNotes
 
   func now(isReadOnly: Bool) async -> MeshSummary {
-    let overview = await node.state.overview.overview()
-    let view = node.cluster.view
+    let overview = await overviewCache.overview()
+    let view = cluster.view
     return MeshSummary(
-      node: node.name.string, cluster: node.settings.cluster.string, revision: view.control.revision.number,
+      node: settings.name.string, cluster: settings.cluster.string, revision: view.control.revision.number,
       shape: overview.shape,
       problems: overview.health.problems.map(MeshSummary.Problem.init),
       services: overview.graph.services.count { $0.party.kind == .service },
       nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate),
-      isReadOnly: isReadOnly, trial: TrialHandlers(node: node).news)
+      isReadOnly: isReadOnly, trial: trialNotes.news)
   }
 
   /// Returns the graph's structure. Each of `services` has namespace, name, kind (`service`, `gateway` or `outside`), versions
   /// and, for a node's address, that node. Each of `calls` has two indices into `services`: from and to.
   func shape() async -> HTTPResponse {
-    let overview = await node.state.overview.overview()
-    let hosts = MemberHosts(node.cluster.view)
+    let overview = await overviewCache.overview()
+    let hosts = MemberHosts(cluster.view)
     var table = DashboardTable(shape: overview.shape)
     table.list(named: "services") { table in
       for service in overview.graph.services {
@@ -104,7 +108,7 @@ struct MapPanel {
   ///   percentage of each version. If some endpoints are down, both endpoint counts follow for each version.
   /// - `refusals`: caller, service, reason, detail, and the counts for the last minute and the last 15 minutes.
   func numbers() async -> HTTPResponse {
-    let overview = await node.state.overview.overview()
+    let overview = await overviewCache.overview()
     let graph = overview.graph
     let health = overview.health
     var table = DashboardTable(shape: overview.shape)

@@ -65,14 +65,14 @@ struct NodesPanel {
   let node: NodeServices
 
   func hosts() async -> HostsView {
-    async let held = node.meshTraffic.certificates()
+    async let held = node.state.meshTraffic.certificates()
     async let actors = busyActors()
-    async let breakdown = node.meshTraffic.breakdown(of: [])
+    async let breakdown = node.state.meshTraffic.breakdown(of: [])
     let overview = await node.state.overview.overview()
     let events = overview.traffic.events
     let view = node.cluster.view
     let now = node.clock.milliseconds()
-    let members = await ClusterStatus(node: node).members(MemberPage(includesUnseen: true)).map { member in
+    let members = await node.clusterStatus.members(MemberPage(includesUnseen: true)).map { member in
       HostsView.Member(
         name: member.name, address: member.address, locality: member.locality,
         state: member.shownState,
@@ -105,7 +105,7 @@ struct NodesPanel {
     let first = Set(Role.allCases.compactMap { view.control.roles[$0].holder } + [node.name])
     let alive: [NodeName] = view.members.filter { $0.state == .alive }.map(\.name)
     let asked = (alive.filter(first.contains) + alive.filter { !first.contains($0) }).prefix(DashboardLimits.actorNodesMax)
-    let info = await ActorDirectory(node: node).actors(of: Array(asked), within: .seconds(1))
+    let info = await node.actorDirectory.actors(of: Array(asked), within: .seconds(1))
     return info.actors.filter { $0.role != nil || $0.total.calls > 0 }
   }
 

@@ -46,11 +46,13 @@ struct MeshRecent: Encodable {
 
 /// Shows the last 15 minutes of the whole mesh.
 struct RecentPanel {
-  let node: NodeServices
+  let meshTraffic: TrafficCollection
+  let overviewCache: OverviewCache
+  let clock: WallClock
 
   func recent() async -> MeshRecent {
-    async let histories = node.meshTraffic.history(of: "")
-    let events = await node.state.overview.overview().traffic.events
+    async let histories = meshTraffic.history(of: "")
+    let events = await overviewCache.overview().traffic.events
     let history: CallHistory = await histories
     let gatewayCalls = history.series[0]
     let allCalls = history.series[1]
@@ -58,13 +60,13 @@ struct RecentPanel {
     return MeshRecent(
       series: RecentSeries(
         hasGateways ? gatewayCalls : allCalls, failuresOf: allCalls, wholeSince: history.wholeSince,
-        at: node.clock.milliseconds()),
+        at: clock.milliseconds()),
       changes: events.reversed().filter { $0.revision != nil }, events: events.filter { $0.state != nil })
   }
 
   /// When revisions were made, in milliseconds since 1970, as far as a node remembers it.
   func revisionTimes() async -> [UInt64: UInt64] {
-    let events = await node.state.overview.overview().traffic.events
+    let events = await overviewCache.overview().traffic.events
     return Dictionary(events.compactMap { event in event.revision.map { ($0, event.time) } }) { first, _ in first }
   }
 }

@@ -4,11 +4,11 @@ import Traffic
 
 /// Shows past requests.
 struct RequestsPanel {
-  let node: NodeServices
+  let requestSearch: RequestSearch
 
   /// Everything that the mesh knows of one request; nil where no node has kept it.
   func request(id: String) async -> DashboardRequest? {
-    let (requestTree, missing) = await RequestSearch(node: node).requestTree(of: id)
+    let (requestTree, missing) = await requestSearch.requestTree(of: id)
     return DashboardRequest(requestTree, id: id, missing: missing.map { "\($0.name): \($0.problem)" })
   }
 
@@ -28,7 +28,7 @@ struct RequestsPanel {
     _ question: PastRequestQuestion, _ isMeant: @Sendable (PastRequest) -> Bool
   ) async -> [DashboardFailure] {
     var known: Set<String> = []
-    let requests = await RequestSearch(node: node).latest(question).0.map(\.request).filter { request in
+    let requests = await requestSearch.latest(question).0.map(\.request).filter { request in
       isMeant(request) && !request.id.isEmpty && known.insert(request.id).inserted
     }
     return requests.prefix(Self.failuresShown).map(DashboardFailure.init)

@@ -6,6 +6,7 @@ import MeshActors
 import MeshObjects
 import Primitives
 import Proxy
+import ReleaseControl
 import SnapshotModel
 
 struct ServiceView: Encodable {
@@ -75,23 +76,30 @@ struct ServiceView: Encodable {
 
 /// Shows one service: its traffic, endpoints, routes and policies.
 struct ServicePanel {
-  let node: NodeServices
+  let cluster: ClusterRuntime
+  let proxy: ProxyRuntime
+  let snapshots: SnapshotPublisher
+  let meshTraffic: TrafficCollection
+  let overviewCache: OverviewCache
+  let clock: WallClock
+  let releases: Releases
+  let requestsPanel: RequestsPanel
 
   /// Returns nil if there is no such service.
   ///
   /// - Parameter id: the service's `namespace/name`.
   func service(named id: String) async -> ServiceView? {
-    let overview = await node.state.overview.overview()
+    let overview = await overviewCache.overview()
     guard let index = overview.graph.index(of: id) else { return nil }
-    async let histories = node.meshTraffic.history(of: id)
-    async let rules = node.meshTraffic.rules(of: id)
-    async let calls = node.meshTraffic.breakdown(of: [id])
-    async let latest = RequestsPanel(node: node).failures(of: id)
-    async let release = Releases(node: node, client: nil).info(of: id)
+    async let histories = meshTraffic.history(of: id)
+    async let rules = meshTraffic.rules(of: id)
+    async let calls = meshTraffic.breakdown(of: [id])
+    async let latest = requestsPanel.failures(of: id)
+    async let release = releases.info(of: id)
     let places = overview.endpoints.places[id] ?? []
-    async let receivedRequests = node.meshTraffic.received(by: Self.workloads(at: places))
+    async let receivedRequests = meshTraffic.received(by: Self.workloads(at: places))
     let service = overview.graph.services[index]
-    let snapshot = node.proxy.snapshot
+    let snapshot = proxy.snapshot
     let known = snapshot?.service(withID: id).flatMap { snapshot?.services[$0] }
     let history: CallHistory = await histories
     // The first series has the calls to the service, the second its own calls. A gateway has no callers inside the mesh.
@@ -106,7 +114,7 @@ struct ServicePanel {
       port: known?.ports.first?.number
         ?? (service.party.kind == .gateway ? snapshot?.gateways.first { !$0.role.isUDP }?.port : nil),
       level: overview.health.services[index].rawValue, isTCP: Self.isTCP(known, numbers),
-      series: RecentSeries(ofService: numbers, wholeSince: history.wholeSince, at: node.clock.milliseconds()),
+      series: RecentSeries(ofService: numbers, wholeSince: history.wholeSince, at: clock.milliseconds()),
       changes: changes(touching: service.party, overview.traffic.events),
       versions: zip(service.versions, shares).map { version, share in
         ServiceView.Version(
@@ -164,7 +172,7 @@ struct ServicePanel {
 
   /// Changes of objects that carry the service's name.
   private func changes(touching party: CallParty, _ events: [ClusterEvent]) -> [ClusterEvent] {
-    let revisions = node.cluster.view.control.revisions.all.filter { revision in
+    let revisions = cluster.view.control.revisions.all.filter { revision in
       revision.changes.contains { $0.key.name == party.name && $0.key.namespace == party.namespace }
     }
     let numbers = Set(revisions.map(\.number.number))
@@ -217,7 +225,7 @@ struct ServicePanel {
 
   private func ignored(_ host: String?) async -> [ServiceView.Ignored] {
     guard let host else { return [] }
-    return (await node.snapshots.serving?.findings ?? []).filter { $0.hosts.contains(host) }.map { finding in
+    return (await snapshots.serving?.findings ?? []).filter { $0.hosts.contains(host) }.map { finding in
       ServiceView.Ignored(
         object: "\(finding.object)", message: "\(finding.path.isEmpty ? "" : "\(finding.path): ")\(finding.reason)")
     }
