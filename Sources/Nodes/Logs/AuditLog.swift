@@ -1,5 +1,6 @@
 import Admin
 import Cluster
+import FeatureSupport
 import Synchronization
 import Telemetry
 

@@ -1,7 +1,5 @@
 /// Bounds of the admin API.
 public enum AdminLimits {
-  /// The timeout for committing the start or end of a release and for nodes to serve it. It allows for an election.
-  static let releaseChangeTime: Duration = .seconds(15)
   /// Bytes of a request body on the admin socket: the largest change that `apply` accepts, as JSON.
   public static let bodyBytesMax = 24 << 20
   /// The body limit on the registration socket, where any local user can occupy memory. Registrations are far smaller.

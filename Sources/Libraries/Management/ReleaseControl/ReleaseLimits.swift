@@ -6,6 +6,8 @@ enum ReleaseLimits {
   static let answerTime: Duration = .seconds(2)
   /// The timeout for committing a decision. After a timeout, the next round decides again.
   static let entryTime: Duration = .seconds(5)
+  /// The timeout for committing the start or end of a release and for nodes to serve it. It allows for an election.
+  static let commandTime: Duration = .seconds(15)
   /// The number of steps between queries to the nodes that have not called the service so far.
   static let stepsBetweenSurveys: UInt64 = 6
   /// The most releases evaluated concurrently. Each evaluation queries the nodes.

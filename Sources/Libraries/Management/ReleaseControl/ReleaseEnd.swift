@@ -3,7 +3,6 @@ import Cluster
 import Inspection
 import MeshActors
 import MeshObjects
-import ReleaseControl
 
 /// Plans `rollout promote`, `abort` and `undo`.
 struct ReleaseEnd {

@@ -5,7 +5,6 @@ import MeshActors
 import MeshCompiler
 import MeshObjects
 import Primitives
-import ReleaseControl
 import SnapshotModel
 
 /// Plans the change for `rollout start`: a Canary, a Service that selects the old version, and a release record that names the

@@ -8,7 +8,6 @@ import MeshCompiler
 import MeshObjects
 import Primitives
 import Proxy
-import ReleaseControl
 import SnapshotModel
 import Telemetry
 
@@ -145,7 +144,7 @@ package struct Releases: Sendable {
   }
 
   package func end(_ name: ReleaseName, isPromoted: Bool) async throws -> ReleaseReply {
-    try await cluster.catchUp(deadline: .now + AdminLimits.releaseChangeTime)
+    try await cluster.catchUp(deadline: .now + ReleaseLimits.commandTime)
     let missing = AdminFailure(
       code: .notFound, message: "\(name.namespace)/\(name.name) has no Canary; see: mesh-node rollout status -A")
     guard let service = Self.records(named: name.name, in: name.namespace, cluster.view.control).first?.service else {
@@ -161,11 +160,11 @@ package struct Releases: Sendable {
 
   /// Submits the change that `plan` returns, and plans again if the release controller committed an entry first.
   private func write(_ service: ObjectKey, _ plan: (ClusterView) async throws -> ConfigChange) async throws -> ReleaseReply {
-    let deadline = ContinuousClock.now + AdminLimits.releaseChangeTime
+    let deadline = ContinuousClock.now + ReleaseLimits.commandTime
     while true {
       try await cluster.catchUp(deadline: deadline)
       do {
-        let milliseconds = Int(AdminLimits.releaseChangeTime.inMilliseconds)
+        let milliseconds = Int(ReleaseLimits.commandTime.inMilliseconds)
         let report = try await apply(try await plan(cluster.view), milliseconds)
         return try await reply(service, report)
       } catch let failure as AdminFailure where failure.code == .conflict && ContinuousClock.now < deadline {
@@ -175,7 +174,7 @@ package struct Releases: Sendable {
   }
 
   private func reply(_ service: ObjectKey, _ report: ApplyReport) async throws -> ReleaseReply {
-    try await cluster.catchUp(deadline: .now + AdminLimits.releaseChangeTime)
+    try await cluster.catchUp(deadline: .now + ReleaseLimits.commandTime)
     let view = cluster.view
     guard let record = ReleaseRecord(of: service, in: view.control) else {
       throw AdminFailure(code: .notFound, message: "the Canary of \(service) was deleted meanwhile")

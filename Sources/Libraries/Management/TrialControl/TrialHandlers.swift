@@ -5,7 +5,6 @@ import MeshActors
 import MeshObjects
 import Primitives
 import Telemetry
-import TrialControl
 import Trials
 
 /// Begins, lists and aborts trials of the configuration.
