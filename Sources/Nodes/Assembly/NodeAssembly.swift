@@ -216,8 +216,7 @@ extension NodeParts {
 
   func logins(
     _ served: ServedLogins, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ access: ConnectedCluster,
-    _ snapshots: SnapshotPublisher,
-    _ allowlist: EgressAllowlist, for proxy: ProxyRuntime
+    _ snapshots: SnapshotPublisher, _ allowlist: EgressAllowlist, for proxy: ProxyRuntime
   ) -> LoginsFeature {
     LoginsFeature(
       served, cluster: cluster, access: access, system: system, snapshots: snapshots, desk: proxy.logins,
@@ -227,8 +226,7 @@ extension NodeParts {
 
   func acme(
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ access: ConnectedCluster, _ snapshots: SnapshotPublisher,
-    _ secrets: SecretFetcher,
-    _ allowlist: EgressAllowlist, resolvingBy proxy: ProxyRuntime
+    _ secrets: SecretFetcher, _ allowlist: EgressAllowlist, resolvingBy proxy: ProxyRuntime
   ) -> ACMEFeature {
     let loop = cluster.links.loop
     let ordering = OrderingNode(
@@ -240,8 +238,7 @@ extension NodeParts {
 
   func sites(
     _ served: LocalSites, _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ access: ConnectedCluster,
-    _ snapshots: SnapshotPublisher,
-    _ identities: CertificateManager, resolvingBy proxy: ProxyRuntime
+    _ snapshots: SnapshotPublisher, _ identities: CertificateManager, resolvingBy proxy: ProxyRuntime
   ) -> SitesFeature {
     SitesFeature(
       served, as: node.border, cluster: cluster, access: access, system: system, snapshots: snapshots, identities: identities,

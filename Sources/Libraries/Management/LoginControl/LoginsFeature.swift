@@ -17,9 +17,8 @@ package struct LoginsFeature: NodeFeature {
   ///   - directory: where logouts are kept for the next start.
   package init(
     _ served: ServedLogins, cluster: ClusterRuntime, access: ConnectedCluster, system: SocketActorSystem,
-    snapshots: SnapshotPublisher,
-    desk: SharedLoginState, client: HTTPClient, allowlist: EgressAllowlist, allowedHosts: Set<String>, directory: String,
-    warn: @escaping @Sendable (String) -> Void
+    snapshots: SnapshotPublisher, desk: SharedLoginState, client: HTTPClient, allowlist: EgressAllowlist,
+    allowedHosts: Set<String>, directory: String, warn: @escaping @Sendable (String) -> Void
   ) {
     controller = LoginController(
       cluster: access, served: served, desk: desk, client: client,

@@ -6,7 +6,7 @@ import Primitives
 
 /// One entry of the log that moves a release. The log refuses it if the record, the Service or the Canary were written meanwhile,
 /// so each decision happens once.
-public struct ReleaseEntry: Sendable {
+struct ReleaseEntry: Sendable {
   /// The Canary annotation that changes when a release starts or ends, creating a revision that `history` shows.
   private static let annotation: String = "mesh-node.io/release"
   private static let limits = JSONValue.Limits(
@@ -15,7 +15,7 @@ public struct ReleaseEntry: Sendable {
   private let next: ReleaseRecord
   private let control: ControlState
 
-  public init(_ next: ReleaseRecord, over control: ControlState) {
+  init(_ next: ReleaseRecord, over control: ControlState) {
     self.next = next
     self.control = control
   }
@@ -31,7 +31,7 @@ public struct ReleaseEntry: Sendable {
   }
 
   /// A change that writes the release record, the Canary's Kubernetes status and the given objects.
-  public func change(writing documents: [JSONValue] = [], author: String) -> ConfigChange {
+  func change(writing documents: [JSONValue] = [], author: String) -> ConfigChange {
     var change = bareChange(author: author)
     change.operation = .apply(documents.map { ConfigSource(name: "release", bytes: $0.text) }, isStrict: false)
     change.auxiliary?.puts.append(ObjectPut(key: RecordKey(next.canary), bytes: metadata.setting(["status"], to: status).text))
@@ -39,7 +39,7 @@ public struct ReleaseEntry: Sendable {
   }
 
   /// The end of a release as a revision. After a promotion, the Service selects the candidate.
-  public func endingChange(author: String) -> ConfigChange {
+  func endingChange(author: String) -> ConfigChange {
     var release = next.release
     var documents = [JSONValue]()
     if let canary = Self.document(next.canary, in: control) { documents.append(annotated(canary)) }
@@ -53,7 +53,7 @@ public struct ReleaseEntry: Sendable {
   }
 
   /// The change that undoes a promotion, as a new revision.
-  public func undoingChange(author: String) -> ConfigChange {
+  func undoingChange(author: String) -> ConfigChange {
     let selector = JSONValue.object(next.release.baseline.mapValues { .string($0) })
     let documents = [
       Self.document(next.canary, in: control).map(annotated),
@@ -63,19 +63,19 @@ public struct ReleaseEntry: Sendable {
   }
 
   /// `v2 rolled back`
-  public var event: String {
+  var event: String {
     let release = next.release
     let word =
       if release.phase.isUnderWay { "started" } else if release.phase == .succeeded { "promoted" } else { "rolled back" }
     return "\(String(decoding: release.names.candidate.utf8.prefix(ReleaseLimits.authorNameMax), as: UTF8.self)) \(word)"
   }
 
-  public func annotated(_ canary: JSONValue) -> JSONValue {
+  func annotated(_ canary: JSONValue) -> JSONValue {
     canary.setting(["metadata", "annotations", Self.annotation], to: .string("\(event) at \(time)"))
   }
 
   /// A stored object as it can be applied again.
-  public static func document(_ key: ObjectKey, in control: ControlState) -> JSONValue? {
+  static func document(_ key: ObjectKey, in control: ControlState) -> JSONValue? {
     let object = control.objects[RecordKey(key)].flatMap { try? MeshObject.decode(canonical: $0.bytes) }
     return object.flatMap { try? JSONValue(parsing: $0.canonical, limits: limits) }
   }

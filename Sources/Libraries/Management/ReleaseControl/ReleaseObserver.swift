@@ -11,11 +11,11 @@ import SnapshotModel
 import Traffic
 
 /// Gathers a release's facts from the cluster for `ReleaseDecision`. Every control node sees the same facts as the leader.
-public struct ReleaseObserver: Sendable {
+struct ReleaseObserver: Sendable {
   private let cluster: any ClusterAccess
   private let errors: @Sendable () async -> [ActiveError]
 
-  package init(_ cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [ActiveError]) {
+  init(_ cluster: any ClusterAccess, errors: @escaping @Sendable () async -> [ActiveError]) {
     self.cluster = cluster
     self.errors = errors
   }
@@ -23,7 +23,7 @@ public struct ReleaseObserver: Sendable {
   /// Decides the next step of a release from the nodes' counts.
   ///
   /// - Parameter callers: the nodes to ask. If nil, all live nodes are asked.
-  public func decide(
+  func decide(
     _ record: ReleaseRecord, _ plan: ReleasePlan, in view: ClusterView, asking callers: Set<String>? = nil,
     stops: (baseline: WorkloadStops, candidate: WorkloadStops)? = nil
   ) async -> ReleaseDecision {
@@ -59,7 +59,7 @@ public struct ReleaseObserver: Sendable {
   }
 
   /// The workloads that the candidate's selector selects.
-  public static func candidates(of record: ReleaseRecord, in view: ClusterView) -> [WorkloadRecord] {
+  static func candidates(of record: ReleaseRecord, in view: ClusterView) -> [WorkloadRecord] {
     let sides = record.sides
     return view.workloadRecords(in: record.service.namespace).filter {
       sides.side(of: $0, behind: record.service.name) == .canary

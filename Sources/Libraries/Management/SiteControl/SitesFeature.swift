@@ -28,9 +28,8 @@ package struct SitesFeature: NodeFeature {
   /// - Parameter border: nil unless the cluster file makes this node a border.
   package init(
     _ sites: LocalSites, as border: BorderSettings?, cluster: ClusterRuntime, access: ConnectedCluster,
-    system: SocketActorSystem,
-    snapshots: SnapshotPublisher, identities: CertificateManager, storage: NodeStorage, directory: String,
-    clusterFilePath: String, lookUp: @escaping HTTPClient.LookUp, tell: @escaping @Sendable (Notice) -> Void
+    system: SocketActorSystem, snapshots: SnapshotPublisher, identities: CertificateManager, storage: NodeStorage,
+    directory: String, clusterFilePath: String, lookUp: @escaping HTTPClient.LookUp, tell: @escaping @Sendable (Notice) -> Void
   ) {
     let surroundings = SiteController.Surroundings(
       cluster: cluster, snapshots: snapshots, identities: identities, lookUp: lookUp, storage: storage, tell: tell)

@@ -27,10 +27,9 @@ struct JoinTokens {
     guard range.contains(request.ttlSeconds), (1...ControlLimits.tokenUsesMax).contains(request.uses) else {
       throw AdminFailure.invalid("a token lives 1 second to 30 days and lets in 1 to \(ControlLimits.tokenUsesMax) nodes")
     }
-    let workers = workerNodes
     let grant = try request.allow.map(WorkerNodes.grant)
-    let name = try request.node.map { try workers.freeName($0, uses: request.uses, hasGrant: grant != nil) }
-    let revoked = grant == nil ? [] : try await workers.prepare()
+    let name = try request.node.map { try workerNodes.freeName($0, uses: request.uses, hasGrant: grant != nil) }
+    let revoked = grant == nil ? [] : try await workerNodes.prepare()
     let view = cluster.view
     var token = nodeControl.newToken(contacts: contacts(view), decided: view.control.settings)
     var terms: TokenTerms?

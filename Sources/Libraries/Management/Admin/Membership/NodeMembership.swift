@@ -73,10 +73,9 @@ struct NodeMembership {
 
   /// Gateway VIPs need no quorum, so a node hands over its VIPs even if the drain cannot be stored.
   private func store(isDraining: Bool, of name: NodeName) async throws {
-    let addresses = gatewayVIPs
     do { try await log.commit(.setDesiredState(name, isDraining ? .draining : .active)) } catch {
-      guard name == cluster.local.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
-      addresses.drainsWithoutQuorum = isDraining
+      guard name == cluster.local.name, gatewayVIPs.isServedHere, !cluster.view.quorum.isReachable else { throw error }
+      gatewayVIPs.drainsWithoutQuorum = isDraining
       let failure = AdminFailure(error)
       let effect = isDraining ? "hands its gateway VIPs to a node that is ready" : "can take gateway VIPs again"
       throw AdminFailure(code: failure.code, message: "\(failure.message)\nall the same, \(name) \(effect)")

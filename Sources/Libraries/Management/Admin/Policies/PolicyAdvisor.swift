@@ -79,9 +79,9 @@ struct PolicyAdvisor {
     remarks += shared.map { "\($0.reason); \(SharedAccount.hint)." }
     for node in nodes {
       remarks.append(
-        node.problem.map { "\(settings.name) is missing: \($0)." }
-          ?? "\(settings.name) has recorded calls since \(node.since ?? "").")
-      if node.missed > 0 { remarks.append("\(settings.name) had no room for \(node.missed) calls, which may be refused.") }
+        node.problem.map { "\(node.name) is missing: \($0)." }
+          ?? "\(node.name) has recorded calls since \(node.since ?? "").")
+      if node.missed > 0 { remarks.append("\(node.name) had no room for \(node.missed) calls, which may be refused.") }
     }
     for (workload, calls) in suggestion.unselectable.sorted(by: { $0.key < $1.key }) {
       remarks.append("\(workload) has no label to select it by, such as app: it stays open (\(calls) calls).")

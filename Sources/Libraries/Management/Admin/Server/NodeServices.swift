@@ -35,13 +35,10 @@ public final class NodeServices: Sendable {
 
   package init(
     settings: NodeSettings, cluster: ClusterRuntime, access: ConnectedCluster, system: SocketActorSystem, links: LinkNetwork,
-    proxy: ProxyRuntime,
-    snapshots: SnapshotPublisher, workloads: LocalWorkloads, gateways: LocalGateways, configuration: ConfigurationClient,
-    serving: RevisionPropagation, features: ServedFeatures,
-    xds: XDSServer, ownTraffic: TrafficRecorder, authority: NodeCA,
-    secretFiles: JoinSecretFiles,
-    catchingUp: StartupCatchUp, clock: WallClock, loop: EventLoop, audit: (any AuditSink)?, state: AdminState,
-    control: any NodeControl
+    proxy: ProxyRuntime, snapshots: SnapshotPublisher, workloads: LocalWorkloads, gateways: LocalGateways,
+    configuration: ConfigurationClient, serving: RevisionPropagation, features: ServedFeatures, xds: XDSServer,
+    ownTraffic: TrafficRecorder, authority: NodeCA, secretFiles: JoinSecretFiles, catchingUp: StartupCatchUp, clock: WallClock,
+    loop: EventLoop, audit: (any AuditSink)?, state: AdminState, control: any NodeControl
   ) {
     self.settings = settings
     self.cluster = cluster
