@@ -203,16 +203,29 @@ def test_a_filled_page_is_no_longer_than_a_written_one(site):
     assert 1_000_000 < len(body) <= 1 << 20 and body.endswith(b"&#34;end")
 
 
-def test_a_local_reply_is_escaped_for_the_type_that_its_route_sets(site):
+def local_replies(settings):
     name = "envoy.filters.network.http_connection_manager"
     manager = {"@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
-               "local_reply_config": {"body_format": {"text_format": "%REQ(a)%"}}}
+               "local_reply_config": settings}
     patch = {"applyTo": "NETWORK_FILTER", "match": {"context": "GATEWAY", "listener": {"filterChain": {"filter": {"name": name}}}},
              "patch": {"operation": "MERGE", "value": {"typed_config": manager}}}
+    return document("EnvoyFilter", "replies", {"configPatches": [patch]}, namespace="istio-system")
+
+
+def test_a_local_reply_gets_its_headers_by_their_append_actions(site):
+    steps = [("x-a", "first", "APPEND_IF_EXISTS_OR_ADD"), ("x-a", "second", "OVERWRITE_IF_EXISTS"), ("x-a", "third", "ADD_IF_ABSENT"),
+             ("x-b", "first", "OVERWRITE_IF_EXISTS"), ("x-c", "%RESPONSE_CODE%", "ADD_IF_ABSENT"), ("x-d", "first", "OVERWRITE_IF_EXISTS_OR_ADD")]
+    headers = [{"header": {"key": name, "value": value}, "append_action": action} for name, value, action in steps]
+    with site.applied(local_replies({"mappers": [{"filter": {"response_flag_filter": {"flags": ["NR"]}}, "headers_to_add": headers}]})):
+        _, fields, _ = curl(site, "/nowhere", "-H", "host: bare.test")
+    assert [fields.get(name) for name in ("x-a", "x-b", "x-c", "x-d")] == ["second", None, "404", "first"]
+
+
+def test_a_local_reply_is_escaped_for_the_type_that_its_route_sets(site):
     change = {"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": "content-type", "value": "text/html"}]}}
     rule = {"matches": [{"path": {"value": "/typed"}}], "filters": [change], "backendRefs": [{"name": "empty", "port": 80}]}
     route = document("HTTPRoute", "typed", {"parentRefs": [{"name": "door"}], "rules": [rule]}, version="gateway.networking.k8s.io/v1")
-    with site.applied(route, document("EnvoyFilter", "replies", {"configPatches": [patch]}, namespace="istio-system")):
+    with site.applied(route, local_replies({"body_format": {"text_format": "%REQ(a)%"}})):
         bodies = [curl(site, path, "-H", "host: bare.test", "-H", "a: <")[2] for path in ("/typed", "/empty")]
     assert bodies == [b"&#60;", b"<"]
 

@@ -19,7 +19,7 @@ public struct LocalReplyMapper: Sendable, Hashable {
   public var status: UInt16?
   public var body: [UInt8]?
   public var format: ReplyFormat?
-  public var headers = HeaderOperations.none
+  public var headers: [HeaderChange] = []
 
   public init(_ condition: ResponseCondition) { self.condition = condition }
 }

@@ -255,7 +255,7 @@ extension ManagedRequest {
     let mapper = manager.patches.replyMappers.first { $0.condition.holds(for: exchange.head, call) }
     let original = reply.body ?? Array(reply.answer.body.utf8)
     var body = mapper?.body ?? original
-    mapper?.headers.filled(in: exchange).apply(to: &reply)
+    if let mapper { reply.apply(mapper.headers, ExchangeValues(exchange: exchange, readers: .client)) }
     if let status = mapper?.status {
       reply.answer.status = status
       exchange.info.status = status
@@ -266,7 +266,7 @@ extension ManagedRequest {
     if exchange.isGRPC, body.last == ASCII.newline { body.removeLast() }
     reply.body = body
     guard !body.isEmpty, format != nil || body != original else { return }
-    reply.removeHeader(named: Names.contentType.bytes)
+    reply.fields.removeAll { $0.name.known == .contentType }
     reply.fields.append((Names.contentType, format.map { Array($0.contentType.utf8) } ?? Names.plainText))
   }
 
@@ -296,10 +296,13 @@ extension ManagedRequest {
   }
 }
 
-extension ProxyReply: HeaderFields {
-  mutating func removeHeader(named name: [UInt8]) { fields.removeAll { $0.name.bytes == name } }
-
-  mutating func addHeader(named name: [UInt8], value: [UInt8]) {
-    if let name = HeaderName(bytes: name), !name.known.isFraming { fields.append((name, value)) }
+extension ProxyReply {
+  fileprivate mutating func apply(_ changes: [HeaderChange], _ values: ExchangeValues) {
+    var headers = HeaderBlock()
+    for field in fields { headers.add(field.name, field.value) }
+    headers.apply(changes, values)
+    fields = headers.fields.filter { !$0.isRemoved }.compactMap { field in
+      HeaderName(bytes: headers.copy(field.name)).map { ($0, headers.copy(field.value)) }
+    }
   }
 }

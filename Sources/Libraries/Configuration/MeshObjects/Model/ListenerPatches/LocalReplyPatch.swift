@@ -15,9 +15,7 @@ enum LocalReplyPatch {
     mapper.status = fields.envoyInt("status_code", in: 200...599).map { UInt16($0) }
     mapper.body = fields.inlineData("body")
     mapper.format = fields.message("body_format_override", format)
-    for (field, replaces) in fields.messages("headers_to_add", header) {
-      if replaces { mapper.headers.set.append(field) } else { mapper.headers.add.append(field) }
-    }
+    mapper.headers = fields.messages("headers_to_add", header)
     if condition != nil { return mapper }
     if fields.has("filter") {
       fields.report.notEnforced(fields.path, "no response is mapped, since the filter is not translated")
@@ -27,11 +25,11 @@ enum LocalReplyPatch {
     return nil
   }
 
-  private static func header(_ fields: inout Fields) -> (HeaderOperations.Field, replaces: Bool)? {
-    let actions = ["APPEND_IF_EXISTS_OR_ADD", "ADD_IF_ABSENT", "OVERWRITE_IF_EXISTS_OR_ADD", "OVERWRITE_IF_EXISTS"]
-    let action = fields.envoyChoice("append_action", actions) ?? actions[0]
-    let replaces = fields.envoyBool("append") == false || action != actions[0]
-    return fields.message("header") { pair -> (HeaderOperations.Field, replaces: Bool)? in
+  private static func header(_ fields: inout Fields) -> HeaderChange? {
+    let written: String? = fields.envoyChoice("append_action", AppendAction.allCases.map(\.rawValue))
+    var action: HeaderChange.Action = written.flatMap(AppendAction.init)?.action ?? .append
+    if fields.envoyBool("append") == false { action = .overwrite }
+    return fields.message("header") { pair -> HeaderChange? in
       let name = pair.requiredString("key")
       let value = pair.headerValue("value") ?? ""
       guard NameForm.isFieldName(name) else {
@@ -42,7 +40,9 @@ enum LocalReplyPatch {
       let field = HeaderOperations.Field(
         name: Array(name.lowercased().utf8), value: format.fixed ?? Array(value.utf8),
         format: format.fixed == nil ? format : nil)
-      return (field, replaces)
+      var change = HeaderChange(action, field)
+      change.keepsEmptyValue = field.format == nil
+      return change
     }
   }
 

@@ -107,7 +107,8 @@ private enum Denominator: String, CaseIterable {
   }
 }
 
-private enum AppendAction: String, CaseIterable {
+/// Envoy's `append_action`, in the order of its numbers.
+enum AppendAction: String, CaseIterable {
   case append = "APPEND_IF_EXISTS_OR_ADD"
   case addIfAbsent = "ADD_IF_ABSENT"
   case overwrite = "OVERWRITE_IF_EXISTS_OR_ADD"
