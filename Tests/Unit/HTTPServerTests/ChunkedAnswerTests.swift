@@ -17,16 +17,22 @@ import Testing
 
   /// Serves so many parts, each larger than a new socket's buffer.
   private func serve(parts: Int, _ use: (_ port: UInt16, Progress) throws -> Void) throws {
-    let listener = try Listener(on: .ip(.loopback, port: 0))
-    let port = listener.address.port ?? 0
-    let (loop, progress) = (try EventLoop(name: "chunks"), Progress())
-    let server = SmallHTTPServer(loop: loop, listener: listener, bodyBytesMax: 0) { _, exchange in
+    let progress = Progress()
+    let handler: SmallHTTPServer.Handler = { _, exchange in
       var numbers = 0..<parts
       await exchange.respond(inChunksWith: [HTTPField("content-type", "text/plain")]) {
         numbers.popFirst().map { Array(Self.part($0).utf8) }
       }
       progress.hasEnded.store(true, ordering: .relaxed)
     }
+    try serve(by: handler) { try use($0, progress) }
+  }
+
+  private func serve(by handler: @escaping SmallHTTPServer.Handler, _ use: (_ port: UInt16) throws -> Void) throws {
+    let listener = try Listener(on: .ip(.loopback, port: 0))
+    let port = listener.address.port ?? 0
+    let loop = try EventLoop(name: "chunks")
+    let server = SmallHTTPServer(loop: loop, listener: listener, bodyBytesMax: 0, handler: handler)
     nonisolated(unsafe) let confined = server
     loop.post { try? confined.start() }
     try loop.start()
@@ -35,7 +41,19 @@ import Testing
       loop.stop()
       loop.join()
     }
-    try use(port, progress)
+    try use(port)
+  }
+
+  @Test func `a long body is not sent after a head that cannot be written`() throws {
+    let response = HTTPResponse(status: 200, headers: [HTTPField("x", "a\r\nb")], body: Array(repeating: 97, count: 2 << 20))
+    try serve(by: { $1.respond(response) }) { port in
+      let client = try RawClient("127.0.0.1", port)
+      client.send("GET / HTTP/1.0\r\n\r\n")
+      var bytes: [UInt8] = []
+      while let more = client.receive() { bytes += more }
+      let isOnlyTheError = bytes.elementsEqual("HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n".utf8)
+      #expect(isOnlyTheError)
+    }
   }
 
   @Test func `parts arrive whole and in order`() throws {

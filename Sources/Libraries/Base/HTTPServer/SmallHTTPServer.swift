@@ -139,10 +139,9 @@ public final class HTTPExchange: Sendable {
     response.keepsAlive = false
     // Send a large body separately from the head, to avoid copying it.
     let isLong = wantsBody && response.body.count > 1 << 20
-    let bytes =
-      response.serialized(withBody: wantsBody && !isLong)
-      ?? Array("HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n".utf8)
-    let body = isLong ? response.body : []
+    let serialized: [UInt8]? = response.serialized(withBody: wantsBody && !isLong)
+    let bytes = serialized ?? Array("HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n".utf8)
+    let body = isLong && serialized != nil ? response.body : []
     connection.loop.post { [connection] in
       if !body.isEmpty { connection.value.send(bytes) }
       connection.value.finish(body.isEmpty ? bytes : body)

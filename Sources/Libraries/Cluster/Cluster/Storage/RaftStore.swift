@@ -49,10 +49,10 @@ final class RaftStore {
 
   private static func create(_ marker: String) throws(StorageError) {
     let descriptor = open(marker, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+    defer { if descriptor >= 0 { close(descriptor) } }
     guard descriptor >= 0, fsync(descriptor) == 0 else {
       throw .io(file: marker, detail: String(cString: strerror(errno)))
     }
-    close(descriptor)
     do { try syncDirectory(of: marker) } catch { throw .io(file: marker, detail: "\(error)") }
   }
 
