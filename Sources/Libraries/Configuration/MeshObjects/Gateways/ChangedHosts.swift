@@ -73,10 +73,8 @@ package struct ChangedHosts {
       return !isNeeded && !Self.hosts(of: stored.object, index).contains(where: isConcerned)
     }
     let kept = all[..<split]
-    // `secretNames` does not know the Secrets of an Ingress.
-    if (kept.map(\.object) + changed).contains(where: { $0.key.kind == .ingress }) { return Array(kept) }
-    let unused = Set(all[split...].flatMap(\.object.secretNames)).subtracting(
-      (kept.map(\.object) + changed).flatMap(\.secretNames))
-    return kept.filter { $0.key.kind != .secret || !unused.contains($0.key.name) }
+    let secretsOfOtherHosts = Set(all[split...].flatMap(\.object.secretNames))
+    let unusedSecrets = secretsOfOtherHosts.subtracting((kept.map(\.object) + changed).flatMap(\.secretNames))
+    return kept.filter { $0.key.kind != .secret || !unusedSecrets.contains($0.key.name) }
   }
 }

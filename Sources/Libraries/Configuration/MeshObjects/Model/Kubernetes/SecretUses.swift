@@ -86,7 +86,7 @@ package struct SecretUses: Sendable {
 
   private func secrets(namedBy stored: StoredObject, for workload: WorkloadRecord) -> [ObjectKey] {
     func credential(_ name: String) -> [ObjectKey] {
-      [name, "\(name)-cacert"].map { ObjectKey(kind: .secret, namespace: workload.namespace, name: $0) }
+      Secret.names(ofCredential: name).map { ObjectKey(kind: .secret, namespace: workload.namespace, name: $0) }
     }
     let isOfNamespace = stored.key.namespace == workload.namespace
     switch stored.object.spec {
@@ -102,7 +102,7 @@ package struct SecretUses: Sendable {
     case .destinationRule(let rule):
       guard rule.workloadSelector.map({ isOfNamespace && Labels.match($0, workload.labels) }) ?? workload.isGateway
       else { return [] }
-      return rule.allBlocks.compactMap { $0.tls?.credentialName }.flatMap(credential)
+      return rule.credentialNames.flatMap(credential)
     case .proxyExtension(let plugin):
       // Plug-ins of every namespace may select the default gateway.
       let isAtDefaultGateway = plugin.target.isChosen && workload.isGateway && GatewayLabels.isDefault(workload.labels)
@@ -116,6 +116,9 @@ package struct SecretUses: Sendable {
 }
 
 extension Secret {
+  /// Istio looks for the CA of a `credentialName` in that Secret, and in a second one.
+  fileprivate static func names(ofCredential name: String) -> [String] { [name, "\(name)-cacert"] }
+
   /// Only the values that a node uses. Other values, such as an application's password, are left out.
   package var usedValues: [String: [UInt8]] {
     data.filter {
@@ -131,12 +134,21 @@ extension Gateway {
   }
 }
 
+extension DestinationRule {
+  fileprivate var credentialNames: [String] { allBlocks.compactMap { $0.tls?.credentialName } }
+}
+
 extension MeshObject {
-  /// The Secrets that a Gateway, a ListenerSet or a SecurityPolicy may read. They have no namespace here, because Istio's
-  /// Gateway takes them from that of each gateway which it selects.
+  /// The Secrets that the data plane may read for this object. They have no namespace here, because Istio's Gateways and
+  /// DestinationRules take them from the namespace of each workload that they apply to.
   package var secretNames: [String] {
     switch spec {
-    case .gateway(let gateway): gateway.credentialNames.flatMap { [$0, "\($0)-cacert"] }
+    case .gateway(let gateway): gateway.credentialNames.flatMap(Secret.names(ofCredential:))
+    case .destinationRule(let rule): rule.credentialNames.flatMap(Secret.names(ofCredential:))
+    case .ingress(let ingress): ingress.tls.compactMap(\.secretName)
+    case .kubernetesGateway(let gateway): credentialKeys.map(\.name) + [gateway.backendCertificate?.name].compactMap(\.self)
+    case .backendTLSPolicy(let policy): policy.authorities.map(\.name)
+    case .proxyExtension(let plugin): [plugin.pullSecret].compactMap(\.self)
     case .securityPolicy(let policy): policy.secrets.map(\.name)
     default: credentialKeys.map(\.name)
     }
