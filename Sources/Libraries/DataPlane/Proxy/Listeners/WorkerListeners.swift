@@ -37,15 +37,13 @@ final class WorkerListeners {
     if listener.isUDP {
       let datagrams = try UDPListener(listener, at: address, balance: balance, worker)
       udp(of: worker).listeners[listener] = datagrams
-      ports[listener] = datagrams.port
-      datagrams.port.resolve(in: worker.state)
+      add(datagrams.port, on: worker)
       return datagrams.port.address
     }
     let socket = try Listener(on: address, reusePort: true)
     let bound = socket.address
     let port = ListeningPort(socket, at: bound, for: listener, balance: balance, worker: worker)
-    ports[listener] = port
-    port.resolve(in: worker.state)
+    add(port, on: worker)
     try port.open()
     synQueues[listener] = SYNQueueReader(of: port, on: worker)
     return port.address
@@ -55,9 +53,13 @@ final class WorkerListeners {
   func share(_ listener: ProxyListener, at address: SocketAddress, balance: ConnectionBalancer, on worker: Worker) {
     guard ports[listener] == nil else { return }
     let port = ListeningPort(nil, at: address, for: listener, balance: balance, worker: worker)
-    ports[listener] = port
-    port.resolve(in: worker.state)
+    add(port, on: worker)
     synQueues[listener] = SYNQueueReader(of: port, on: worker)
+  }
+
+  private func add(_ port: ListeningPort, on worker: Worker) {
+    ports[port.listener] = port
+    port.resolve(in: worker.state)
   }
 
   /// Stops taking clients. Returns the port, whose connections are still open; nil if this worker does not have the listener.

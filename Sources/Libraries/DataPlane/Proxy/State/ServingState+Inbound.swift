@@ -9,16 +9,13 @@ extension ServingState {
   /// The policies of a workload that this state knows, for the service that is called.
   func policies(at target: InboundTarget) -> InboundPolicies? {
     // A call that began before its workload registered has service indices from an older state.
-    policies[target.localWorkload]?.policies(forService: target.isNew || target.isAmbiguous ? nil : target.service)
+    let service: Int? = target.isNew || target.isAmbiguous ? nil : target.service
+    return policies.lend(at: target.localWorkload) { $0?.policies(forService: service) }
   }
 
   /// Whether the workload's steps may change a request on its way to the application.
   func changesRequests(to target: InboundTarget) -> Bool {
-    if filters != nil { return true }
-    return policies.lend(at: target.localWorkload) { all in
-      guard let all else { return false }
-      return all.areForAll ? all.changesRequests : policies(at: target)?.changesRequests == true
-    }
+    filters != nil || policies(at: target)?.changesRequests == true
   }
 
   /// The applications that have gained, lost or changed their limits, as `InboundTarget.endpoint` names them.
